@@ -7,6 +7,9 @@ mod bundle;
 mod page;
 mod redact;
 mod report;
+mod subject;
+
+pub use subject::Subject;
 
 use crate::error::AppError;
 use crate::identity::Identity;
@@ -111,18 +114,35 @@ impl App {
     }
 
     /// A ZIP archive for whoever helps: all nodes' settings, logs, metrics and states, with a page that shows
-    /// them without a network. Nodes that do not answer are named in it.
+    /// them without a network. Nodes that do not answer are named in it. With a subject, it also has that
+    /// one's records and lines of log.
     ///
     /// # Errors
-    /// 403.
-    pub async fn support_bundle(&self, identity: &Identity) -> Result<Vec<u8>, AppError> {
+    /// 403, 404 for a job that is not there.
+    pub async fn support_bundle(
+        &self,
+        identity: &Identity,
+        subject: Option<Subject>,
+    ) -> Result<Vec<u8>, AppError> {
         self.allow_system(identity, Permission::ManageCluster)?;
+        let records = match subject {
+            Some(subject) => Some(self.subject_records(subject).await?),
+            None => None,
+        };
         let findings = self.diagnosis(identity).await?;
-        let shared = self.shared_files(&findings);
-        let nodes = self.ask::<Files>(&Question::Report, None).await;
+        let mut shared = self.shared_files(&findings);
+        let mut nodes = self.ask::<Files>(&Question::Report, None).await;
         tracing::info!(user = identity.user, nodes = nodes.len(), "support bundle made");
         let made_at = self.system().now();
-        let page = page::write(made_at, &findings, &nodes);
-        crate::blocking(move || bundle::write(&page, &shared, &nodes)).await?
+        let written = crate::blocking(move || {
+            let about = records.map(|records| {
+                records.add_logs(&mut nodes);
+                records.text()
+            });
+            let page = page::write(made_at, about.as_deref(), &findings, &nodes);
+            shared.extend(about.map(|text| (subject::RECORDS_FILE.to_owned(), text)));
+            bundle::write(&page, &shared, &nodes)
+        });
+        written.await?
     }
 }

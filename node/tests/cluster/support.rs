@@ -5,8 +5,11 @@ use std::io::{Cursor, Read as _};
 use bytes::Bytes;
 use kedge_rig::cluster::Between;
 use kedge_rig::kedge::{Kedge, PASSWORD};
+use kedge_rig::wait;
+use kedge_testkit::image::debian;
+use kedge_testkit::registry::FakeRegistry;
 use reqwest::Method;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::{PATIENCE, three};
 
@@ -69,6 +72,52 @@ async fn a_support_bundle_is_of_all_nodes_and_has_no_secret() {
     assert!(files.iter().any(|(name, _)| name.ends_with("/no-answer.txt")), "one node is away");
     let page = files.iter().find(|(name, _)| name.ends_with("/index.html")).unwrap();
     assert!(page.1.contains("Findings") && page.1.contains("did not answer"));
+}
+
+/// The records and the lines of log in the bundle of a single node.
+async fn about(client: &Kedge, query: &str) -> (Value, String) {
+    let asked = client.request(Method::GET, &format!("{BUNDLE}?{query}"));
+    let answer = client.send(asked, Bytes::new(), PATIENCE).await.unwrap();
+    assert_eq!(answer.status, 200, "{}", String::from_utf8_lossy(&answer.body));
+    let files = files(&answer.body);
+    let text = |end: &str| files.iter().find(|(name, _)| name.ends_with(end)).unwrap().1.clone();
+    (serde_json::from_str(&text("/subject.json")).unwrap(), text("/subject-log.txt"))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_support_bundle_tells_of_one_scan_or_job() {
+    let mut cluster =
+        kedge_rig::cluster::Cluster::form(crate::program(), 1, Between::Loopback).await.unwrap();
+    let client = Kedge::new(cluster.nodes[0].api);
+    client.ok(Method::PUT, LOGGING, Some(&json!({"filter": "info"}))).await.unwrap();
+    let registry = FakeRegistry::open().await;
+    let host = json!({"registry": registry.host()});
+    client.ok(Method::POST, "/v2/registries", Some(&host)).await.unwrap();
+    let image = debian();
+    let body = json!({"source": {"tag": {"pull_string": registry.push("app", "1", &image)}}});
+    client.ok(Method::POST, "/v2/images", Some(&body)).await.unwrap();
+    let look = || async {
+        let path = "/kedge/v1/jobs?kind=analyze&state=done";
+        let listed = client.ok(Method::GET, path, None).await.ok()?;
+        listed["jobs"][0]["id"].as_str().map(str::to_owned)
+    };
+    let job = wait::until("the analysis to end", PATIENCE, look).await.unwrap();
+
+    let digest = image.manifest.digest.as_str();
+    for query in [format!("job={job}"), format!("scan={digest}")] {
+        let (records, log) = about(&client, &query).await;
+        assert_eq!(records["images"][0]["digest"], digest, "{records}");
+        assert_eq!(records["jobs"][0]["job"], job.as_str(), "{records}");
+        assert!(log.contains("job ended") && !log.contains("/v2/registries"), "{log}");
+    }
+    let (records, log) = about(&client, &format!("scan=sha256:{}", "0".repeat(64))).await;
+    assert!(records["images"] == json!([]) && log.is_empty(), "{records} {log}");
+    for (query, expected) in [("job=999999999", 404), ("job=x", 400), ("scan=app", 400)] {
+        let path = format!("{BUNDLE}?{query}");
+        let (status, answer) = client.json(Method::GET, &path, None).await.unwrap();
+        assert_eq!(status, expected, "{query}: {answer}");
+    }
+    cluster.nodes[0].stop().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]

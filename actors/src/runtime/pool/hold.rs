@@ -20,6 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
+use tracing::Instrument as _;
 
 /// A job that this node holds.
 #[derive(Debug)]
@@ -118,7 +119,11 @@ fn postponed(shared: &Shared, job: &Job, failure: Failure, wait: Duration) -> Co
 async fn drive<W: Work>(work: Arc<W>, job: &Job, mut stopped: watch::Receiver<bool>) -> End {
     // A task of its own, so that a panic ends the attempt and not the pool.
     let run = job.clone();
-    let mut task = AbortOnDrop(tokio::spawn(async move { work.run(run).await }));
+    // What the work logs names its job: support bundles find the lines by it. At the level of errors, so
+    // that warnings have it when `info` is off.
+    let span = tracing::error_span!("job", job = job.id.0);
+    let running = async move { work.run(run).await };
+    let mut task = AbortOnDrop(tokio::spawn(running.instrument(span)));
     tokio::select! {
         joined = &mut task.0 => {
             End::Result(joined.unwrap_or_else(|error| Err(panicked(error))))

@@ -6,7 +6,7 @@ use crate::output::list::{Column, ListOutput, column};
 use crate::receive::receive;
 use crate::text;
 use kedge_api::kedge::support::{LogFilterList, LogFilterRequest, NodeLogFilter};
-use kedge_client::Method;
+use kedge_client::{Method, Query, Request, put};
 use kedge_fetch::Draft;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -14,7 +14,10 @@ use std::time::Duration;
 const BUNDLE_HELP: &str = "\
 The ZIP archive holds settings, newest log lines, metrics and states of all nodes, and a page,
 index.html, that shows them without a network. What looks like a password, key or token is taken
-out before it leaves a node; names of images and hosts stay. Nodes that do not answer are named.";
+out before it leaves a node; names of images and hosts stay. Nodes that do not answer are named.
+
+With --scan or --job it also has the records of that scan or job, of whichever account, and from
+each node the log lines that name it.";
 
 /// Collect what helps to find a fault, from all nodes, in one file
 #[derive(Debug, clap::Args)]
@@ -23,6 +26,12 @@ pub(crate) struct BundleArgs {
     /// File to write
     #[arg(short = 'o', long, value_name = "FILE", default_value = "kedge-support.zip")]
     output: PathBuf,
+    /// About this scan: the id that Harbor got, or the digest of an image
+    #[arg(long, value_name = "ID", conflicts_with = "job")]
+    scan: Option<String>,
+    /// About this job
+    #[arg(long, value_name = "ID")]
+    job: Option<u64>,
 }
 
 const LOGGING_HELP: &str = "\
@@ -60,7 +69,11 @@ pub(super) async fn bundle(session: &Session, args: BundleArgs) -> Result<(), Fa
     let failed = |error: std::io::Error| Failure::file(path, &error);
     let client = session.client()?;
     let stage = session.ui.stage("Asking all nodes");
-    let response = client.stream(&["kedge", "v1", "system", "support-bundle"]).await?;
+    let place = ["kedge", "v1", "system", "support-bundle"];
+    let mut query = Query::new();
+    put(&mut query, "scan", args.scan.as_deref());
+    put(&mut query, "job", args.job);
+    let response = client.open(Request::new(Method::GET, &place, query)).await?;
     let mut draft = Draft::beside(path, Draft::PRIVATE).map_err(failed)?;
     let count = receive(response, (&mut draft, path), &stage, "support bundle").await?;
     drop(stage);

@@ -1,11 +1,11 @@
 //! Care of the nodes: what is wrong and what to do, support bundles, log levels. Ours, not the contract's.
 
 use crate::routes::Access::InSystem;
-use crate::routes::{Body, ConcurrencyLimit, Face, Reads, Route, Timeout, schema};
+use crate::routes::{Body, ConcurrencyLimit, Face, Reads, Route, Timeout, query, schema};
 use crate::table::routes;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
+use utoipa::{IntoParams, ToSchema};
 
 routes!(
     Face::Kedge,
@@ -17,6 +17,7 @@ routes!(
     get_support_bundle =
         Route::get("/kedge/v1/system/support-bundle", InSystem(Permission::ManageCluster))
             .reads(Reads::Node)
+            .params(query::<SupportBundleQuery>)
             .gives(Body::Bytes("application/zip"))
             .limit(ConcurrencyLimit::Cluster)
             .timeout(Timeout::Transfer)
@@ -35,6 +36,16 @@ routes!(
             .limit(ConcurrencyLimit::Cluster)
             .about("Change what nodes write to their logs, without a restart"),
 );
+
+/// Query of `GET /kedge/v1/system/support-bundle`: at most one of the two.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct SupportBundleQuery {
+    /// Add the records and log lines of this scan: the id that Harbor got, or the digest of an image.
+    pub scan: Option<String>,
+    /// Add the records and log lines of this job.
+    pub job: Option<String>,
+}
 
 /// How bad a finding is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

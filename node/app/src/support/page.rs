@@ -1,5 +1,6 @@
 //! The page of a support bundle. It needs no network, no script and no other file to be read.
 
+use super::subject::{LOG_FILE, RECORDS_FILE};
 use super::{Answered, Files};
 use crate::diagnosis::{Finding, Level};
 use kedge_artifact::time::Timestamp;
@@ -17,7 +18,13 @@ fn escaped(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }
 
-pub(super) fn write(at: Timestamp, findings: &[Finding], nodes: &[Answered<Files>]) -> String {
+/// `subject`: the records of the scan or job that the bundle is about.
+pub(super) fn write(
+    at: Timestamp,
+    subject: Option<&str>,
+    findings: &[Finding],
+    nodes: &[Answered<Files>],
+) -> String {
     let mut out = format!(
         "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\"><title>kedge support bundle</title>\
          <style>{STYLE}</style><h1>kedge support bundle</h1><p>Made {at} by kedge {}.</p><h2>Findings</h2>",
@@ -42,6 +49,9 @@ pub(super) fn write(at: Timestamp, findings: &[Finding], nodes: &[Answered<Files
         "</table><p>Files beside this page: <code>cluster.json</code>, <code>feeds.json</code>, \
         <code>failed-jobs.json</code>, and a folder for each node.</p>",
     );
+    if let Some(records) = subject {
+        let _ = write!(out, "<h2>{RECORDS_FILE}</h2><pre>{}</pre>", escaped(records));
+    }
     for node in nodes {
         let _ = write!(out, "<h2>{} {}</h2>", node.node, escaped(&node.name));
         match &node.result {
@@ -57,7 +67,7 @@ pub(super) fn write(at: Timestamp, findings: &[Finding], nodes: &[Answered<Files
 fn show(out: &mut String, name: &str, text: &str) {
     let lines: Vec<&str> = text.lines().collect();
     let last = &lines[lines.len().saturating_sub(LOG_LINES)..];
-    let open = if name == "status.txt" { " open" } else { "" };
+    let open = if name == "status.txt" || name == LOG_FILE { " open" } else { "" };
     let _ = write!(
         out,
         "<details{open}><summary>{}, {} lines</summary><pre>{}</pre></details>",
@@ -78,8 +88,8 @@ mod tests {
         let files = vec![("log.txt".to_owned(), "<img src=x>".to_owned())];
         let name = "<b>".to_owned();
         let node = Answered { node: NodeId(1), name, result: Ok(files) };
-        let page = write(Timestamp(0), &[finding], &[node]);
-        for raw in ["<script", "<img", "<b>", "http"] {
+        let page = write(Timestamp(0), Some("<i>"), &[finding], &[node]);
+        for raw in ["<script", "<img", "<b>", "<i>", "http"] {
             assert!(!page.contains(raw), "{raw} in {page}");
         }
         assert!(page.contains("a &amp; b"));

@@ -2,7 +2,7 @@
 
 use crate::frame::Server;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody};
+use crate::frame::extract::{Caller, JsonBody, QueryParams};
 use crate::frame::table::{Handler, handler};
 use axum::Json;
 use axum::extract::State;
@@ -12,7 +12,7 @@ use kedge_api::kedge::support as api;
 use kedge_api::kedge::support::Handlers;
 use kedge_app::diagnosis::{Finding, Level};
 use kedge_app::logging::{LogChange, LogFilter};
-use kedge_app::support::Answered;
+use kedge_app::support::{Answered, Subject};
 
 pub(crate) fn handlers() -> Handlers<Handler> {
     Handlers {
@@ -44,8 +44,10 @@ async fn get_diagnosis(
 async fn get_support_bundle(
     State(server): State<Server>,
     Caller(caller): Caller,
+    QueryParams(query): QueryParams<api::SupportBundleQuery>,
 ) -> Result<Response, Failure> {
-    let bundle = server.app.support_bundle(&caller).await?;
+    let subject = Subject::read(query.scan.as_deref(), query.job.as_deref())?;
+    let bundle = server.app.support_bundle(&caller, subject).await?;
     let headers = [
         (CONTENT_TYPE, "application/zip"),
         (CONTENT_DISPOSITION, "attachment; filename=\"kedge-support.zip\""),
