@@ -2,8 +2,6 @@
 
 use crate::common::{Image, file, image, policy, rule};
 use kedge_artifact::advisory::Epss;
-use kedge_artifact::distro::Distro;
-use kedge_artifact::enrichment::Enrichment;
 use kedge_artifact::extras::MalwareOutcome;
 use kedge_artifact::package::PackageKind;
 use kedge_artifact::problem::Problem;
@@ -194,7 +192,7 @@ const BASE: &str =
 const ANCESTOR: &str =
     "ancestor_digest=sha256:cd4ef7ea4fa9a3a7ac2c0e2f8d6d2dfd3a8c3a5b6f1a1b5b2f6f0f3b9f0d1c2e";
 
-fn with_ancestors(image: &mut Image) {
+pub(crate) fn with_ancestors(image: &mut Image) {
     let digest = BASE.trim_start_matches("base_digest=").parse().expect("a digest");
     let ancestor =
         |tag: &str, digests, is_base| Ancestor { digests, tags: vec![tag.into()], is_base };
@@ -219,11 +217,11 @@ fn up_to_date(image: &mut Image) {
     image.published = Some(Published { npms, gems });
 }
 
-fn given(image: &mut Image) {
+pub(crate) fn given(image: &mut Image) {
     image.dockerfile = Some(("FROM x\n".into(), DockerfileMode::Actual));
 }
 
-fn findings(image: &mut Image) -> &mut Vec<kedge_artifact::finding::Finding> {
+pub(crate) fn findings(image: &mut Image) -> &mut Vec<kedge_artifact::finding::Finding> {
     &mut image.matches.as_mut().expect("the fixture has matches").findings
 }
 
@@ -259,7 +257,7 @@ fn published(versions: &[&str]) -> Published {
 }
 
 /// An image in which each trigger finds something.
-fn made_for(gate: &str, trigger: &str) -> Image {
+pub(crate) fn made_for(gate: &str, trigger: &str) -> Image {
     let mut image = image();
     let mut before = image.sbom.clone();
     image.sbom.packages[0].licenses = vec!["MIT OR GPL-2.0-only".into()];
@@ -314,7 +312,7 @@ fn made_for(gate: &str, trigger: &str) -> Image {
 }
 
 /// Messages of what a rule finds, without what it says of itself.
-fn found(image: &Image, gate: &str, trigger: &str, params: &str) -> Vec<String> {
+pub(crate) fn found(image: &Image, gate: &str, trigger: &str, params: &str) -> Vec<String> {
     let evaluation = image.judge(&policy(&[rule("r", gate, trigger, "STOP", params)]));
     let findings = evaluation.findings.into_iter();
     findings.filter(|it| it.trigger_id != "evaluation_error").map(|it| it.message).collect()
@@ -410,321 +408,4 @@ fn a_policy_of_all_public_gates_says_the_same_in_version_1() {
     }
     let (converted, _) = kedge_policy::parse(text.as_bytes()).unwrap();
     assert_eq!(converted, crate::common::read(&document));
-}
-
-#[test]
-fn a_java_archive_goes_by_its_artifact_too() {
-    let mut image = image();
-    image.sbom.packages.truncate(1);
-    let package = &mut image.sbom.packages[0];
-    (package.kind, package.version) = (PackageKind::Java, "2.14.1".into());
-    package.name = "org.apache.logging.log4j:log4j-core".into();
-    for (trigger, params, count) in [
-        ("denylist", "name=log4j-core", 1),
-        ("denylist", "name=log4j-core;version=2.14.1", 1),
-        ("denylist", "name=org.apache.logging.log4j:log4j-core", 1),
-        ("denylist", "name=org.other:log4j-core", 0),
-        ("required_package", "name=log4j-core", 0),
-        ("metadata", "name=log4j-core", 1),
-        ("metadata", "name=log4j.*;name_comparison=like", 1),
-        ("metadata", "name=log4j-core;name_comparison=!=", 0),
-        ("metadata", "name=log4j-api;name_comparison=!=", 1),
-    ] {
-        assert_eq!(found(&image, "packages", trigger, params).len(), count, "{trigger} {params}");
-    }
-}
-
-#[test]
-fn names_of_licences_may_read_like_expressions() {
-    const CDDL: &str = "Common Development and Distribution License";
-    const LGPL: &str = "GNU Library or Lesser General Public License (LGPL)";
-    let mut image = image();
-    for (stated, trigger, wanted, count) in [
-        (CDDL.to_owned(), "denylist_exact_match", CDDL, 1),
-        (LGPL.to_uppercase(), "denylist_exact_match", LGPL, 1),
-        (format!("MIT AND ({CDDL})"), "denylist_exact_match", CDDL, 1),
-        (format!("MIT OR {CDDL}"), "denylist_exact_match", CDDL, 0),
-        (format!("{CDDL} 1.1"), "denylist_exact_match", CDDL, 0),
-        (format!("{CDDL} 1.1"), "denylist_partial_match", "Development and Distribution", 1),
-    ] {
-        image.sbom.packages[0].licenses = vec![stated.clone()];
-        let found = found(&image, "licenses", trigger, &format!("licenses={wanted}"));
-        assert_eq!(found.len(), count, "{stated}: {found:?}");
-    }
-}
-
-/// Why a rule that would stop the image is not judged; empty when it is.
-fn unjudged(image: &Image, gate: &str, trigger: &str, params: &str) -> String {
-    let verdict = image.judge(&policy(&[rule("r", gate, trigger, "STOP", params)]));
-    let errors = verdict.findings.iter().filter(|it| it.trigger_id == "evaluation_error");
-    let text: String = errors.map(|it| it.message.as_str()).collect();
-    assert_eq!(verdict.not_checked().is_empty(), text.is_empty(), "{text}");
-    text
-}
-
-#[test]
-fn what_an_imported_sbom_came_without_is_not_judged() {
-    let mut image = image();
-    let root = |image: &Image| {
-        unjudged(image, "dockerfile", "effective_user", "users=nobody;type=denylist")
-    };
-    image.dockerfile = None;
-    assert_eq!(root(&image), "", "the scan of an SBOM file");
-    image.sbom.problems =
-        vec![Problem::info("config_missing", "", "a"), Problem::info("file_list_missing", "", "b")];
-    image.dockerfile = Some(("FROM scratch\n".into(), DockerfileMode::Guessed));
-    (image.files, image.size) = (Some(Vec::new()), Some(0));
-    assert!(root(&image).contains("its configuration or its Dockerfile"));
-    let given_only = "ports=22;type=denylist;actual_dockerfile_only=true";
-    assert_eq!(unjudged(&image, "dockerfile", "exposed_ports", given_only), "");
-    let large = "attribute=size;check=>;value=1mb";
-    assert!(unjudged(&image, "metadata", "attribute", large).contains("size"));
-    assert!(unjudged(&image, "files", "suid_or_guid_set", "").contains("imported without"));
-    given(&mut image);
-    assert_eq!(root(&image), "");
-}
-
-#[test]
-fn a_rule_on_a_checksum_says_how_to_get_it() {
-    let params = "filename=/usr/bin/sudo;checksum=00";
-    let text = unjudged(&image(), "files", "attribute_match", params);
-    assert!(text.contains("work.analyzers.package_files"), "{text}");
-    let needs = |params: &str| {
-        let document = policy(&[rule("r", "files", "attribute_match", "STOP", params)]);
-        crate::common::read(&document).needs_checksums()
-    };
-    assert!(needs(params) && !needs("filename=/usr/bin/sudo;mode=0755"));
-}
-
-/// Each rule that asks for data, and the data that nobody has. A rule that cannot be judged says what is
-/// missing and what to do, and no gate passes on it.
-#[test]
-fn data_that_nobody_has_is_no_all_clear() {
-    let no_ratings: fn(&mut Image) = |image| {
-        image.matches.as_mut().unwrap().enrichment = Enrichment::default();
-        findings(image).iter_mut().for_each(|it| {
-            (it.kev, it.epss) = (None, None);
-            it.severities.clear();
-        });
-    };
-    let nothing: fn(&mut Image) = |image| {
-        (image.ancestry, image.published, image.stigs, image.sources) = (None, None, None, None);
-        (image.previous, image.altered, image.extras) = (None, None, None);
-    };
-    for (gate, trigger, params, change, told) in [
-        ("vulnerabilities", "kev_list", "", no_ratings, "feed sync kev"),
-        (
-            "vulnerabilities",
-            "package",
-            "package_type=all;known_exploited_vulnerability=true",
-            no_ratings,
-            "feed sync kev",
-        ),
-        (
-            "vulnerabilities",
-            "package",
-            "package_type=all;known_exploited_vulnerability=false",
-            no_ratings,
-            "feed sync kev",
-        ),
-        (
-            "vulnerabilities",
-            "package",
-            "package_type=all;epss_score=0.1",
-            no_ratings,
-            "feed sync epss",
-        ),
-        (
-            "vulnerabilities",
-            "package",
-            "package_type=all;epss_percentile=0.1",
-            no_ratings,
-            "feed sync epss",
-        ),
-        (
-            "vulnerabilities",
-            "package",
-            "package_type=all;cvss_v3_base_score=9",
-            no_ratings,
-            "feed sync nvd",
-        ),
-        (
-            "vulnerabilities",
-            "package",
-            "package_type=all;cvss_v3_impact_score=5",
-            no_ratings,
-            "feed sync nvd",
-        ),
-        ("packages", "verify", "", nothing, "package_files"),
-        ("npms", "unknown_in_feeds", "", nothing, "feed driver enable npms"),
-        ("ruby_gems", "not_found_in_feed", "", nothing, "feed driver enable gems"),
-        ("ancestry", "no_ancestors_analyzed", "", nothing, "not known"),
-        ("tag_drift", "packages_added", "", nothing, "not known"),
-        ("stig", "no_stig_evaluations_available", "", nothing, "not known"),
-        ("image_source_drift", "no_related_sources", "", nothing, "not known"),
-    ] {
-        let mut image = made_for(gate, trigger);
-        change(&mut image);
-        let evaluation = image.judge(&policy(&[rule("r", gate, trigger, "STOP", params)]));
-        let place = format!("{gate}/{trigger} {params}");
-        assert_eq!(evaluation.final_action, Action::Warn, "{place}");
-        let message = &evaluation.findings[0].message;
-        assert!(
-            message.starts_with("cannot be evaluated: ") && message.contains(told),
-            "{message}"
-        );
-        let gaps = evaluation.not_checked();
-        assert!(gaps[0].message.contains(&format!("rule 'r' ({gate}/{trigger})")), "{gaps:?}");
-    }
-}
-
-/// What decides without the missing data is no gap.
-#[test]
-fn a_rating_is_only_asked_for_where_it_matters() {
-    let mut image = made_for("vulnerabilities", "package");
-    image.matches.as_mut().unwrap().enrichment = Enrichment::default();
-    findings(&mut image).iter_mut().for_each(|it| it.kev = None);
-    let judge = |params: &str| {
-        let params = format!("package_type=all;known_exploited_vulnerability=true;{params}");
-        image
-            .judge(&policy(&[rule("r", "vulnerabilities", "package", "STOP", &params)]))
-            .findings
-            .len()
-    };
-    assert_eq!(judge("severity=high"), 0, "nothing is worse");
-    assert_eq!(judge("epss_score=0.9"), 0, "a score is known, and too low");
-    assert_eq!(judge("severity=medium"), 1);
-    findings(&mut image).clear();
-    let evaluation = image.judge(&policy(&[rule("r", "vulnerabilities", "kev_list", "STOP", "")]));
-    assert_eq!(evaluation.final_action, Action::Go, "nothing is found that could be exploited");
-}
-
-/// An ancestor that the account has not got cannot be told from another.
-#[test]
-fn ancestors_whose_layers_are_unknown_are_a_gap() {
-    let mut image = image();
-    with_ancestors(&mut image);
-    image.ancestry.as_mut().unwrap().unknown = BTreeSet::from(["alpine:3".to_owned()]);
-    let document = policy(&[rule(
-        "r",
-        "ancestry",
-        "denylist_ancestor_image_tag",
-        "STOP",
-        "ancestor_tag=alpine:3,docker.io/debian:12",
-    )]);
-    let evaluation = image.judge(&document);
-    let ids: Vec<&str> = evaluation.findings.iter().map(|it| it.trigger_id.as_str()).collect();
-    assert_eq!(ids, ["ancestor+docker.io/debian:12", "evaluation_error"]);
-    assert!(evaluation.findings[1].message.contains("add that image to the account"));
-}
-
-/// The first image of a tag drifts from nothing, and all that it has is new.
-#[test]
-fn a_tag_has_a_first_image() {
-    let mut image = image();
-    image.is_first = true;
-    assert!(found(&image, "tag_drift", "packages_added", "").is_empty());
-    let params = "package_type=all;only_new=true";
-    assert_eq!(found(&image, "vulnerabilities", "package", params).len(), 4);
-}
-
-#[test]
-fn a_scratch_image_has_no_data_of_a_distribution() {
-    let mut image = image();
-    image.sbom.packages.clear();
-    image.sbom.distro = None;
-    let found = found(&image, "vulnerabilities", "vulnerability_data_unavailable", "");
-    assert!(found[0].contains("namespace: unknown"), "{found:?}");
-}
-
-#[test]
-fn conditions_of_vulnerabilities_are_all_of_them() {
-    let image = made_for("vulnerabilities", "package");
-    let count = |params: &str| {
-        found(&image, "vulnerabilities", "package", &format!("package_type=all;{params}")).len()
-    };
-    // Of the five, the vendor leaves one alone; one is fixed, exploited, scored and known since May.
-    for (params, expected) in [
-        ("vendor_only=false", 5),
-        ("vendor_only=false;fix_state=wont_fix", 1),
-        ("fix_state=fixed", 1),
-        ("fix_available=false", 3),
-        ("known_exploited_vulnerability=true", 1),
-        ("known_exploited_vulnerability=false", 3),
-        ("epss_score=0.61", 4),
-        ("epss_score=0.62", 0),
-        ("epss_percentile=0.9;epss_percentile_comparison=<", 0),
-        ("cvss_v3_base_score=9.0", 1),
-        // Nobody scored the others: that is not less than anything.
-        ("cvss_v3_base_score=9.9;cvss_v3_base_score_comparison=<", 1),
-        ("vendor_cvss_v3_base_score=10;vendor_cvss_v3_base_score_comparison=<", 0),
-        ("max_days_since_creation=30", 1),
-        ("max_days_since_creation=0", 4),
-        ("fix_available=true;max_days_since_fix=10", 1),
-        ("fix_available=true;max_days_since_fix=20", 0),
-        ("vex_status=none", 4),
-        ("vex_status=affected", 0),
-        ("package_path_exclude=/app/.*", 2),
-    ] {
-        assert_eq!(count(params), expected, "{params}");
-    }
-}
-
-/// The databases of language ecosystems rate most of what they list, and NVD is not asked then.
-#[test]
-fn a_score_by_others_counts_where_that_of_nvd_is_not_known() {
-    let mut image = image();
-    let mut score = findings(&mut image)[1].severities[0].clone();
-    score.source = "ghsa".into();
-    findings(&mut image)[2].severities = vec![score];
-    let params = "package_type=non-os;cvss_v3_base_score=9";
-    let found = found(&image, "vulnerabilities", "package", params);
-    assert!(found.len() == 1 && found[0].contains("(cvss_v3_base_score=9.8)"), "{found:?}");
-}
-
-/// What the last release had already is no news.
-#[test]
-fn only_new_packages_can_be_judged() {
-    let mut image = image();
-    let params = "package_type=all;only_new=true";
-    let message =
-        "cannot be evaluated: the last image with the same tag is not known, or not analyzed";
-    let evaluation =
-        image.judge(&policy(&[rule("r", "vulnerabilities", "package", "STOP", params)]));
-    assert_eq!(evaluation.findings[0].message, message);
-    let mut before = image.sbom.clone();
-    before.packages.retain(|package| package.name == "lodash");
-    image.previous = Some(before);
-    let found = found(&image, "vulnerabilities", "package", params);
-    assert_eq!(found.len(), 3, "{found:?}");
-    assert!(!found.iter().any(|message| message.contains("lodash")));
-}
-
-#[test]
-fn images_are_described_as_elsewhere() {
-    let mut image = image();
-    image.sbom.distro =
-        Some(Distro { id: "alpine".into(), id_like: vec![], ..image.sbom.distro.clone().unwrap() });
-    let like = "attribute=like_distro;check==;value=alpine";
-    assert_eq!(found(&image, "metadata", "attribute", like).len(), 1);
-    for line in [
-        "map[22/tcp:{}]",
-        "[22/tcp]",
-        "[22/tcp 80/tcp]",
-        "map[22/tcp:{} 80/tcp:{}]",
-        "22",
-        "80 22/tcp",
-    ] {
-        image.dockerfile = Some((format!("EXPOSE {line}\n"), DockerfileMode::Guessed));
-        let found = found(&image, "dockerfile", "exposed_ports", "ports=22;type=denylist");
-        assert_eq!(found.len(), 1, "{line}");
-        assert!(found[0].contains("(22"), "{found:?}");
-    }
-    // A version names every build of it.
-    image.sbom.packages[0].kind = PackageKind::Apk;
-    image.sbom.packages[0].version = "1.36.1-r5".into();
-    for (version, count) in [("1.36.1", 1), ("1.36.1-r5", 1), ("1.36", 0), ("1.36.1-r4", 0)] {
-        let params = format!("name=openssl;version={version}");
-        assert_eq!(found(&image, "packages", "denylist", &params).len(), count, "{version}");
-    }
 }

@@ -3,6 +3,7 @@
 mod budget;
 mod common;
 mod compare;
+mod conditions;
 mod documents;
 mod extras;
 mod gates;
@@ -11,4 +12,5 @@ mod lists;
 mod ready;
 mod reference;
 mod triggers;
+mod unjudged;
 mod verdicts;

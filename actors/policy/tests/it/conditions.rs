@@ -1,0 +1,159 @@
+//! What the parameters of rules select: packages, licences, vulnerabilities and images.
+
+use crate::common::{image, policy, rule};
+use crate::gates::{findings, found, made_for};
+use kedge_artifact::distro::Distro;
+use kedge_artifact::package::PackageKind;
+use kedge_policy::DockerfileMode;
+
+#[test]
+fn a_java_archive_goes_by_its_artifact_too() {
+    let mut image = image();
+    image.sbom.packages.truncate(1);
+    let package = &mut image.sbom.packages[0];
+    (package.kind, package.version) = (PackageKind::Java, "2.14.1".into());
+    package.name = "org.apache.logging.log4j:log4j-core".into();
+    for (trigger, params, count) in [
+        ("denylist", "name=log4j-core", 1),
+        ("denylist", "name=log4j-core;version=2.14.1", 1),
+        ("denylist", "name=org.apache.logging.log4j:log4j-core", 1),
+        ("denylist", "name=org.other:log4j-core", 0),
+        ("required_package", "name=log4j-core", 0),
+        ("metadata", "name=log4j-core", 1),
+        ("metadata", "name=log4j.*;name_comparison=like", 1),
+        ("metadata", "name=log4j-core;name_comparison=!=", 0),
+        ("metadata", "name=log4j-api;name_comparison=!=", 1),
+    ] {
+        assert_eq!(found(&image, "packages", trigger, params).len(), count, "{trigger} {params}");
+    }
+}
+
+#[test]
+fn names_of_licences_may_read_like_expressions() {
+    const CDDL: &str = "Common Development and Distribution License";
+    const LGPL: &str = "GNU Library or Lesser General Public License (LGPL)";
+    let mut image = image();
+    for (stated, trigger, wanted, count) in [
+        (CDDL.to_owned(), "denylist_exact_match", CDDL, 1),
+        (LGPL.to_uppercase(), "denylist_exact_match", LGPL, 1),
+        (format!("MIT AND ({CDDL})"), "denylist_exact_match", CDDL, 1),
+        (format!("MIT OR {CDDL}"), "denylist_exact_match", CDDL, 0),
+        (format!("{CDDL} 1.1"), "denylist_exact_match", CDDL, 0),
+        (format!("{CDDL} 1.1"), "denylist_partial_match", "Development and Distribution", 1),
+    ] {
+        image.sbom.packages[0].licenses = vec![stated.clone()];
+        let found = found(&image, "licenses", trigger, &format!("licenses={wanted}"));
+        assert_eq!(found.len(), count, "{stated}: {found:?}");
+    }
+}
+
+/// The first image of a tag drifts from nothing, and all that it has is new.
+#[test]
+fn a_tag_has_a_first_image() {
+    let mut image = image();
+    image.is_first = true;
+    assert!(found(&image, "tag_drift", "packages_added", "").is_empty());
+    let params = "package_type=all;only_new=true";
+    assert_eq!(found(&image, "vulnerabilities", "package", params).len(), 4);
+}
+
+#[test]
+fn a_scratch_image_has_no_data_of_a_distribution() {
+    let mut image = image();
+    image.sbom.packages.clear();
+    image.sbom.distro = None;
+    let found = found(&image, "vulnerabilities", "vulnerability_data_unavailable", "");
+    assert!(found[0].contains("namespace: unknown"), "{found:?}");
+}
+
+#[test]
+fn conditions_of_vulnerabilities_are_all_of_them() {
+    let image = made_for("vulnerabilities", "package");
+    let count = |params: &str| {
+        found(&image, "vulnerabilities", "package", &format!("package_type=all;{params}")).len()
+    };
+    // Of the five, the vendor leaves one alone; one is fixed, exploited, scored and known since May.
+    for (params, expected) in [
+        ("vendor_only=false", 5),
+        ("vendor_only=false;fix_state=wont_fix", 1),
+        ("fix_state=fixed", 1),
+        ("fix_available=false", 3),
+        ("known_exploited_vulnerability=true", 1),
+        ("known_exploited_vulnerability=false", 3),
+        ("epss_score=0.61", 4),
+        ("epss_score=0.62", 0),
+        ("epss_percentile=0.9;epss_percentile_comparison=<", 0),
+        ("cvss_v3_base_score=9.0", 1),
+        // Nobody scored the others: that is not less than anything.
+        ("cvss_v3_base_score=9.9;cvss_v3_base_score_comparison=<", 1),
+        ("vendor_cvss_v3_base_score=10;vendor_cvss_v3_base_score_comparison=<", 0),
+        ("max_days_since_creation=30", 1),
+        ("max_days_since_creation=0", 4),
+        ("fix_available=true;max_days_since_fix=10", 1),
+        ("fix_available=true;max_days_since_fix=20", 0),
+        ("vex_status=none", 4),
+        ("vex_status=affected", 0),
+        ("package_path_exclude=/app/.*", 2),
+    ] {
+        assert_eq!(count(params), expected, "{params}");
+    }
+}
+
+/// The databases of language ecosystems rate most of what they list, and NVD is not asked then.
+#[test]
+fn a_score_by_others_counts_where_that_of_nvd_is_not_known() {
+    let mut image = image();
+    let mut score = findings(&mut image)[1].severities[0].clone();
+    score.source = "ghsa".into();
+    findings(&mut image)[2].severities = vec![score];
+    let params = "package_type=non-os;cvss_v3_base_score=9";
+    let found = found(&image, "vulnerabilities", "package", params);
+    assert!(found.len() == 1 && found[0].contains("(cvss_v3_base_score=9.8)"), "{found:?}");
+}
+
+/// What the last release had already is no news.
+#[test]
+fn only_new_packages_can_be_judged() {
+    let mut image = image();
+    let params = "package_type=all;only_new=true";
+    let message =
+        "cannot be evaluated: the last image with the same tag is not known, or not analyzed";
+    let evaluation =
+        image.judge(&policy(&[rule("r", "vulnerabilities", "package", "STOP", params)]));
+    assert_eq!(evaluation.findings[0].message, message);
+    let mut before = image.sbom.clone();
+    before.packages.retain(|package| package.name == "lodash");
+    image.previous = Some(before);
+    let found = found(&image, "vulnerabilities", "package", params);
+    assert_eq!(found.len(), 3, "{found:?}");
+    assert!(!found.iter().any(|message| message.contains("lodash")));
+}
+
+#[test]
+fn images_are_described_as_elsewhere() {
+    let mut image = image();
+    image.sbom.distro =
+        Some(Distro { id: "alpine".into(), id_like: vec![], ..image.sbom.distro.clone().unwrap() });
+    let like = "attribute=like_distro;check==;value=alpine";
+    assert_eq!(found(&image, "metadata", "attribute", like).len(), 1);
+    for line in [
+        "map[22/tcp:{}]",
+        "[22/tcp]",
+        "[22/tcp 80/tcp]",
+        "map[22/tcp:{} 80/tcp:{}]",
+        "22",
+        "80 22/tcp",
+    ] {
+        image.dockerfile = Some((format!("EXPOSE {line}\n"), DockerfileMode::Guessed));
+        let found = found(&image, "dockerfile", "exposed_ports", "ports=22;type=denylist");
+        assert_eq!(found.len(), 1, "{line}");
+        assert!(found[0].contains("(22"), "{found:?}");
+    }
+    // A version names every build of it.
+    image.sbom.packages[0].kind = PackageKind::Apk;
+    image.sbom.packages[0].version = "1.36.1-r5".into();
+    for (version, count) in [("1.36.1", 1), ("1.36.1-r5", 1), ("1.36", 0), ("1.36.1-r4", 0)] {
+        let params = format!("name=openssl;version={version}");
+        assert_eq!(found(&image, "packages", "denylist", &params).len(), count, "{version}");
+    }
+}
