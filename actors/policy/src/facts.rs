@@ -97,6 +97,8 @@ pub struct Beside<'a> {
     pub sources: Option<&'a [Arc<Sbom>]>,
     /// The images that it was built on.
     pub ancestry: Option<&'a Ancestry>,
+    /// What its base has: the image of the account with most of its lowest layers.
+    pub base: Option<&'a Sbom>,
     /// What package registries have.
     pub published: Option<&'a Published>,
 }

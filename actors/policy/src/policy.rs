@@ -66,6 +66,8 @@ pub struct Asks {
     pub sources: bool,
     /// The images that it was built on.
     pub ancestry: bool,
+    /// What its base image has.
+    pub base: bool,
     /// What package registries have.
     pub published: bool,
 }
@@ -85,6 +87,7 @@ impl Asks {
             stigs: self.stigs || other.stigs,
             sources: self.sources || other.sources,
             ancestry: self.ancestry || other.ancestry,
+            base: self.base || other.base,
             published: self.published || other.published,
         }
     }
@@ -168,12 +171,16 @@ impl Policy {
     /// What rules ask for beside the image.
     #[must_use]
     pub fn asks(&self) -> Asks {
-        let is_new = |rule: &PolicyRule| rule.params.iter().any(|param| param.name == "only_new");
+        let has_param = |name: &str| {
+            let mut params = self.rules().flat_map(|rule| &rule.params);
+            params.any(|param| param.name.eq_ignore_ascii_case(name))
+        };
         Asks {
-            previous: self.has_gate(&["tag_drift"]) || self.rules().any(is_new),
+            previous: self.has_gate(&["tag_drift"]) || has_param("only_new"),
             stigs: self.has_gate(&["stig"]),
             sources: self.has_gate(&["image_source_drift"]),
             ancestry: self.has_gate(&["ancestry"]),
+            base: has_param("inherited_from_base"),
             published: self.has_gate(&["npms", "ruby_gems"]),
         }
     }
@@ -190,8 +197,8 @@ impl Policy {
     /// Whether a verdict may be another one tomorrow, although nothing changed but the date.
     #[must_use]
     pub fn reads_date(&self) -> bool {
-        let counts_days =
-            |rule: &PolicyRule| rule.params.iter().any(|param| param.name.starts_with("max_days"));
+        let is_age = |name: &str| name.to_ascii_lowercase().starts_with("max_days");
+        let counts_days = |rule: &PolicyRule| rule.params.iter().any(|param| is_age(&param.name));
         let mut items = self.document.allowlists.iter().flat_map(|list| &list.items);
         self.rules().any(counts_days) || items.any(|item| item.expires_on.is_some())
     }

@@ -32,6 +32,8 @@ pub(super) struct Found {
     /// The image that the tag pointed to before.
     previous: Option<Image>,
     ancestry: Option<Ancestry>,
+    /// The image with most of its lowest layers.
+    base: Option<Image>,
 }
 
 /// The same with what rules read of it.
@@ -40,6 +42,7 @@ pub(super) struct Beside {
     sources: Option<Vec<Arc<Sbom>>>,
     previous: Earlier,
     ancestry: Option<Ancestry>,
+    base: Option<Arc<Sbom>>,
     published: Option<Published>,
 }
 
@@ -60,7 +63,12 @@ impl Found {
             format!("after {} {content:?}\n", image.digest)
         });
         let ancestry = self.ancestry.iter().map(|ancestry| format!("{ancestry:?}\n"));
-        let text: String = stigs.chain(sources).chain(previous).chain(ancestry).collect();
+        let base = self.base.iter().map(|image| {
+            let content = image.result.as_ref().map(|result| result.sbom_content);
+            format!("on {} {content:?}\n", image.digest)
+        });
+        let text: String =
+            stigs.chain(sources).chain(previous).chain(ancestry).chain(base).collect();
         match text.as_str() {
             "" => text,
             text => format!("+beside.{}", &Digest::of(text.as_bytes()).hex()[..16]),
@@ -80,6 +88,7 @@ impl Beside {
             stigs: Some(&self.stigs),
             sources: self.sources.as_deref(),
             ancestry: self.ancestry.as_ref(),
+            base: self.base.as_deref(),
             published: self.published.as_ref(),
         };
         ImageFacts { previous, beside, ..facts }
@@ -115,7 +124,25 @@ impl Evaluator {
             }
             false => None,
         };
-        Ok(Found { asks, evaluations, sources, previous, ancestry })
+        let base = match asks.base {
+            true => self.base_by_layers(image).await?,
+            false => None,
+        };
+        Ok(Found { asks, evaluations, sources, previous, ancestry, base })
+    }
+
+    /// The base of an image by its layers. What an image says of its base would let it disown findings.
+    async fn base_by_layers(&self, image: &Image) -> Result<Option<Image>, Fault> {
+        let ancestors = self.results.ancestors(image).await?;
+        let proven = ancestors.iter().filter(|ancestor| ancestor.is_proven);
+        let Some(base) = proven.max_by_key(|ancestor| ancestor.layers.len()) else {
+            return Ok(None);
+        };
+        let row = self
+            .shared
+            .handle
+            .read(|view| query::image::brief(view, &image.account, &base.digest))?;
+        Ok(row.filter(|base| base.result.is_some()))
     }
 
     /// Reads what rules ask of what is beside an image.
@@ -134,8 +161,12 @@ impl Evaluator {
             true => Some(self.matcher.published(self.results.sbom(image).await?).await?),
             false => None,
         };
+        let base = match &found.base {
+            Some(base) => Some(self.results.sbom(base).await?),
+            None => None,
+        };
         let stigs = found.evaluations.iter().map(|it| it.uploaded_at).collect();
-        Ok(Beside { stigs, sources, previous, ancestry: found.ancestry, published })
+        Ok(Beside { stigs, sources, previous, ancestry: found.ancestry, base, published })
     }
 
     /// The SBOMs of the source repositories in an image.

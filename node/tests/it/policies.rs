@@ -286,3 +286,23 @@ async fn a_policy_of_all_gates_is_imported_exported_and_judged() {
     let findings = verdict["details"]["findings"].as_array().unwrap();
     assert!(findings.iter().any(|it| it["gate"] == "always"), "{verdict}");
 }
+
+/// The verdict follows when the base arrives after the image.
+#[tokio::test]
+async fn a_rule_leaves_out_the_vulnerabilities_of_the_base_image() {
+    let node = TestNode::start().await;
+    let registry = FakeRegistry::open().await;
+    node.admin.post("/v2/registries", &json!({"registry": registry.host()})).await;
+    node.sync_feeds().await;
+    let app = registry.push("app", "1", &debian_layers().layer(&[("app/one", b"1")]).build());
+    let digest = node.analyse(&app).await["image_digest"].as_str().unwrap().to_owned();
+    let params = json!([{"name": "package_type", "value": "os"},
+        {"name": "inherited_from_base", "value": "false"}]);
+    node.admin.post("/v2/policies", &stops("own", "vulnerabilities", "package", &params)).await;
+    let path = format!("/v2/images/{digest}/check?tag={app}&policy_id=own");
+    let check = async || node.admin.get(&path).await.json()["evaluations"][0].clone();
+    assert_eq!(check().await["final_action"], "stop");
+    node.analyse(&registry.push("base", "1", &debian())).await;
+    let verdict = check().await;
+    assert_eq!(verdict["status"], "pass", "{verdict}");
+}

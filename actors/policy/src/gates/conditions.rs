@@ -145,9 +145,31 @@ pub(super) const PARAMS: &[Param] = &[
         "true",
         Validator::Boolean,
     ),
+    optional(
+        "inherited_from_base",
+        "Only vulnerabilities in packages that the base image has, or has not, in the same version.",
+        "false",
+        Validator::Boolean,
+    ),
 ];
 
 const VEX_STATES: &[&str] = &["none", "affected", "under_investigation", "fixed", "not_affected"];
+
+/// Names and versions of packages.
+type Packages<'a> = HashSet<(&'a str, &'a str)>;
+
+/// What `inherited_from_base` asks for. Without a base all that an image has counts as its own.
+fn inherited<'a>(rule: &Rule<'a>) -> Result<Option<(bool, Packages<'a>)>, CannotEvaluate> {
+    let Some(wanted) = rule.params.flag("inherited_from_base") else { return Ok(None) };
+    let base = rule.facts.beside.base;
+    if wanted && base.is_none() {
+        return Err(CannotEvaluate::because(
+            "the base image is not known: add it to the account, and check the image there",
+        ));
+    }
+    let packages = base.into_iter().flat_map(|sbom| &sbom.packages);
+    Ok(Some((wanted, packages.map(|it| (it.name.as_str(), it.version.as_str())).collect())))
+}
 
 /// What a rule asks for, read once.
 pub(super) struct Wanted<'a> {
@@ -164,7 +186,9 @@ pub(super) struct Wanted<'a> {
     fix_states: Vec<&'static str>,
     vex_states: Vec<&'static str>,
     /// Names and versions of the packages that the last image had.
-    known: Option<HashSet<(&'a str, &'a str)>>,
+    known: Option<Packages<'a>>,
+    /// Whether packages must be among those of the base image, and the names and versions of these.
+    inherited: Option<(bool, Packages<'a>)>,
 }
 
 impl<'a> Wanted<'a> {
@@ -193,6 +217,7 @@ impl<'a> Wanted<'a> {
             fix_states: params.words("fix_state"),
             vex_states: params.words("vex_status"),
             known: known.map(|all| all.map(|it| (it.name.as_str(), it.version.as_str())).collect()),
+            inherited: inherited(rule)?,
         })
     }
 
@@ -214,6 +239,7 @@ impl<'a> Wanted<'a> {
                 finding.vex.as_ref().map_or("none", |it| it.status.as_str()),
             )
             && self.known.as_ref().is_none_or(|known| !known.contains(&package))
+            && self.inherited.as_ref().is_none_or(|(is_in, base)| base.contains(&package) == *is_in)
             && !excluded()
     }
 

@@ -46,6 +46,7 @@ pub(crate) struct Image {
     pub(crate) stigs: Option<Vec<Timestamp>>,
     pub(crate) sources: Option<Vec<Arc<Sbom>>>,
     pub(crate) ancestry: Option<Ancestry>,
+    pub(crate) base: Option<Sbom>,
     pub(crate) published: Option<Published>,
     pub(crate) dockerfile: Option<(String, DockerfileMode)>,
     pub(crate) size: Option<u64>,
@@ -244,6 +245,7 @@ pub(crate) fn image() -> Image {
         stigs: None,
         sources: None,
         ancestry: None,
+        base: None,
         published: None,
         dockerfile: Some((
             "FROM debian:12\n# note\nRUN apt-get update \\\n    && true\nEXPOSE 22/tcp 80\nUSER app\n"
@@ -342,6 +344,7 @@ impl Image {
                 stigs: self.stigs.as_deref(),
                 sources: self.sources.as_deref(),
                 ancestry: self.ancestry.as_ref(),
+                base: self.base.as_ref(),
                 published: self.published.as_ref(),
             },
             dockerfile: self

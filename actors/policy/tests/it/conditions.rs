@@ -1,10 +1,10 @@
 //! What the parameters of rules select: packages, licences, vulnerabilities and images.
 
-use crate::common::{image, policy, rule};
+use crate::common::{image, policy, read, rule};
 use crate::gates::{findings, found, made_for};
 use kedge_artifact::distro::Distro;
 use kedge_artifact::package::PackageKind;
-use kedge_policy::DockerfileMode;
+use kedge_policy::{DockerfileMode, Policy};
 
 #[test]
 fn a_java_archive_goes_by_its_artifact_too() {
@@ -156,4 +156,30 @@ fn images_are_described_as_elsewhere() {
         let params = format!("name=openssl;version={version}");
         assert_eq!(found(&image, "packages", "denylist", &params).len(), count, "{version}");
     }
+}
+
+#[test]
+fn vulnerabilities_of_the_base_image_are_told_from_those_of_the_image() {
+    let mut image = image();
+    let own = "package_type=all;inherited_from_base=false";
+    let inherited = "package_type=all;inherited_from_base=true";
+    assert_eq!(found(&image, "vulnerabilities", "package", own).len(), 4, "without a base");
+    let mut base = image.sbom.clone();
+    // The image has another version of openssl than its base.
+    base.packages[0].version = "0.9".into();
+    image.base = Some(base);
+    let theirs = found(&image, "vulnerabilities", "package", inherited);
+    assert!(theirs.len() == 1 && theirs[0].contains("lodash"), "{theirs:?}");
+    let ours = found(&image, "vulnerabilities", "package", own);
+    assert!(ours.len() == 3 && !ours.contains(&theirs[0]), "{ours:?}");
+}
+
+/// Else a rule would lack its data, or a verdict would be kept beyond its day.
+#[test]
+fn parameters_in_capitals_ask_for_the_same() {
+    let params =
+        "package_type=all;Only_New=true;INHERITED_FROM_BASE=false;MAX_DAYS_SINCE_CREATION=7";
+    let document = policy(&[rule("r", "vulnerabilities", "package", "STOP", params)]);
+    let policy = Policy::new(read(&document));
+    assert!(policy.asks().previous && policy.asks().base && policy.reads_date());
 }

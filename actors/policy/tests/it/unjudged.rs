@@ -109,6 +109,13 @@ fn data_that_nobody_has_is_no_all_clear() {
             no_ratings,
             "feed sync nvd",
         ),
+        (
+            "vulnerabilities",
+            "package",
+            "package_type=all;inherited_from_base=true",
+            nothing,
+            "add it to the account",
+        ),
         ("packages", "verify", "", nothing, "package_files"),
         ("npms", "unknown_in_feeds", "", nothing, "feed driver enable npms"),
         ("ruby_gems", "not_found_in_feed", "", nothing, "feed driver enable gems"),
