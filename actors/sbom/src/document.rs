@@ -1,9 +1,11 @@
 //! What reading a document gives beside the SBOM, and what writing one costs.
 
 use crate::Format;
+use kedge_artifact::digest::Digest;
 use kedge_artifact::package::PackageId;
 use kedge_artifact::sbom::Sbom;
 use kedge_artifact::time::Timestamp;
+use kedge_sha256::Sha256;
 use serde::{Deserialize, Serialize};
 use std::collections::HashSet;
 
@@ -15,9 +17,28 @@ pub struct DocumentInfo {
     /// When the image was made, by its configuration. The beginning of 1970 stands in when it
     /// does not say: a clock would make every document different.
     pub created: Option<Timestamp>,
+    /// What serial number and namespace are made of, see [`DocumentInfo::of_stored`]. Without it
+    /// they follow from the SBOM as this program writes it.
+    pub digest: Option<Digest>,
 }
 
 impl DocumentInfo {
+    /// For the SBOM that is read from the native document `stored`. Its numbers follow from those
+    /// bytes, so they stay when later programs know more fields.
+    #[must_use]
+    pub fn of_stored(stored: &[u8], name: String, created: Option<Timestamp>) -> Self {
+        let info = Self { name, created, digest: None };
+        let mut hash = Sha256::new();
+        hash.update(stored);
+        Self { digest: Some(info.digest_after(hash)), ..info }
+    }
+
+    /// Completes the hash of a native document with name and time.
+    pub(super) fn digest_after(&self, mut hash: Sha256) -> Digest {
+        hash.update(format!("\0{}\0{}", self.name, self.created_text()));
+        Digest::from_bytes(hash.finalize())
+    }
+
     /// Whether the time is a known one.
     pub(super) fn is_dated(&self) -> bool {
         self.created.is_some_and(|time| time != Timestamp(0))

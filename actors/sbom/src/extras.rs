@@ -168,12 +168,14 @@ impl Header {
 
 /// Digest of everything that goes into a document; the source of its serial number or namespace.
 pub(super) fn content_digest(sbom: &Sbom, info: &DocumentInfo) -> Digest {
+    if let Some(digest) = info.digest {
+        return digest;
+    }
     let mut writer = BufWriter::new(Hashed(Sha256::new()));
     let written = serde_json::to_writer(&mut writer, sbom).map_err(io::Error::from);
     let hash = written.and_then(|()| writer.into_inner().map_err(io::Error::from));
-    let Hashed(mut hash) = hash.expect("plain data with string keys becomes JSON");
-    hash.update(format!("\0{}\0{}", info.name, info.created_text()));
-    Digest::from_bytes(hash.finalize())
+    let Hashed(hash) = hash.expect("plain data with string keys becomes JSON");
+    info.digest_after(hash)
 }
 
 /// Hashes what is written, without holding it.

@@ -297,7 +297,7 @@ pub(crate) fn join(session: &Session, args: &MergeArgs) -> Result<Exit, Failure>
         merge(&documents).map_err(|error| Failure::error(&error).code("sbom_unmergeable"))?;
     // The whole is as new as its newest part.
     let created = documents.iter().filter_map(|document| document.info.created).max();
-    let info = DocumentInfo { name: args.name.clone(), created };
+    let info = DocumentInfo { name: args.name.clone(), created, digest: None };
     emit(session, &merged.sbom, &info, &args.output)?;
     if let Some(path) = &args.provenance {
         let by_id: BTreeMap<_, _> = merged.provenance.iter().collect();

@@ -54,13 +54,17 @@ impl App {
             SbomFormat::Spdx => Format::SPDX,
         };
         let sbom = self.system().results().sbom(&image).await?;
-        let config = self.system().results().config_bytes(&image).await?;
+        let info = self.document_info(&image).await?;
         // Tens of thousands of packages take a while to write.
-        crate::blocking(move || {
-            let info = DocumentInfo { name: name(&image), created: created(&config) };
-            write(&sbom, format, &info)
-        })
-        .await
+        crate::blocking(move || write(&sbom, format, &info)).await
+    }
+
+    /// Name, time and number of the documents of an image.
+    async fn document_info(&self, image: &Image) -> Result<DocumentInfo, AppError> {
+        let stored = self.system().results().sbom_bytes(image).await?;
+        let config = self.system().results().config_bytes(image).await?;
+        let name = name(image);
+        crate::blocking(move || DocumentInfo::of_stored(&stored, name, created(&config))).await
     }
 }
 
@@ -78,9 +82,8 @@ impl App {
     ) -> Result<Vec<u8>, AppError> {
         let report = self.vulnerabilities(identity, digest, selection).await?;
         let sbom = self.system().results().sbom(&report.image).await?;
-        let config = self.system().results().config_bytes(&report.image).await?;
+        let info = self.document_info(&report.image).await?;
         crate::blocking(move || {
-            let info = DocumentInfo { name: name(&report.image), created: created(&config) };
             let all = &report.matches.findings;
             let findings: Vec<_> = report.chosen.iter().map(|chosen| &all[chosen.index]).collect();
             match is_xml {

@@ -112,8 +112,10 @@ impl App {
             SbomFormat::CycloneDx => Format::CYCLONEDX,
             SbomFormat::Spdx => Format::SPDX,
         };
-        let info = DocumentInfo { name: source.name.to_string(), created: None };
-        crate::blocking(move || write(&sbom, format, &info)).await
+        let stored = self.system().results().sbom_bytes(&source.as_image()).await?;
+        let name = source.name.to_string();
+        crate::blocking(move || write(&sbom, format, &DocumentInfo::of_stored(&stored, name, None)))
+            .await
     }
 
     /// Its vulnerabilities against the advisory data in use.

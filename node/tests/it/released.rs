@@ -154,3 +154,34 @@ async fn a_released_backup_answers_as_its_node_did() {
         node.stop().await;
     }
 }
+
+/// The numbers are those that the released programs answer for these folders.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_released_sbom_keeps_its_serial_number_and_namespace() {
+    let image = "sha256:64500a47be9ff88112e1dce50f9d4c15ff59225e353582f31577f2a70655b14f";
+    for (release, serial, namespace) in [
+        (
+            "64abca0",
+            "urn:uuid:08736bcb-5bfe-525e-a298-e5e7858d65fd",
+            "2b793ecc24f2b810603127e6e2e23a26a89feb14726aafd6285951a4c72b0b32",
+        ),
+        (
+            "1843c07",
+            "urn:uuid:5405ba9e-58a5-5023-b0ab-db27456836db",
+            "2c6e9d3fa1a89de291a8f29cc1beb9c4e7ce18e07463ea396cf3abcd4c7b0d21",
+        ),
+    ] {
+        let (_dir, data) = unpack(release, "alone");
+        let mut node = TestNode::start_with(|config| {
+            config.data_dir = data;
+            config.cluster.listen = String::new();
+        })
+        .await;
+        let cyclonedx = node.admin.get(&format!("/v2/images/{image}/sboms/cyclonedx-json")).await;
+        assert_eq!(cyclonedx.json()["serialNumber"], serial, "{release}");
+        let spdx = node.admin.get(&format!("/v2/images/{image}/sboms/spdx-json")).await;
+        let namespace = format!("https://github.com/kedge-sec/kedge/spdx/{namespace}");
+        assert_eq!(spdx.json()["documentNamespace"], namespace, "{release}");
+        node.stop().await;
+    }
+}

@@ -194,8 +194,12 @@ fn serial_numbers_depend_on_the_content() {
     };
     let first = serial(&sbom, &info());
     assert_ne!(first, serial(&sbom, &DocumentInfo::default()));
+    let stored = write(&sbom, Format::Native, &info());
+    let stored = DocumentInfo::of_stored(&stored, info().name, info().created);
+    assert_eq!(first, serial(&sbom, &stored), "the same number with a node and without");
     sbom.packages.pop();
     assert_ne!(first, serial(&sbom, &info()));
+    assert_eq!(first, serial(&sbom, &stored), "what was stored counts, however it is read");
 }
 
 #[test]

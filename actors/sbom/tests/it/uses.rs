@@ -43,8 +43,11 @@ fn losses_are_told() {
 #[test]
 fn merging_keeps_one_of_each_and_says_where_from() {
     let named = |name: &str| {
-        let bytes =
-            write(&sample(), Format::CYCLONEDX, &DocumentInfo { name: name.into(), created: None });
+        let bytes = write(
+            &sample(),
+            Format::CYCLONEDX,
+            &DocumentInfo { name: name.into(), ..DocumentInfo::default() },
+        );
         read_document(&bytes).unwrap()
     };
     let mut other = named("b");

@@ -206,7 +206,7 @@ pub(crate) async fn open(
     let kind = if analysis.config.is_some() { "image" } else { "directory" };
     Ok(Content {
         tag: tag_inside(&spec).await,
-        info: DocumentInfo { name: name.clone(), created },
+        info: DocumentInfo { name: name.clone(), created, digest: None },
         name,
         kind,
         sbom: analysis.analysis.sbom.clone(),
@@ -249,7 +249,7 @@ fn is_sbom(path: &Path) -> bool {
 
 fn document(path: &Path, name: &str) -> Result<Content, Failure> {
     let sbom = read_sbom(path)?;
-    let info = DocumentInfo { name: name.to_owned(), created: None };
+    let info = DocumentInfo { name: name.to_owned(), created: None, digest: None };
     let (name, notes) = (name.to_owned(), Vec::new());
     Ok(Content { name, tag: None, kind: "sbom", sbom, info, analysis: None, notes })
 }

@@ -181,7 +181,8 @@ impl App {
             format.parse().map_err(|error| AppError::invalid(format!("format: {error}")))?;
         let (composition, merged) = self.application_packages(identity, names).await?;
         let name = format!("{}:{}", composition.application.name, composition.version.name);
-        let info = DocumentInfo { name, created: Some(composition.version.created_at) };
+        let info =
+            DocumentInfo { name, created: Some(composition.version.created_at), digest: None };
         let written = crate::blocking(move || write(&merged.sbom, format, &info)).await?;
         Ok((format.media_type(), written))
     }
@@ -298,7 +299,7 @@ fn document(name: String, sbom: &Sbom) -> Document {
     Document {
         format: Format::Native,
         sbom: sbom.clone(),
-        info: DocumentInfo { name, created: None },
+        info: DocumentInfo { name, created: None, digest: None },
         dated: true,
         related: true,
         named: Default::default(),
