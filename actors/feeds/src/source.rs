@@ -213,7 +213,8 @@ pub const GIVEN: Source = Source {
     default_enabled: false,
 };
 
-/// Every driver, in the order in which a generation holds them.
+/// Every driver, in the order in which a generation holds them and the API lists them. A new one
+/// comes last, so that the others keep their places.
 pub const SOURCES: &[Source] = &[
     languages::OSV,
     languages::GOVULNDB,
@@ -318,6 +319,13 @@ impl Source {
 mod tests {
     use super::*;
     use std::collections::BTreeSet;
+
+    #[test]
+    fn released_drivers_keep_their_places() {
+        for (index, name) in [(15, "sles"), (16, "opensuse"), (31, "eol"), (33, "npms")] {
+            assert_eq!(SOURCES[index].name, name, "a new driver comes last");
+        }
+    }
 
     #[test]
     fn names_are_unique_and_paths_stay_below_the_base() {
