@@ -354,7 +354,8 @@ impl App {
     ///
     /// # Errors
     /// 400 without a password for a change that can send the stored one to another server, 403, 404,
-    /// 406 when the credentials do not work, 409 when the body names another registry.
+    /// 406 when the credentials do not work, 409 when the body names another registry or the
+    /// password that is to stay changed meanwhile.
     pub async fn update_registry(
         &self,
         identity: &Identity,
@@ -391,13 +392,16 @@ impl App {
             name: input.name.filter(|name| !name.is_empty()).unwrap_or(stored.name.clone()),
             kind,
             user,
-            sealed_password: None,
+            // The one that is checked here. With `None`, a password that somebody else stores meanwhile
+            // would be kept, behind the proxy and certificates of this change.
+            sealed_password: Some(stored.sealed_password.clone()),
             verify_tls: input.verify_tls.unwrap_or(stored.verify_tls),
             create: false,
         };
         let (user, verify_tls) = (stored.user.as_str(), stored.verify_tls);
         let was = Access { kind: stored.kind, user, verify_tls, reach: &old };
-        if input.password.is_none() && !stored.sealed_password.is_empty() {
+        let is_kept = input.password.is_none();
+        if is_kept && !stored.sealed_password.is_empty() {
             check_kept_password(&access(&entry, &reach), &was)?;
         }
         let password = match input.password {
@@ -417,6 +421,14 @@ impl App {
         self.check_identity_access(identity, (&entry, &password), &reach, Some(was))?;
         let pass =
             if validate { self.check_candidate(&entry, &password, &reach).await? } else { None };
+        if is_kept {
+            // Trying a login takes a while, and a newer password must not be replaced by the older one.
+            let now = self.stored_registry(identity, name)?;
+            if now.is_some_and(|now| now.row.sealed_password != stored.sealed_password) {
+                let text = "the password of the registry was changed meanwhile; try again";
+                return Err(Rejection::new(RejectionCode::VersionConflict, text).into());
+            }
+        }
         self.put_registry(identity, entry, reach, pass).await
     }
 

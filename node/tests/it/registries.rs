@@ -5,6 +5,7 @@ use kedge_testkit::node::{PASSWORD, TestNode};
 use kedge_testkit::registry::FakeRegistry;
 use reqwest::StatusCode;
 use serde_json::json;
+use tokio::net::{TcpListener, TcpStream};
 
 #[tokio::test]
 async fn credentials_are_checked_when_they_are_added() {
@@ -152,6 +153,40 @@ async fn a_stored_password_goes_to_no_new_server() {
         assert_eq!(node.admin.put(path, &with_password).await.status, StatusCode::OK, "{field}");
         assert_eq!(node.admin.put(path, &change).await.status, StatusCode::OK, "{field} unchanged");
     }
+}
+
+#[tokio::test]
+async fn a_password_that_is_stored_during_an_update_gets_none_of_its_servers() {
+    let node = TestNode::start().await;
+    let registry = FakeRegistry::open().await;
+    // In front of the registry: it answers when the test lets it.
+    let front = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let host = front.local_addr().unwrap().to_string();
+    let entry = json!({"registry": host, "registry_verify": false});
+    let added = node.admin.post("/v2/registries?validate=false", &entry).await;
+    assert_eq!(added.status, StatusCode::OK, "{}", added.text);
+    let path = format!("/v2/registries/{host}");
+    let change = json!({"registry": host, "registry_token_hosts": ["127.0.0.1:3"]});
+    let login = json!({"registry": host, "registry_user": "bob", "registry_pass": "secret"});
+    let meanwhile = async {
+        let (mut asking, _) = front.accept().await.unwrap();
+        let stored = node.admin.put(&format!("{path}?validate=false"), &login).await;
+        assert_eq!(stored.status, StatusCode::OK, "{}", stored.text);
+        tokio::spawn(async move {
+            loop {
+                let mut asked = TcpStream::connect(registry.host()).await.unwrap();
+                tokio::spawn(async move {
+                    tokio::io::copy_bidirectional(&mut asking, &mut asked).await
+                });
+                let Ok((next, _)) = front.accept().await else { break };
+                asking = next;
+            }
+        });
+    };
+    let (refused, ()) = tokio::join!(node.admin.put(&path, &change), meanwhile);
+    assert_eq!(refused.status, StatusCode::CONFLICT, "{}", refused.text);
+    let kept = node.admin.get(&path).await.text;
+    assert!(kept.contains("bob") && !kept.contains("\"127.0.0.1:3\""), "{kept}");
 }
 
 #[tokio::test]
