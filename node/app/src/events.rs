@@ -13,7 +13,7 @@ use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_policy::pattern::wildcard;
 use kedge_state::query;
-use kedge_state::row::StateError;
+use kedge_state::query::event::Borrowed;
 
 /// Which events.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -54,6 +54,8 @@ fn event_not_found() -> AppError {
 /// A filter, read.
 struct Wanted {
     filter: EventFilter,
+    /// The pattern for types.
+    kind: Option<String>,
     level: Option<EventLevel>,
     since: Option<Timestamp>,
     before: Option<Timestamp>,
@@ -72,31 +74,30 @@ impl Wanted {
         };
         let since = read_time("since", &filter.since)?;
         let before = read_time("before", &filter.before)?;
-        Ok(Self { level: level.transpose()?, since, before, filter })
+        let kind = filter.kind.as_ref().map(|kind| format!("{kind}*"));
+        Ok(Self { kind, level: level.transpose()?, since, before, filter })
     }
 
-    fn keeps(&self, event: &EventRecord) -> bool {
+    fn keeps(&self, event: &Borrowed<'_>) -> bool {
         let is = |wanted: &Option<String>, text: &str| {
             wanted.as_deref().is_none_or(|wanted| wanted == text)
         };
-        let kind = self.filter.kind.as_deref();
-        is(&self.filter.service, &event.service)
-            && is(&self.filter.node, &event.node.to_string())
-            && kind.is_none_or(|kind| wildcard(&format!("{kind}*"), &event.kind))
-            && is(&self.filter.resource_kind, &event.resource_kind)
-            && is(&self.filter.resource_id, &event.resource_id)
+        is(&self.filter.service, event.service)
+            && self.filter.node.as_ref().is_none_or(|node| *node == event.node.to_string())
+            && self.kind.as_deref().is_none_or(|kind| wildcard(kind, event.kind))
+            && is(&self.filter.resource_kind, event.resource_kind)
+            && is(&self.filter.resource_id, event.resource_id)
             && self.level.is_none_or(|level| event.level == level)
             && self.since.is_none_or(|since| event.at > since)
             && self.before.is_none_or(|before| event.at < before)
     }
 }
 
-fn cut_page(events: Vec<EventRecord>, page: Option<u32>, limit: Option<u32>) -> EventPage {
+/// The number of a page, how many events come before it, and how many it has at most.
+fn bounds(page: Option<u32>, limit: Option<u32>) -> (u32, usize, usize) {
     let page = page.unwrap_or(1).max(1);
     let limit = limit.map_or(EVENTS_PAGE_MAX, |limit| limit as usize).clamp(1, EVENTS_PAGE_MAX);
-    let start = (page as usize - 1).saturating_mul(limit);
-    let more = events.len() > start.saturating_add(limit);
-    EventPage { events: events.into_iter().skip(start).take(limit).collect(), page, more }
+    (page, (page as usize - 1).saturating_mul(limit), limit)
 }
 
 impl App {
@@ -113,19 +114,24 @@ impl App {
     ) -> Result<EventPage, AppError> {
         self.allow(identity, Permission::ListEvents)?;
         let wanted = Wanted::read(filter)?;
-        Ok(cut_page(self.wanted_events(identity, wanted).await?, page, limit))
+        let (page, skipped, limit) = bounds(page, limit);
+        // One more tells whether there is another page.
+        let mut events = self.wanted_events(identity, wanted, (skipped, limit + 1)).await?;
+        let more = events.len() > limit;
+        events.truncate(limit);
+        Ok(EventPage { events, page, more })
     }
 
     async fn wanted_events(
         &self,
         identity: &Identity,
         wanted: Wanted,
+        part: (usize, usize),
     ) -> Result<Vec<EventRecord>, AppError> {
         let account = identity.account.clone();
         let events = self.read_blocking(move |handle| {
-            let mut events = handle.read(|view| query::event::list(view, &account))?;
-            events.retain(|event| wanted.keeps(event));
-            Ok::<_, StateError>(events)
+            let keeps = |event: &Borrowed<'_>| wanted.keeps(event);
+            handle.read(|view| query::event::find(view, &account, &keeps, part))
         });
         events.await
     }
@@ -163,7 +169,7 @@ impl App {
     ) -> Result<Vec<String>, AppError> {
         self.allow(identity, Permission::DeleteEvents)?;
         let wanted = Wanted::read(filter)?;
-        let events = self.wanted_events(identity, wanted).await?;
+        let events = self.wanted_events(identity, wanted, (0, usize::MAX)).await?;
         let ids: Vec<String> = events.into_iter().map(|event| event.id).collect();
         let mut removed = Vec::with_capacity(ids.len());
         for batch in ids.chunks(PAGE_ROWS_MAX) {
@@ -191,18 +197,18 @@ mod tests {
     use super::*;
     use kedge_model::tokens::NodeId;
 
-    fn event(number: i64, kind: &str, level: EventLevel) -> EventRecord {
-        EventRecord {
-            id: format!("{number:016x}"),
+    fn event(number: i64, kind: &str, level: EventLevel) -> Borrowed<'_> {
+        Borrowed {
+            id: "",
             at: Timestamp(number * 1000),
-            account: "a".into(),
-            kind: kind.into(),
+            account: "a",
+            kind,
             level,
-            resource_kind: "image_digest".into(),
-            resource_id: "x".into(),
-            message: String::new(),
+            resource_kind: "image_digest",
+            resource_id: "x",
+            message: "",
             details: Vec::new(),
-            service: "analyzer".into(),
+            service: "analyzer",
             node: NodeId(1),
         }
     }
@@ -241,14 +247,10 @@ mod tests {
     }
 
     #[test]
-    fn pages_are_bounded_and_say_whether_there_is_more() {
-        let events = |count| (0..count).map(|n| event(n, "a.b.c", EventLevel::Info)).collect();
-        let page = cut_page(events(250), None, None);
-        assert_eq!((page.events.len(), page.page, page.more), (100, 1, true));
-        let page = cut_page(events(250), Some(3), Some(1_000_000));
-        assert_eq!((page.events.len(), page.more), (50, false));
-        let page = cut_page(events(250), Some(u32::MAX), Some(0));
-        assert_eq!((page.events.len(), page.more), (0, false));
-        assert!(!cut_page(events(100), Some(0), None).more);
+    fn pages_are_bounded() {
+        assert_eq!(bounds(None, None), (1, 0, 100));
+        assert_eq!(bounds(Some(3), Some(1_000_000)), (3, 200, 100));
+        assert_eq!(bounds(Some(u32::MAX), Some(0)), (u32::MAX, u32::MAX as usize - 1, 1));
+        assert_eq!(bounds(Some(0), Some(7)), (1, 0, 7));
     }
 }

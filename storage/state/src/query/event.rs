@@ -1,9 +1,43 @@
 //! Events.
 
 use crate::row::{self, StateError, at};
-use kedge_model::event::EventRecord;
-use kedge_model::tokens::AccountName;
-use kedge_storage::kv::View;
+use kedge_artifact::time::Timestamp;
+use kedge_model::event::{EventLevel, EventRecord};
+use kedge_model::tokens::{AccountName, NodeId};
+use kedge_storage::kv::{View, prefix_end};
+use serde::Deserialize;
+
+/// Rows read from the store at a time: about as many as the longest page of events.
+const ROWS_AT_A_TIME: usize = 128;
+
+/// An [`EventRecord`] in the bytes of its row, to choose by without a copy. The fields are the same, in
+/// the same order.
+#[derive(Debug, Deserialize)]
+pub struct Borrowed<'a> {
+    /// Unique and ordered by time.
+    pub id: &'a str,
+    /// When.
+    pub at: Timestamp,
+    /// In whose account.
+    pub account: &'a str,
+    /// Its type.
+    pub kind: &'a str,
+    /// How bad.
+    pub level: EventLevel,
+    /// The type of what it is about.
+    pub resource_kind: &'a str,
+    /// Which one.
+    pub resource_id: &'a str,
+    /// One line.
+    pub message: &'a str,
+    /// Further facts.
+    #[serde(borrow)]
+    pub details: Vec<(&'a str, &'a str)>,
+    /// Part of the product that caused it.
+    pub service: &'a str,
+    /// The node that proposed it.
+    pub node: NodeId,
+}
 
 /// The key of an event, from its id; `None` when the text is not an id.
 #[must_use]
@@ -36,4 +70,105 @@ pub fn get(
 /// When the store fails.
 pub fn list(view: &dyn View, account: &AccountName) -> Result<Vec<EventRecord>, StateError> {
     row::all(view, &at::events(account))
+}
+
+/// The events of an account that `keeps` wants, newest first: at most `limit`, after the first `skipped`
+/// of them. Reading ends with the last one.
+///
+/// # Errors
+/// When the store fails.
+pub fn find(
+    view: &dyn View,
+    account: &AccountName,
+    keeps: &dyn Fn(&Borrowed<'_>) -> bool,
+    (mut skipped, limit): (usize, usize),
+) -> Result<Vec<EventRecord>, StateError> {
+    let mut start = at::events(account).build();
+    let end = prefix_end(&start);
+    let mut found = Vec::new();
+    while found.len() < limit {
+        let rows = view.range(&start, end.as_deref(), false, ROWS_AT_A_TIME)?;
+        let Some((last, _)) = rows.last() else { break };
+        // The smallest key after it.
+        start = [&last[..], &[0]].concat();
+        for (_, bytes) in &rows {
+            if found.len() == limit {
+                break;
+            }
+            if !keeps(&row::decode_borrowing::<EventRecord, Borrowed<'_>>(bytes)?) {
+                continue;
+            }
+            match skipped.checked_sub(1) {
+                Some(rest) => skipped = rest,
+                None => found.push(row::decode::<EventRecord>(bytes)?),
+            }
+        }
+    }
+    Ok(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kedge_storage::kv::{KvError, Page, Value};
+    use std::cell::Cell;
+
+    /// Rows in order, and how many were given out.
+    struct Counted(Page, Cell<usize>);
+
+    impl View for Counted {
+        fn get(&self, key: &[u8]) -> Result<Option<Value>, KvError> {
+            Ok(self.0.iter().find(|row| row.0[..] == *key).map(|row| row.1.clone()))
+        }
+
+        fn range(
+            &self,
+            start: &[u8],
+            end: Option<&[u8]>,
+            _: bool,
+            limit: usize,
+        ) -> Result<Page, KvError> {
+            let is_inside = |key: &[u8]| key >= start && end.is_none_or(|end| key < end);
+            let page: Page =
+                self.0.iter().filter(|row| is_inside(&row.0)).take(limit).cloned().collect();
+            self.1.set(self.1.get() + page.len());
+            Ok(page)
+        }
+    }
+
+    fn event(number: u64) -> EventRecord {
+        EventRecord {
+            id: format!("{number:016x}"),
+            at: Timestamp(5),
+            account: "a".into(),
+            kind: "a.b.c".into(),
+            level: if number.is_multiple_of(100) { EventLevel::Error } else { EventLevel::Info },
+            resource_kind: "policy".into(),
+            resource_id: "p".into(),
+            message: "changed".into(),
+            details: vec![("by".into(), "ann".into())],
+            service: "catalog".into(),
+            node: NodeId(7),
+        }
+    }
+
+    #[test]
+    fn reading_ends_with_the_page() {
+        let account = AccountName::from("a");
+        let stored = |number: u64| {
+            let key = at::events(&account).newest_first(number).build();
+            (key, row::encode(&event(number)).unwrap().into())
+        };
+        let view = Counted((1..=1000).rev().map(stored).collect(), Cell::new(0));
+        assert_eq!(find(&view, &account, &|_| true, (2, 2)).unwrap(), [event(998), event(997)]);
+        assert_eq!(view.1.get(), ROWS_AT_A_TIME);
+        let is_error = |event: &Borrowed<'_>| {
+            let texts = [event.kind, event.resource_kind, event.resource_id, event.service];
+            assert_eq!((texts, event.node), (["a.b.c", "policy", "p", "catalog"], NodeId(7)));
+            event.level == EventLevel::Error
+        };
+        assert_eq!(find(&view, &account, &is_error, (8, 5)).unwrap(), [event(200), event(100)]);
+        let all = find(&view, &account, &|_| true, (0, usize::MAX)).unwrap();
+        assert_eq!(all, list(&view, &account).unwrap());
+    }
 }
