@@ -25,6 +25,7 @@ use kedge_policy::compare::{Compared, Comparison};
 use kedge_policy::facts::Previous;
 use kedge_policy::{Asks, Dockerfile, DockerfileMode, ImageFacts, ImageName, Policy};
 use kedge_state::query;
+use kedge_state::query::account::AccountKey;
 use kedge_storage::kv::View;
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -102,7 +103,7 @@ pub(super) struct Previews {
 }
 
 /// Account and both documents.
-type Key = (AccountName, Digest, Digest);
+type Key = (AccountKey, Digest, Digest);
 
 impl Default for Previews {
     fn default() -> Self {
@@ -171,7 +172,8 @@ impl Evaluator {
         is_further: bool,
     ) -> Result<Arc<Preview>, Fault> {
         let before = self.policy(account, with).await?;
-        let key = (account.clone(), before.document, document);
+        let owner = self.shared.handle.read(|view| query::account::key(view, account))?;
+        let key = (owner, before.document, document);
         let known = self.previews.recent.get(&key).filter(|_| is_further);
         if let Some(known) = known {
             return Ok(known);

@@ -12,6 +12,7 @@ use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::tokens::AccountName;
 use kedge_policy::default::default_policy;
 use kedge_state::query;
+use kedge_state::query::account::AccountKey;
 
 fn account_not_found() -> AppError {
     // The contract fixes this text.
@@ -81,6 +82,11 @@ impl App {
     pub(crate) async fn existing_account(&self, name: &AccountName) -> Result<Account, AppError> {
         let found = self.handle().read(|view| query::account::get(view, name));
         found?.ok_or_else(account_not_found)
+    }
+
+    /// The key of what this node remembers for an account.
+    pub(crate) fn account_key(&self, name: &AccountName) -> Result<AccountKey, AppError> {
+        Ok(self.handle().read(|view| query::account::key(view, name))?)
     }
 
     /// Makes an account with the default policy, active.

@@ -10,7 +10,7 @@ use crate::limits::{CHANGES_KEPT_MAX, FOLLOWER_INTERVAL, FOLLOWERS_MAX};
 use crate::logins::Credentials;
 use crate::{App, Inner};
 use kedge_artifact::digest::Digest;
-use kedge_cluster::Change;
+use kedge_cluster::{Change, Handle};
 use kedge_model::event::{Event, Followed};
 use kedge_model::image::AnalysisState;
 use kedge_model::job::Job;
@@ -18,6 +18,7 @@ use kedge_model::permission::Permission;
 use kedge_model::progress::Progress;
 use kedge_model::tokens::{AccountName, JobId};
 use kedge_state::query;
+use kedge_state::query::account::AccountKey;
 use parking_lot::Mutex;
 use std::collections::{HashMap, VecDeque};
 use std::net::IpAddr;
@@ -29,9 +30,9 @@ use tokio::time::Instant;
 /// Something that happened, as it is kept.
 #[derive(Debug, Clone)]
 enum Kept {
-    Image(AccountName, Digest),
-    Job(AccountName, JobId),
-    Analysis(Arc<Progress>),
+    Image(AccountKey, Digest),
+    Job(AccountKey, JobId),
+    Analysis(AccountKey, Arc<Progress>),
     Data,
     Missed,
 }
@@ -83,12 +84,12 @@ impl Default for Journal {
 impl Changes {
     fn add(&mut self, index: u64, change: Kept) {
         match &change {
-            Kept::Analysis(progress) => {
+            Kept::Analysis(_, progress) => {
                 let key = (progress.account.clone(), progress.digest);
                 self.running.insert(key, Arc::clone(progress));
             }
             Kept::Image(account, digest) => {
-                self.running.remove(&(account.clone(), *digest));
+                self.running.remove(&(account.name.clone(), *digest));
             }
             Kept::Missed => self.running.clear(),
             Kept::Job(..) | Kept::Data => {}
@@ -144,7 +145,7 @@ pub(crate) fn run(inner: &Arc<Inner>) {
             let change = changes.recv().await;
             let Some(inner) = known.upgrade() else { return };
             let (index, kept) = match change {
-                Ok(Change { index, event }) => (index, kept(event)),
+                Ok(Change { index, event }) => (index, kept(inner.system.handle(), event)),
                 Err(RecvError::Lagged(_)) => (last, Some(Kept::Missed)),
                 Err(RecvError::Closed) => return,
             };
@@ -156,13 +157,19 @@ pub(crate) fn run(inner: &Arc<Inner>) {
     });
 }
 
-fn kept(event: Option<Event>) -> Option<Kept> {
+fn kept(handle: &Handle, event: Option<Event>) -> Option<Kept> {
+    let key = |name: &AccountName| handle.read(|view| query::account::key(view, name));
     match event {
         None => Some(Kept::Missed),
-        Some(Event::ImageChanged { account, digest }) => Some(Kept::Image(account, digest)),
-        Some(Event::Followed(Followed::Job(account, job))) => Some(Kept::Job(account, job)),
+        Some(Event::ImageChanged { account, digest }) => {
+            Some(key(&account).map_or(Kept::Missed, |key| Kept::Image(key, digest)))
+        }
+        Some(Event::Followed(Followed::Job(account, job))) => {
+            Some(key(&account).map_or(Kept::Missed, |key| Kept::Job(key, job)))
+        }
         Some(Event::Followed(Followed::Analysis(progress))) => {
-            Some(Kept::Analysis(Arc::new(*progress)))
+            let owner = key(&progress.account);
+            Some(owner.map_or(Kept::Missed, |key| Kept::Analysis(key, Arc::new(*progress))))
         }
         Some(Event::GenerationActivated) => Some(Kept::Data),
         Some(Event::JobReady(_) | Event::Recorded | Event::ClusterChanged) => None,
@@ -173,6 +180,8 @@ fn kept(event: Option<Event>) -> Option<Kept> {
 pub struct Follower {
     app: App,
     identity: Identity,
+    /// What happened in an earlier account of its name is not told.
+    account: AccountKey,
     login: (Credentials, Option<IpAddr>),
     /// How many changes they heard of.
     heard: u64,
@@ -197,6 +206,7 @@ impl App {
         after: Option<u64>,
     ) -> Result<Follower, AppError> {
         self.allow(&identity, Permission::ListImages)?;
+        let account = self.account_key(&identity.account)?;
         let journal = &self.inner.journal;
         let place = Arc::clone(&journal.room).try_acquire_owned().map_err(|_| {
             let text = format!("{FOLLOWERS_MAX} clients follow this node (FOLLOWERS_MAX)");
@@ -220,6 +230,7 @@ impl App {
             caller_changes: self.handle().caller_changes(),
             app: self.clone(),
             identity,
+            account,
             login,
             heard,
             first,
@@ -286,7 +297,8 @@ impl Follower {
         }
         self.caller_changes = changes;
         // Who cannot be checked is let go: they come back.
-        self.app.is_still_in(&self.identity, &self.login).await.unwrap_or(false)
+        let is_same = self.app.account_key(&self.account.name).is_ok_and(|now| now == self.account);
+        is_same && self.app.is_still_in(&self.identity, &self.login).await.unwrap_or(false)
     }
 
     /// The next change, whomever it concerns.
@@ -304,11 +316,11 @@ impl Follower {
 
     /// How it is now, if it concerns the account. What cannot be read is told by the next change.
     fn news(&self, kept: Kept) -> Option<News> {
-        let (app, own) = (&self.app, &self.identity.account);
+        let (app, own) = (&self.app, &self.account);
         match kept {
             Kept::Image(account, digest) if account == *own => {
                 let image =
-                    app.handle().read(|view| query::image::brief(view, &account, &digest)).ok()?;
+                    app.handle().read(|view| query::image::brief(view, &own.name, &digest)).ok()?;
                 Some(News::Image(digest, image.map(|image| image.analysis)))
             }
             Kept::Job(account, id) if account == *own => {
@@ -316,8 +328,8 @@ impl Follower {
                 let job = app.handle().read(|view| query::job::get(view, id)).ok()??;
                 Some(News::Job(Box::new(job)))
             }
-            Kept::Analysis(progress) if progress.account == *own => Some(News::Analysis(progress)),
-            Kept::Image(..) | Kept::Job(..) | Kept::Analysis(_) => None,
+            Kept::Analysis(account, progress) if account == *own => Some(News::Analysis(progress)),
+            Kept::Image(..) | Kept::Job(..) | Kept::Analysis(..) => None,
             Kept::Data => Some(News::Data),
             Kept::Missed => Some(News::Missed),
         }

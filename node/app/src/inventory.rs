@@ -24,6 +24,7 @@ use kedge_model::limits::INVENTORY_PARTS_MAX;
 use kedge_model::permission::Permission;
 use kedge_model::tokens::AccountName;
 use kedge_state::inventory as state;
+use kedge_state::query::account::AccountKey;
 use quick_cache::sync::Cache;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -37,7 +38,7 @@ pub(crate) struct Documents {
     /// They never change.
     documents: Cache<Digest, Arc<Document>>,
     /// Containers by image, and when they were counted.
-    counts: Cache<AccountName, (Instant, Arc<running::Counts>)>,
+    counts: Cache<AccountKey, (Instant, Arc<running::Counts>)>,
 }
 
 impl Default for Documents {

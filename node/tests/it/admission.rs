@@ -1,5 +1,6 @@
 //! Admission: what a Kubernetes API server asks, and what it is told.
 
+use crate::stream::Stream;
 use kedge_testkit::image::{Image, ImageBuilder, debian, debian_layers};
 use kedge_testkit::node::{Answer, TestNode};
 use kedge_testkit::registry::FakeRegistry;
@@ -249,4 +250,63 @@ async fn an_audit_allows_and_records_what_it_would_block() {
     let events = "/v2/events?event_type=user.admission.allowed";
     let events = node.admin.until(events, |events| events["results"][0].is_object()).await;
     assert!(events.to_string().contains("audit, would block: policy strict"), "{events}");
+}
+
+/// Makes the account `team` as soon as the name is free, with a webhook; answers the path of that.
+async fn new_team(node: &TestNode) -> String {
+    let made = node.admin.until_answer(
+        |admin| async move { admin.post("/v2/accounts", &json!({"name": "team"})).await },
+        |answer| answer.status == StatusCode::OK,
+    );
+    made.await;
+    let body = json!({"rules": [{"name": "emergency", "labels": ["incident=*"], "mode": "breakglass"},
+        {"name": "all", "mode": "analysis"}], "unmatched": "block"});
+    let made = node.admin.acting_in("team").put("/kedge/v1/admission/prod", &body).await;
+    made.json()["path"].as_str().unwrap().to_owned()
+}
+
+#[tokio::test]
+async fn a_new_account_gets_nothing_of_a_deleted_one_with_its_name() {
+    let node = TestNode::start().await;
+    let (team, registry) = (node.admin.acting_in("team"), FakeRegistry::open().await);
+    let (entry, image) = (json!({"registry": registry.host()}), harmless());
+    let name = registry.push("shop/private", "1", &image);
+    let digest = image.manifest.digest.as_str();
+    let mut emergency = pod(&name);
+    emergency["metadata"]["labels"] = json!({"incident": "4711"});
+    let is_told = |events: &Value| events.to_string().contains("emergency");
+
+    let path = new_team(&node).await;
+    team.post("/v2/registries?validate=false", &entry).await;
+    let mut stream = Stream::open_in(&node, "team", "", None).await;
+    assert_eq!(answer(&node, &path, &pod(&name)).await["allowed"], true);
+    let begun = stream.until(|kind, _| kind == "image").await;
+    drop(stream);
+    answer(&node, &path, &emergency).await;
+    team.until("/v2/events?event_type=user.admission.", is_told).await;
+    let policy = team.get("/v2/policies").await.json()[0]["policy_id"].clone();
+    let first = team.post("/kedge/v1/policies/preview", &json!({"policy_id": policy})).await;
+    assert_eq!(first.json()["looked_at"]["images"], 1, "{}", first.text);
+    node.admin.put("/v2/accounts/team/state", &json!({"state": "disabled"})).await;
+    assert!(node.admin.delete("/v2/accounts/team").await.status.is_success());
+
+    let path = new_team(&node).await;
+    // `MQ` is the place after the first change.
+    let further = json!({"policy_id": policy, "after": "MQ"});
+    let further = team.post("/kedge/v1/policies/preview", &further).await;
+    assert_eq!(further.json()["looked_at"]["images"], 0, "{}", further.text);
+    // This one has not added the registry.
+    answer(&node, &path, &pod(&format!("{}/shop/private@{digest}", registry.host()))).await;
+    assert_eq!(team.get("/v2/images").await.json()["items"], json!([]));
+    answer(&node, &path, &emergency).await;
+    team.until("/v2/events?event_type=user.admission.", is_told).await;
+
+    let mut stream = Stream::open_in(&node, "team", &format!("?after={begun}"), None).await;
+    team.post("/v2/registries?validate=false", &entry).await;
+    answer(&node, &path, &pod(&registry.push("shop/own", "1", &debian()))).await;
+    let is_own = |kind: &str, data: &Value| {
+        assert!(!data.to_string().contains(digest), "{kind}: {data}");
+        kind == "image"
+    };
+    stream.until(is_own).await;
 }

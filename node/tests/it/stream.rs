@@ -18,14 +18,27 @@ async fn registry(client: &Client) -> FakeRegistry {
 }
 
 /// Events as they come.
-struct Stream {
+pub(crate) struct Stream {
     answer: Response,
     text: String,
 }
 
 impl Stream {
     async fn open(node: &TestNode, query: &str, cookie: Option<&str>) -> Self {
+        Self::open_in(node, "admin", query, cookie).await
+    }
+
+    pub(crate) async fn open_in(
+        node: &TestNode,
+        account: &str,
+        query: &str,
+        cookie: Option<&str>,
+    ) -> Self {
         let request = reqwest::Client::new().get(format!("{}{PATH}{query}", node.admin.base()));
+        let request = match account {
+            "admin" => request,
+            other => request.header("x-anchore-account", other),
+        };
         let request = match cookie {
             Some(cookie) => request.header("cookie", cookie),
             None => request.basic_auth("admin", Some(PASSWORD)),
@@ -58,7 +71,7 @@ impl Stream {
     }
 
     /// Passes events over until one is met.
-    async fn until(&mut self, met: impl Fn(&str, &Value) -> bool) -> String {
+    pub(crate) async fn until(&mut self, met: impl Fn(&str, &Value) -> bool) -> String {
         loop {
             let (id, name, data) = self.next().await.expect("it goes on");
             if met(&name, &data) {

@@ -3,6 +3,7 @@
 use crate::Inner;
 use crate::admission::change;
 use crate::limits::{DECISION_INTERVAL, DECISION_TOLD, DECISIONS_KNOWN_MAX, DECISIONS_WAITING_MAX};
+use kedge_artifact::time::Timestamp;
 use kedge_model::admission::{Change, Decision};
 use kedge_model::limits::DECISIONS_MAX;
 use kedge_model::tokens::Caller;
@@ -25,10 +26,12 @@ impl Default for Decisions {
 }
 
 impl Decisions {
-    /// Takes a decision. Kubernetes repeats what was refused, and asks for each replica.
-    pub(super) fn note(&self, decision: Decision) {
+    /// Takes a decision. Kubernetes repeats what was refused, and asks for each replica. `created_at`
+    /// is that of the webhook: names of webhooks and accounts are given again.
+    pub(super) fn note(&self, decision: Decision, created_at: Timestamp) {
         let Decision { account, webhook, answer, subject, reason, .. } = &decision;
-        let parts = [&account.0, webhook, answer.as_str(), subject, reason];
+        let created_at = created_at.0.to_string();
+        let parts: [&str; 6] = [&account.0, webhook, &created_at, answer.as_str(), subject, reason];
         let key = crate::keys::hash(&parts.join("\0"));
         let now = Instant::now();
         if self.known.get(&key).is_some_and(|told| now < told + DECISION_TOLD) {

@@ -14,12 +14,13 @@ use kedge_model::command::AddImage;
 use kedge_model::image::{AnalysisState, Image};
 use kedge_model::tokens::{AccountName, Caller};
 use kedge_state::query;
+use kedge_state::query::account::AccountKey;
 use quick_cache::sync::Cache;
 use std::sync::Arc;
 use tokio::time::timeout;
 
 /// The images of a digest, as their registry said: that never changes.
-pub(super) struct Indexes(Cache<(AccountName, Digest), Arc<Vec<ResolvedImage>>>);
+pub(super) struct Indexes(Cache<(AccountKey, Digest), Arc<Vec<ResolvedImage>>>);
 
 impl Default for Indexes {
     fn default() -> Self {
@@ -138,13 +139,13 @@ impl App {
         reference: Reference,
         digest: Digest,
     ) -> Result<Arc<Vec<ResolvedImage>>, AppError> {
-        let key = (account.clone(), digest);
+        let key = (self.account_key(account)?, digest);
         if let Some(known) = self.inner.admission.indexes.0.get(&key) {
             return Ok(known);
         }
         let app = self.clone();
         let asking = tokio::spawn(async move {
-            let asking = app.resolve_all(&key.0, &reference);
+            let asking = app.resolve_all(&key.0.name, &reference);
             let asking = app.inner.admission.indexes.0.get_or_insert_async(&key, asking);
             timeout(ADMISSION_WAIT, asking).await
         });

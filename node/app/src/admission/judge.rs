@@ -13,6 +13,7 @@ use kedge_model::tokens::AccountName;
 use kedge_policy::Action;
 use kedge_policy::pattern::wildcard;
 use kedge_state::query;
+use kedge_state::query::account::AccountKey;
 use quick_cache::sync::Cache;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
@@ -62,7 +63,7 @@ struct Seen {
 /// What was found out and does not change, or not at once.
 pub(crate) struct Names {
     /// Digests of tags, and when they were asked for.
-    tags: Cache<(AccountName, String), (Digest, Instant)>,
+    tags: Cache<(AccountKey, String), (Digest, Instant)>,
     /// What verdicts say, by their documents.
     told: Cache<Digest, Arc<Told>>,
     /// Held by who finds out what a policy says: all replicas ask at the same time.
@@ -300,7 +301,7 @@ impl App {
             return Ok(digest);
         }
         let names = &self.inner.admission.names;
-        let key = (account.clone(), reference.to_string());
+        let key = (self.account_key(account)?, reference.to_string());
         if let Some((digest, at)) = names.tags.get(&key)
             && at.elapsed() < TAG_TRUSTED
         {

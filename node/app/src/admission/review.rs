@@ -172,7 +172,8 @@ impl App {
             reviewed.warnings.clear();
         }
         if !is_dry_run && (!is_pinning || reviewed.outcome == Outcome::Block) {
-            self.inner.admission.decisions.note(decision(&webhook, &workload, &judged, &reviewed));
+            let decision = decision(&webhook, &workload, &judged, &reviewed);
+            self.inner.admission.decisions.note(decision, webhook.created_at);
         }
         Ok(reviewed)
     }

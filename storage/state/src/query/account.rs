@@ -1,6 +1,7 @@
 //! Accounts and users.
 
 use crate::row::{self, StateError, at};
+use kedge_artifact::time::Timestamp;
 use kedge_model::account::{Account, User};
 use kedge_model::tokens::AccountName;
 use kedge_storage::keyspaces::{Key, KeyReader, Keyspace};
@@ -12,6 +13,25 @@ use kedge_storage::kv::View;
 /// When the store fails.
 pub fn get(view: &dyn View, name: &AccountName) -> Result<Option<Account>, StateError> {
     row::get(view, at::account(name))
+}
+
+/// An account as the key of what a node remembers. Its name is not enough: after a deletion, that is
+/// given again.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct AccountKey {
+    /// Its name.
+    pub name: AccountName,
+    /// When it was made; `None` when no account has the name.
+    pub created_at: Option<Timestamp>,
+}
+
+/// The key of the account that has this name now.
+///
+/// # Errors
+/// When the store fails.
+pub fn key(view: &dyn View, name: &AccountName) -> Result<AccountKey, StateError> {
+    let created_at = get(view, name)?.map(|account| account.created_at);
+    Ok(AccountKey { name: name.clone(), created_at })
 }
 
 /// All accounts, by name.
