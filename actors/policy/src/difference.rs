@@ -1,6 +1,7 @@
 //! What is different in two documents, part by part.
 
 use crate::document::{PolicyDocument, PolicyRule};
+use crate::sboms;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -9,8 +10,8 @@ use std::collections::BTreeMap;
 pub struct Difference {
     /// `added`, `removed` or `changed`.
     pub change: &'static str,
-    /// Which part: `rule`, `allowlist item`, `mapping`, `allowed image`, `denied image`, `order of
-    /// mappings`.
+    /// Which part: `rule`, `allowlist item`, `mapping`, `source mapping`, `SBOM mapping`, `allowed image`,
+    /// `denied image`, or `order of` one kind of mappings.
     pub part: &'static str,
     /// Its id, with that of the rule set or allowlist.
     pub id: String,
@@ -25,10 +26,12 @@ type Read = fn(&PolicyDocument) -> Parts;
 #[must_use]
 pub fn difference(before: &PolicyDocument, after: &PolicyDocument) -> Vec<Difference> {
     let mut found = Vec::new();
-    let parts: [(&'static str, Read); 5] = [
+    let parts: [(&'static str, Read); 7] = [
         ("rule", rules),
         ("allowlist item", items),
         ("mapping", mappings),
+        ("source mapping", source_mappings),
+        ("SBOM mapping", sbom_mappings),
         ("allowed image", |document| images(&document.allowlisted_images)),
         ("denied image", |document| images(&document.denylisted_images)),
     ];
@@ -36,19 +39,28 @@ pub fn difference(before: &PolicyDocument, after: &PolicyDocument) -> Vec<Differ
         compare(part, &of(before), &of(after), &mut found);
     }
     // The first mapping that fits decides.
-    let order = |document: &PolicyDocument| -> Vec<String> {
-        document.mappings.iter().map(|mapping| mapping.id.clone()).collect()
-    };
-    let (old, new) = (order(before), order(after));
-    let kept = |all: &[String], other: &[String]| -> Vec<String> {
-        all.iter().filter(|id| other.contains(id)).cloned().collect()
-    };
-    if kept(&old, &new) != kept(&new, &old) {
-        let text = format!("{} -> {}", old.join(", "), new.join(", "));
-        let id = String::new();
-        found.push(Difference { change: "changed", part: "order of mappings", id, text });
+    for ((part, old), (_, new)) in orders(before).into_iter().zip(orders(after)) {
+        if kept(&old, &new) != kept(&new, &old) {
+            let text = format!("{} -> {}", old.join(", "), new.join(", "));
+            found.push(Difference { change: "changed", part, id: String::new(), text });
+        }
     }
     found
+}
+
+/// The ids of each kind of mappings, in their order.
+fn orders(document: &PolicyDocument) -> [(&'static str, Vec<String>); 3] {
+    let images = document.mappings.iter().map(|it| it.id.clone());
+    let sources = document.source_mappings.iter().map(|it| it.id.clone());
+    [
+        ("order of mappings", images.collect()),
+        ("order of source mappings", sources.collect()),
+        ("order of SBOM mappings", sboms::mappings(document).map(|(_, it)| it.id).collect()),
+    ]
+}
+
+fn kept<'a>(all: &'a [String], other: &[String]) -> Vec<&'a String> {
+    all.iter().filter(|id| other.contains(id)).collect()
 }
 
 /// What each part says, by its id. Parts that share one are told apart by their place.
@@ -110,9 +122,26 @@ fn items(document: &PolicyDocument) -> Parts {
 fn mappings(document: &PolicyDocument) -> Parts {
     collect(document.mappings.iter().map(|it| {
         let image = format!("{}/{}:{}", it.registry, it.repository, it.image.value);
-        let (sets, lists) = (it.rule_set_ids.join(","), it.allowlist_ids.join(","));
-        (it.id.clone(), format!("{image} rule sets {sets} allowlists {lists}"))
+        (it.id.clone(), mapped(&image, &it.rule_set_ids, &it.allowlist_ids))
     }))
+}
+
+fn source_mappings(document: &PolicyDocument) -> Parts {
+    collect(document.source_mappings.iter().map(|it| {
+        let source = format!("{}/{}", it.host, it.repository);
+        (it.id.clone(), mapped(&source, &it.rule_set_ids, &it.allowlist_ids))
+    }))
+}
+
+fn sbom_mappings(document: &PolicyDocument) -> Parts {
+    collect(sboms::mappings(document).map(|(_, it)| {
+        let text = mapped(&it.patterns().join("@"), &it.rule_set_ids, &it.allowlist_ids);
+        (it.id, text)
+    }))
+}
+
+fn mapped(subject: &str, sets: &[String], lists: &[String]) -> String {
+    format!("{subject} rule sets {} allowlists {}", sets.join(","), lists.join(","))
 }
 
 fn images(rules: &[crate::document::ImageSelectionRule]) -> Parts {

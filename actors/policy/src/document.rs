@@ -28,7 +28,7 @@ pub struct PolicyDocument {
     /// The same for source repositories.
     #[serde(default)]
     pub source_mappings: Vec<SourceMappingRule>,
-    /// The same for SBOMs that were imported; kept, not evaluated.
+    /// The same for SBOMs of no image and no repository, by `sbom_name` and `sbom_version`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sbom_mappings: Vec<serde_json::Value>,
     /// Images that always pass.

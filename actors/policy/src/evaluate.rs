@@ -74,20 +74,23 @@ pub fn evaluate_within(
 
 /// Judges a source repository by the mapping that fits its host and name. Its facts are those of an
 /// image `HOST/REPOSITORY:REVISION`; gates that ask for more than packages and vulnerabilities say that
-/// they cannot be evaluated.
+/// they cannot be evaluated. Without a host it is an SBOM `NAME:VERSION`, and `sbom_mappings` go first.
 #[must_use]
 pub fn evaluate_source(
     policy: &Policy,
     facts: &ImageFacts<'_>,
     now: Timestamp,
 ) -> (Evaluation, Option<SourceMappingRule>) {
+    let narrowed = crate::sboms::policy_for(policy, facts);
+    let artifact = if narrowed.is_some() { ArtifactType::Sbom } else { ArtifactType::Source };
+    let policy = narrowed.as_ref().unwrap_or(policy);
     let document = policy.document();
     let chosen = policy.usable.as_ref().and_then(|_| policy.select_source(facts));
     let mapping = chosen.and_then(|index| document.source_mappings.get(index));
     let rules = mapping.map(|it| Mapped {
         rule_sets: &it.rule_set_ids,
         allowlists: &it.allowlist_ids,
-        artifact: ArtifactType::Source,
+        artifact,
     });
     let Judged { action, findings, problems, unjudged } =
         judge(Budget::default(), policy, rules, facts, now);

@@ -34,6 +34,7 @@ mod items;
 mod license;
 mod mapping;
 mod params;
+mod sboms;
 mod sink;
 
 pub use compare::Comparison;

@@ -5,7 +5,6 @@ use crate::document::{
     AllowlistItem, ImageRef, ImageSelectionRule, PolicyDocument, PolicyRule, RuleParam, VERSION,
 };
 use crate::evaluation::Action;
-use crate::first;
 use crate::gates::{EOL_GATES, Gate, State, Trigger, Validator, find};
 use crate::items::{flaw_of_name, is_vulnerability_id};
 use crate::limits::{
@@ -13,6 +12,7 @@ use crate::limits::{
     POLICY_BYTES_MAX, RULES_MAX, TEXT_BYTES_MAX, VALIDATION_PROBLEMS_MAX,
 };
 use crate::pattern::Expressions;
+use crate::{first, sboms};
 use kedge_artifact::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -58,7 +58,7 @@ pub fn parse(
     let is_first = first::is_first(json);
     let read = || match is_first {
         true => serde_json::from_value(first::convert(serde_json::from_slice(json)?)),
-        false => serde_json::from_slice(json),
+        false => sboms::read(json),
     };
     let document: PolicyDocument =
         read().map_err(|error| single("InvalidDocumentError", error.to_string()))?;
@@ -108,6 +108,9 @@ fn examine(document: &PolicyDocument, mut report: Report) -> Vec<ValidationProbl
         }
     }
     check_references(document, &mut report);
+    for (class, place, message) in sboms::flaws(document) {
+        report.warn(class, place, message);
+    }
     report.finish()
 }
 

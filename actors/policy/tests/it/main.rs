@@ -11,6 +11,7 @@ mod ids;
 mod lists;
 mod ready;
 mod reference;
+mod sboms;
 mod triggers;
 mod unjudged;
 mod verdicts;

@@ -138,7 +138,7 @@ pub struct Policy {
     /// The same for source repositories.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_mappings: Option<Vec<SourceMappingRule>>,
-    /// The same for SBOMs that were imported; kept, not evaluated.
+    /// The same for SBOMs of no image and no repository, by `sbom_name` and `sbom_version`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<Object>>)]
     pub sbom_mappings: Option<Vec<serde_json::Value>>,

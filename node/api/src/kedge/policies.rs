@@ -106,7 +106,8 @@ pub struct PolicyChanges {
 pub struct PolicyChange {
     /// `added`, `removed` or `changed`.
     pub change: String,
-    /// `rule`, `allowlist item`, `mapping`, `allowed image`, `denied image`, `order of mappings`.
+    /// `rule`, `allowlist item`, `mapping`, `source mapping`, `SBOM mapping`, `allowed image`, `denied image`,
+    /// or `order of` one kind of mappings.
     pub part: String,
     /// Its id, with that of the rule set or allowlist.
     pub id: String,

@@ -1,0 +1,128 @@
+//! `sbom_mappings`: which rules judge an SBOM that is of no image and no repository, by its name and
+//! version.
+//!
+//! Stored documents may have anything in this list. So a mistake in it, or in a rule set that only it
+//! names, is a warning for the document, and stops only the SBOMs that are mapped so.
+
+use crate::document::{PolicyDocument, SourceMappingRule};
+use crate::facts::ImageFacts;
+use crate::limits::OBJECTS_MAX;
+use crate::pattern::Expressions;
+use crate::policy::Policy;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use std::collections::HashSet;
+
+/// An element of `sbom_mappings`.
+#[derive(Deserialize)]
+pub(crate) struct Mapping {
+    #[serde(default)]
+    pub(crate) id: String,
+    #[serde(default)]
+    name: String,
+    description: Option<String>,
+    sbom_name: Option<String>,
+    sbom_version: Option<String>,
+    pub(crate) rule_set_ids: Vec<String>,
+    #[serde(default)]
+    pub(crate) allowlist_ids: Vec<String>,
+}
+
+impl Mapping {
+    /// The patterns of name and version; one that is left out fits all.
+    pub(crate) fn patterns(&self) -> [&str; 2] {
+        [&self.sbom_name, &self.sbom_version].map(|pattern| pattern.as_deref().unwrap_or("*"))
+    }
+}
+
+/// The mappings that can be read, with their places in the list.
+pub(crate) fn mappings(document: &PolicyDocument) -> impl Iterator<Item = (usize, Mapping)> {
+    let all = document.sbom_mappings.iter().enumerate().take(OBJECTS_MAX);
+    all.filter_map(|(index, value)| Some((index, Mapping::deserialize(value).ok()?)))
+}
+
+/// Reads a document of version 2. One that has `sbom_mappings` in the place of `mappings` is for SBOMs
+/// alone, and so are its rule sets unless they say otherwise.
+pub(crate) fn read(bytes: &[u8]) -> Result<PolicyDocument, serde_json::Error> {
+    let error = match serde_json::from_slice(bytes) {
+        Ok(document) => return Ok(document),
+        Err(error) => error,
+    };
+    let Ok(Value::Object(mut members)) = serde_json::from_slice::<Value>(bytes) else {
+        return Err(error);
+    };
+    if members.contains_key("mappings") || !members.contains_key("sbom_mappings") {
+        return Err(error);
+    }
+    members.insert("mappings".to_owned(), json!([]));
+    if let Some(Value::Array(sets)) = members.get_mut("rule_sets") {
+        for set in sets.iter_mut().filter_map(Value::as_object_mut) {
+            set.entry("artifact_type").or_insert_with(|| json!("sbom"));
+        }
+    }
+    serde_json::from_value(Value::Object(members))
+}
+
+/// Class, place and message of each mistake in the mappings.
+pub(crate) fn flaws(document: &PolicyDocument) -> Vec<(&'static str, String, String)> {
+    let sets: HashSet<&String> = document.rule_sets.iter().map(|set| &set.id).collect();
+    let lists: HashSet<&String> = document.allowlists.iter().map(|list| &list.id).collect();
+    let expressions = Expressions::default();
+    let flaw = |value: &Value| {
+        let unused = |why: String| {
+            let why: String = why.chars().take(200).collect();
+            ("ParameterValueInvalidError", format!("{why}; the mapping fits no SBOM"))
+        };
+        let mapping = match Mapping::deserialize(value) {
+            Ok(mapping) => mapping,
+            Err(error) => return Some(unused(error.to_string())),
+        };
+        let patterns = mapping.patterns();
+        if let Some(why) = patterns.into_iter().find_map(|text| expressions.pattern(text).err()) {
+            return Some(unused(why));
+        }
+        let is_whole = mapping.rule_set_ids.iter().all(|id| sets.contains(id))
+            && mapping.allowlist_ids.iter().all(|id| lists.contains(id));
+        let message = "a rule set or allowlist is not there; the SBOMs that it fits are stopped";
+        (!is_whole).then(|| ("ReferencedObjectNotFoundError", message.to_owned()))
+    };
+    let placed = |(index, value): (usize, &Value)| {
+        flaw(value).map(|(class, message)| (class, format!("sbom_mappings[{index}]"), message))
+    };
+    let too_many = (document.sbom_mappings.len() > OBJECTS_MAX).then(|| {
+        let message = format!("only the first {OBJECTS_MAX} are used (OBJECTS_MAX)");
+        ("LimitExceededWarning", "sbom_mappings".to_owned(), message)
+    });
+    let used = document.sbom_mappings.iter().enumerate().take(OBJECTS_MAX);
+    too_many.into_iter().chain(used.filter_map(placed)).collect()
+}
+
+/// The policy with the first mapping that fits an SBOM as its only source mapping, so that what this names
+/// is validated and judged like the rules for repositories. `None` for a repository, which has a host, and
+/// when no mapping fits.
+pub(crate) fn policy_for(policy: &Policy, facts: &ImageFacts<'_>) -> Option<Policy> {
+    if !facts.registry.is_empty() || policy.usable.is_none() {
+        return None;
+    }
+    let matches = |pattern: &str, text: &str| {
+        policy.expressions.pattern(pattern).is_ok_and(|pattern| pattern.matches(text))
+    };
+    let (index, mapping) = mappings(policy.document()).find(|(_, mapping)| {
+        let [name, version] = mapping.patterns();
+        matches(name, facts.repository) && matches(version, facts.tag)
+    })?;
+    let repository = mapping.patterns()[0].to_owned();
+    let Mapping { id, name, description, rule_set_ids, allowlist_ids, .. } = mapping;
+    let host = String::new();
+    let rule =
+        SourceMappingRule { id, name, allowlist_ids, rule_set_ids, host, repository, description };
+    let mut document = policy.document().clone();
+    document.source_mappings = vec![rule];
+    document.sbom_mappings.clear();
+    let mut narrowed = Policy::new(document);
+    let place = format!("sbom_mappings[{index}]");
+    for problem in &mut narrowed.problems {
+        problem.details = problem.details.replace("source_mappings[0]", &place);
+    }
+    Some(narrowed)
+}
