@@ -25,3 +25,7 @@ pub(crate) const PAGES_MAX: u32 = 1000;
 
 /// How long a credential helper may take: some ask a server, and some a person.
 pub(crate) const HELPER_PATIENCE: std::time::Duration = std::time::Duration::from_secs(60);
+
+/// Users of one kind of integration in an account for whom a name is found: one for each cluster, and
+/// each is a request.
+pub(crate) const INTEGRATION_USERS_MAX: u32 = 1000;

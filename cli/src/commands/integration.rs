@@ -2,6 +2,7 @@
 
 use crate::Session;
 use crate::exit::{Exit, Failure};
+use crate::limits::INTEGRATION_USERS_MAX;
 use crate::text;
 use clap::{Args, Subcommand, ValueEnum};
 use kedge_api::anchore::accounts::{Account, AccountCreationRequest};
@@ -15,6 +16,12 @@ Examples:
   kedgectl integration create ci --in team-a             a user named pipeline-team-a
   kedgectl integration create harbor                     in an account of its own, named harbor
   kedgectl integration create kubernetes --until 30d";
+
+/// Anchore's admission controller allows what no selector matches, and finds its login by the user's name.
+const SELECTORS: &str = concat!(
+    r#"[{"Selector": {"ResourceType": "image", "SelectorValueRegex": ".*"}, "#,
+    r#""Mode": "policy", "PolicyReference": {"Username": "_api_key"}}]"#
+);
 
 /// Connect other programs
 #[derive(Debug, Subcommand)]
@@ -70,13 +77,15 @@ impl Kind {
             Self::Kubernetes => format!(
                 "# anchore-k8s-inventory.yaml of anchore/k8s-inventory has\n\
                  anchore:\n  url: {url}\n  account: \"{account}\"\n  user: _api_key\n  \
-                 password: {key}\n\n\
+                 password: {key}\n\
+                 # and the cluster's name in kubeconfig.cluster: reports without one are refused\n\n\
                  # config.json of anchore/kubernetes-admission-controller has\n\
-                 #   \"anchoreEndpoint\": \"{url}\"\n# and credentials.json is\n\
+                 #   \"anchoreEndpoint\": \"{url}\"\n\
+                 #   \"policySelectors\": {SELECTORS}\n# and credentials.json is\n\
                  {{\"users\": [{{\"username\": \"_api_key\", \"password\": \"{key}\"}}]}}\n"
             ),
             Self::Ecs => format!(
-                "# ~/.anchore-ecs-inventory/config.yaml of anchore/ecs-inventory\n\
+                "# ~/.anchore-ecs-inventory.yaml of anchore/ecs-inventory\n\
                  anchore:\n  url: {url}\n  account: \"{account}\"\n  user: _api_key\n  \
                  password: {key}\n"
             ),
@@ -124,12 +133,16 @@ pub(crate) async fn create(
 ) -> Result<Made, Failure> {
     let expires_at = text::until(&args.until).map_err(Failure::usage)?;
     // Names of users are unique in the whole cluster.
-    let name = args.name.unwrap_or_else(|| match &args.account {
+    let usual = match &args.account {
         Some(account) => format!("{}-{account}", args.kind.name()),
         None => args.kind.name().to_owned(),
-    });
-    let account = args.account.unwrap_or_else(|| name.clone());
+    };
+    let account = args.account.or_else(|| args.name.clone()).unwrap_or_else(|| usual.clone());
     ensure_account(session, client, &account).await?;
+    let name = match args.name {
+        Some(name) => name,
+        None => free_name(client, &account, &usual).await?,
+    };
     create_user(client, &account, &name).await?;
     set_role(client, &account, &name, args.kind.role()).await?;
     let body = KeyRequest {
@@ -165,6 +178,25 @@ async fn ensure_account(session: &Session, client: &Client, name: &str) -> Resul
         }
         Err(error) => Err(error.into()),
     }
+}
+
+/// `usual`, or that with a number: each cluster or pipeline of an account gets a user of its own, and a
+/// key is never made for one who is there already.
+async fn free_name(client: &Client, account: &str, usual: &str) -> Result<String, Failure> {
+    for number in 1..=INTEGRATION_USERS_MAX {
+        let name = if number == 1 { usual.to_owned() } else { format!("{usual}-{number}") };
+        let place = ["v2", "accounts", account, "users", name.as_str()];
+        let found = client.get::<User>(&place, Query::new()).await;
+        match found {
+            Ok(_) => {}
+            Err(Error::Refused(refusal)) if refusal.status == 404 => return Ok(name),
+            Err(error) => return Err(error.into()),
+        }
+    }
+    let what = format!(
+        "{account} has {INTEGRATION_USERS_MAX} users named {usual} (INTEGRATION_USERS_MAX)"
+    );
+    Err(Failure::error(what).hint("delete those that are not used any more"))
 }
 
 /// A user whom no password lets in.

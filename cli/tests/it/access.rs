@@ -74,6 +74,34 @@ fn an_integration_prints_what_to_set_where() {
     assert!(lines.iter().any(|line| line == taken), "{lines:?}");
     let ecs = home(&stub).ok(&["integration", "create", "ecs", "--in", "harbor"]).stdout;
     assert!(ecs.contains("  account: \"harbor\"\n  user: _api_key\n"), "{ecs}");
+    assert!(ecs.starts_with("# ~/.anchore-ecs-inventory.yaml "), "where it looks: {ecs}");
+}
+
+#[test]
+fn a_second_cluster_of_an_account_gets_a_user_of_its_own() {
+    let user = json!({"username": "kubernetes-a", "account_name": "a", "type": "native",
+        "created_at": "2026-01-01T00:00:00Z", "last_updated": "2026-01-01T00:00:00Z"});
+    let account = json!({"name": "a", "type": "user", "state": "enabled",
+        "created_at": "2026-01-01T00:00:00Z", "last_updated": "2026-01-01T00:00:00Z"});
+    let stub = Stub::new(vec![
+        ("GET /v2/accounts/a/users/kubernetes-a-2", 404, "{}".to_owned()),
+        ("GET /v2/accounts/a/users/kubernetes-a", 200, user.to_string()),
+        ("GET /v2/accounts/a", 200, account.to_string()),
+        ("POST /v2/accounts/a/users", 200, user.to_string()),
+        ("DELETE /v2/", 204, String::new()),
+        ("POST /v2/rbac-manager", 200, json!({"username": "kubernetes-a-2"}).to_string()),
+        key(),
+    ]);
+    let printed = home(&stub).ok(&["integration", "create", "kubernetes", "--in", "a"]).stdout;
+    let sent = stub.requests().into_iter().filter(|request| request.line.starts_with("POST "));
+    let bodies = sent.map(|request| serde_json::from_str::<Value>(&request.body).unwrap());
+    let names: Vec<Value> = bodies.map(|body| body["username"].clone()).collect();
+    assert_eq!(names, vec![json!("kubernetes-a-2"); 3], "user, role and key");
+
+    assert!(printed.contains("kubeconfig.cluster"), "{printed}");
+    let selectors = printed.lines().find_map(|line| line.strip_prefix("#   \"policySelectors\": "));
+    let selectors: Value = serde_json::from_str(selectors.unwrap()).unwrap();
+    assert_eq!(selectors[0]["PolicyReference"]["Username"], "_api_key");
 }
 
 fn provider() -> Value {
