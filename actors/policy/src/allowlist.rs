@@ -30,7 +30,9 @@ struct Item<'a> {
 struct OfGate<'a> {
     /// First item for exactly this trigger id.
     exact: HashMap<&'a str, usize>,
-    /// Items whose trigger id is a pattern, in order.
+    /// First item for this vulnerability in any package.
+    any_package: HashMap<&'a str, usize>,
+    /// Items whose trigger id is another pattern, in order.
     patterns: Vec<(usize, Pattern<'a>)>,
     /// What the patterns say of ids: many rules find the same things.
     known: HashMap<String, Option<usize>>,
@@ -60,6 +62,8 @@ impl<'a> Allowances<'a> {
                 for id in trigger_ids(&item.trigger_id) {
                     if !is_pattern(id) {
                         gate.exact.entry(id).or_insert(index);
+                    } else if let Some(vulnerability) = in_any_package(id) {
+                        gate.any_package.entry(vulnerability).or_insert(index);
                     } else if let Ok(pattern) = expressions.pattern(id) {
                         gate.patterns.push((index, pattern));
                     }
@@ -111,7 +115,9 @@ impl<'a> Allowances<'a> {
 impl OfGate<'_> {
     fn find(&mut self, trigger_id: &str) -> Option<usize> {
         let exact = self.exact.get(trigger_id).copied();
-        self.by_pattern(trigger_id).into_iter().chain(exact).min()
+        let vulnerability = trigger_id.split_once('+').map(|(vulnerability, _)| vulnerability);
+        let any_package = vulnerability.and_then(|id| self.any_package.get(id).copied());
+        self.by_pattern(trigger_id).into_iter().chain(exact).chain(any_package).min()
     }
 
     fn by_pattern(&mut self, trigger_id: &str) -> Option<usize> {
@@ -153,4 +159,14 @@ pub(crate) fn trigger_ids(text: &str) -> Vec<&str> {
 /// Whether a trigger id of an item is a pattern.
 pub(crate) fn is_pattern(trigger_id: &str) -> bool {
     trigger_id.contains('*') || trigger_id.starts_with("regexp:")
+}
+
+/// The vulnerability of `VULNERABILITY+*`. Lists have thousands of these, so they are looked up.
+fn in_any_package(trigger_id: &str) -> Option<&str> {
+    trigger_id.strip_suffix("+*").filter(|id| !is_pattern(id) && !id.contains('+'))
+}
+
+/// Whether a trigger id of an item is tried on every finding.
+pub(crate) fn is_tried(trigger_id: &str) -> bool {
+    is_pattern(trigger_id) && in_any_package(trigger_id).is_none()
 }

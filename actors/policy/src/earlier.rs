@@ -1,8 +1,10 @@
 //! The language as programs of cluster version 7 know it. They stop every image by a document that says
 //! more, so a cluster that still has some must not store one.
 
+use crate::allowlist::{is_pattern, trigger_ids};
 use crate::document::{ArtifactType, PolicyDocument, PolicyRule};
 use crate::gates::find;
+use crate::limits::ALLOWLIST_PATTERNS_MAX;
 use crate::validate::validate;
 
 /// The cluster version from which all nodes know the whole language.
@@ -91,6 +93,14 @@ pub fn refusal(document: &PolicyDocument) -> Option<String> {
                 return Some(format!("rule_sets[{set_index}].rules[{index}]: {what}"));
             }
         }
+    }
+    // They count `VULNERABILITY+*` as a pattern.
+    let items = document.allowlists.iter().flat_map(|list| &list.items);
+    let ids = items.flat_map(|item| trigger_ids(&item.trigger_id));
+    if ids.filter(|id| is_pattern(id)).count() > ALLOWLIST_PATTERNS_MAX {
+        return Some(format!(
+            "allowlists: more than {ALLOWLIST_PATTERNS_MAX} items with a wildcard"
+        ));
     }
     document.allowlists.iter().enumerate().find_map(|(list_index, list)| {
         let mut ends = list.items.iter().map(|item| item.expires_on.as_deref());

@@ -21,6 +21,9 @@ const MEMBERS: &[(&str, &str)] = &[
 const NEED_IDS: &[&str] =
     &["rules", "mappings", "items", "allowlisted_images", "denylisted_images"];
 
+/// Members that tools of that time wrote beside the policy, and that decide nothing.
+const DROPPED: &[&str] = &["created_at", "last_modified"];
+
 /// The only member that tells how the others are called.
 #[derive(Deserialize)]
 struct Versioned {
@@ -78,7 +81,15 @@ fn object(members: Map<String, Value>, place: &str) -> Map<String, Value> {
     if place == "rules" {
         converted.entry("params").or_insert_with(|| json!([]));
     }
+    if place == "mappings" {
+        converted.entry("allowlist_ids").or_insert_with(|| json!([]));
+    }
+    // Names were optional.
+    if let ("" | "rule_sets" | "allowlists", Some(id)) = (place, converted.get("id").cloned()) {
+        converted.entry("name").or_insert(id);
+    }
     if place.is_empty() {
+        converted.retain(|name, _| !DROPPED.contains(&name.as_str()));
         for name in ["rule_sets", "mappings"] {
             converted.entry(name).or_insert_with(|| json!([]));
         }

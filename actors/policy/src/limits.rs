@@ -11,7 +11,8 @@ pub const PARAMS_MAX: usize = 64;
 pub const OBJECTS_MAX: usize = 2_000;
 /// Items in all allowlists together.
 pub const ALLOWLIST_ITEMS_MAX: usize = 20_000;
-/// Allowlist items with a wildcard: these are tried one by one for every finding.
+/// Allowlist items with a pattern other than `VULNERABILITY+*`: these are tried one by one for every
+/// finding.
 pub const ALLOWLIST_PATTERNS_MAX: usize = 2_000;
 /// Bytes of an id, a name or any other single text of a document.
 pub const TEXT_BYTES_MAX: usize = 16 << 10;

@@ -1,6 +1,6 @@
 //! Reading and checking a policy document. All mistakes are collected, not only the first.
 
-use crate::allowlist::{is_pattern, trigger_ids};
+use crate::allowlist::{is_tried, trigger_ids};
 use crate::document::{
     AllowlistItem, ImageRef, ImageSelectionRule, PolicyDocument, PolicyRule, RuleParam, VERSION,
 };
@@ -189,7 +189,7 @@ fn limits(document: &PolicyDocument, report: &mut Report) {
         "ALLOWLIST_ITEMS_MAX",
     );
     let ids = items.flat_map(|item| trigger_ids(&item.trigger_id));
-    let patterns = ids.filter(|id| is_pattern(id)).count();
+    let patterns = ids.filter(|id| is_tried(id)).count();
     let most = ALLOWLIST_PATTERNS_MAX;
     report.limit("allowlists.items", patterns, most, "ALLOWLIST_PATTERNS_MAX");
     for (place, count) in [

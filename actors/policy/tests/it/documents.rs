@@ -1,7 +1,9 @@
 //! Documents that must be refused, and how.
 
 use crate::common::{policy, rule};
-use kedge_policy::limits::{ALLOWLIST_ITEMS_MAX, POLICY_BYTES_MAX, RULES_MAX};
+use kedge_policy::limits::{
+    ALLOWLIST_ITEMS_MAX, ALLOWLIST_PATTERNS_MAX, POLICY_BYTES_MAX, RULES_MAX,
+};
 use kedge_policy::spec::spec;
 use kedge_policy::validate::ValidationProblem;
 use kedge_policy::{parse, validate};
@@ -226,6 +228,38 @@ fn what_the_release_before_refuses_is_named() {
         let found = refusal(&document).unwrap_or_default();
         assert!(found.contains(word), "{word}: {found}");
     }
+}
+
+#[test]
+fn thousands_of_vulnerabilities_may_be_accepted_in_any_package() {
+    let with = |package: &str| {
+        let mut document =
+            policy(&[rule("r", "vulnerabilities", "package", "STOP", "package_type=os")]);
+        let item = |number: usize| {
+            let id = format!("CVE-2026-{number}+{package}");
+            json!({"id": number.to_string(), "gate": "vulnerabilities", "trigger_id": id})
+        };
+        document["allowlists"][0]["items"] = (0..=ALLOWLIST_PATTERNS_MAX).map(item).collect();
+        document
+    };
+    let verdict = crate::common::image().judge(&with("*"));
+    assert_eq!(verdict.findings[0].allowlist_match.as_ref().unwrap().matched_rule_id, "1");
+    assert!(kedge_policy::earlier::refusal(&crate::common::read(&with("*"))).is_some());
+    assert_eq!(classes(&refused(&with("lib*"))), ["LimitExceededError"]);
+}
+
+#[test]
+fn version_1_may_have_dates_and_no_names() {
+    let document = json!({"id": "p", "version": "1_0", "created_at": 1, "last_modified": 2,
+        "policies": [{"id": "rs", "version": "1_0", "rules": []}],
+        "whitelists": [{"id": "al", "version": "1_0", "items": []}],
+        "mappings": [{"name": "m", "registry": "*", "repository": "*", "policy_id": "rs",
+            "image": {"type": "tag", "value": "*"}}]});
+    let document = crate::common::read(&document);
+    assert_eq!(
+        [&document.name, &document.rule_sets[0].name, &document.allowlists[0].name],
+        ["p", "rs", "al"]
+    );
 }
 
 #[test]
