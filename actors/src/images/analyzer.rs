@@ -5,10 +5,11 @@ use crate::images::layers::Layers;
 use crate::images::progress;
 use crate::images::results::Results;
 use crate::images::stacks::{self, Stacks};
-use crate::limits::ANALYZE_DEADLINE;
+use crate::limits::{ANALYZE_DEADLINE, POLICIES_KEPT_MAX};
 use crate::registries::scans;
 use crate::runtime::fault::Fault;
 use crate::runtime::pool::{JobError, Work};
+use crate::runtime::recent::Recent;
 use crate::runtime::shared::{Shared, blocking};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::package::PackageKind;
@@ -23,6 +24,7 @@ use kedge_model::command::Command;
 use kedge_model::image::{AnalysisResult, Image};
 use kedge_model::job::{Job, JobKind, Task};
 use kedge_model::tokens::AccountName;
+use kedge_policy::PolicyDocument;
 use kedge_source::isolate::Sandbox;
 use kedge_source::{Admission, AnalyzeOptions, Prepared, RegistrySource, TargetAnalysis};
 use kedge_state::query;
@@ -73,6 +75,8 @@ pub struct Analyzer {
     extras: Result<ExtrasOptions, String>,
     classifiers: Result<UserClassifiers, String>,
     stacks: Stacks,
+    /// Whether policies need the checksums of all files, by the blobs of their documents.
+    checksums: Recent<Digest, bool>,
 }
 
 impl Analyzer {
@@ -90,6 +94,7 @@ impl Analyzer {
             extras: extras.map_err(told),
             classifiers: classifiers.map_err(told),
             stacks: Stacks::default(),
+            checksums: Recent::new(POLICIES_KEPT_MAX, POLICIES_KEPT_MAX),
         }
     }
 }
@@ -153,7 +158,7 @@ impl Analyzer {
             isolation: shared.options.isolation.isolation(),
             admission: Some(self.admission.clone()),
             limits: Limits {
-                extras: self.extras().await?,
+                extras: self.extras(account).await?,
                 classifiers: self.classifiers.clone().map_err(unusable)?,
                 ..Limits::default()
             },
@@ -179,13 +184,32 @@ impl Analyzer {
     }
 
     /// What to look for beside packages.
-    async fn extras(&self) -> Result<ExtrasOptions, Fault> {
+    async fn extras(&self, account: &AccountName) -> Result<ExtrasOptions, Fault> {
         let compiled = self.extras.clone();
         let mut extras = compiled.map_err(unusable)?;
         let malware = self.shared.options.analyzers.malware.clone();
         // Asks the scanner for its version, which blocks.
         extras.malware = blocking(move || Ok(malware.scanner())).await?;
+        extras.package_files = extras.package_files || self.needs_checksums(account).await?;
         Ok(extras)
+    }
+
+    /// Whether a rule of the account's active policy needs the checksums of all files.
+    async fn needs_checksums(&self, account: &AccountName) -> Result<bool, Fault> {
+        let active = self.shared.handle.read(|view| query::policy::active(view, account))?;
+        let Some(blob) = active.map(|row| row.document) else { return Ok(false) };
+        if let Some(known) = self.checksums.get(&blob) {
+            return Ok(*known);
+        }
+        // The evaluation tells of a policy that cannot be read; the SBOM does not depend on it.
+        let Ok(bytes) = self.shared.get_blob(blob).await else { return Ok(false) };
+        let read = move || {
+            let document = serde_json::from_slice::<PolicyDocument>(&bytes);
+            Ok(document.is_ok_and(|document| document.needs_checksums()))
+        };
+        let needs = blocking(read).await?;
+        drop(self.checksums.keep(blob, 1, &Arc::new(needs)));
+        Ok(needs)
     }
 
     /// Stores every document, then says where: all of them are durable before the command that

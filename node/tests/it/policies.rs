@@ -306,3 +306,28 @@ async fn a_rule_leaves_out_the_vulnerabilities_of_the_base_image() {
     let verdict = check().await;
     assert_eq!(verdict["status"], "pass", "{verdict}");
 }
+
+#[tokio::test]
+async fn files_are_hashed_when_the_active_policy_asks_for_a_checksum() {
+    let node = TestNode::start().await;
+    let registry = FakeRegistry::open().await;
+    node.admin.post("/v2/registries", &json!({"registry": registry.host()})).await;
+    let params = json!([{"name": "filename", "value": "/app/one"},
+        {"name": "checksum", "value": "00"}, {"name": "checksum_match", "value": "not_equals"}]);
+    let document = stops("sums", "files", "attribute_match", &params);
+    let record = node.admin.post("/v2/policies", &document).await.json();
+    let check = async |tag: &str| {
+        // The first layers are the same, and known without checksums by the second time.
+        let files: &[(&str, &[u8])] = &[("app/one", b"1"), ("app/tag", tag.as_bytes())];
+        let app = registry.push("app", tag, &debian_layers().layer(files).build());
+        let digest = node.analyse(&app).await["image_digest"].as_str().unwrap().to_owned();
+        let path = format!("/v2/images/{digest}/check?tag={app}&policy_id=sums");
+        node.admin.get(&path).await.json()["evaluations"][0]["details"]["findings"][0].to_string()
+    };
+    let before = check("1").await;
+    assert!(before.contains("while a policy with this rule is active"), "{before}");
+    let activated = node.admin.put("/v2/policies/sums?active=true", &record).await;
+    assert_eq!(activated.status, StatusCode::OK, "{}", activated.text);
+    let after = check("2").await;
+    assert!(after.contains("and checksum=6b86b273ff34fce1"), "{after}");
+}

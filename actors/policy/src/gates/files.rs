@@ -131,7 +131,8 @@ fn files<'a>(rule: &Rule<'a>) -> Result<&'a [FileEntry], CannotEvaluate> {
 fn no_checksum(file: &FileEntry) -> CannotEvaluate {
     let why = match file.kind {
         FileKind::File | FileKind::Hardlink => {
-            "set work.analyzers.package_files to true on the nodes, and analyze the image again"
+            "analyze the image again while a policy with this rule is active, or with \
+             work.analyzers.package_files set to true on the nodes"
         }
         FileKind::Directory | FileKind::Symlink | FileKind::Special => {
             "it is not a regular file; name one in the rule"
