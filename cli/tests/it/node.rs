@@ -190,6 +190,28 @@ fn the_digests_that_lists_show_name_images() {
 }
 
 #[test]
+fn the_history_of_verdicts_says_what_changed() {
+    let verdict = |status: &str, action: &str, changed: Value| {
+        json!({"evaluation_time": "2026-01-01T00:00:00Z", "evaluation_problems": [], "status": status,
+            "final_action": action, "final_action_reason": "policy_evaluation",
+            "image_allowlisted": false, "image_denylisted": false, "image_mapped_to_rule": true,
+            "number_of_findings": 1, "kedge_changed": changed})
+    };
+    let verdicts =
+        [verdict("fail", "stop", json!(["policy", "data"])), verdict("pass", "warn", Value::Null)];
+    let answer = json!({"policy_id": "p", "image_digest": DIGEST, "evaluated_tag": "q.io/app:1",
+        "evaluations": verdicts});
+    let stub = Stub::new(vec![
+        ("GET /v2/images?", 200, json!({"items": [image("analyzed")]}).to_string()),
+        ("GET /v2/images/", 200, answer.to_string()),
+    ]);
+    let run = home(&stub).run(&["image", "check", "q.io/app:1", "--history", "--gate"]);
+    assert_eq!(run.code, 2, "the newest verdict decides: {run:?}");
+    assert!(run.stdout.contains("policy, data") && run.stdout.contains("warn"), "{run:?}");
+    assert!(stub.requests().last().unwrap().line.contains("history=true"));
+}
+
+#[test]
 fn vulnerabilities_by_tag_with_gate_and_gaps() {
     let row = json!({
         "vuln": "CVE-2030-0001", "fix": "3.0.11-1", "severity": "High", "package": "libssl3-3.0.9-1",

@@ -23,6 +23,9 @@ pub(crate) struct CheckArgs {
     /// Also list the findings
     #[arg(long)]
     detail: bool,
+    /// List the earlier verdicts too, each with the inputs that changed
+    #[arg(long, conflicts_with = "detail")]
+    history: bool,
     /// Id of the policy; the active one when absent
     #[arg(long, value_name = "ID")]
     policy: Option<String>,
@@ -49,6 +52,7 @@ pub(crate) async fn run(session: &Session, args: CheckArgs) -> Result<Exit, Fail
     let mut query = Query::new();
     put(&mut query, "tag", Some(&tag));
     put(&mut query, "detail", Some(args.detail));
+    put(&mut query, "history", args.history.then_some(true));
     put(&mut query, "policy_id", args.policy.as_deref());
     let stage = session.ui.stage("Evaluating");
     let place = ["v2", "images", &image.image_digest, "check"];
@@ -61,6 +65,9 @@ pub(crate) async fn run(session: &Session, args: CheckArgs) -> Result<Exit, Fail
         let findings = result.details.as_ref().map_or(&[][..], |details| &details.findings);
         args.output.list(session.out, "PolicyFindingList", findings, &columns())?;
         session.ui.note(&headline(&evaluation, result));
+    } else if args.history {
+        let (rows, columns) = (&evaluation.evaluations, history_columns());
+        args.output.list(session.out, "PolicyEvaluationResultList", rows, &columns)?;
     } else {
         show(session, &args.output, &evaluation, result)?;
     }
@@ -164,6 +171,16 @@ fn columns() -> [Column<PolicyEvaluationFinding>; 7] {
         }),
         wide("TRIGGER ID", |row| row.trigger_id.as_str().into()),
         wide("RECOMMENDATION", |row| row.recommendation.as_str().into()),
+    ]
+}
+
+fn history_columns() -> [Column<PolicyEvaluationResult>; 5] {
+    [
+        whole("EVALUATED", |row| row.evaluation_time.as_str().into()),
+        column("EVALUATION", |row| action_cell(status(row.status))),
+        column("ACTION", |row| action_cell(action(row.final_action))),
+        column("FINDINGS", |row| row.number_of_findings.to_string().into()),
+        wraps("CHANGED", |row| row.kedge_changed.as_deref().unwrap_or_default().join(", ").into()),
     ]
 }
 
