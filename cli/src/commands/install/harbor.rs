@@ -49,8 +49,8 @@ fn request(args: &HarborArgs, node: &str, key: &str) -> String {
     let request = json!({
         "name": args.name,
         "url": args.node.as_deref().unwrap_or(node).trim_end_matches('/'),
-        // What Harbor's form calls APIKey.
-        "auth": "X-ScannerAdapter-API-Key",
+        // Harbor's OpenAPI document names the header here, but Harbor refuses that.
+        "auth": "APIKey",
         "access_credential": key,
         "skip_certVerify": false,
         "use_internal_addr": args.internal_address,
@@ -69,6 +69,7 @@ mod tests {
         let read: serde_json::Value =
             serde_json::from_str(&request(&args, "http://own", "key")).unwrap();
         assert_eq!(read["url"], "https://kedge.example.com");
+        assert_eq!(read["auth"], "APIKey");
         assert_eq!(read["access_credential"], "key");
         assert_eq!(read["use_internal_addr"], true);
     }
