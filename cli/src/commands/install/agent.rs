@@ -1,21 +1,25 @@
 //! What runs an agent in Kubernetes: manifests with the rights that it needs and a key for the nodes.
 
+use super::certificate::{self, Issued};
 use super::{Facts, facts, fill, is_label, own_image, quoted};
 use crate::Session;
 use crate::commands::integration::{self, CreateArgs, Kind};
 use crate::exit::Failure;
 use crate::input;
 use clap::Args;
-use std::path::PathBuf;
+use std::fs::{self, File};
+use std::io::{ErrorKind, Write as _};
+use std::path::{Path, PathBuf};
 
 const MANIFESTS: &str = include_str!("agent.yaml");
 
 const EXAMPLES: &str = "\
 Examples:
   kedgectl install agent --cluster prod --in team-a --node https://kedge.example.com | kubectl apply -f -
+  kedgectl install agent --cluster prod --new-certificate ca.pem | kubectl apply -f -
   kedgectl install agent --cluster prod --certificate kedge-agent-tls > agent.yaml
 
-With --certificate the agent also answers admission webhooks, from memory while the nodes are away:
+With a certificate the agent also answers admission webhooks, from memory while the nodes are away:
   kedgectl admission create prod --node https://kedge-agent.kedge.svc --ca ca.pem | kubectl apply -f -";
 
 /// Print manifests of an agent that reports what runs in a Kubernetes cluster, with a key for it
@@ -37,6 +41,9 @@ pub(crate) struct AgentArgs {
     /// Secret with a certificate for NAME.NAMESPACE.svc: the agent answers admission webhooks with it
     #[arg(long, value_name = "SECRET")]
     certificate: Option<String>,
+    /// Make such a secret, NAME-tls, and write its authority to this new file, for 'admission create --ca'
+    #[arg(long, value_name = "FILE", conflicts_with = "certificate")]
+    new_certificate: Option<PathBuf>,
     /// Name of the objects
     #[arg(long, value_name = "NAME", default_value = "kedge-agent")]
     name: String,
@@ -65,23 +72,60 @@ pub(super) async fn print(session: &Session, args: AgentArgs) -> Result<(), Fail
         name: None,
         until: "365d".to_owned(),
     };
-    let made = integration::create(session, &client, wanted).await?;
+    let issued = args.new_certificate.as_deref().map(|path| issue(&args, path)).transpose()?;
+    let made = integration::create(session, &client, wanted).await.inspect_err(|_| {
+        if let Some(path) = &args.new_certificate {
+            // It vouches for nothing, and would be in the way of the next try.
+            let _ = fs::remove_file(path);
+        }
+    })?;
     let node = args.node.clone().unwrap_or_else(|| client.node().to_owned());
     let authority = authority.unwrap_or_default();
-    let text = fill(MANIFESTS, &values(&args, (&node, &authority, made.key.expose())))?;
-    session.out.print(text.as_bytes())
+    let values = values(&args, (&node, &authority, made.key.expose()), issued.as_ref());
+    session.out.print(fill(MANIFESTS, &values)?.as_bytes())?;
+    if let Some(path) = &args.new_certificate {
+        let (name, namespace, path) = (&args.name, &args.namespace, path.display());
+        session.ui.note(&format!(
+            "next: kedgectl admission create NAME --node https://{name}.{namespace}.svc --ca {path}"
+        ));
+    }
+    Ok(())
 }
 
-fn values(args: &AgentArgs, (node, authority, key): (&str, &str, &str)) -> Facts {
+/// Makes the agent's certificate and writes its authority. A file that is there stays: it may be the
+/// authority that a cluster trusts.
+fn issue(args: &AgentArgs, path: &Path) -> Result<Issued, Failure> {
+    let issued = certificate::issue(&args.name, &args.namespace)
+        .map_err(|error| Failure::error(format!("no certificate can be made: {error}")))?;
+    let written =
+        File::create_new(path).and_then(|mut file| file.write_all(issued.authority.as_bytes()));
+    match written {
+        Ok(()) => Ok(issued),
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => {
+            let what = format!("--new-certificate: {} exists already", path.display());
+            let keep = format!("--certificate {}-tls", args.name);
+            Err(Failure::usage(what)
+                .hint(format!("name another file, or keep the agent's certificate with {keep}")))
+        }
+        Err(error) => Err(Failure::file(path, &error)),
+    }
+}
+
+fn values(
+    args: &AgentArgs,
+    (node, authority, key): (&str, &str, &str),
+    issued: Option<&Issued>,
+) -> Facts {
+    let secret = issued.map(|_| format!("{}-tls", args.name)).or_else(|| args.certificate.clone());
     let mut arguments = vec!["agent", "kubernetes", "--cluster", &args.cluster];
-    if args.certificate.is_some() {
+    if secret.is_some() {
         let admission = ["--admission", "0.0.0.0:8443", "--certificate", "/certificate/tls.crt"];
         arguments.extend(admission.into_iter().chain(["--key", "/certificate/tls.key"]));
     }
     let mut values = facts(&args.name, &args.namespace);
     let image = args.image.clone().unwrap_or_else(own_image);
     // Two that report the same do no harm, and one of them answers while the other is moved.
-    let replicas = if args.certificate.is_some() { "2" } else { "1" };
+    let replicas = if secret.is_some() { "2" } else { "1" };
     let authority = if authority.is_empty() { String::new() } else { quoted(authority) };
     let own = [
         ("name", args.name.clone()),
@@ -92,7 +136,10 @@ fn values(args: &AgentArgs, (node, authority, key): (&str, &str, &str)) -> Facts
         ("image", quoted(&image)),
         ("arguments", serde_json::Value::from(arguments).to_string()),
         ("url", quoted(node)),
-        ("certificate", args.certificate.clone().unwrap_or_default()),
+        ("certificate", secret.unwrap_or_default()),
+        ("tls_authority", issued.map(|it| quoted(&it.authority)).unwrap_or_default()),
+        ("tls_certificate", issued.map(|it| quoted(&it.certificate)).unwrap_or_default()),
+        ("tls_key", issued.map(|it| quoted(&it.key)).unwrap_or_default()),
     ];
     values.extend(own.map(|(name, value)| (name.to_owned(), value)));
     values
@@ -103,18 +150,42 @@ mod tests {
     use super::*;
     use kedge_catalogers::yaml;
 
-    fn manifests(certificate: Option<&str>, authority: &str) -> String {
-        let args = AgentArgs {
+    fn args(certificate: Option<&str>) -> AgentArgs {
+        AgentArgs {
             cluster: "it's \"prod\"".into(),
             account: None,
             node: None,
             ca: None,
             certificate: certificate.map(str::to_owned),
+            new_certificate: None,
             name: "kedge-agent".into(),
             namespace: "kedge".into(),
             image: None,
-        };
-        fill(MANIFESTS, &values(&args, ("https://node", authority, "key"))).unwrap()
+        }
+    }
+
+    fn manifests(certificate: Option<&str>, authority: &str) -> String {
+        let values = values(&args(certificate), ("https://node", authority, "key"), None);
+        fill(MANIFESTS, &values).unwrap()
+    }
+
+    #[test]
+    fn a_new_certificate_is_in_a_secret_and_its_authority_in_a_new_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let (args, path) = (args(None), folder.path().join("ca.pem"));
+        let issued = issue(&args, &path).unwrap();
+        let values = values(&args, ("https://node", "", "key"), Some(&issued));
+        let text = fill(MANIFESTS, &values).unwrap();
+        let secret = text.split("\n---\n").find(|it| it.contains("kubernetes.io/tls")).unwrap();
+        assert!(yaml::document(secret).is_ok() && secret.contains("name: kedge-agent-tls\n"));
+        assert!(secret.contains(&format!("tls.crt: {}", quoted(&issued.certificate))));
+        assert!(secret.contains(&format!("tls.key: {}", quoted(&issued.key))));
+        for part in ["{secretName: kedge-agent-tls}", "0.0.0.0:8443", "kind: Service\n"] {
+            assert!(text.contains(part), "{part}");
+        }
+        let again = issue(&args, &path).err().unwrap();
+        assert!(again.message.contains("exists already"), "{}", again.message);
+        assert_eq!(fs::read_to_string(&path).unwrap(), issued.authority);
     }
 
     #[test]

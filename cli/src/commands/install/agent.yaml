@@ -32,6 +32,19 @@ stringData:
 {{- with authority }}
   ca.crt: {{ authority }}
 {{- end }}
+{{- with tls_key }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ certificate }}
+  namespace: {{ namespace }}
+type: kubernetes.io/tls
+stringData:
+  ca.crt: {{ tls_authority }}
+  tls.crt: {{ tls_certificate }}
+  tls.key: {{ tls_key }}
+{{- end }}
 ---
 apiVersion: apps/v1
 kind: Deployment

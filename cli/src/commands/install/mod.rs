@@ -2,6 +2,7 @@
 
 mod agent;
 mod airgap;
+mod certificate;
 mod ecs;
 mod harbor;
 mod template;
