@@ -7,6 +7,7 @@ use crate::limits::PAUSE;
 use crate::nodes::Trouble;
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
+use std::time::Duration;
 use tokio::time::Instant;
 
 /// A kind of object that the agent knows.
@@ -31,37 +32,61 @@ pub(super) trait Kind: DeserializeOwned + Send + 'static {
 
 /// Keeps the cluster in line with the API server, for ever.
 pub(super) async fn follow<K: Kind>(api: &Api, cluster: &Mutex<Cluster>, voice: &Voice) {
-    let mut trouble = Trouble::new(voice, format!("cannot follow {}", K::NAME));
-    let (mut since, mut round, mut pause) = (String::new(), 0, PAUSE.0);
+    let mut follower = Follower::new(voice, K::NAME);
     loop {
-        let (begun, is_watch) = (Instant::now(), !since.is_empty());
+        let pause = follower.step::<K>(api, cluster).await;
+        tokio::time::sleep(pause).await;
+    }
+}
+
+/// How far one kind of object was followed.
+struct Follower {
+    trouble: Trouble,
+    /// Where the changes go on; empty when the list is to be read.
+    since: String,
+    round: u32,
+    /// After the next failure.
+    pause: Duration,
+}
+
+impl Follower {
+    fn new(voice: &Voice, name: &str) -> Self {
+        let trouble = Trouble::new(voice, format!("cannot follow {name}"));
+        Self { trouble, since: String::new(), round: 0, pause: PAUSE.0 }
+    }
+
+    /// One list or one watch. Answers how long to wait before the next.
+    async fn step<K: Kind>(&mut self, api: &Api, cluster: &Mutex<Cluster>) -> Duration {
+        let (begun, before) = (Instant::now(), self.since.clone());
+        let is_watch = !before.is_empty();
         let result = if is_watch {
-            watch::<K>(api, cluster, &mut since, round).await
+            watch::<K>(api, cluster, &mut self.since, self.round).await
         } else {
-            round += 1;
-            list::<K>(api, cluster, round).await.map(|mark| since = mark)
+            self.round += 1;
+            list::<K>(api, cluster, self.round).await.map(|mark| self.since = mark)
         };
-        match result {
-            Ok(()) => {
-                trouble.ends();
-                pause = PAUSE.0;
-                // A watch that ends at once must not be asked for all the time.
-                if is_watch && begun.elapsed() < PAUSE.0 {
-                    tokio::time::sleep(PAUSE.0).await;
-                }
-            }
-            Err(Error::Old) => {
-                // The list is read anew.
-                since.clear();
-                tokio::time::sleep(PAUSE.0).await;
-            }
-            Err(error) => {
-                K::set_current(&mut cluster.lock(), false);
-                trouble.begins(&error.to_string());
-                tokio::time::sleep(pause).await;
-                pause = (pause * 2).min(PAUSE.1);
-            }
+        if result.is_ok() || self.since != before {
+            self.trouble.ends();
+            self.pause = PAUSE.0;
         }
+        let Err(error) = result else {
+            // A watch that ends at once must not be asked for all the time.
+            return if is_watch { PAUSE.0.saturating_sub(begun.elapsed()) } else { Duration::ZERO };
+        };
+        K::set_current(&mut cluster.lock(), false);
+        if is_watch && error == Error::Old {
+            self.since.clear();
+            return PAUSE.0;
+        }
+        self.trouble.begins(&error.to_string());
+        let pause = self.pause;
+        self.pause = (pause * 2).min(PAUSE.1);
+        if self.pause == PAUSE.1 {
+            // The place may be what is wrong: an API server that was restored has never been there,
+            // and a change that is not understood comes again.
+            self.since.clear();
+        }
+        pause
     }
 }
 
@@ -94,3 +119,6 @@ async fn watch<K: Kind>(
     };
     api.changes::<K>(response, since, take).await
 }
+
+#[cfg(test)]
+mod tests;
