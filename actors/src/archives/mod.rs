@@ -2,7 +2,7 @@
 
 mod expiry;
 mod plan;
-mod running;
+pub(crate) mod running;
 
 pub use plan::Planned;
 pub use running::Running;

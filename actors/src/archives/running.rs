@@ -2,8 +2,11 @@
 
 use super::Archives;
 use crate::runtime::fault::Fault;
+use crate::runtime::shared::Shared;
+use kedge_artifact::digest::Digest;
 use kedge_artifact::image::Platform;
 use kedge_artifact::reference::Reference;
+use kedge_artifact::time::Timestamp;
 use kedge_model::image::{Image, TagSeen};
 use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
@@ -23,8 +26,19 @@ pub struct Running {
 }
 
 impl Running {
+    /// What the containers run. It reads all images of the account, and blocks.
+    pub(crate) fn read(
+        view: &dyn View,
+        account: &AccountName,
+        containers: &HashSet<Container>,
+    ) -> Result<Self, StateError> {
+        let mut images = query::image::list(view, account)?;
+        images.extend(archive::list(view, account)?.into_iter().map(|it| it.image));
+        Ok(Self::among(containers, &images))
+    }
+
     /// What the containers run, among the images that an account has.
-    fn among(containers: &HashSet<Container>, images: &[Image]) -> Self {
+    pub(crate) fn among(containers: &HashSet<Container>, images: &[Image]) -> Self {
         let own: HashSet<String> = images.iter().map(|image| image.digest.to_string()).collect();
         let mut indexes: HashMap<String, Vec<Platform>> = HashMap::new();
         for Image { parent_digest, platform, .. } in images {
@@ -32,6 +46,11 @@ impl Running {
         }
         let mut running = Self::default();
         for Container { image_tag, image_digest } in containers {
+            let reference = image_tag.parse::<Reference>().ok();
+            // One that is not pulled yet may name its digest itself.
+            let pinned = reference.as_ref().and_then(|it| it.digest);
+            let pinned = pinned.filter(|_| image_digest.is_empty()).map(|it| it.to_string());
+            let image_digest = pinned.as_ref().unwrap_or(image_digest);
             if !image_digest.is_empty() {
                 running.digests.insert(image_digest.clone());
             }
@@ -39,9 +58,14 @@ impl Running {
                 continue;
             }
             // An image knows only the newest index that names it, and containers may run an earlier one.
-            let Ok(Reference { registry, repository, tag, .. }) = image_tag.parse() else {
+            let Some(Reference { registry, repository, tag, .. }) = reference else {
                 continue;
             };
+            if let Ok(digest) = image_digest.parse::<Digest>() {
+                // The tag of an image that was added because this runs.
+                let tag = inventory::untagged(&digest);
+                running.names.insert(format!("{registry}/{repository}:{tag}"), Vec::new());
+            }
             let name = match tag {
                 Some(tag) => format!("{registry}/{repository}:{tag}"),
                 None => format!("{registry}/{repository}"),
@@ -84,13 +108,36 @@ impl Running {
 /// What matters here of a document that `kedge_app::inventory` writes.
 #[derive(Deserialize)]
 struct Reported {
+    #[serde(default)]
     containers: Vec<Container>,
 }
 
-#[derive(PartialEq, Eq, Hash, Deserialize)]
-struct Container {
-    image_tag: String,
-    image_digest: String,
+/// The image of a container, as agents name it.
+#[derive(Default, PartialEq, Eq, Hash, Deserialize)]
+#[serde(default)]
+pub(crate) struct Container {
+    pub(crate) image_tag: String,
+    pub(crate) image_digest: String,
+}
+
+/// The images in the parts of an account's clusters that were reported since a time.
+pub(crate) async fn containers(
+    shared: &Shared,
+    account: &AccountName,
+    since: Timestamp,
+) -> Result<HashSet<Container>, Fault> {
+    let mut reports = shared.handle.read(|view| inventory::list(view, account))?;
+    reports.retain(|report| report.container_count > 0 && report.last_seen >= since);
+    let mut containers: HashSet<Container> = HashSet::new();
+    for report in reports {
+        let bytes = shared.get_document(report.document).await?;
+        let read: Result<Reported, _> = serde_json::from_slice(&bytes);
+        let read = read.map_err(|error| {
+            Fault::permanent("document_unreadable", 500, format!("inventory: {error}"))
+        })?;
+        containers.extend(read.containers);
+    }
+    Ok(containers)
 }
 
 impl Archives {
@@ -100,42 +147,26 @@ impl Archives {
     /// # Errors
     /// When the state or a report cannot be read.
     pub async fn running(&self, account: &AccountName) -> Result<Running, Fault> {
-        let reports = self.shared.handle.read(|view| inventory::list(view, account))?;
-        let mut containers: HashSet<Container> = HashSet::new();
-        for report in reports.iter().filter(|report| report.container_count > 0) {
-            let bytes = self.shared.get_document(report.document).await?;
-            let read: Result<Reported, _> = serde_json::from_slice(&bytes);
-            let read = read.map_err(|error| {
-                Fault::permanent("document_unreadable", 500, format!("inventory: {error}"))
-            })?;
-            containers.extend(read.containers);
-        }
+        let containers = containers(&self.shared, account, Timestamp(i64::MIN)).await?;
         if containers.is_empty() {
             return Ok(Running::default());
         }
         let account = account.clone();
-        let look_up = move |view: &dyn View| -> Result<Running, StateError> {
-            let mut images = query::image::list(view, &account)?;
-            images.extend(archive::list(view, &account)?.into_iter().map(|it| it.image));
-            Ok(Running::among(&containers, &images))
-        };
-        self.read(look_up).await
+        self.read(move |view| Running::read(view, &account, &containers)).await
     }
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
-    use kedge_artifact::digest::Digest;
-    use kedge_artifact::time::Timestamp;
     use kedge_model::image::AnalysisState;
 
-    fn digest(name: &str) -> Digest {
+    pub(crate) fn digest(name: &str) -> Digest {
         Digest::of(name.as_bytes())
     }
 
     /// An image of `q.io/app`.
-    fn image(name: &str, index: &str, platform: &str, tag: &str) -> Image {
+    pub(crate) fn image(name: &str, index: &str, platform: &str, tag: &str) -> Image {
         let at = Timestamp(0);
         let (registry, repository) = ("q.io".to_owned(), "app".to_owned());
         Image {
@@ -177,6 +208,20 @@ mod tests {
         let pinned = format!("q.io/app@{}", digest("first index"));
         assert_eq!(run_by(&pinned, "first index", &images), [true, false, true]);
         assert_eq!(run_by("q.io/web:1", "first index", &images), [false; 3]);
+    }
+
+    #[test]
+    fn a_digest_in_a_name_counts_and_so_does_the_tag_that_stands_for_an_index() {
+        let of_first = inventory::untagged(&digest("first index"));
+        let images = [
+            image("single", "single", "linux/amd64", "1"),
+            image("unchanged", "second index", "linux/amd64", &of_first),
+        ];
+        assert_eq!(run_by("q.io/app:2", "first index", &images), [false, true]);
+        let image_tag = format!("q.io/app@{}", digest("single"));
+        let starting = HashSet::from([Container { image_tag, ..Container::default() }]);
+        let running = Running::among(&starting, &images);
+        assert!(running.has(&images[0]) && !running.has(&images[1]));
     }
 
     #[test]

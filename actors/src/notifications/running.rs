@@ -1,101 +1,109 @@
 //! Which images run now, as agents say.
 
+use crate::archives::running::{Container, Running as Images, containers};
 use crate::limits::INVENTORY_CURRENT_MS;
 use crate::runtime::fault::Fault;
-use crate::runtime::shared::Shared;
-use kedge_artifact::reference::Reference;
+use crate::runtime::shared::{Shared, blocking};
 use kedge_model::image::Image;
 use kedge_model::tokens::AccountName;
-use kedge_state::inventory;
-use serde::Deserialize;
 use std::collections::{HashMap, HashSet};
 
-/// The part of a stored report that names images.
-#[derive(Deserialize)]
-struct Document {
-    #[serde(default)]
-    containers: Vec<Container>,
-}
-
-#[derive(Deserialize)]
-struct Container {
-    #[serde(default)]
-    image_digest: String,
-    #[serde(default)]
-    image_tag: String,
-}
-
-impl Container {
-    /// Its digest, or else its name as images have it: `nginx:1` is `docker.io/library/nginx:1`.
-    fn name(self) -> Option<String> {
-        if !self.image_digest.is_empty() {
-            return Some(self.image_digest);
-        }
-        let reference: Reference = self.image_tag.parse().ok()?;
-        reference.digest.map(|digest| digest.to_string()).or_else(|| reference.full_tag())
-    }
-}
-
-/// Names of images that run, by account: read once for many questions.
+/// Images that run, by account: read once for many questions.
 #[derive(Default)]
 pub(crate) struct Running {
-    /// `None` when nobody can tell.
-    accounts: HashMap<AccountName, Option<HashSet<String>>>,
+    accounts: HashMap<AccountName, Known>,
+}
+
+/// What is known of an account.
+enum Known {
+    /// Its containers, and every image that they may run by their names alone. That rules out most
+    /// images without reading all.
+    Roughly(HashSet<Container>, Images),
+    /// The same, compared with its images.
+    Exactly(Images),
+    /// Nobody can tell.
+    Nothing,
+}
+
+impl Known {
+    fn roughly(containers: HashSet<Container>) -> Self {
+        let images = Images::among(&containers, &[]);
+        Self::Roughly(containers, images)
+    }
+
+    fn or_nothing(read: Result<Self, Fault>, account: &AccountName) -> Self {
+        read.unwrap_or_else(|error| {
+            tracing::warn!(%account, %error, "cannot tell which images run, so all may");
+            Self::Nothing
+        })
+    }
+
+    /// In doubt an image runs: a message too many is better than one that is missing.
+    fn may_run(&self, image: &Image) -> bool {
+        match self {
+            Self::Roughly(_, images) | Self::Exactly(images) => images.has(image),
+            Self::Nothing => true,
+        }
+    }
 }
 
 impl Running {
-    /// Whether an image runs. Without a digest, containers are known by their tag.
+    /// Whether an image runs. Where the digest of a container leads to no image, its tag counts.
     pub(crate) async fn has(&mut self, shared: &Shared, image: &Image) -> bool {
         let account = &image.account;
-        if !self.accounts.contains_key(account) {
-            let names = names(shared, account).await.inspect_err(|error| {
-                tracing::warn!(%account, %error, "cannot tell which images run, so all may");
-            });
-            self.accounts.insert(account.clone(), names.ok());
+        let mut known = match self.accounts.remove(account) {
+            Some(known) => known,
+            None => {
+                let since = shared.now().plus_ms(-INVENTORY_CURRENT_MS);
+                let read = containers(shared, account, since).await;
+                Known::or_nothing(read.map(Known::roughly), account)
+            }
+        };
+        if known.may_run(image)
+            && let Known::Roughly(containers, _) = &mut known
+        {
+            let read = exactly(shared, account, std::mem::take(containers)).await;
+            known = Known::or_nothing(read, account);
         }
-        let digests = [image.digest.to_string(), image.parent_digest.to_string()];
-        let own = digests.into_iter().chain(image.tags.iter().map(|tag| tag.full_tag()));
-        may_run(self.accounts[account].as_ref(), own)
+        let may_run = known.may_run(image);
+        self.accounts.insert(account.clone(), known);
+        may_run
     }
 }
 
-/// In doubt an image runs: a message too many is better than one that is missing.
-fn may_run(names: Option<&HashSet<String>>, mut own: impl Iterator<Item = String>) -> bool {
-    names.is_none_or(|names| own.any(|name| names.contains(&name)))
-}
-
-fn names_in(document: &[u8]) -> Result<Vec<String>, Fault> {
-    let read: Document = serde_json::from_slice(document).map_err(|error| {
-        Fault::permanent("document_unreadable", 500, format!("inventory: {error}"))
-    })?;
-    Ok(read.containers.into_iter().filter_map(Container::name).collect())
-}
-
-async fn names(shared: &Shared, account: &AccountName) -> Result<HashSet<String>, Fault> {
-    let since = shared.now().plus_ms(-INVENTORY_CURRENT_MS);
-    let known = shared.handle.read(|view| inventory::list(view, account))?;
-    let mut names = HashSet::new();
-    for part in known.into_iter().filter(|part| part.last_seen >= since) {
-        let document = shared.get_document(part.document).await?;
-        names.extend(names_in(&document)?);
-    }
-    Ok(names)
+async fn exactly(
+    shared: &Shared,
+    account: &AccountName,
+    containers: HashSet<Container>,
+) -> Result<Known, Fault> {
+    let (handle, account) = (shared.handle.clone(), account.clone());
+    let read = blocking(move || Ok(handle.read(|view| Images::read(view, &account, &containers))));
+    Ok(Known::Exactly(read.await??))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::archives::running::tests::{digest, image};
 
     #[test]
-    fn short_names_are_completed_and_what_cannot_be_read_may_run() {
-        let runs = |document: &str, name: &str| {
-            let names: Option<HashSet<String>> =
-                names_in(document.as_bytes()).ok().map(|names| names.into_iter().collect());
-            may_run(names.as_ref(), std::iter::once(name.to_owned()))
-        };
-        let document = r#"{"containers": [{"image_tag": "nginx:1", "image_digest": ""}]}"#;
-        assert!(runs(document, "docker.io/library/nginx:1"));
-        assert!(!runs(document, "docker.io/library/nginx:2"));
-        assert!(runs("{", "docker.io/library/nginx:2"));
+    fn an_image_of_an_earlier_index_runs_and_so_does_what_cannot_be_told() {
+        let image_digest = digest("first index").to_string();
+        let container = Container { image_tag: "q.io/app:1".to_owned(), image_digest };
+        let known = Known::roughly(HashSet::from([container]));
+        let other = image("other", "other index", "linux/amd64", "2");
+        assert!(known.may_run(&image("unchanged", "second index", "linux/amd64", "1")));
+        assert!(!known.may_run(&other));
+        let unread = Err(Fault::permanent("document_unreadable", 500, "inventory"));
+        assert!(Known::or_nothing(unread, &other.account).may_run(&other));
+    }
+
+    #[test]
+    fn short_names_are_completed() {
+        let container = Container { image_tag: "app:1".to_owned(), ..Container::default() };
+        let mut own = image("a", "a", "linux/amd64", "1");
+        own.tags[0].registry = "docker.io".to_owned();
+        own.tags[0].repository = "library/app".to_owned();
+        assert!(Known::roughly(HashSet::from([container])).may_run(&own));
     }
 }

@@ -175,7 +175,7 @@ impl Watches {
         let count = due.len();
         // Boxed one by one: the compiler cannot tell that a closure's futures may change threads.
         let adding: Vec<_> =
-            due.into_iter().map(|name| self.add_running(account, name).boxed()).collect();
+            due.into_iter().map(|name| self.add_running(account, name, &names).boxed()).collect();
         let failures: Vec<Option<Unreadable>> =
             stream::iter(adding).buffer_unordered(RUNNING_REQUESTS_MAX).collect().await;
         let failures: Vec<Unreadable> = failures.into_iter().flatten().collect();
@@ -223,8 +223,13 @@ impl Watches {
     }
 
     /// Adds an image. Answers what to tell people when it cannot be.
-    async fn add_running(&self, account: &AccountName, name: Name) -> Option<Unreadable> {
-        let added = self.try_running(account, &name).await;
+    async fn add_running(
+        &self,
+        account: &AccountName,
+        name: Name,
+        all: &BTreeSet<Name>,
+    ) -> Option<Unreadable> {
+        let added = self.try_running(account, &name, all).await;
         let mut memory = self.running.lock();
         let Err(fault) = added else {
             memory.failed.remove(&(account.clone(), name));
@@ -241,7 +246,12 @@ impl Watches {
         })
     }
 
-    async fn try_running(&self, account: &AccountName, name: &Name) -> Result<(), Fault> {
+    async fn try_running(
+        &self,
+        account: &AccountName,
+        name: &Name,
+        all: &BTreeSet<Name>,
+    ) -> Result<(), Fault> {
         let Some(Defaults { platform, image_bytes_max }) = self.defaults.get() else {
             return Err(Fault::transient("starting", 503, "the node is starting"));
         };
@@ -249,22 +259,31 @@ impl Watches {
         let (registry, repository) = (&reference.registry, &reference.repository);
         let endpoint =
             credentials::for_repository(&self.shared, account, registry, repository).await?;
-        if let Some(fault) = self.waiting(&endpoint) {
-            return Err(fault);
-        }
+        self.spare(&endpoint, &reference).await?;
         let image = self.registries.resolve(account, &reference, platform).await?;
         if *image_bytes_max > 0 && image.size_bytes > *image_bytes_max {
             let text =
                 format!("the image has {} bytes, the limit is {image_bytes_max}", image.size_bytes);
             return Err(Fault::permanent("image_too_large", 400, text));
         }
-        let parent_digest = reference.digest.unwrap_or(image.parent_digest);
+        let reported = reference.digest.unwrap_or(image.parent_digest);
+        // An image knows one index. When that runs, too, the two would take it from each other for
+        // ever: this one is kept as a tag.
+        let known =
+            self.shared.handle.read(|view| query::image::brief(view, account, &image.digest))?;
+        let kept = known.map(|known| known.parent_digest).filter(|index| {
+            let text = index.to_string();
+            reference.digest.is_some_and(|own| own != *index)
+                && *index != image.digest
+                && all.iter().any(|other| other.image_digest == text)
+        });
+        let tag = reference.tag.filter(|_| kept.is_none());
         let command = AddImage {
             account: account.clone(),
             digest: image.digest,
-            parent_digest,
+            parent_digest: kept.unwrap_or(reported),
             image_id: Some(image.image_id),
-            tag: reference.tag.unwrap_or_else(|| inventory::untagged(&parent_digest)),
+            tag: tag.unwrap_or_else(|| inventory::untagged(&reported)),
             registry: reference.registry,
             repository: reference.repository,
             platform: image.platform,

@@ -1,6 +1,6 @@
 //! What agents report: registration, health, inventories.
 
-use kedge_testkit::image::debian;
+use kedge_testkit::image::{ImageBuilder, debian};
 use kedge_testkit::node::TestNode;
 use kedge_testkit::registry::FakeRegistry;
 use reqwest::StatusCode;
@@ -221,4 +221,97 @@ async fn what_runs_and_is_not_analysed_has_a_row_in_reports() {
             assert_eq!(found["rows"], json!([]), "{template}, {other}");
         }
     }
+}
+
+/// Reports that the namespace `shop` runs these images, by name and digest.
+async fn report_shop(node: &TestNode, timestamp: &str, images: &[(&str, &str)]) {
+    let id = |n: u32| format!("00000000-0000-4000-8000-{n:012}");
+    let containers: Vec<Value> = images
+        .iter()
+        .enumerate()
+        .map(|(n, (tag, digest))| {
+            json!({"id": format!("containerd://{n}"), "name": "c", "pod_uid": id(2),
+                "image_tag": tag, "image_digest": digest})
+        })
+        .collect();
+    let report = json!({"cluster_name": "prod", "timestamp": timestamp,
+        "namespaces": [{"uid": id(1), "name": "shop"}],
+        "pods": [{"uid": id(2), "name": "p", "namespace_uid": id(1)}], "containers": containers});
+    let sent = node.admin.post("/v2/kubernetes-inventory", &report).await;
+    assert_eq!(sent.status, StatusCode::CREATED, "{}", sent.text);
+}
+
+/// The images that run now, each with the number of its containers.
+async fn running_now(node: &TestNode) -> Value {
+    let list = node.admin.get("/kedge/v1/running-images").await.json();
+    let row = |it: &Value| json!([it["image_tag"], it["container_count"]]);
+    list["images"].as_array().unwrap().iter().map(row).collect()
+}
+
+#[tokio::test]
+async fn two_agents_of_one_cluster_count_nothing_twice() {
+    let node = TestNode::start().await;
+    let registry = FakeRegistry::open().await;
+    let name = format!("{}/shop/web:1", registry.host());
+    for instance in ["pod-1", "pod-2"] {
+        let mut body = registration(60);
+        body["registration_instance_id"] = json!(instance);
+        let known = node.admin.post("/v2/system/integrations/registration", &body).await;
+        assert_eq!(known.status, StatusCode::CREATED, "{}", known.text);
+        report_shop(&node, "2026-01-01T10:00:00Z", &[(name.as_str(), "")]).await;
+        assert_eq!(running_now(&node).await, json!([[name, 1]]));
+    }
+    let agents = node.admin.get("/v2/system/integrations").await.json();
+    assert_eq!(agents["items"].as_array().unwrap().len(), 2);
+}
+
+#[tokio::test]
+async fn the_clock_of_an_agent_decides_nothing() {
+    let node = TestNode::start().await;
+    let registry = FakeRegistry::open().await;
+    for year in ["2999", "1971"] {
+        let time = format!("{year}-01-01T00:00:00Z");
+        let name = format!("{}/shop/web:{year}", registry.host());
+        report_shop(&node, &time, &[(name.as_str(), "")]).await;
+        assert_eq!(running_now(&node).await, json!([[name, 1]]), "the last report counts");
+        let list = node.admin.get("/kedge/v1/running-images").await.json();
+        assert!(!list["images"][0]["last_seen"].as_str().unwrap().starts_with(year), "{list}");
+
+        let mut body = registration(60);
+        body["started_at"] = json!(time);
+        let known = node.admin.post("/v2/system/integrations/registration", &body).await.json();
+        let uuid = known["uuid"].as_str().unwrap();
+        let health = json!({"uuid": uuid, "protocol_version": 1, "timestamp": time,
+            "uptime": 72.0, "health_report_interval": 60,
+            "health_data": {"type": "k8s_inventory_agent", "version": 1, "errors": []}});
+        let path = format!("/v2/system/integrations/{uuid}");
+        let sent = node.admin.post(&format!("{path}/health-report"), &health).await;
+        assert_eq!(sent.status, StatusCode::CREATED, "{}", sent.text);
+        let known = node.admin.get(&path).await.json();
+        assert_eq!(known["integration_status"]["state"], "active");
+        assert!(!known["last_seen"].as_str().unwrap().starts_with(year), "{known}");
+    }
+}
+
+#[tokio::test]
+async fn an_image_is_found_by_both_indexes_that_run_it() {
+    let node = TestNode::start_with(|config| config.work.running.analyze = true).await;
+    let registry = FakeRegistry::open().await;
+    let entry = json!({"registry": registry.host()});
+    node.admin.post("/v2/registries?validate=false", &entry).await;
+    let unchanged = debian();
+    let arm = ImageBuilder::new().layer(&[("a", b"arm")]).architecture("arm64").build();
+    registry.push("shop/web", "amd64", &unchanged);
+    registry.push("shop/web", "arm64", &arm);
+    let (_, first) = registry.push_index("shop/web", "1", &[&unchanged]);
+    let (name, second) = registry.push_index("shop/web", "1", &[&unchanged, &arm]);
+    node.analyse(&name).await;
+    let both = [(name.as_str(), first.as_str()), (name.as_str(), second.as_str())];
+    report_shop(&node, "2026-01-01T10:00:00Z", &both).await;
+    let digest = unchanged.manifest.digest.as_str();
+    let has_both = |list: &Value| {
+        let images = list["images"].as_array().unwrap();
+        images.iter().filter(|it| it["image_digest"] == digest).count() == 2
+    };
+    node.admin.until("/kedge/v1/running-images", has_both).await;
 }

@@ -125,11 +125,14 @@ pub fn image_of(
         return Ok(Some(image));
     }
     let Some(reference) = reference else { return Ok(None) };
-    for tag in reference.tag.iter().chain([&untagged(&digest)]) {
+    let of_index = untagged(&digest);
+    for tag in reference.tag.iter().chain([&of_index]) {
         let history = tag_of(&reference, tag)?.map(|tag| tag.history).unwrap_or_default();
         for (known, _) in history.iter().take(DIGESTS_TRIED) {
             let image = query::image::brief(view, account, known)?;
-            if let Some(image) = image.filter(|image| image.parent_digest == digest) {
+            // An image knows only its newest index; the tag that stands for an earlier one stays.
+            let is_it = |image: &Image| image.parent_digest == digest || *tag == of_index;
+            if let Some(image) = image.filter(is_it) {
                 return Ok(Some(image));
             }
         }
