@@ -103,7 +103,27 @@ impl Client {
     /// The pulls that the registry allows this login, as it last said; `None` when it has said nothing.
     #[must_use]
     pub fn budget(&self, endpoint: &Endpoint) -> Option<Budget> {
-        self.shared.budgets.get(&payer(endpoint))
+        self.shared.budgets.get(&payer(endpoint)).flatten()
+    }
+
+    /// The same as it is now, with the pulls of other machines: the registry is asked for the head of a
+    /// manifest, which is no pull. Not asked is one that has no limit, or whose mirrors have served all.
+    ///
+    /// # Errors
+    /// [`Error::RateLimited`]. Other failures are left to the pull, which may do without heads.
+    pub async fn budget_now(
+        &self,
+        endpoint: &Endpoint,
+        reference: &Reference,
+    ) -> Result<Option<Budget>, Error> {
+        let known = self.shared.budgets.get(&payer(endpoint));
+        if !known.map_or(endpoint.mirrors.is_empty(), |budget| budget.is_some()) {
+            return Ok(None);
+        }
+        if let Err(error @ Error::RateLimited { .. }) = self.digest(endpoint, reference).await {
+            return Err(error);
+        }
+        Ok(self.budget(endpoint))
     }
 
     /// Fetches the manifest or index that a reference names, by digest when it has one.

@@ -8,6 +8,7 @@ use crate::endpoint::{EgressRule, Endpoint, PlainHttp};
 use crate::error::Error;
 use crate::limits::{ERROR_BODY_BYTES_MAX, MIRRORS_MAX, REDIRECTS_MAX, SCHEME_MEMORY, SCHEMES_MAX};
 use crate::login::Web;
+use crate::manifest::ACCEPT_MANIFESTS;
 use crate::options::Options;
 use crate::retry::{Backoff, parse_retry_after};
 use crate::transport::{Route, Transport, Way, failed};
@@ -32,8 +33,8 @@ pub(crate) struct Shared {
     pub(crate) resting: Cache<String, Instant>,
     /// Asks the providers that make logins.
     pub(crate) web: Web,
-    /// What registries last said of the pulls that are left, by host and user.
-    pub(crate) budgets: Cache<(String, String), Budget>,
+    /// What registries last said of the pulls that are left, by host and user; `None`: no limit.
+    pub(crate) budgets: Cache<(String, String), Option<Budget>>,
 }
 
 impl Shared {
@@ -354,7 +355,9 @@ impl Session {
     ) -> Result<reqwest::Response, Error> {
         let host = label(response.url());
         let status = response.status();
-        if let Some(budget) = Budget::read(response.headers()) {
+        let budget = Budget::read(response.headers());
+        // Only manifests are counted, so other answers say nothing by having no budget.
+        if budget.is_some() || (status.is_success() && ask.accept == ACCEPT_MANIFESTS) {
             self.shared.budgets.insert(payer(&self.endpoint), budget);
         }
         let retry_after = || {

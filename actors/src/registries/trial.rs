@@ -85,6 +85,10 @@ impl Registries {
         };
         match self.shared.registry.resolve(endpoint, image).await {
             Ok(found) => {
+                if !endpoint.mirrors.is_empty() {
+                    // A mirror may have answered. Without the head only the number is missing or old.
+                    let _ = self.shared.registry.digest(endpoint, image).await;
+                }
                 let budget = self.shared.registry.budget(endpoint);
                 let left = budget.map(|budget| format!("; {budget}")).unwrap_or_default();
                 Step::passed(StepName::Scope, format!("{image} is {}{left}", found.digest))

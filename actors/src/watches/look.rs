@@ -76,7 +76,7 @@ fn failure(fault: &Fault) -> Failure {
     Failure { code: fault.code.clone(), message: fault.message[..end].to_owned() }
 }
 
-pub(super) fn reference(item: &Item) -> Reference {
+fn reference(item: &Item) -> Reference {
     Reference {
         registry: item.place.registry.clone(),
         repository: item.place.repository.clone(),
@@ -210,8 +210,11 @@ impl Watches {
         self.tell_gone(item, &seen, &tags).await?;
         let seen: HashMap<String, WatchedTag> = seen.into_iter().collect();
         let (first, old) = self.first_tags(first, &tags, (&chosen, &seen)).await?;
-        let is_waiting = chosen.iter().any(|tag| !seen.contains_key(tag));
-        let waiting = self.waiting(&endpoint).filter(|_| is_waiting);
+        let mut waiting = None;
+        if let Some(tag) = chosen.iter().find(|tag| !seen.contains_key(*tag)).cloned() {
+            let next = Reference { tag: Some(tag), ..reference(item) };
+            waiting = self.spare(&endpoint, &next).await.err();
+        }
         let listed = Listed { tags: tags.len(), chosen: chosen.len(), first };
         self.note(item, Some(listed), waiting.as_ref().map(failure))?;
         Ok(self.plan_tags(item, &chosen, &seen, &old))
@@ -316,7 +319,7 @@ impl Watches {
         let is_same = seen.is_some_and(|seen| now == Some(seen.digest) && !seen.is_gone);
         if !is_same {
             if reason != Reason::Push {
-                self.spare(&endpoint, item).await?;
+                self.spare(&endpoint, &reference(item)).await?;
             }
             self.take(item, now, seen.as_ref(), (&known, reason)).await?;
         }

@@ -28,6 +28,8 @@ struct Content {
     gate: Option<Arc<Notify>>,
     /// Blobs that are not given out for so many seconds.
     limited: HashMap<String, u32>,
+    /// Of a hundred, as Docker Hub tells them with manifests.
+    pulls_left: Option<u32>,
 }
 
 struct Shared {
@@ -121,6 +123,11 @@ impl FakeRegistry {
         self.shared.content.lock().unwrap().limited.insert(digest.to_owned(), seconds);
     }
 
+    /// From now on manifests come with the word that so many of a hundred pulls are left.
+    pub fn set_pulls_left(&self, count: u32) {
+        self.shared.content.lock().unwrap().pulls_left = Some(count);
+    }
+
     /// How often a blob was given out.
     #[must_use]
     pub fn served(&self, digest: &str) -> usize {
@@ -179,7 +186,10 @@ async fn serve(
                 let is_index = bytes.windows(INDEX.len()).any(|part| part == INDEX.as_bytes());
                 let media =
                     if is_index { INDEX } else { "application/vnd.oci.image.manifest.v1+json" };
-                ([(header::CONTENT_TYPE, media)], bytes).into_response()
+                let left = shared.content.lock().unwrap().pulls_left;
+                let budget =
+                    left.map(|left| [("ratelimit-limit", 100_u32), ("ratelimit-remaining", left)]);
+                (budget, [(header::CONTENT_TYPE, media)], bytes).into_response()
             }
             None => missing("MANIFEST_UNKNOWN"),
         };

@@ -68,6 +68,24 @@ async fn tags_are_analysed_as_they_come_and_move() {
 }
 
 #[tokio::test]
+async fn new_tags_wait_when_others_have_used_up_the_pulls() {
+    let (node, registry) = start().await;
+    registry.set_pulls_left(90);
+    node.analyse(&registry.push("team/base", "1", &debian())).await;
+    // Other nodes pull, and this one hears nothing of it.
+    registry.set_pulls_left(7);
+    registry.push("team/app", "1", &ImageBuilder::new().layer(&[("a", b"another")]).build());
+    let watch = json!({"repository": format!("{}/team/app", registry.host())});
+    let added = node.admin.post("/kedge/v1/repositories", &watch).await;
+    assert_eq!(added.status, StatusCode::OK, "{}", added.text);
+    let waits = |list: &Value| list["repositories"][0]["failure_code"] == "pull_budget_low";
+    let list = node.admin.until("/kedge/v1/repositories", waits).await;
+    assert!(list.to_string().contains("7 of 100 pulls left"), "{list}");
+    let images = node.admin.get("/v2/images").await.json();
+    assert_eq!(images["items"].as_array().unwrap().len(), 1, "{images}");
+}
+
+#[tokio::test]
 async fn notices_need_the_secret() {
     let (node, _) = start().await;
     let hook = async || node.admin.post("/kedge/v1/registry-hook", &json!({})).await.json();

@@ -54,6 +54,34 @@ async fn what_a_registry_says_of_pulls_is_remembered() {
 }
 
 #[tokio::test]
+async fn the_pulls_of_other_machines_are_known_by_a_head() {
+    let asked = AtomicUsize::new(0);
+    let fake = Fake::http(move |seen| {
+        if !seen.path.contains("/manifests/") {
+            return Reply::ok("{}");
+        }
+        let left =
+            |count: &'static str| [("RateLimit-Limit", "100"), ("RateLimit-Remaining", count)];
+        match asked.fetch_add(1, Ordering::SeqCst) {
+            0 => Reply::new(200, &left("90"), ""),
+            1 => Reply::new(200, &left("7"), ""),
+            // The login has no limit any more.
+            _ => Reply::ok(""),
+        }
+    })
+    .await;
+    let (client, endpoint, reference) = (client(), fake.endpoint(), fake.reference("app"));
+    for left in [Some(90), Some(7), None, None] {
+        let budget = client.budget_now(&endpoint, &reference).await.unwrap();
+        assert_eq!(budget.map(|budget| budget.remaining), left);
+    }
+    let seen = fake.seen();
+    let asked = seen.iter().filter(|seen| seen.path.contains("/manifests/"));
+    let heads: Vec<bool> = asked.map(|seen| seen.head.starts_with("HEAD ")).collect();
+    assert_eq!(heads, [true; 3], "one without a limit is not asked again");
+}
+
+#[tokio::test]
 async fn other_bytes_than_the_digest_asked_for_are_refused() {
     let fake = Fake::http(|_| Reply::ok(MANIFEST)).await;
     let wanted = Digest::of(b"wanted");
