@@ -62,7 +62,22 @@ fn convert_in(value: Value, place: &str) -> Value {
     }
 }
 
-fn object(members: Map<String, Value>, place: &str) -> Map<String, Value> {
+/// Some documents have a `description` beside the `comment` that becomes one: both texts are kept.
+fn join_texts(members: &mut Map<String, Value>) {
+    if !members.contains_key("comment") {
+        return;
+    }
+    let Some(Value::String(description)) = members.remove("description") else { return };
+    let comment = members.get("comment").and_then(Value::as_str).unwrap_or_default();
+    let mut texts = vec![comment, description.as_str()];
+    texts.retain(|text| !text.is_empty());
+    texts.dedup();
+    let joined = texts.join("\n");
+    members.insert("comment".to_owned(), Value::String(joined));
+}
+
+fn object(mut members: Map<String, Value>, place: &str) -> Map<String, Value> {
+    join_texts(&mut members);
     let mut converted = Map::new();
     for (name, value) in members {
         let found = MEMBERS.iter().find(|(old, _)| *old == name);

@@ -249,13 +249,15 @@ fn thousands_of_vulnerabilities_may_be_accepted_in_any_package() {
 }
 
 #[test]
-fn version_1_may_have_dates_and_no_names() {
+fn version_1_may_have_dates_two_descriptions_and_no_names() {
     let document = json!({"id": "p", "version": "1_0", "created_at": 1, "last_modified": 2,
+        "comment": "short", "description": "long",
         "policies": [{"id": "rs", "version": "1_0", "rules": []}],
         "whitelists": [{"id": "al", "version": "1_0", "items": []}],
         "mappings": [{"name": "m", "registry": "*", "repository": "*", "policy_id": "rs",
             "image": {"type": "tag", "value": "*"}}]});
     let document = crate::common::read(&document);
+    assert_eq!(document.description.as_deref(), Some("short\nlong"));
     assert_eq!(
         [&document.name, &document.rule_sets[0].name, &document.allowlists[0].name],
         ["p", "rs", "al"]
