@@ -3,8 +3,7 @@
 use crate::document::PolicyRule;
 use crate::gates::{Param, Trigger, Validator, modern};
 use crate::items::Items;
-use crate::pattern::Expressions;
-use regex::Regex;
+use crate::pattern::{Expression, Expressions};
 use std::borrow::Cow;
 use std::cmp::Ordering;
 
@@ -90,7 +89,7 @@ impl<'a> Params<'a> {
     }
 
     /// A regular expression that matches at the start.
-    pub(crate) fn regex(&self, name: &str) -> Option<Result<Cow<'a, Regex>, String>> {
+    pub(crate) fn regex(&self, name: &str) -> Option<Result<Cow<'a, Expression>, String>> {
         self.text(name).map(|raw| self.expressions.start(raw))
     }
 
@@ -180,6 +179,6 @@ pub(crate) fn text_check(check: &str, text: &str, value: &TextValue<'_>) -> bool
 /// The value of a [`text_check`], compiled where the check needs it.
 pub(crate) struct TextValue<'a> {
     pub(crate) text: &'a str,
-    regex: Option<Cow<'a, Regex>>,
+    regex: Option<Cow<'a, Expression>>,
     items: Vec<&'a str>,
 }

@@ -14,7 +14,7 @@ pub(crate) enum Pattern<'a> {
     /// The whole text; `*` stands for any text.
     Wildcard(&'a str),
     /// A regular expression that must match at the start of the text.
-    Regex(Cow<'a, Regex>),
+    Regex(Cow<'a, Expression>),
 }
 
 impl Pattern<'_> {
@@ -27,10 +27,27 @@ impl Pattern<'_> {
     }
 }
 
+/// A regular expression that matches at the start of a text.
+#[derive(Debug, Clone)]
+pub(crate) struct Expression {
+    at_start: Regex,
+    /// The same at any place, when it begins with `.*`. From the start every byte of a text has to be
+    /// read; so the engine may look for `.pem` of `.*\.pem$` at the end, and most texts fail at once.
+    anywhere: Option<Regex>,
+}
+
+impl Expression {
+    /// Whether the text matches.
+    pub(crate) fn is_match(&self, text: &str) -> bool {
+        self.anywhere.as_ref().is_none_or(|regex| regex.is_match(text))
+            && self.at_start.is_match(text)
+    }
+}
+
 /// The regular expressions of a policy, compiled once. Those beyond [`EXPRESSIONS_KEPT_MAX`] are
 /// compiled whenever they are used.
 #[derive(Debug, Default)]
-pub(crate) struct Expressions(HashMap<String, Regex>);
+pub(crate) struct Expressions(HashMap<String, Expression>);
 
 impl Expressions {
     /// Compiles an expression to keep it. One that is none is refused where it is used.
@@ -59,7 +76,7 @@ impl Expressions {
     ///
     /// # Errors
     /// See [`start_regex`].
-    pub(crate) fn start(&self, raw: &str) -> Result<Cow<'_, Regex>, String> {
+    pub(crate) fn start(&self, raw: &str) -> Result<Cow<'_, Expression>, String> {
         match self.0.get(raw) {
             Some(regex) => Ok(Cow::Borrowed(regex)),
             None => start_regex(raw).map(Cow::Owned),
@@ -103,7 +120,7 @@ pub fn wildcard(pattern: &str, text: &str) -> bool {
 /// # Errors
 /// When it is too long, too large when compiled, or uses what a linear engine cannot do
 /// (look-around, back-references).
-pub fn start_regex(raw: &str) -> Result<Regex, String> {
+pub(crate) fn start_regex(raw: &str) -> Result<Expression, String> {
     if raw.len() > REGEX_BYTES_MAX {
         return Err(format!(
             "regular expression is longer than {REGEX_BYTES_MAX} bytes (REGEX_BYTES_MAX)"
@@ -117,9 +134,10 @@ pub fn start_regex(raw: &str) -> Result<Regex, String> {
             .map_err(|error| describe(&error))
     };
     // Compiled alone first, so that an unbalanced parenthesis cannot escape the group.
-    build(raw)?;
+    let anywhere = Some(build(raw)?).filter(|_| raw.starts_with(".*"));
     // In verbose mode a comment may run to the end and would swallow the closing parenthesis.
-    build(&format!(r"\A(?:{raw}{})", "\n".repeat(usize::from(raw.contains("(?x")))))
+    let end = "\n".repeat(usize::from(raw.contains("(?x")));
+    Ok(Expression { at_start: build(&format!(r"\A(?:{raw}{end})"))?, anywhere })
 }
 
 fn describe(error: &regex::Error) -> String {
@@ -172,6 +190,19 @@ mod tests {
         assert!(!pattern.matches("/usr"));
         // A wildcard pattern takes special characters as they are.
         assert!(!expressions.pattern("a.c").unwrap().matches("abc"));
+    }
+
+    #[test]
+    fn an_expression_that_begins_with_anything_still_begins_at_the_start() {
+        for (raw, text, expect) in [
+            (r".*\.pem$", "/etc/key.pem", true),
+            (r".*\.pem$", "/etc/key.pem.txt", false),
+            (r".*\.pem$", "/a\nb.pem", false),
+            (".*a|b", "b", true),
+            (".*a|b", "xb", false),
+        ] {
+            assert_eq!(start_regex(raw).unwrap().is_match(text), expect, "{raw} {text:?}");
+        }
     }
 
     #[test]

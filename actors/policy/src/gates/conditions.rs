@@ -3,11 +3,11 @@
 use super::ratings::{Rated, Ratings};
 use super::{CannotEvaluate, Param, Rule, Validator};
 use crate::params::{COMPARISONS, Comparison};
+use crate::pattern::Expression;
 use kedge_artifact::advisory::{FixState, SeverityRank};
 use kedge_artifact::enrichment::Enrichment;
 use kedge_artifact::finding::Finding;
 use kedge_artifact::time::Timestamp;
-use regex::Regex;
 use std::borrow::Cow;
 use std::collections::HashSet;
 
@@ -180,7 +180,7 @@ pub(super) struct Wanted<'a> {
     fix_available: Option<bool>,
     days_since_creation: Option<i64>,
     days_since_fix: Option<i64>,
-    exclude: Option<Cow<'a, Regex>>,
+    exclude: Option<Cow<'a, Expression>>,
     vendor_only: bool,
     ratings: Ratings,
     fix_states: Vec<&'static str>,
@@ -250,14 +250,14 @@ impl<'a> Wanted<'a> {
 
     /// Whether vulnerability and fix are as old as the rule asks. One of unknown age counts as old.
     pub(super) fn is_due(&self, rule: &Rule<'_>, finding: &Finding) -> bool {
-        let detected = rule.facts.detected(finding);
+        let detected = || rule.facts.detected(finding);
         let is_old = |since: Option<Timestamp>, days: i64| {
             since.is_none_or(|since| super::vulnerabilities::older(rule, since, days))
         };
         // Without a date from the feed the fix counts as known since the vulnerability is.
-        let fixed = finding.fix.available.or(detected);
-        self.days_since_creation.is_none_or(|days| is_old(detected, days))
-            && self.days_since_fix.is_none_or(|days| is_old(fixed, days))
+        let fixed = || finding.fix.available.or_else(detected);
+        self.days_since_creation.is_none_or(|days| is_old(detected(), days))
+            && self.days_since_fix.is_none_or(|days| is_old(fixed(), days))
     }
 
     /// What a message tells beside the vulnerability: scores and age, when the rule asked for them.

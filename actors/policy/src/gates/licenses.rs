@@ -5,6 +5,7 @@ use super::{CannotEvaluate, Gate, Param, RestsOn, Rule, Sink, State, Trigger, Va
 use crate::items::Items;
 use crate::license::{denied, is_compound, is_same};
 use kedge_artifact::package::Package;
+use std::collections::HashMap;
 
 const LICENSES: Param = Param {
     name: "licenses",
@@ -57,13 +58,16 @@ fn match_licenses(
     let kind = rule.params.text("package_type");
     let packages = rule.facts.sbom.packages.iter().filter(|package| is_type(package, kind));
     let mut found = Vec::new();
+    // Thousands of packages state a few dozen licences.
+    let mut read: HashMap<&str, Vec<&str>> = HashMap::new();
     for package in packages {
         if is_unstated(package) {
             found.extend(is_unknown_denied.then(|| format!("{}({UNKNOWN})", package.name)));
             continue;
         }
-        for name in package.licenses.iter().flat_map(|text| denied(text, &compounds, &is_denied)) {
-            found.push(format!("{}({name})", package.name));
+        for text in &package.licenses {
+            let names = read.entry(text).or_insert_with(|| denied(text, &compounds, &is_denied));
+            found.extend(names.iter().map(|name| format!("{}({name})", package.name)));
         }
     }
     if !found.is_empty() {
@@ -78,7 +82,7 @@ fn match_licenses(
 /// `NOASSERTION` says that nobody knows; `NONE` that there is no licence, which is one to deny.
 fn is_unstated(package: &Package) -> bool {
     let says_nothing = |text: &String| {
-        ["", "noassertion", UNKNOWN].contains(&text.trim().to_ascii_lowercase().as_str())
+        ["", "noassertion", UNKNOWN].iter().any(|word| text.trim().eq_ignore_ascii_case(word))
     };
     package.licenses.iter().all(says_nothing)
 }

@@ -148,7 +148,8 @@ pub const GATE: Gate = Gate {
 
 /// What a rule may call a package: a Java archive also by its artifact alone, as lists of contents do.
 fn names(package: &Package) -> impl Iterator<Item = &str> {
-    let parts = package.name.rsplit_once(':').filter(|_| package.kind == PackageKind::Java);
+    let parts =
+        if package.kind == PackageKind::Java { package.name.rsplit_once(':') } else { None };
     std::iter::once(package.name.as_str()).chain(parts.map(|(_, artifact)| artifact))
 }
 
