@@ -109,13 +109,6 @@ fn data_that_nobody_has_is_no_all_clear() {
             no_ratings,
             "feed sync nvd",
         ),
-        (
-            "vulnerabilities",
-            "package",
-            "package_type=all;inherited_from_base=true",
-            nothing,
-            "add it to the account",
-        ),
         ("packages", "verify", "", nothing, "package_files"),
         ("npms", "unknown_in_feeds", "", nothing, "feed driver enable npms"),
         ("ruby_gems", "not_found_in_feed", "", nothing, "feed driver enable gems"),
@@ -177,4 +170,11 @@ fn ancestors_whose_layers_are_unknown_are_a_gap() {
     let ids: Vec<&str> = evaluation.findings.iter().map(|it| it.trigger_id.as_str()).collect();
     assert_eq!(ids, ["ancestor+docker.io/debian:12", "evaluation_error"]);
     assert!(evaluation.findings[1].message.contains("add that image to the account"));
+}
+
+#[test]
+fn what_is_inherited_cannot_be_told_without_the_base() {
+    let params = "package_type=all;inherited_from_base=true";
+    let text = unjudged(&image(), "vulnerabilities", "package", params);
+    assert!(text.contains("add it to the account"), "{text}");
 }
