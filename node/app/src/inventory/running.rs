@@ -99,7 +99,7 @@ impl App {
             None => None,
         };
         let mut found = gather(&contexts, filter.history, self.now());
-        found.retain(|it| wanted.as_ref().is_none_or(|wanted| wanted.contains(&it.digest)));
+        found.retain(|it| wanted.as_ref().is_none_or(|wanted| is_among(&it.digest, wanted)));
         found.sort_by_key(|it| (std::cmp::Reverse(it.container_count), it.tag.clone()));
         let account = account.clone();
         let look_up = move |handle: &Handle| {
@@ -114,11 +114,16 @@ impl App {
         self.read_blocking(look_up).await
     }
 
-    /// The digests by which an image can be reported: its own, and that of its index.
-    fn names_of(&self, account: &AccountName, digest: Digest) -> Result<[String; 2], AppError> {
+    /// The digests by which an image can be reported: its own, and that of its index. And its tags,
+    /// which may stand for earlier indexes.
+    fn names_of(&self, account: &AccountName, digest: Digest) -> Result<Vec<String>, AppError> {
         let image = self.handle().read(|view| query::image::brief(view, account, &digest))?;
-        let parent = image.map_or(digest, |image| image.parent_digest);
-        Ok([digest.to_string(), parent.to_string()])
+        let mut names = vec![digest.to_string()];
+        if let Some(image) = image {
+            names.push(image.parent_digest.to_string());
+            names.extend(image.tags.into_iter().map(|seen| seen.tag));
+        }
+        Ok(names)
     }
 
     /// How many containers run of each image of the account; nothing for who may not see that.
@@ -131,13 +136,14 @@ impl App {
         }
         let account = &identity.account;
         let known = &self.inner.inventories.counts;
-        if let Some((at, counts)) = known.get(account)
+        let key = self.account_key(account)?;
+        if let Some((at, counts)) = known.get(&key)
             && at.elapsed() < RUNNING_REUSED
         {
             return Ok(counts);
         }
         let counts = Arc::new(self.running_counts_of(account).await?.0);
-        known.insert(account.clone(), (Instant::now(), Arc::clone(&counts)));
+        known.insert(key, (Instant::now(), Arc::clone(&counts)));
         Ok(counts)
     }
 
@@ -156,6 +162,13 @@ impl App {
         }
         Ok((counts, others))
     }
+}
+
+/// Whether a digest that was reported is one of the names of an image.
+fn is_among(reported: &str, names: &[String]) -> bool {
+    reported.parse::<Digest>().is_ok_and(|digest| {
+        names.contains(&digest.to_string()) || names.contains(&state::untagged(&digest))
+    })
 }
 
 /// Containers by image.
