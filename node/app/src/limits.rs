@@ -211,6 +211,8 @@ pub const DECISION_TOLD: Duration = Duration::from_secs(3_600);
 pub const DECISIONS_KNOWN_MAX: usize = 10_000;
 /// Decisions that wait to be written: what a node takes in during an election.
 pub const DECISIONS_WAITING_MAX: usize = 10_000;
+/// Bytes of the texts of the decisions in one command; the rest of an entry is for their lengths.
+pub const DECISIONS_BYTES_MAX: usize = kedge_cluster::limits::ENTRY_BYTES_MAX / 4 * 3;
 
 /// How long a password that a directory found right is not checked there again.
 pub const DIRECTORY_LOGIN_REMEMBERED: Duration = Duration::from_secs(60);

@@ -152,6 +152,25 @@ async fn a_dry_run_changes_nothing_and_tags_are_judged_by_their_digest_now() {
 }
 
 #[tokio::test]
+async fn decisions_that_are_larger_than_a_command_are_recorded() {
+    let node = TestNode::start().await;
+    let path = webhook(&node, json!([]), "block").await;
+    let image = |number: usize| format!("q.io/{}:{number}", "a".repeat(200));
+    let many: Vec<Value> = (0..400).map(|n| json!({"name": "a", "image": image(n)})).collect();
+    let mut large = pod("a");
+    large["spec"]["containers"] = many.into();
+    // Each is over the limit, and so are all together when they are cut to what an event keeps.
+    for number in 0..40 {
+        large["metadata"]["name"] = format!("large-{number}").into();
+        assert_eq!(answer(&node, &path, &large).await["allowed"], false);
+    }
+    let events = node.admin.until("/v2/events?event_type=user.admission.", |events| {
+        events["results"].as_array().unwrap().len() == 40
+    });
+    assert!(events.await.to_string().contains("shop/Pod/large-39"));
+}
+
+#[tokio::test]
 async fn strangers_and_malformed_reviews_get_no_answer() {
     let node = TestNode::start().await;
     let path = webhook(&node, json!([]), "allow").await;

@@ -2,10 +2,13 @@
 
 use crate::Inner;
 use crate::admission::change;
-use crate::limits::{DECISION_INTERVAL, DECISION_TOLD, DECISIONS_KNOWN_MAX, DECISIONS_WAITING_MAX};
+use crate::limits::{
+    DECISION_INTERVAL, DECISION_TOLD, DECISIONS_BYTES_MAX, DECISIONS_KNOWN_MAX,
+    DECISIONS_WAITING_MAX,
+};
 use kedge_artifact::time::Timestamp;
 use kedge_model::admission::{Change, Decision};
-use kedge_model::limits::DECISIONS_MAX;
+use kedge_model::limits::{DECISIONS_MAX, ERROR_BYTES_MAX};
 use kedge_model::tokens::Caller;
 use parking_lot::Mutex;
 use quick_cache::sync::Cache;
@@ -43,13 +46,59 @@ impl Decisions {
             return;
         }
         self.known.insert(key, now);
-        waiting.push(decision);
+        waiting.push(shortened(decision));
     }
 
+    /// As many as fit in one command: one that is too large would hold up all that come after it.
     fn take(&self) -> Vec<Decision> {
         let mut waiting = self.waiting.lock();
-        let count = waiting.len().min(DECISIONS_MAX);
+        let (mut count, mut bytes) = (0, 0);
+        for decision in waiting.iter().take(DECISIONS_MAX) {
+            bytes += text_bytes(decision);
+            if count > 0 && bytes > DECISIONS_BYTES_MAX {
+                break;
+            }
+            count += 1;
+        }
         waiting.drain(..count).collect()
+    }
+}
+
+/// With no more of each text than an event keeps.
+fn shortened(mut decision: Decision) -> Decision {
+    let details = decision.details.iter_mut().map(|(_, value)| value);
+    for text in details.chain([&mut decision.subject, &mut decision.reason]) {
+        let end = text.floor_char_boundary(ERROR_BYTES_MAX);
+        text.truncate(end);
+        text.shrink_to_fit();
+    }
+    decision
+}
+
+fn text_bytes(decision: &Decision) -> usize {
+    let Decision { account, webhook, subject, reason, details, .. } = decision;
+    let details: usize = details.iter().map(|(key, value)| key.len() + value.len()).sum();
+    account.0.len() + webhook.len() + subject.len() + reason.len() + details
+}
+
+/// Writes what waits, until nothing does or the cluster does not take it.
+async fn write(inner: &Inner) {
+    loop {
+        let decisions = inner.admission.decisions.take();
+        if decisions.is_empty() {
+            return;
+        }
+        let handle = inner.system.handle();
+        let caller = Caller::Node(inner.system.node());
+        let record = change(Change::Record(decisions.clone()));
+        if let Err(error) = handle.propose(caller, record).await {
+            tracing::warn!(%error, "decisions of admission are not recorded yet");
+            // In front of those that came meanwhile.
+            let mut waiting = inner.admission.decisions.waiting.lock();
+            waiting.splice(..0, decisions);
+            waiting.truncate(DECISIONS_WAITING_MAX);
+            return;
+        }
     }
 }
 
@@ -62,20 +111,7 @@ pub(crate) fn run(inner: &Arc<Inner>) {
         loop {
             ticks.tick().await;
             let Some(inner) = known.upgrade() else { return };
-            let decisions = inner.admission.decisions.take();
-            if decisions.is_empty() {
-                continue;
-            }
-            let handle = inner.system.handle();
-            let caller = Caller::Node(inner.system.node());
-            let record = change(Change::Record(decisions.clone()));
-            if let Err(error) = handle.propose(caller, record).await {
-                tracing::warn!(%error, "decisions of admission are not recorded yet");
-                // In front of those that came meanwhile.
-                let mut waiting = inner.admission.decisions.waiting.lock();
-                waiting.splice(..0, decisions);
-                waiting.truncate(DECISIONS_WAITING_MAX);
-            }
+            write(&inner).await;
         }
     });
 }
