@@ -4,6 +4,7 @@
 
 use crate::endpoint::{Credential, Endpoint};
 use http::HeaderMap;
+use kedge_sha256::Sha256;
 
 /// Pulls that are left.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,15 +39,19 @@ impl Budget {
     }
 }
 
-/// Who pays for a pull: a login, or this machine's address without one.
-pub(crate) fn payer(endpoint: &Endpoint) -> (String, String) {
-    let user = match &endpoint.credential {
-        Credential::Basic { username, .. } => username.clone(),
-        Credential::Anonymous | Credential::Identity { .. } | Credential::Token { .. } => {
-            String::new()
-        }
+/// Who pays for a pull: a login, or this machine's address without one. The password counts, because any
+/// account can store the user name of another, and must not see its pulls by that.
+pub(crate) fn payer(endpoint: &Endpoint) -> (String, [u8; 32]) {
+    let (username, password) = match &endpoint.credential {
+        Credential::Basic { username, password } => (username.as_str(), password.expose()),
+        Credential::Anonymous | Credential::Identity { .. } | Credential::Token { .. } => ("", ""),
     };
-    (endpoint.host.clone(), user)
+    let mut hasher = Sha256::new();
+    for part in [username, password] {
+        hasher.update((part.len() as u64).to_le_bytes());
+        hasher.update(part);
+    }
+    (endpoint.host.clone(), hasher.finalize())
 }
 
 impl std::fmt::Display for Budget {

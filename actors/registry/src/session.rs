@@ -33,8 +33,8 @@ pub(crate) struct Shared {
     pub(crate) resting: Cache<String, Instant>,
     /// Asks the providers that make logins.
     pub(crate) web: Web,
-    /// What registries last said of the pulls that are left, by host and user; `None`: no limit.
-    pub(crate) budgets: Cache<(String, String), Option<Budget>>,
+    /// What registries last said of the pulls that are left, by host and login; `None`: no limit.
+    pub(crate) budgets: Cache<(String, [u8; 32]), Option<Budget>>,
 }
 
 impl Shared {

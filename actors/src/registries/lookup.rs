@@ -13,7 +13,7 @@ use kedge_artifact::time::Timestamp;
 use kedge_model::registry::{Registry, RegistryKind};
 use kedge_model::tokens::AccountName;
 use kedge_registry::login::Pass;
-use kedge_registry::{Credential, Endpoint, Password};
+use kedge_registry::{Budget, Credential, Endpoint, Password};
 use kedge_source::{ImageSource, RegistrySource};
 use kedge_state::query;
 use std::sync::Arc;
@@ -105,15 +105,27 @@ impl Registries {
         }
     }
 
+    /// How a stored registry is reached, before a login is made from its password.
+    fn stored_endpoint(&self, entry: &Registry) -> Result<Endpoint, Fault> {
+        let owner = self.shared.handle.read(|view| query::account::get(view, &entry.account))?;
+        let owner = owner.ok_or_else(|| CredentialError::NoAccount(entry.account.clone()))?;
+        let stored = Stored::read(&self.shared, entry.clone(), owner.data_key)?;
+        Ok(stored.endpoint(&self.shared)?)
+    }
+
+    /// The pulls that a registry last told this node are left for the stored login. Nobody is asked. `None`
+    /// when it has told none, or the login cannot be opened: pulls and checks report that.
+    #[must_use]
+    pub fn budget(&self, entry: &Registry) -> Option<Budget> {
+        self.shared.registry.budget(&self.stored_endpoint(entry).ok()?)
+    }
+
     /// The stored password of a registry.
     ///
     /// # Errors
     /// When it cannot be opened.
     pub fn password(&self, entry: &Registry) -> Result<String, Fault> {
-        let owner = self.shared.handle.read(|view| query::account::get(view, &entry.account))?;
-        let owner = owner.ok_or_else(|| CredentialError::NoAccount(entry.account.clone()))?;
-        let stored = Stored::read(&self.shared, entry.clone(), owner.data_key)?;
-        match stored.endpoint(&self.shared)?.credential {
+        match self.stored_endpoint(entry)?.credential {
             Credential::Basic { password, .. } => Ok(password.expose().to_owned()),
             Credential::Anonymous | Credential::Identity { .. } | Credential::Token { .. } => {
                 Ok(String::new())

@@ -10,7 +10,7 @@ pub mod scans;
 mod trial;
 
 pub use kedge_registry::login::Pass;
-pub use kedge_registry::{Proxy, Step, StepResult};
+pub use kedge_registry::{Budget, Proxy, Step, StepResult};
 
 /// Reads certificates in PEM form; an empty text has none.
 ///

@@ -250,7 +250,7 @@ fn show(
     output.list(session.out, "RegistryList", &rows, &columns())
 }
 
-fn columns() -> [Column<RegistryConfiguration>; 8] {
+fn columns() -> [Column<RegistryConfiguration>; 9] {
     [
         column("REGISTRY", |row| row.registry.as_str().into()),
         column("NAME", |row| row.registry_name.as_str().into()),
@@ -262,5 +262,9 @@ fn columns() -> [Column<RegistryConfiguration>; 8] {
         }),
         column("UPDATED", |row| text::ago_text(&row.last_updated).into()),
         wide("ACCOUNT", |row| row.account_name.as_str().into()),
+        wide("PULLS LEFT", |row| match &row.registry_pull_budget {
+            Some(budget) => format!("{} of {}", budget.remaining, budget.limit).into(),
+            None => "–".into(),
+        }),
     ]
 }

@@ -18,7 +18,7 @@ use crate::registries::name::{host_has_form, shown};
 use crate::repeat;
 use kedge_actors::registries::credentials::Candidate;
 use kedge_actors::registries::passes::{guess, takes_identity};
-use kedge_actors::registries::{Pass, Proxy, Step, certificates};
+use kedge_actors::registries::{Budget, Pass, Proxy, Step, certificates};
 use kedge_actors::runtime::fault::Fault;
 use kedge_actors::runtime::vault::registry_place;
 use kedge_artifact::reference::Reference;
@@ -195,6 +195,12 @@ impl App {
         self.allow(identity, Permission::GetRegistry)?;
         self.stored_registry(identity, name)?
             .ok_or_else(|| registry_not_found("registry not found in DB"))
+    }
+
+    /// The pulls that are left at a registry which the caller was answered, as this node last heard.
+    #[must_use]
+    pub fn registry_budget(&self, entry: &RegistryEntry) -> Option<Budget> {
+        self.system().registries().budget(&entry.row)
     }
 
     fn stored_registry(

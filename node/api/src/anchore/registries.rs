@@ -74,6 +74,21 @@ pub struct RegistryConfiguration {
     /// Why its login does not work; absent while nothing is known to be wrong.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub registry_problem: Option<RegistryProblem>,
+    /// The pulls that it allows the login, as the answering node last heard; absent when it heard of no
+    /// limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub registry_pull_budget: Option<RegistryPullBudget>,
+}
+
+/// How many pulls a registry allows a login.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RegistryPullBudget {
+    /// Pulls that are allowed in the window.
+    pub limit: u32,
+    /// Pulls of them that were left.
+    pub remaining: u32,
+    /// Length of the window in seconds; 0 when the registry names none.
+    pub window_s: u32,
 }
 
 /// Why the login of a registry does not work.

@@ -9,7 +9,8 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use kedge_api::anchore::registries::{
-    Handlers, RegistryConfiguration, RegistryConfigurationRequest, RegistryProblem, ValidateQuery,
+    Handlers, RegistryConfiguration, RegistryConfigurationRequest, RegistryProblem,
+    RegistryPullBudget, ValidateQuery,
 };
 use kedge_api::anchore::users::Secret;
 use kedge_app::registries::{RegistryEntry, RegistryInput};
@@ -24,7 +25,8 @@ pub(crate) fn handlers() -> Handlers<Handler> {
     }
 }
 
-fn registry(entry: RegistryEntry) -> RegistryConfiguration {
+fn registry(server: &Server, entry: RegistryEntry) -> RegistryConfiguration {
+    let budget = server.app.registry_budget(&entry);
     let RegistryEntry { row, reach, trouble } = entry;
     RegistryConfiguration {
         registry: row.registry,
@@ -43,6 +45,11 @@ fn registry(entry: RegistryEntry) -> RegistryConfiguration {
             code: trouble.failure.code,
             message: trouble.failure.message,
             since: trouble.since.to_string(),
+        }),
+        registry_pull_budget: budget.map(|budget| RegistryPullBudget {
+            limit: budget.limit,
+            remaining: budget.remaining,
+            window_s: budget.window_s,
         }),
     }
 }
@@ -67,7 +74,7 @@ async fn list_registries(
     Caller(caller): Caller,
 ) -> Answer<Vec<RegistryConfiguration>> {
     let rows = server.app.list_registries(&caller).await?;
-    Ok(Json(rows.into_iter().map(registry).collect()))
+    Ok(Json(rows.into_iter().map(|row| registry(&server, row)).collect()))
 }
 
 async fn create_registry(
@@ -78,7 +85,7 @@ async fn create_registry(
 ) -> Answer<Vec<RegistryConfiguration>> {
     let validate = query.validate.unwrap_or(true);
     let row = server.app.create_registry(&caller, input(body), validate).await?;
-    Ok(Json(vec![registry(row)]))
+    Ok(Json(vec![registry(&server, row)]))
 }
 
 async fn get_registry(
@@ -86,7 +93,7 @@ async fn get_registry(
     Caller(caller): Caller,
     PathParams(name): PathParams<String>,
 ) -> Answer<Vec<RegistryConfiguration>> {
-    Ok(Json(vec![registry(server.app.get_registry(&caller, &name).await?)]))
+    Ok(Json(vec![registry(&server, server.app.get_registry(&caller, &name).await?)]))
 }
 
 async fn update_registry(
@@ -98,7 +105,7 @@ async fn update_registry(
 ) -> Answer<Vec<RegistryConfiguration>> {
     let validate = query.validate.unwrap_or(true);
     let row = server.app.update_registry(&caller, &name, input(body), validate).await?;
-    Ok(Json(vec![registry(row)]))
+    Ok(Json(vec![registry(&server, row)]))
 }
 
 async fn delete_registry(
