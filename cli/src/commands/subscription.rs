@@ -22,7 +22,10 @@ Types:
   tag_update       the tag is analyzed again when it moves
   vuln_update      its vulnerabilities changed with new data
   policy_eval      its policy evaluation has another outcome
-  analysis_update  its analysis ended";
+  analysis_update  its analysis ended
+
+The last three are kept for Anchore's clients and switch nothing: their events are recorded for
+every tag. Choose what you are told of with 'kedgectl notification'.";
 
 /// See and change what an account watches and wants to be told of
 #[derive(Debug, Subcommand)]

@@ -86,6 +86,46 @@ async fn new_tags_wait_when_others_have_used_up_the_pulls() {
 }
 
 #[tokio::test]
+async fn a_registry_shows_the_pulls_that_are_left_to_its_login_alone() {
+    let (node, registry) =
+        (TestNode::start().await, FakeRegistry::with_login("bob", "right").await);
+    let entry = |password: &str| {
+        json!({"registry": registry.host(), "registry_user": "bob", "registry_pass": password,
+            "registry_verify": false})
+    };
+    let added = node.admin.post("/v2/registries", &entry("right")).await;
+    assert_eq!(added.status, StatusCode::OK, "{}", added.text);
+    assert!(!added.text.contains("registry_pull_budget"), "{}", added.text);
+    registry.set_pulls_left(90);
+    node.analyse(&registry.push("team/app", "1", &debian())).await;
+    let place = format!("/v2/registries/{}", registry.host());
+    let left = json!({"limit": 100, "remaining": 90, "window_s": 0});
+    for path in ["/v2/registries", place.as_str()] {
+        assert_eq!(node.admin.get(path).await.json()[0]["registry_pull_budget"], left, "{path}");
+    }
+    let other = node.admin.put(&format!("{place}?validate=false"), &entry("wrong")).await;
+    assert_eq!(other.status, StatusCode::OK, "{}", other.text);
+    assert!(!other.text.contains("registry_pull_budget"), "a name is no login: {}", other.text);
+}
+
+/// Known to differ from Anchore: `apply` records the event, and cluster version 8 fixes that it does so
+/// without a look at the subscription.
+#[tokio::test]
+async fn an_analysis_is_told_although_its_subscription_is_inactive() {
+    let (node, registry) = start().await;
+    let tag = registry.push("team/app", "1", &debian());
+    node.analyse(&tag).await;
+    let list = node.admin.get("/v2/subscriptions?subscription_type=analysis_update").await.json();
+    let place = format!("/v2/subscriptions/{}", list[0]["subscription_id"].as_str().unwrap());
+    let off = node.admin.put(&place, &json!({"active": false})).await;
+    assert_eq!(off.json()[0]["active"], false, "{}", off.text);
+    registry.push("team/app", "1", &ImageBuilder::new().layer(&[("a", b"another")]).build());
+    node.analyse(&tag).await;
+    let events = node.admin.get("/v2/events?event_type=user.image.analysis.completed").await.json();
+    assert_eq!(events["results"].as_array().unwrap().len(), 2, "{events}");
+}
+
+#[tokio::test]
 async fn notices_need_the_secret() {
     let (node, _) = start().await;
     let hook = async || node.admin.post("/kedge/v1/registry-hook", &json!({})).await.json();
