@@ -4,9 +4,11 @@
 //! as it is asked. Only the login is kept, sealed, until the image is analysed; and while nobody knows
 //! yet what the digest means, whoever asks for the report goes on where the node before was stopped.
 
+mod lookups;
 mod place;
 mod rating;
 
+pub(crate) use lookups::Lookups;
 pub use place::{ScanId, ScanRequest};
 pub use rating::{Rating, Stop};
 
@@ -90,6 +92,8 @@ impl App {
         identity: &Identity,
         request: &ScanRequest,
     ) -> Result<ScanId, AppError> {
+        // Waiting for a leader counts, too.
+        let until = Instant::now() + SCAN_WAIT;
         self.allow(identity, Permission::CreateImage)?;
         // It brings a login for a registry, and says where that is.
         self.allow(identity, Permission::CreateRegistry)?;
@@ -106,14 +110,20 @@ impl App {
         let login = place::login(&request.authorization)?;
         scan.sealed_login = self.system().registries().seal_login(&scan, &login)?;
         self.propose(identity.caller(), change(Change::Begin(scan.clone()))).await?;
-        self.go_on(identity, &scan).await?;
+        self.inner.scan_lookups.forget(&scan);
+        self.go_on(identity, &scan, until).await?;
         Ok(id)
     }
 
     /// Finds out what a scan is about and submits it, as far as that is done in time; the next question
     /// goes on.
-    async fn go_on(&self, identity: &Identity, scan: &Scan) -> Result<(), AppError> {
-        let submitted = tokio::time::timeout(SCAN_WAIT, self.submit_scan(identity, scan)).await;
+    async fn go_on(
+        &self,
+        identity: &Identity,
+        scan: &Scan,
+        until: Instant,
+    ) -> Result<(), AppError> {
+        let submitted = timeout_at(until, self.submit_scan(identity, scan)).await;
         let Ok(Err(error)) = submitted else { return Ok(()) };
         let may_pass = error.status() >= 500 && error.status() != 501;
         // One that has just been asked for has no time yet.
@@ -129,7 +139,7 @@ impl App {
     }
 
     async fn submit_scan(&self, identity: &Identity, scan: &Scan) -> Result<(), AppError> {
-        let found = self.system().registries().resolve_scan(scan).await?;
+        let found = self.look_up_scan(scan).await?;
         let is_index = found.iter().all(|image| image.digest != scan.digest);
         if found.is_empty() {
             return Err(AppError::invalid("the index has no images"));
@@ -257,8 +267,9 @@ impl App {
         let images = self.scanned_images(identity, &id.digest).await?;
         let is_found = images.iter().any(|image| image.digest == id.digest);
         if let (Some(scan), false) = (&open, is_found) {
-            // The node that took it on was stopped before it knew all that is to be analysed.
-            self.go_on(identity, scan).await?;
+            // The node that took it on was stopped, or its time was over, before it knew all that is
+            // to be analysed.
+            self.go_on(identity, scan, Instant::now() + SCAN_WAIT).await?;
             return Ok(Scanned::Waiting(*SCAN_ASKED_AGAIN_S.start()));
         }
         if images.is_empty() {

@@ -126,6 +126,7 @@ struct Inner {
     callers: Callers,
     attempts: Attempts,
     admission: admission::Memory,
+    scan_lookups: harbor::Lookups,
     inventories: inventory::Documents,
     /// Held by the report of what runs that is received and read.
     reports: Arc<Semaphore>,
@@ -161,6 +162,7 @@ impl App {
             callers: Callers::default(),
             attempts: Attempts::default(),
             admission: admission::Memory::default(),
+            scan_lookups: harbor::Lookups::default(),
             inventories: inventory::Documents::default(),
             reports: Arc::new(Semaphore::new(REPORTS_READ_MAX)),
             report_runs: reports::Runs::default(),
@@ -206,9 +208,10 @@ impl App {
     }
 
     /// After [`App::drain`]: when somebody asks for readiness regularly, waits until they were
-    /// told, but not for long.
+    /// told, but not for long. Then ends what goes on for Harbor's scans.
     pub async fn drained(&self) {
         self.inner.probes.refused(DRAIN_WAIT).await;
+        self.inner.scan_lookups.end().await;
     }
 
     /// Whether [`App::drain`] was called.

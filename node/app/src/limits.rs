@@ -165,9 +165,14 @@ pub const CHANGES_KEPT_MAX: usize = 4_096;
 /// When nothing happens, a follower hears from the node so often: proxies end what is silent for a minute.
 pub const FOLLOWER_INTERVAL: Duration = Duration::from_secs(15);
 
-/// How long a scan that Harbor asks for waits for the registry: Harbor gives up after five seconds. The
-/// next question for the report goes on.
-pub const SCAN_WAIT: Duration = Duration::from_millis(3_500);
+/// How long a scan that Harbor asks for waits for the registry: Harbor gives up after five seconds, of
+/// which [`QUORUM_WAIT`] may be over. The next question for the report goes on.
+pub const SCAN_WAIT: Duration = Duration::from_millis(2_500);
+/// How long the registry may take to say which images a scan is about: an index has many, and each takes
+/// two requests.
+pub const SCAN_LOOKUP_WAIT: Duration = Duration::from_secs(120);
+/// Such lookups that a node keeps for Harbor's next question: one for each worker of ten large Harbors.
+pub const SCAN_LOOKUPS_MAX: usize = 1_024;
 /// How long a question for a report waits for an analysis that is under way. The report is made after it,
 /// in the same five seconds.
 pub const SCAN_REPORT_WAIT: Duration = Duration::from_millis(1_500);

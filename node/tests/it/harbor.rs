@@ -232,6 +232,28 @@ async fn an_image_is_scanned_with_the_login_that_comes_along() {
     assert!(view.contains("other/copy:2"), "policies go by its name: {view}");
 }
 
+/// Harbor's requests are over before the registry has answered.
+#[tokio::test]
+async fn a_slow_registry_is_not_asked_anew_with_each_question() {
+    let node = TestNode::start().await;
+    let registry = FakeRegistry::open().await;
+    let image = debian();
+    registry.push("library/app", "1", &image);
+    let gate = registry.hold_blobs();
+    let harbor = admin(&node);
+    let wanted = artifact("library/app", "1", &image.manifest.digest);
+    let (status, body) = harbor.scan(&registry.host(), "", wanted).await;
+    assert_eq!(status, StatusCode::ACCEPTED, "{body}");
+    let id = body["id"].as_str().unwrap();
+    assert_eq!(harbor.ask(id, VULNERABILITIES, "").await.0, StatusCode::FOUND);
+    let asked: usize = image.blobs.iter().map(|blob| registry.served(&blob.digest)).sum();
+    assert_eq!(asked, 1, "the configuration, once");
+    registry.release_blobs();
+    drop(gate);
+    let report = harbor.report(id, VULNERABILITIES, "").await;
+    assert_eq!(report["artifact"]["digest"], image.manifest.digest);
+}
+
 /// Harbor gives a scan up for every other answer.
 #[tokio::test]
 async fn a_busy_node_says_that_the_report_is_not_ready() {
