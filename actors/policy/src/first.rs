@@ -1,5 +1,6 @@
 //! Documents of version 1, which say the same in other words.
 
+use crate::gates::{Validator, find, modern};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
@@ -57,7 +58,6 @@ fn convert_in(value: Value, place: &str) -> Value {
             Value::Array(items.collect())
         }
         Value::String(text) if place == "version" && text == VERSION => json!("2"),
-        Value::String(text) if matches!(place, "trigger" | "value") => json!(word(text)),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => value,
     }
 }
@@ -95,6 +95,7 @@ fn object(mut members: Map<String, Value>, place: &str) -> Map<String, Value> {
     }
     if place == "rules" {
         converted.entry("params").or_insert_with(|| json!([]));
+        rename_words(&mut converted);
     }
     if place == "mappings" {
         converted.entry("allowlist_ids").or_insert_with(|| json!([]));
@@ -112,11 +113,20 @@ fn object(mut members: Map<String, Value>, place: &str) -> Map<String, Value> {
     converted
 }
 
-/// Only whole words: a value may be a text of the user's.
-fn word(text: String) -> String {
-    let is_word = text.split('_').all(|part| part.bytes().all(|byte| byte.is_ascii_alphabetic()));
-    match is_word {
-        true => crate::gates::modern(&text).into_owned(),
-        false => text,
+/// Renames the words of the language in a rule: its trigger, and values that are one of a fixed list. Any
+/// other value is the user's, such as a package that is called `blacklist`.
+fn rename_words(rule: &mut Map<String, Value>) {
+    let gate = rule.get("gate").and_then(Value::as_str).and_then(find);
+    let Some(Value::String(name)) = rule.get_mut("trigger") else { return };
+    *name = modern(name).into_owned();
+    let Some(trigger) = gate.and_then(|gate| gate.trigger(name)) else { return };
+    let Some(Value::Array(params)) = rule.get_mut("params") else { return };
+    for param in params {
+        let known = param.get("name").and_then(Value::as_str).and_then(|name| trigger.param(name));
+        if known.is_some_and(|known| matches!(known.validator, Validator::Words(_)))
+            && let Some(Value::String(value)) = param.get_mut("value")
+        {
+            *value = modern(value).into_owned();
+        }
     }
 }

@@ -6,7 +6,7 @@
 
 use crate::document::{PolicyDocument, SourceMappingRule};
 use crate::facts::ImageFacts;
-use crate::limits::OBJECTS_MAX;
+use crate::limits::{OBJECTS_MAX, VALIDATION_PROBLEMS_MAX};
 use crate::pattern::Expressions;
 use crate::policy::Policy;
 use serde::Deserialize;
@@ -63,8 +63,12 @@ pub(crate) fn read(bytes: &[u8]) -> Result<PolicyDocument, serde_json::Error> {
     serde_json::from_value(Value::Object(members))
 }
 
-/// Class, place and message of each mistake in the mappings.
-pub(crate) fn flaws(document: &PolicyDocument) -> Vec<(&'static str, String, String)> {
+/// Class, place and message of the mistakes in the mappings, as many as fit beside `found_count` other
+/// problems: one more would be an error, and stop all images by a document that was accepted.
+pub(crate) fn flaws(
+    document: &PolicyDocument,
+    found_count: usize,
+) -> Vec<(&'static str, String, String)> {
     let sets: HashSet<&String> = document.rule_sets.iter().map(|set| &set.id).collect();
     let lists: HashSet<&String> = document.allowlists.iter().map(|list| &list.id).collect();
     let expressions = Expressions::default();
@@ -94,7 +98,8 @@ pub(crate) fn flaws(document: &PolicyDocument) -> Vec<(&'static str, String, Str
         ("LimitExceededWarning", "sbom_mappings".to_owned(), message)
     });
     let used = document.sbom_mappings.iter().enumerate().take(OBJECTS_MAX);
-    too_many.into_iter().chain(used.filter_map(placed)).collect()
+    let room = VALIDATION_PROBLEMS_MAX.saturating_sub(found_count);
+    too_many.into_iter().chain(used.filter_map(placed)).take(room).collect()
 }
 
 /// The policy with the first mapping that fits an SBOM as its only source mapping, so that what this names

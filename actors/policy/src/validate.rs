@@ -108,7 +108,7 @@ fn examine(document: &PolicyDocument, mut report: Report) -> Vec<ValidationProbl
         }
     }
     check_references(document, &mut report);
-    for (class, place, message) in sboms::flaws(document) {
+    for (class, place, message) in sboms::flaws(document, report.problems.len()) {
         report.warn(class, place, message);
     }
     report.finish()

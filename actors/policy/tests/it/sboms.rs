@@ -104,3 +104,11 @@ fn mappings_over_the_limit_are_named() {
     let (_, warnings) = parse(document.to_string().as_bytes()).unwrap();
     assert!(warnings[0].message.contains("OBJECTS_MAX"), "{warnings:?}");
 }
+
+#[test]
+fn many_mappings_that_cannot_be_read_stop_no_image() {
+    let mut document = document();
+    let count = kedge_policy::limits::VALIDATION_PROBLEMS_MAX + 1;
+    document["sbom_mappings"] = Value::Array(vec![Value::Null; count]);
+    assert_eq!(image().judge(&document).final_action, Action::Go);
+}
