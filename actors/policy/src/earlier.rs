@@ -1,5 +1,5 @@
-//! The language as programs of cluster version 7 know it. They stop every image by a document that says
-//! more, so a cluster that still has some must not store one.
+//! The language as programs of cluster versions 7 and 8 know it. They stop every image by a document that
+//! says more, so a cluster that still has some must not store one.
 
 use crate::allowlist::{is_pattern, trigger_ids};
 use crate::document::{ArtifactType, PolicyDocument, PolicyRule};
@@ -7,12 +7,11 @@ use crate::gates::find;
 use crate::limits::ALLOWLIST_PATTERNS_MAX;
 use crate::validate::validate;
 
-/// The cluster version from which all nodes know the whole language.
-pub const LEVEL: u32 = 8;
+/// Gate, some of its triggers, and parameters of each of them.
+type Row = (&'static str, &'static str, &'static str);
 
-/// Gate, some of its triggers, and the parameters of each of them. It never changes: what is not here is
-/// newer.
-const KNOWN: &[(&str, &str, &str)] = &[
+/// What version 7 knows. It never changes: what is not here is newer.
+const KNOWN: &[Row] = &[
     ("always", "always", ""),
     ("ancestry", "allowed_base_image_digest", "base_digest"),
     ("ancestry", "allowed_base_image_tag", "base_tag"),
@@ -73,26 +72,38 @@ const KNOWN: &[(&str, &str, &str)] = &[
     ("vulnerabilities", "vulnerability_data_unavailable kev_list", ""),
 ];
 
-/// The first thing in a document that those programs refuse, with its place; `None` when they take it.
+/// What version 8 added. It never changes either.
+const ADDED_IN_8: &[Row] = &[
+    ("ancestry", "no_ancestors_analyzed", ""),
+    ("image_source_drift", "package_downgraded package_removed", "package_types"),
+    ("packages", "metadata", "name name_comparison version version_comparison package_type"),
+    ("stig", "no_stig_evaluations_available", ""),
+    ("stig", "stig_evaluations_outdated", "max_days_since_stig_evaluation"),
+    (
+        "vulnerabilities",
+        "package",
+        "epss_score epss_score_comparison epss_percentile epss_percentile_comparison \
+         known_exploited_vulnerability fix_state vex_status only_new",
+    ),
+];
+
+/// The cluster version that a document needs, and the first thing in it that does, with its place; `None`
+/// when all nodes of a cluster of version `level` can use it.
 #[must_use]
-pub fn refusal(document: &PolicyDocument) -> Option<String> {
-    if !document.sbom_mappings.is_empty() {
-        return Some("sbom_mappings".to_owned());
+pub fn refusal(document: &PolicyDocument, level: u32) -> Option<(u32, String)> {
+    if level < 9
+        && let Some(what) = needs_9(document)
+    {
+        return Some((9, what));
     }
-    // They let no mistake pass with a warning.
-    let mut problems = validate(document).into_iter();
-    if let Some(problem) = problems.find(|problem| !problem.class.ends_with("Warning")) {
-        return Some(format!("{}: {}", problem.place, problem.message));
-    }
-    for (set_index, set) in document.rule_sets.iter().enumerate() {
-        if set.artifact_type == ArtifactType::Sbom {
-            return Some(format!("rule_sets[{set_index}].artifact_type: sbom"));
-        }
-        for (index, rule) in set.rules.iter().enumerate() {
-            if let Some(what) = newer(rule) {
-                return Some(format!("rule_sets[{set_index}].rules[{index}]: {what}"));
-            }
-        }
+    if level < 8 { needs_8(document).map(|what| (8, what)) } else { None }
+}
+
+fn needs_9(document: &PolicyDocument) -> Option<String> {
+    // Programs of version 8 keep `sbom_mappings` without using them, so they would judge nothing.
+    let has_others = !document.mappings.is_empty() || !document.source_mappings.is_empty();
+    if !has_others && !document.sbom_mappings.is_empty() {
+        return Some("sbom_mappings without other mappings".to_owned());
     }
     // They count `VULNERABILITY+*` as a pattern.
     let items = document.allowlists.iter().flat_map(|list| &list.items);
@@ -102,6 +113,25 @@ pub fn refusal(document: &PolicyDocument) -> Option<String> {
             "allowlists: more than {ALLOWLIST_PATTERNS_MAX} items with a wildcard"
         ));
     }
+    newer_rule(document, &[KNOWN, ADDED_IN_8].concat())
+}
+
+fn needs_8(document: &PolicyDocument) -> Option<String> {
+    if !document.sbom_mappings.is_empty() {
+        return Some("sbom_mappings".to_owned());
+    }
+    // Programs of version 7 let no mistake pass with a warning.
+    let mut problems = validate(document).into_iter();
+    if let Some(problem) = problems.find(|problem| !problem.class.ends_with("Warning")) {
+        return Some(format!("{}: {}", problem.place, problem.message));
+    }
+    let mut sets = document.rule_sets.iter();
+    if let Some(set_index) = sets.position(|set| set.artifact_type == ArtifactType::Sbom) {
+        return Some(format!("rule_sets[{set_index}].artifact_type: sbom"));
+    }
+    if let Some(what) = newer_rule(document, KNOWN) {
+        return Some(what);
+    }
     document.allowlists.iter().enumerate().find_map(|(list_index, list)| {
         let mut ends = list.items.iter().map(|item| item.expires_on.as_deref());
         let index = ends.position(|end| end.is_some_and(|text| text.trim().is_empty()))?;
@@ -109,18 +139,30 @@ pub fn refusal(document: &PolicyDocument) -> Option<String> {
     })
 }
 
-/// The trigger or parameter of a valid rule that they do not know.
-fn newer(rule: &PolicyRule) -> Option<String> {
+/// The first rule that says more than `known`, with its place.
+fn newer_rule(document: &PolicyDocument, known: &[Row]) -> Option<String> {
+    document.rule_sets.iter().enumerate().find_map(|(set_index, set)| {
+        set.rules.iter().enumerate().find_map(|(index, rule)| {
+            let what = newer(rule, known)?;
+            Some(format!("rule_sets[{set_index}].rules[{index}]: {what}"))
+        })
+    })
+}
+
+/// The trigger or parameter of a rule that is known today, and not in `known`.
+fn newer(rule: &PolicyRule, known: &[Row]) -> Option<String> {
     let gate = find(&rule.gate)?;
     let trigger = gate.trigger(&rule.trigger)?;
     let has = |words: &str, name: &str| {
         words.split_whitespace().any(|word| word.eq_ignore_ascii_case(name))
     };
-    let row = KNOWN.iter().find(|row| row.0 == gate.name && has(row.1, trigger.name));
-    let Some((_, _, params)) = row else {
+    let rows: Vec<&Row> =
+        known.iter().filter(|row| row.0 == gate.name && has(row.1, trigger.name)).collect();
+    if rows.is_empty() {
         return Some(format!("trigger {}/{}", gate.name, trigger.name));
-    };
-    let param = rule.params.iter().find(|param| !has(params, &param.name))?;
+    }
+    let mut params = rule.params.iter().filter_map(|param| trigger.param(&param.name));
+    let param = params.find(|param| !rows.iter().any(|row| has(row.2, param.name)))?;
     Some(format!("parameter {}", param.name))
 }
 
@@ -131,7 +173,7 @@ mod tests {
     /// Stored documents may say all of it.
     #[test]
     fn all_that_was_known_still_is() {
-        for (gate, triggers, params) in KNOWN {
+        for (gate, triggers, params) in KNOWN.iter().chain(ADDED_IN_8) {
             for name in triggers.split_whitespace() {
                 let trigger = find(gate).and_then(|gate| gate.trigger(name));
                 let trigger = trigger.unwrap_or_else(|| panic!("{gate}/{name}"));

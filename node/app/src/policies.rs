@@ -69,16 +69,12 @@ fn read_with_warnings(json: &[u8]) -> Result<(PolicyDocument, Vec<String>), AppE
     }
 }
 
-/// Refuses a document that nodes of the release before cannot use, while the cluster may have some.
+/// Refuses a document that nodes of earlier releases cannot use, while the cluster may have some.
 fn check_level(document: &PolicyDocument, level: u32) -> Result<(), AppError> {
-    if level >= earlier::LEVEL {
-        return Ok(());
-    }
-    let Some(what) = earlier::refusal(document) else { return Ok(()) };
+    let Some((needed, what)) = earlier::refusal(document, level) else { return Ok(()) };
     let text = format!(
-        "the cluster has version {level} and this policy needs version {} ({what}); finalize the \
-         upgrade first",
-        earlier::LEVEL
+        "the cluster has version {level} and this policy needs version {needed} ({what}); finalize \
+         the upgrade first"
     );
     Err(Rejection::new(RejectionCode::ClusterVersion, text).into())
 }
@@ -358,11 +354,16 @@ mod tests {
     #[test]
     fn what_older_nodes_refuse_waits_for_the_end_of_the_upgrade() {
         let mut document = kedge_policy::default::default_policy();
-        assert!(check_level(&document, earlier::LEVEL - 1).is_ok());
+        assert!(check_level(&document, 7).is_ok());
         document.sbom_mappings.push(Value::Null);
-        let error = check_level(&document, earlier::LEVEL - 1).unwrap_err();
+        let error = check_level(&document, 7).unwrap_err();
         assert_eq!((error.status(), error.code()), (409, "cluster_version"));
         assert!(error.to_string().contains("finalize the upgrade first"), "{error}");
-        assert!(check_level(&document, earlier::LEVEL).is_ok());
+        assert!(check_level(&document, 8).is_ok());
+        document.mappings.clear();
+        document.source_mappings.clear();
+        let error = check_level(&document, 8).unwrap_err();
+        assert!(error.to_string().contains("needs version 9 (sbom_mappings"), "{error}");
+        assert!(check_level(&document, kedge_model::cluster::LEVEL).is_ok());
     }
 }

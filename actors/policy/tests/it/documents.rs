@@ -14,6 +14,10 @@ fn refused(document: &Value) -> Vec<ValidationProblem> {
     parse(document.to_string().as_bytes()).expect_err("a bad document")
 }
 
+fn refusal(document: &Value, level: u32) -> Option<(u32, String)> {
+    kedge_policy::earlier::refusal(&crate::common::read(document), level)
+}
+
 fn classes(problems: &[ValidationProblem]) -> Vec<&str> {
     problems.iter().map(|problem| problem.class.as_str()).collect()
 }
@@ -199,8 +203,7 @@ fn rules_for_source_repositories_are_checked_like_those_for_images() {
 }
 
 #[test]
-fn what_the_release_before_refuses_is_named() {
-    let refusal = |document: &Value| kedge_policy::earlier::refusal(&crate::common::read(document));
+fn what_version_7_refuses_is_named() {
     let one = |gate: &str, trigger: &str, params: &str| {
         policy(&[rule("1", gate, trigger, "STOP", params)])
     };
@@ -209,7 +212,7 @@ fn what_the_release_before_refuses_is_named() {
         one("image_source_drift", "package_removed", "package_type=npm"),
         one("licenses", "denylist_exact_match", "licenses=MIT"),
     ] {
-        assert_eq!(refusal(&document), None, "{document}");
+        assert_eq!(refusal(&document, 7), None, "{document}");
     }
     let (mut endless, mut for_sboms, mut unmapped) = (policy(&[]), policy(&[]), one("x", "y", ""));
     endless["allowlists"][0]["items"] =
@@ -225,9 +228,50 @@ fn what_the_release_before_refuses_is_named() {
         (for_sboms, "artifact_type"),
         (unmapped, "unknown gate"),
     ] {
-        let found = refusal(&document).unwrap_or_default();
-        assert!(found.contains(word), "{word}: {found}");
+        let (needed, found) = refusal(&document, 7).unwrap_or_default();
+        assert!(needed == 8 && found.contains(word), "{word}: {needed} {found}");
+        assert_eq!(refusal(&document, 8), None, "{word}");
     }
+}
+
+#[test]
+fn what_version_8_cannot_use_is_named() {
+    let params = "package_type=all;epss_score=0.1;Inherited_From_Base=false";
+    let inherited = policy(&[rule("1", "vulnerabilities", "package", "STOP", params)]);
+    let mut for_sboms = policy(&[]);
+    for_sboms["sbom_mappings"] = json!([{"id": "s", "name": "s", "rule_set_ids": ["rs"]}]);
+    assert_eq!(refusal(&for_sboms, 8), None, "that release takes them beside other mappings");
+    for_sboms.as_object_mut().unwrap().remove("mappings");
+    for (document, what) in [
+        (inherited, "rule_sets[0].rules[0]: parameter inherited_from_base"),
+        (for_sboms, "sbom_mappings without other mappings"),
+    ] {
+        for level in [7, 8] {
+            assert_eq!(refusal(&document, level), Some((9, what.to_owned())));
+        }
+        assert_eq!(refusal(&document, 9), None, "{what}");
+    }
+}
+
+#[test]
+fn values_of_users_stay_as_they_are_in_version_1() {
+    let image = json!({"type": "tag", "value": "whitelist"});
+    let for_sboms = json!([{"id": "s", "rule_set_ids": [], "value": "blacklist"}]);
+    let document = json!({"id": "p", "version": "1_0", "sbom_mappings": for_sboms,
+        "policies": [{"id": "rs", "version": "1_0", "rules": [
+            rule("1", "packages", "blacklist", "STOP", "name=blacklist;version=Whitelist_a"),
+            rule("2", "dockerfile", "effective_user", "STOP", "users=whitelist;Type=Whitelist")]}],
+        "mappings": [{"name": "m", "registry": "*", "repository": "*", "policy_id": "rs",
+            "image": image}],
+        "blacklisted_images": [{"name": "b", "registry": "*", "repository": "*", "image": image}]});
+    let read = crate::common::read(&document);
+    let params = read.rule_sets[0].rules.iter().flat_map(|rule| &rule.params);
+    let values: Vec<&str> = params.map(|param| param.value.as_str()).collect();
+    assert_eq!(values, ["blacklist", "Whitelist_a", "whitelist", "allowlist"]);
+    assert_eq!(read.rule_sets[0].rules[0].trigger, "denylist");
+    assert_eq!(read.mappings[0].image.value, "whitelist");
+    assert_eq!(read.denylisted_images[0].image.value, "whitelist");
+    assert_eq!(read.sbom_mappings[0]["value"], "blacklist");
 }
 
 #[test]
@@ -244,7 +288,8 @@ fn thousands_of_vulnerabilities_may_be_accepted_in_any_package() {
     };
     let verdict = crate::common::image().judge(&with("*"));
     assert_eq!(verdict.findings[0].allowlist_match.as_ref().unwrap().matched_rule_id, "1");
-    assert!(kedge_policy::earlier::refusal(&crate::common::read(&with("*"))).is_some());
+    assert_eq!(refusal(&with("*"), 8).map(|(needed, _)| needed), Some(9));
+    assert_eq!(refusal(&with("*"), 9), None);
     assert_eq!(classes(&refused(&with("lib*"))), ["LimitExceededError"]);
 }
 
