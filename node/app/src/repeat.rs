@@ -7,6 +7,7 @@
 use crate::App;
 use crate::error::AppError;
 use crate::identity::Identity;
+use kedge_artifact::time::Timestamp;
 use kedge_model::tokens::RequestId;
 use kedge_sha256::Sha256;
 use kedge_state::query;
@@ -18,6 +19,12 @@ use std::sync::atomic::{AtomicU16, Ordering};
 const KEY_BYTES: usize = 8;
 /// Bytes that say what was asked for. The last two count the commands of one request.
 const CONTENT_BYTES: usize = 6;
+/// From this cluster version on, ids say when the accounts were made: their names are given again. Before,
+/// they must be those that nodes of earlier releases make.
+const DATED_LEVEL: u32 = 9;
+
+/// When the caller's own account was made, and the one that they act in.
+type Made = [Timestamp; 2];
 
 /// What a request asks for, as far as a repetition must be the same.
 #[derive(Debug, Clone, Copy)]
@@ -53,12 +60,21 @@ fn short_hash<const N: usize>(parts: &[&[u8]]) -> [u8; N] {
     bytes
 }
 
+/// Whether ids say when the accounts were made, in a cluster that has version `level` since `since`. A
+/// request that `is_known` by an id without that was first sent before the upgrade was finalized. It keeps
+/// that id, so that it happens once, unless an account is newer.
+fn is_dated(level: u32, since: Timestamp, made: Made, is_known: bool) -> bool {
+    level >= DATED_LEVEL && (!is_known || made.iter().any(|at| *at > since))
+}
+
 impl Repeat {
-    fn new(identity: &Identity, key: &str, content: &Content<'_>) -> Self {
+    fn new(identity: &Identity, made: Option<Made>, key: &str, content: &Content<'_>) -> Self {
         // Whose it is goes into the key: nobody can meet or guess another account's answers.
         let (home, acting) = (identity.home.0.as_bytes(), identity.account.0.as_bytes());
-        let whose =
-            short_hash::<KEY_BYTES>(&[home, acting, identity.user.as_bytes(), key.as_bytes()]);
+        let times: Vec<[u8; 8]> = made.iter().flatten().map(|at| at.0.to_be_bytes()).collect();
+        let mut parts = vec![home, acting, identity.user.as_bytes(), key.as_bytes()];
+        parts.extend(times.iter().map(|time| time.as_slice()));
+        let whose = short_hash::<KEY_BYTES>(&parts);
         let what = short_hash::<CONTENT_BYTES>(&[content.target.as_bytes(), content.body]);
         let mut prefix = [0; KEY_BYTES + CONTENT_BYTES];
         prefix[..KEY_BYTES].copy_from_slice(&whose);
@@ -113,9 +129,20 @@ impl App {
         key: &str,
         content: &Content<'_>,
     ) -> Result<Repeat, AppError> {
-        let mut repeat = Repeat::new(identity, key, content);
-        let whose = repeat.whose();
-        let known = self.handle().read(|view| query::request::beginning(view, &whose))?;
+        let look_up = |made: Option<Made>| -> Result<(Repeat, Vec<RequestId>), AppError> {
+            let repeat = Repeat::new(identity, made, key, content);
+            let whose = repeat.whose();
+            Ok((repeat, self.handle().read(|view| query::request::beginning(view, &whose))?))
+        };
+        let made = [
+            self.account_key(&identity.home)?.created_at.unwrap_or_default(),
+            self.account_key(&identity.account)?.created_at.unwrap_or_default(),
+        ];
+        let version = self.handle().read(query::cluster::version)?;
+        let (mut repeat, mut known) = look_up(None)?;
+        if version.is_some_and(|it| is_dated(it.level, it.since, made, !known.is_empty())) {
+            (repeat, known) = look_up(Some(made))?;
+        }
         if known.iter().any(|id| !id.0.starts_with(&repeat.prefix)) {
             let text = "this Idempotency-Key was used for another request";
             return Err(AppError::refused(422, "idempotency_key_reused", text));
@@ -141,7 +168,7 @@ mod tests {
 
     fn ids(user: &str, account: &str, key: &str, target: &str, body: &str) -> [RequestId; 2] {
         let content = Content { target, body: body.as_bytes() };
-        let repeat = Repeat::new(&identity(user, account), key, &content);
+        let repeat = Repeat::new(&identity(user, account), None, key, &content);
         [repeat.next_id(), repeat.next_id()]
     }
 
@@ -167,11 +194,37 @@ mod tests {
         }
     }
 
+    #[test]
+    fn ids_differ_by_when_either_account_was_made() {
+        let content = Content { target: "t", body: b"" };
+        let whose = |made: Option<[i64; 2]>| {
+            Repeat::new(&identity("a", "x"), made.map(|it| it.map(Timestamp)), "k", &content)
+                .whose()
+        };
+        assert_eq!(
+            whose(None),
+            [235, 103, 44, 184, 30, 158, 72, 230],
+            "what earlier releases make"
+        );
+        for other in [None, Some([3, 2]), Some([1, 3])] {
+            assert_ne!(whose(Some([1, 2])), whose(other));
+        }
+    }
+
+    #[test]
+    fn a_request_from_before_the_end_of_the_upgrade_keeps_its_ids() {
+        let (since, older, newer) = (Timestamp(5), [1, 2].map(Timestamp), [1, 6].map(Timestamp));
+        assert!(!is_dated(8, since, newer, false));
+        assert!(!is_dated(9, since, older, true));
+        assert!(is_dated(9, since, older, false));
+        assert!(is_dated(9, since, newer, true));
+    }
+
     #[tokio::test]
     async fn only_inside_of_a_scope_there_are_ids() {
         assert!(next_id().is_none() && !is_repeated());
         let content = Content { target: "t", body: b"" };
-        let repeat = Repeat::new(&identity("a", "x"), "k", &content);
+        let repeat = Repeat::new(&identity("a", "x"), None, "k", &content);
         let inside = repeat.scope(async { (next_id(), next_id()) }).await;
         assert!(inside.0.is_some() && inside.0 != inside.1);
     }

@@ -331,3 +331,26 @@ async fn files_are_hashed_when_the_active_policy_asks_for_a_checksum() {
     let after = check("2").await;
     assert!(after.contains("and checksum=6b86b273ff34fce1"), "{after}");
 }
+
+#[tokio::test]
+async fn a_new_account_gets_no_answer_that_a_deleted_one_with_its_name_got() {
+    let node = TestNode::start().await;
+    let team = node.admin.acting_in("team");
+    let once = team.sending("idempotency-key", "once");
+    let document = json!({"id": "p", "name": "p", "version": "2", "rule_sets": [], "mappings": []});
+    for _ in 0..2 {
+        let made = node.admin.until_answer(
+            |admin| async move { admin.post("/v2/accounts", &json!({"name": "team"})).await },
+            |answer| answer.status.is_success(),
+        );
+        made.await;
+        for is_replayed in [false, true] {
+            let added = once.post("/v2/policies", &document).await;
+            assert!(added.status.is_success(), "{}", added.text);
+            assert_eq!(added.headers.contains_key("idempotency-replayed"), is_replayed);
+        }
+        assert!(team.get("/v2/policies/p").await.status.is_success());
+        node.admin.put("/v2/accounts/team/state", &json!({"state": "disabled"})).await;
+        assert!(node.admin.delete("/v2/accounts/team").await.status.is_success());
+    }
+}
