@@ -13,8 +13,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
-/// The commits of the programs, with cluster versions 5 and 7.
-const RELEASES: [&str; 2] = ["64abca0", "1843c07"];
+/// The commits of the programs, with cluster versions 5, 7 and 8.
+const RELEASES: [&str; 3] = ["64abca0", "1843c07", "e6aa1a5"];
 
 fn stored(release: &str, file: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata").join(release).join(file)
@@ -169,6 +169,11 @@ async fn a_released_sbom_keeps_its_serial_number_and_namespace() {
             "1843c07",
             "urn:uuid:5405ba9e-58a5-5023-b0ab-db27456836db",
             "2c6e9d3fa1a89de291a8f29cc1beb9c4e7ce18e07463ea396cf3abcd4c7b0d21",
+        ),
+        (
+            "e6aa1a5",
+            "urn:uuid:c2ec85ae-3c06-5697-8f1b-c9a4ae97d126",
+            "dc18e0b17c9709d1ac97c9f9dd627de5430a2c4e6f6d6f94092190bd83d0f03f",
         ),
     ] {
         let (_dir, data) = unpack(release, "alone");
