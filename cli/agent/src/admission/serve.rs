@@ -13,6 +13,7 @@ use hyper_util::server::conn::auto::Builder;
 use rustls::ServerConfig;
 use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
+use serde_json::json;
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -159,9 +160,41 @@ async fn answer(desk: &Desk, request: Request<Incoming>) -> Response<Full<Bytes>
         },
         (_, _) => (StatusCode::METHOD_NOT_ALLOWED, "Kubernetes asks with POST".to_owned()),
     };
-    let kind = if status == StatusCode::OK { "application/json" } else { "text/plain" };
-    let mut response = Response::new(Full::from(text));
+    response(status, text)
+}
+
+/// The API server shows the words of a failure only when they come as its own `Status`.
+fn response(status: StatusCode, text: String) -> Response<Full<Bytes>> {
+    let body = if status == StatusCode::OK {
+        text
+    } else {
+        let failure = json!({"apiVersion": "v1", "kind": "Status", "status": "Failure",
+            "code": status.as_u16(), "message": text});
+        failure.to_string()
+    };
+    let mut response = Response::new(Full::from(body));
     *response.status_mut() = status;
-    response.headers_mut().insert(CONTENT_TYPE, http::HeaderValue::from_static(kind));
+    response.headers_mut().insert(CONTENT_TYPE, http::HeaderValue::from_static("application/json"));
     response
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::Value;
+
+    async fn body(status: StatusCode, text: &str) -> Value {
+        let made = response(status, text.to_owned());
+        assert_eq!(made.status(), status);
+        assert_eq!(made.headers()[CONTENT_TYPE], "application/json");
+        serde_json::from_slice(&made.into_body().collect().await.unwrap().to_bytes()).unwrap()
+    }
+
+    #[tokio::test]
+    async fn a_failure_is_a_status_of_kubernetes() {
+        let expected = json!({"apiVersion": "v1", "kind": "Status", "status": "Failure",
+            "code": 503, "message": "the nodes are away"});
+        assert_eq!(body(StatusCode::SERVICE_UNAVAILABLE, "the nodes are away").await, expected);
+        assert_eq!(body(StatusCode::OK, "[1]").await, json!([1]), "an answer stays as it is");
+    }
 }
