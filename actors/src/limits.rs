@@ -255,6 +255,14 @@ pub const PASS_LEEWAY_MS: i64 = 300_000;
 pub const PASS_STRIPES: usize = 16;
 /// How often it is looked at which agents report: they do so once a minute.
 pub const AGENT_WATCH_INTERVAL: Duration = Duration::from_secs(30);
+/// How long a rollout may take: an agent that ran beside another for longer is a replica and no successor,
+/// and a successor has this long to report.
+pub const AGENT_HANDOVER_MS: i64 = 10 * 60_000;
+/// How long a silent agent without a successor is listed: people see it after a weekend or a holiday.
+pub const AGENT_KEPT_MS: i64 = 7 * 24 * 3_600_000;
+/// Agents of an account over which silent ones are deleted earlier, so that `INTEGRATIONS_MAX` refuses no
+/// new one.
+pub const AGENTS_KEPT_MAX: usize = 900;
 
 /// How long after a login somebody may still have a token that was got with it: 12 hours, and what nodes
 /// remember of it for a moment.

@@ -1,15 +1,17 @@
-//! Says which agents have stopped reporting: what they tell of is out of date from then on.
+//! Says which agents have stopped reporting: what they tell of is out of date from then on. Deletes
+//! those that were replaced or are long gone, for each pod of an agent registers anew.
 
-use crate::limits::AGENT_WATCH_INTERVAL;
+use crate::limits::{AGENT_HANDOVER_MS, AGENT_KEPT_MS, AGENT_WATCH_INTERVAL, AGENTS_KEPT_MAX};
 use crate::runtime::fault::Fault;
 use crate::runtime::periodic::{RunsOn, Task};
 use crate::services::Services;
+use kedge_artifact::time::Timestamp;
+use kedge_cluster::ProposeError;
 use kedge_model::command::{Command, entities};
-use kedge_model::integration::Change;
+use kedge_model::integration::{Change, Integration};
 use kedge_model::limits::INTEGRATIONS_MAX;
 use kedge_state::integration::{self, is_late};
 use kedge_state::query;
-use kedge_state::row::StateError;
 use std::sync::Arc;
 
 pub(super) const TASK: Task<Services> = Task {
@@ -21,22 +23,165 @@ pub(super) const TASK: Task<Services> = Task {
     run: |services| Box::pin(watch(services)),
 };
 
-/// Answers how many have fallen silent.
+/// What becomes of agents that have missed their reports.
+#[derive(Debug, Default)]
+struct Late {
+    /// People are told of these.
+    silent: Vec<Integration>,
+    /// These are deleted.
+    gone: Vec<Integration>,
+}
+
+/// Whether `new` was started in the place of `old`.
+fn is_successor(new: &Integration, old: &Integration) -> bool {
+    let (one, other) = (&new.about, &old.about);
+    // Anchore's agents draw a new id at each start when they cannot read their deployment.
+    let is_alike =
+        new.user == old.user && one.name == other.name && one.namespace == other.namespace;
+    new.created_at > old.created_at
+        && new.created_at >= old.last_seen.plus_ms(-AGENT_HANDOVER_MS)
+        && one.kind == other.kind
+        && one.cluster == other.cluster
+        && (one.registration_id == other.registration_id || is_alike)
+}
+
+/// Sorts the late ones among the agents of one account.
+fn late(known: &[Integration], now: Timestamp) -> Late {
+    let (mut found, mut kept) = (Late::default(), Vec::new());
+    for old in known.iter().filter(|it| is_late(it, now)) {
+        let successors = || known.iter().filter(move |new| is_successor(new, old));
+        // While the nodes were away nobody could report: that replaces no one.
+        let is_replaced =
+            successors().any(|new| new.health.is_some() && is_late(old, new.last_seen));
+        let is_awaited = !is_late(old, now.plus_ms(-AGENT_HANDOVER_MS))
+            && successors().any(|new| !is_late(new, now));
+        if is_replaced || (old.is_silent && now > old.last_seen.plus_ms(AGENT_KEPT_MS)) {
+            found.gone.push(old.clone());
+        } else if old.is_silent {
+            kept.push(old);
+        } else if !is_awaited {
+            found.silent.push(old.clone());
+        }
+    }
+    let excess = (known.len() - found.gone.len()).saturating_sub(AGENTS_KEPT_MAX);
+    kept.sort_by_key(|it| it.last_seen);
+    found.gone.extend(kept.into_iter().take(excess).cloned());
+    found
+}
+
+fn command(change: Change) -> Command {
+    Command::Entity(Box::new(entities::Change::Integration(change)))
+}
+
+/// Answers how many have fallen silent or were deleted.
 async fn watch(services: Arc<Services>) -> Result<u64, Fault> {
     let shared = &services.shared;
     let now = shared.now();
-    let silent = shared.handle.read(|view| {
-        let mut silent = Vec::new();
-        for account in query::account::list(view)? {
-            let known = integration::list(view, &account.name)?.into_iter();
-            let late = known.filter(|it| !it.is_silent && is_late(it, now));
-            silent.extend(late.map(|it| (it.account, it.uuid, it.last_seen)));
-        }
-        Ok::<_, StateError>(silent)
-    })?;
-    for silent in silent.chunks(INTEGRATIONS_MAX) {
-        let change = entities::Change::Integration(Change::Silent(silent.to_vec()));
-        shared.propose(Command::Entity(Box::new(change))).await?;
+    let (mut silent, mut gone) = (Vec::new(), Vec::new());
+    for account in shared.handle.read(query::account::list)? {
+        let known = shared.handle.read(|view| integration::list(view, &account.name))?;
+        let found = late(&known, now);
+        silent.extend(found.silent.into_iter().map(|it| (it.account, it.uuid, it.last_seen)));
+        gone.extend(found.gone.into_iter().map(|it| (it.account, it.uuid)));
     }
-    Ok(silent.len() as u64)
+    for silent in silent.chunks(INTEGRATIONS_MAX) {
+        shared.propose(command(Change::Silent(silent.to_vec()))).await?;
+    }
+    let mut count = silent.len() as u64;
+    for (account, uuid) in gone {
+        match shared.propose(command(Change::Delete { account, uuid, force: false })).await {
+            Ok(_) => count += 1,
+            // It has reported, or was deleted, since it was looked at.
+            Err(ProposeError::Rejected(_)) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(count)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kedge_model::integration::{About, Health};
+    use kedge_model::tokens::AccountName;
+
+    const MINUTE_MS: i64 = 60_000;
+
+    /// A pod that reported each minute between two minutes.
+    fn pod(name: &str, from: i64, until: i64) -> Integration {
+        let about = About {
+            registration_id: "deployment".into(),
+            instance_id: name.into(),
+            kind: "k8s_inventory_agent".into(),
+            name: name.into(),
+            description: String::new(),
+            version: String::new(),
+            started_at: None,
+            username: String::new(),
+            accounts: Vec::new(),
+            namespaces: Vec::new(),
+            configuration: String::new(),
+            cluster: "prod".into(),
+            namespace: "kedge".into(),
+            interval_s: 60,
+        };
+        let health = Health { uptime_ms: 0, errors: Vec::new(), accounts: Vec::new() };
+        Integration {
+            account: AccountName("a".into()),
+            uuid: name.into(),
+            user: "agent".into(),
+            about,
+            created_at: Timestamp(from * MINUTE_MS),
+            last_seen: Timestamp(until * MINUTE_MS),
+            health: (until > from).then_some(health),
+            is_silent: false,
+        }
+    }
+
+    /// Who is called silent at that minute, and who is deleted.
+    fn at(minute: i64, known: &[Integration]) -> [String; 2] {
+        let Late { silent, gone } = late(known, Timestamp(minute * MINUTE_MS));
+        [silent, gone].map(|all| all.into_iter().map(|it| it.uuid).collect::<Vec<_>>().join(" "))
+    }
+
+    #[test]
+    fn a_replaced_agent_is_deleted_without_an_alarm() {
+        let old = || pod("old", 0, 100);
+        assert_eq!(at(102, &[old(), pod("new", 99, 102)]), ["", ""], "it is not late yet");
+        assert_eq!(at(104, &[old(), pod("new", 99, 104)]), ["", "old"]);
+        assert_eq!(at(104, &[old(), pod("new", 103, 103)]), ["", ""], "it is about to report");
+        let told = Integration { is_silent: true, ..old() };
+        assert_eq!(at(500, &[told, pod("new", 499, 500)]), ["", "old"]);
+
+        let mut drawn = pod("new", 99, 104);
+        drawn.about.registration_id = "drawn".into();
+        assert_eq!(at(104, &[old(), drawn.clone()]), ["old", ""], "another deployment");
+        drawn.about.name = "old".into();
+        assert_eq!(at(104, &[old(), drawn]), ["", "old"], "the same in all but its id");
+    }
+
+    #[test]
+    fn an_agent_that_nobody_replaces_is_an_alarm() {
+        let old = || pod("old", 0, 100);
+        assert_eq!(at(104, &[old()]), ["old", ""]);
+        assert_eq!(at(104, &[old(), pod("replica", 1, 104)]), ["old", ""]);
+        assert_eq!(at(114, &[old(), pod("crashing", 114, 114)]), ["old", ""]);
+        assert_eq!(at(110, &[old(), pod("new", 99, 101)]), ["old new", ""]);
+        let mut elsewhere = pod("new", 99, 104);
+        elsewhere.about.cluster = "test".into();
+        assert_eq!(at(104, &[old(), elsewhere]), ["old", ""]);
+    }
+
+    #[test]
+    fn silent_agents_go_after_a_while_or_to_make_room() {
+        let told = |name: &str, until| Integration { is_silent: true, ..pod(name, 0, until) };
+        let end = 100 + AGENT_KEPT_MS / MINUTE_MS;
+        assert_eq!(at(end, &[told("old", 100)]), ["", ""]);
+        assert_eq!(at(end + 1, &[told("old", 100)]), ["", "old"]);
+        assert_eq!(at(end + 1, &[pod("old", 0, 100)]), ["old", ""], "people are told first");
+
+        let mut known = vec![pod("well", 0, 200); AGENTS_KEPT_MAX - 1];
+        known.extend([told("later", 101), told("earlier", 100)]);
+        assert_eq!(at(200, &known), ["", "earlier"]);
+    }
 }
