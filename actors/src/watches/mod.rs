@@ -8,11 +8,13 @@ mod agenda;
 mod budget;
 pub mod choice;
 mod look;
+mod machines;
 mod preview;
 mod push;
 mod running;
 mod schedule;
 
+pub use machines::Machines;
 pub use preview::Preview;
 pub use push::{Push, PushOutcome};
 pub use running::{ANALYZE_RUNNING, RunningAnalysis};

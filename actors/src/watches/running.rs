@@ -2,43 +2,105 @@
 //!
 //! The leader looks. What it remembers is in memory only: another one finds out the same.
 
-use super::{Defaults, Watches};
+use super::{Defaults, Machines, Watches};
 use crate::limits::{
     INVENTORY_CURRENT_MS, RUNNING_FAILURES_TOLD, RUNNING_FOUND_MAX, RUNNING_NAMES_MAX,
     RUNNING_REQUESTS_MAX, RUNNING_RETRY_MAX_MS, RUNNING_RETRY_MIN_MS,
 };
 use crate::registries::credentials;
+use crate::registries::lookup::ResolvedImage;
 use crate::runtime::fault::Fault;
 use futures::{FutureExt as _, StreamExt as _, stream};
 use kedge_artifact::digest::Digest;
+use kedge_artifact::image::Platform;
 use kedge_artifact::reference::Reference;
 use kedge_model::account::AccountState;
 use kedge_model::command::{AddImage, Command, entities};
-use kedge_model::inventory::{Change, Unreadable};
+use kedge_model::inventory::{Change, Runtime, Unreadable};
 use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
 use kedge_state::{inventory, query};
 use serde::Deserialize;
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 /// The task that looks for them.
 pub const ANALYZE_RUNNING: &str = "analyze_running";
 
-/// An image as agents name it.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize)]
+/// An image as agents name it, and the platform of the node that runs it, when that is known.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 struct Name {
-    #[serde(default)]
     image_tag: String,
-    #[serde(default)]
+    image_digest: String,
+    platform: Option<Platform>,
+}
+
+/// The part of a stored report that names images, and where they run.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Document {
+    nodes: Vec<Node>,
+    pods: Vec<Pod>,
+    containers: Vec<Container>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Node {
+    uid: String,
+    labels: BTreeMap<String, String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Pod {
+    uid: String,
+    node_uid: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Container {
+    /// UID of its pod.
+    of: String,
+    image_tag: String,
     image_digest: String,
 }
 
-/// The part of a stored report that names images.
-#[derive(Deserialize)]
-struct Document {
-    #[serde(default)]
-    containers: Vec<Name>,
+/// What is remembered of a stored report.
+#[derive(Default)]
+struct Reported {
+    /// UIDs of the nodes that run an image, by its name and digest.
+    images: BTreeMap<(String, String), BTreeSet<String>>,
+    machines: Machines,
+}
+
+impl Reported {
+    fn new(document: Document) -> Self {
+        let Document { nodes, pods, containers } = document;
+        let places: HashMap<String, String> =
+            pods.into_iter().map(|pod| (pod.uid, pod.node_uid)).collect();
+        let mut images: BTreeMap<(String, String), BTreeSet<String>> = BTreeMap::new();
+        for it in containers.into_iter().filter(|it| !it.image_tag.is_empty()) {
+            let node = places.get(&it.of).cloned().unwrap_or_default();
+            images.entry((it.image_tag, it.image_digest)).or_default().insert(node);
+        }
+        let machines = Machines::new(nodes.iter().map(|it| (it.uid.as_str(), &it.labels)));
+        Self { images, machines }
+    }
+
+    /// Adds its images, each once for every platform that runs it.
+    fn name_images(&self, machines: &Machines, names: &mut BTreeSet<Name>) {
+        for ((tag, digest), nodes) in &self.images {
+            let platforms: BTreeSet<Option<&Platform>> =
+                nodes.iter().map(|uid| machines.of(uid)).collect();
+            names.extend(platforms.into_iter().map(|platform| Name {
+                image_tag: tag.clone(),
+                image_digest: digest.clone(),
+                platform: platform.cloned(),
+            }));
+        }
+    }
 }
 
 /// An image that could not be added.
@@ -59,7 +121,7 @@ struct Spent {
 #[derive(Default)]
 pub(super) struct Memory {
     /// Images in stored reports, which never change.
-    documents: HashMap<Digest, Arc<BTreeSet<Name>>>,
+    documents: HashMap<Digest, Arc<Reported>>,
     failed: HashMap<(AccountName, Name), Retry>,
     spent: HashMap<AccountName, Spent>,
 }
@@ -159,7 +221,7 @@ impl Watches {
             let mut missing = Vec::new();
             for name in &names {
                 let reported = (name.image_digest.as_str(), name.image_tag.as_str());
-                if inventory::image_of(view, account, reported)?.is_none() {
+                if inventory::image_on(view, account, reported, name.platform.as_ref())?.is_none() {
                     missing.push(name.clone());
                 }
             }
@@ -193,33 +255,74 @@ impl Watches {
     ) -> Result<BTreeSet<Name>, Fault> {
         let since = self.shared.now().plus_ms(-INVENTORY_CURRENT_MS);
         let known = self.shared.handle.read(|view| inventory::list(view, account))?;
-        let current =
-            known.into_iter().filter(|it| it.last_seen >= since && it.container_count > 0);
+        // The nodes of a cluster are in its part without a namespace.
+        let of_nodes: HashMap<&str, Digest> = known
+            .iter()
+            .filter(|it| it.runtime == Runtime::Kubernetes && it.namespace.is_empty())
+            .map(|it| (it.cluster.as_str(), it.document))
+            .collect();
         let mut names = BTreeSet::new();
-        for digest in current.map(|it| it.document) {
-            used.insert(digest);
-            let known = self.running.lock().documents.get(&digest).cloned();
-            let found = match known {
-                Some(found) => found,
-                None => {
-                    let bytes = self.shared.get_document(digest).await?;
-                    let read = serde_json::from_slice::<Document>(&bytes);
-                    let read = read.map_err(|error| {
-                        Fault::permanent("document_unreadable", 500, format!("inventory: {error}"))
-                    })?;
-                    let found: Arc<BTreeSet<Name>> =
-                        Arc::new(read.containers.into_iter().collect());
-                    self.running.lock().documents.insert(digest, Arc::clone(&found));
-                    found
-                }
+        for part in &known {
+            if part.last_seen < since || part.container_count == 0 {
+                continue;
+            }
+            let found = self.reported(part.document, used).await?;
+            let nodes = match (part.runtime, of_nodes.get(part.cluster.as_str()).copied()) {
+                (Runtime::Kubernetes, Some(digest)) => self.reported(digest, used).await?,
+                (Runtime::Kubernetes, None) | (Runtime::Ecs, _) => Arc::default(),
             };
-            names.extend(found.iter().filter(|name| !name.image_tag.is_empty()).cloned());
+            found.name_images(&nodes.machines, &mut names);
             if names.len() > RUNNING_NAMES_MAX {
                 tracing::warn!(%account, "not all running images are looked at (RUNNING_NAMES_MAX)");
                 break;
             }
         }
         Ok(names)
+    }
+
+    /// What a stored report says.
+    async fn reported(
+        &self,
+        digest: Digest,
+        used: &mut HashSet<Digest>,
+    ) -> Result<Arc<Reported>, Fault> {
+        used.insert(digest);
+        let known = self.running.lock().documents.get(&digest).cloned();
+        if let Some(found) = known {
+            return Ok(found);
+        }
+        let bytes = self.shared.get_document(digest).await?;
+        let read = serde_json::from_slice::<Document>(&bytes).map_err(|error| {
+            Fault::permanent("document_unreadable", 500, format!("inventory: {error}"))
+        })?;
+        let found = Arc::new(Reported::new(read));
+        self.running.lock().documents.insert(digest, Arc::clone(&found));
+        Ok(found)
+    }
+
+    /// The image that a node of this platform pulls; without one, that for `default`.
+    async fn resolve_running(
+        &self,
+        account: &AccountName,
+        reference: &Reference,
+        (platform, default): (Option<&Platform>, &Platform),
+    ) -> Result<ResolvedImage, Fault> {
+        let Some(platform) = platform else {
+            return self.registries.resolve(account, reference, default).await;
+        };
+        let image = match self.registries.resolve(account, reference, platform).await {
+            // The tag may name a single image, which a node pulls whatever it is for.
+            Err(fault) if fault.code == "platform_not_found" && reference.digest.is_none() => {
+                return self.registries.resolve(account, reference, default).await;
+            }
+            found => found?,
+        };
+        let is_of_index = image.parent_digest != image.digest;
+        if is_of_index && !inventory::is_same_machine(platform, &image.platform) {
+            let text = format!("its node is {platform}, and its index has only {}", image.platform);
+            return Err(Fault::permanent("platform_not_found", 400, text));
+        }
+        Ok(image)
     }
 
     /// Adds an image. Answers what to tell people when it cannot be.
@@ -260,7 +363,8 @@ impl Watches {
         let endpoint =
             credentials::for_repository(&self.shared, account, registry, repository).await?;
         self.spare(&endpoint, &reference).await?;
-        let image = self.registries.resolve(account, &reference, platform).await?;
+        let platforms = (name.platform.as_ref(), platform);
+        let image = self.resolve_running(account, &reference, platforms).await?;
         if *image_bytes_max > 0 && image.size_bytes > *image_bytes_max {
             let text =
                 format!("the image has {} bytes, the limit is {image_bytes_max}", image.size_bytes);
@@ -307,7 +411,7 @@ mod tests {
     use super::*;
 
     fn name(tag: &str, digest: &str) -> Name {
-        Name { image_tag: tag.into(), image_digest: digest.into() }
+        Name { image_tag: tag.into(), image_digest: digest.into(), platform: None }
     }
 
     #[test]

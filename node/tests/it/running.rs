@@ -293,8 +293,8 @@ async fn the_clock_of_an_agent_decides_nothing() {
     }
 }
 
-#[tokio::test]
-async fn an_image_is_found_by_both_indexes_that_run_it() {
+/// A node on which two indexes run that hold the same image: its digest, and those of the indexes.
+async fn run_two_indexes() -> (TestNode, FakeRegistry, String, [String; 2]) {
     let node = TestNode::start_with(|config| config.work.running.analyze = true).await;
     let registry = FakeRegistry::open().await;
     let entry = json!({"registry": registry.host()});
@@ -314,4 +314,78 @@ async fn an_image_is_found_by_both_indexes_that_run_it() {
         images.iter().filter(|it| it["image_digest"] == digest).count() == 2
     };
     node.admin.until("/kedge/v1/running-images", has_both).await;
+    (node, registry, digest.to_owned(), [first, second])
+}
+
+/// Some fields of each image in a list of running ones.
+async fn listed(node: &TestNode, query: &str, fields: [&str; 2]) -> Vec<Value> {
+    let list = node.admin.get(&format!("/kedge/v1/running-images{query}")).await.json();
+    let row = |it: &Value| json!([it[fields[0]], it[fields[1]]]);
+    list["images"].as_array().unwrap().iter().map(row).collect()
+}
+
+#[tokio::test]
+async fn an_image_is_found_by_both_indexes_that_run_it() {
+    let (node, _registry, digest, indexes) = run_two_indexes().await;
+    let found = listed(&node, "", ["image_digest", "reported_digest"]).await;
+    assert!(indexes.iter().all(|index| found.contains(&json!([digest, index]))), "{found:?}");
+}
+
+#[tokio::test]
+async fn asked_for_by_its_digest_an_image_runs_under_both_indexes() {
+    let (node, _registry, digest, indexes) = run_two_indexes().await;
+    let fields = ["image_digest", "reported_digest"];
+    let found = listed(&node, &format!("?image_digest={digest}"), fields).await;
+    assert!(indexes.iter().all(|index| found.contains(&json!([digest, index]))), "{found:?}");
+    let found = listed(&node, &format!("?image_digest={}", indexes[0]), fields).await;
+    assert_eq!(found, [json!([digest, indexes[0]])], "an index stands for itself only");
+}
+
+/// Reports a container of an image on a node of each of these architectures.
+async fn report_on(node: &TestNode, (name, digest): (&str, &str), architectures: &[&str]) {
+    let id = |n: usize| format!("00000000-0000-4000-8000-{n:012}");
+    let (mut nodes, mut pods, mut containers) = (Vec::new(), Vec::new(), Vec::new());
+    for (i, architecture) in architectures.iter().enumerate() {
+        let labels = json!({"kubernetes.io/arch": architecture, "kubernetes.io/os": "linux"});
+        nodes.push(json!({"uid": id(10 + i), "name": "n", "labels": labels}));
+        pods.push(
+            json!({"uid": id(20 + i), "name": "p", "namespace_uid": id(1), "node_uid": id(10 + i)}),
+        );
+        containers.push(json!({"id": format!("containerd://{i}"), "name": "c",
+            "pod_uid": id(20 + i), "image_tag": name, "image_digest": digest}));
+    }
+    let report = json!({"cluster_name": "prod", "timestamp": "2026-01-01T10:00:00Z",
+        "namespaces": [{"uid": id(1), "name": "shop"}],
+        "nodes": nodes, "pods": pods, "containers": containers});
+    let sent = node.admin.post("/v2/kubernetes-inventory", &report).await;
+    assert_eq!(sent.status, StatusCode::CREATED, "{}", sent.text);
+}
+
+#[tokio::test]
+async fn of_an_index_the_image_for_the_node_is_analysed_and_counted() {
+    let node = TestNode::start_with(|config| config.work.running.analyze = true).await;
+    let registry = FakeRegistry::open().await;
+    let entry = json!({"registry": registry.host()});
+    node.admin.post("/v2/registries?validate=false", &entry).await;
+    let amd = debian();
+    let arm = ImageBuilder::new().layer(&[("a", b"arm")]).architecture("arm64").build();
+    registry.push("shop/web", "amd64", &amd);
+    registry.push("shop/web", "arm64", &arm);
+    let (name, index) = registry.push_index("shop/web", "1", &[&amd, &arm]);
+    let (amd, arm) = (amd.manifest.digest.as_str(), arm.manifest.digest.as_str());
+    let (by_index, fields) = ((name.as_str(), index.as_str()), ["image_digest", "container_count"]);
+    node.analyse(&name).await;
+
+    report_on(&node, by_index, &["arm64"]).await;
+    let has_arm = |list: &Value| list["images"][0]["image_digest"] == arm;
+    node.admin.until("/kedge/v1/running-images", has_arm).await;
+    let of_amd = format!("?image_digest={amd}");
+    assert!(listed(&node, &of_amd, fields).await.is_empty(), "it is known and does not run");
+
+    report_on(&node, by_index, &["arm64", "amd64", "arm64"]).await;
+    assert_eq!(listed(&node, "", fields).await, [json!([arm, 2]), json!([amd, 1])]);
+    assert_eq!(listed(&node, &of_amd, fields).await, [json!([amd, 1])]);
+
+    report_on(&node, (name.as_str(), amd), &["arm64", "amd64", "arm64"]).await;
+    assert_eq!(listed(&node, "", fields).await, [json!([amd, 3])], "its own digest is one image");
 }

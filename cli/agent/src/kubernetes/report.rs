@@ -7,6 +7,7 @@ use crate::{Nodes, Voice, now};
 use kedge_api::anchore::inventory::Labels;
 use parking_lot::Mutex;
 use serde::Serialize;
+use std::collections::HashMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -68,14 +69,17 @@ struct Ready {
     bytes: Vec<u8>,
 }
 
-/// Takes as many of the namespaces that are due as fit in one report of one account.
-fn take(cluster: &mut Cluster, interval: Duration, has_nodes: bool) -> Option<Vec<Box<str>>> {
+/// When each account last got the nodes. All need them: they say which image of an index runs.
+type Told = HashMap<usize, Instant>;
+
+/// Takes as many of the namespaces that are due as fit in one report of one account, beside the nodes.
+fn take(cluster: &mut Cluster, interval: Duration) -> Option<Vec<Box<str>>> {
     let due = cluster.due(interval);
     let to = cluster.namespaces.get(due.first()?)?.to;
     let mut pods = 0;
     let own = due.into_iter().filter(|name| cluster.namespaces[name].to == to);
     let names: Vec<_> = own
-        .take(REPORT_NAMESPACES - usize::from(has_nodes))
+        .take(REPORT_NAMESPACES - 1)
         .take_while(|name| {
             let is_first = pods == 0;
             pods += cluster.namespaces[name].pods.len();
@@ -86,12 +90,14 @@ fn take(cluster: &mut Cluster, interval: Duration, has_nodes: bool) -> Option<Ve
     Some(names)
 }
 
-fn ready(cluster: &mut Cluster, name: &str, interval: Duration, has_nodes: bool) -> Option<Ready> {
+fn ready(cluster: &mut Cluster, name: &str, interval: Duration, told: &mut Told) -> Option<Ready> {
     if !cluster.is_current() {
         return None;
     }
-    let has_nodes = has_nodes || cluster.have_nodes_changed;
-    let names = take(cluster, interval, has_nodes)?;
+    if std::mem::take(&mut cluster.have_nodes_changed) {
+        told.clear();
+    }
+    let names = take(cluster, interval)?;
     let mut report = Report {
         cluster_name: name,
         timestamp: now(),
@@ -123,6 +129,7 @@ fn ready(cluster: &mut Cluster, name: &str, interval: Duration, has_nodes: bool)
             }));
         }
     }
+    let has_nodes = told.get(&to).is_none_or(|at| at.elapsed() >= interval);
     if has_nodes {
         report.nodes.extend(cluster.nodes.iter().map(|(name, node)| Node {
             uid: &node.uid,
@@ -137,7 +144,6 @@ fn ready(cluster: &mut Cluster, name: &str, interval: Duration, has_nodes: bool)
         }));
     }
     let bytes = crate::nodes::bytes(&report);
-    cluster.have_nodes_changed &= !has_nodes;
     Some(Ready { to, names, has_nodes, bytes })
 }
 
@@ -149,10 +155,9 @@ pub(super) async fn run(
     voice: &Voice,
 ) {
     let mut trouble = Trouble::new(voice, "cannot report what runs");
-    let (mut nodes_at, mut pause, mut is_first): (Option<Instant>, _, _) = (None, PAUSE.0, true);
+    let (mut told, mut pause, mut is_first) = (Told::new(), PAUSE.0, true);
     loop {
-        let has_nodes = nodes_at.is_none_or(|at| at.elapsed() >= interval);
-        let next = ready(&mut cluster.lock(), name, interval, has_nodes);
+        let next = ready(&mut cluster.lock(), name, interval, &mut told);
         let Some(Ready { to, names, has_nodes, bytes }) = next else {
             tokio::time::sleep(REPORT_LOOK).await;
             continue;
@@ -163,13 +168,14 @@ pub(super) async fn run(
             Ok(()) => {
                 trouble.ends();
                 pause = PAUSE.0;
-                nodes_at = if has_nodes { Some(Instant::now()) } else { nodes_at };
+                if has_nodes {
+                    told.insert(to, Instant::now());
+                }
                 if std::mem::take(&mut is_first) {
                     voice.note(&format!("reporting what runs in {name}"));
                 }
             }
             Err(error) => {
-                cluster.lock().have_nodes_changed |= has_nodes;
                 trouble.begins(&error);
                 nodes.note(to, error);
                 tokio::time::sleep(pause).await;
@@ -202,11 +208,17 @@ mod tests {
         .unwrap();
         cluster.put_pod(&pod, 1);
         let interval = Duration::from_secs(1);
-        assert!(ready(&mut cluster, "prod", interval, true).is_none(), "nobody knows what runs");
+        let mut told = Told::new();
+        assert!(
+            ready(&mut cluster, "prod", interval, &mut told).is_none(),
+            "nobody knows what runs"
+        );
         cluster.current =
             super::super::cluster::Current { namespaces: true, nodes: true, pods: true };
-        let first = ready(&mut cluster, "prod", interval, true).unwrap();
-        let second = ready(&mut cluster, "prod", interval, false).unwrap();
+        let first = ready(&mut cluster, "prod", interval, &mut told).unwrap();
+        told.insert(first.to, Instant::now());
+        let second = ready(&mut cluster, "prod", interval, &mut told).unwrap();
+        assert!(first.has_nodes && second.has_nodes, "each account hears of the nodes");
         assert_eq!((first.to, second.to), (0, 1), "each account gets its own");
         let read: kedge_api::anchore::inventory::KubernetesInventory =
             serde_json::from_slice(&first.bytes).unwrap();
@@ -217,6 +229,6 @@ mod tests {
         let container = &serde_json::from_slice::<Value>(&first.bytes).unwrap()["containers"][0];
         let expected = json!({"id": "x", "name": "c", "image_tag": "a:1", "image_digest": "sha256:1", "pod_uid": "1"});
         assert_eq!(container, &expected);
-        assert!(ready(&mut cluster, "prod", interval, false).is_none());
+        assert!(ready(&mut cluster, "prod", interval, &mut told).is_none());
     }
 }

@@ -6,7 +6,9 @@ use crate::error::AppError;
 use crate::identity::Identity;
 use crate::limits::{INVENTORY_CURRENT_MS, RUNNING_REUSED};
 use kedge_actors::reports::NotAdded;
+use kedge_actors::watches::Machines;
 use kedge_artifact::digest::Digest;
+use kedge_artifact::image::Platform;
 use kedge_artifact::time::Timestamp;
 use kedge_cluster::Handle;
 use kedge_model::image::Image;
@@ -16,6 +18,7 @@ use kedge_model::tokens::AccountName;
 use kedge_state::inventory as state;
 use kedge_state::query;
 use kedge_state::row::StateError;
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -94,36 +97,52 @@ impl App {
                 && filter.namespace.as_ref().is_none_or(|name| it.namespace == *name)
         };
         let contexts = self.contexts_of(account, is_wanted).await?;
-        let wanted = match filter.digest {
-            Some(digest) => Some(self.names_of(account, digest)?),
-            None => None,
-        };
-        let mut found = gather(&contexts, filter.history, self.now());
-        found.retain(|it| wanted.as_ref().is_none_or(|wanted| is_among(&it.digest, wanted)));
-        found.sort_by_key(|it| (std::cmp::Reverse(it.container_count), it.tag.clone()));
+        let machines = self.machines_of(account, &contexts).await?;
+        let mut found = gather(&contexts, &machines, filter.history, self.now());
+        if let Some(digest) = filter.digest {
+            let image = self.handle().read(|view| query::image::brief(view, account, &digest))?;
+            let (own, names) = (digest.to_string(), names_of(image.as_ref()));
+            found.retain(|(platform, it)| {
+                let both = platform.as_ref().zip(image.as_ref());
+                let fits = both.is_none_or(|(one, of)| state::is_same_machine(one, &of.platform));
+                it.digest == own || (fits && is_among(&it.digest, &names))
+            });
+        }
         let account = account.clone();
         let look_up = move |handle: &Handle| {
             handle.read(|view| {
-                for running in &mut found {
+                for (platform, running) in &mut found {
                     let reported = (running.digest.as_str(), running.tag.as_str());
-                    running.image = state::image_of(view, &account, reported)?.map(Box::new);
+                    let image = state::image_on(view, &account, reported, platform.as_ref())?;
+                    running.image = image.map(Box::new);
                 }
-                Ok::<_, StateError>(found)
+                Ok::<_, StateError>(merge(found))
             })
         };
         self.read_blocking(look_up).await
     }
 
-    /// The digests by which an image can be reported: its own, and that of its index. And its tags,
-    /// which may stand for earlier indexes.
-    fn names_of(&self, account: &AccountName, digest: Digest) -> Result<Vec<String>, AppError> {
-        let image = self.handle().read(|view| query::image::brief(view, account, &digest))?;
-        let mut names = vec![digest.to_string()];
-        if let Some(image) = image {
-            names.push(image.parent_digest.to_string());
-            names.extend(image.tags.into_iter().map(|seen| seen.tag));
+    /// The platforms of the nodes of the Kubernetes clusters that these parts belong to.
+    async fn machines_of(
+        &self,
+        account: &AccountName,
+        contexts: &[Context],
+    ) -> Result<HashMap<String, Machines>, AppError> {
+        let mut found = HashMap::new();
+        for Context { inventory, .. } in contexts {
+            if inventory.runtime != Runtime::Kubernetes || found.contains_key(&inventory.cluster) {
+                continue;
+            }
+            let place = (Runtime::Kubernetes, inventory.cluster.as_str(), "");
+            let known = self.handle().read(|view| state::get(view, account, place))?;
+            let document = match known {
+                Some(known) => self.inventory_document(known.document).await?,
+                None => Arc::default(),
+            };
+            let nodes = document.nodes.iter().map(|it| (it.uid.as_str(), &it.labels));
+            found.insert(inventory.cluster.clone(), Machines::new(nodes));
         }
-        Ok(names)
+        Ok(found)
     }
 
     /// How many containers run of each image of the account; nothing for who may not see that.
@@ -164,6 +183,14 @@ impl App {
     }
 }
 
+/// The names by which an image can be reported beside its digest: that of its index, and its tags,
+/// which may stand for earlier indexes.
+fn names_of(image: Option<&Image>) -> Vec<String> {
+    let Some(image) = image else { return Vec::new() };
+    let tags = image.tags.iter().map(|seen| seen.tag.clone());
+    tags.chain([image.parent_digest.to_string()]).collect()
+}
+
 /// Whether a digest that was reported is one of the names of an image.
 fn is_among(reported: &str, names: &[String]) -> bool {
     reported.parse::<Digest>().is_ok_and(|digest| {
@@ -174,20 +201,35 @@ fn is_among(reported: &str, names: &[String]) -> bool {
 /// Containers by image.
 pub type Counts = HashMap<Digest, u64>;
 
+/// An image in use on the nodes of one platform, when that is known.
+type OnPlatform = (Option<Platform>, Running);
+
 /// The images in these parts of clusters; with `history` also those that have ended there.
-fn gather(contexts: &[Context], history: bool, now: Timestamp) -> Vec<Running> {
+fn gather(
+    contexts: &[Context],
+    clusters: &HashMap<String, Machines>,
+    history: bool,
+    now: Timestamp,
+) -> Vec<OnPlatform> {
     let since = now.plus_ms(-INVENTORY_CURRENT_MS);
-    let mut found: BTreeMap<(&str, &str), Running> = BTreeMap::new();
+    let mut found: BTreeMap<(&str, &str, Option<&Platform>), Running> = BTreeMap::new();
     for Context { inventory, document } in contexts {
-        let containers = document.containers.iter();
-        let containers =
-            containers.map(|it| (&it.image_digest, &it.image_tag, 1, inventory.last_seen));
+        let machines =
+            clusters.get(&inventory.cluster).filter(|_| inventory.runtime == Runtime::Kubernetes);
+        let mut nodes: HashMap<&str, &str> = HashMap::new();
+        if machines.is_some_and(Machines::is_mixed) {
+            nodes.extend(document.pods.iter().map(|it| (it.uid.as_str(), it.node_uid.as_str())));
+        }
+        let containers = document.containers.iter().map(|it| {
+            let node = nodes.get(it.of.as_str()).copied().unwrap_or_default();
+            (&it.image_digest, &it.image_tag, node, 1, inventory.last_seen)
+        });
         let ended = document.ended.iter().filter(|it| history && it.is_kept(now));
-        let ended = ended.map(|it| (&it.image_digest, &it.image_tag, 0, it.last_seen));
-        for (digest, tag, container_count, last_seen) in containers.chain(ended) {
-            // Without a digest the name is all there is.
-            let name = if digest.is_empty() { tag.as_str() } else { "" };
-            let running = found.entry((digest.as_str(), name)).or_insert_with(|| Running {
+        let ended = ended.map(|it| (&it.image_digest, &it.image_tag, "", 0, it.last_seen));
+        for (digest, tag, node, container_count, last_seen) in containers.chain(ended) {
+            let platform = machines.and_then(|machines| machines.of(node));
+            let key = (digest.as_str(), name(digest, tag), platform);
+            let running = found.entry(key).or_insert_with(|| Running {
                 digest: digest.clone(),
                 tag: tag.clone(),
                 places: Vec::new(),
@@ -200,7 +242,48 @@ fn gather(contexts: &[Context], history: bool, now: Timestamp) -> Vec<Running> {
             count(running, inventory, (container_count, last_seen));
         }
     }
-    found.into_values().collect()
+    found.into_iter().map(|((_, _, platform), running)| (platform.cloned(), running)).collect()
+}
+
+/// What tells images apart beside their digest: without one the name is all there is.
+fn name<'a>(digest: &str, tag: &'a str) -> &'a str {
+    if digest.is_empty() { tag } else { "" }
+}
+
+/// Makes one of what is the same image on several platforms; those with the most containers first.
+fn merge(found: Vec<OnPlatform>) -> Vec<Running> {
+    let mut merged: BTreeMap<(String, String, Option<Digest>), Running> = BTreeMap::new();
+    for (_, it) in found {
+        let image = it.image.as_ref().map(|image| image.digest);
+        let key = (it.digest.clone(), name(&it.digest, &it.tag).to_owned(), image);
+        match merged.entry(key) {
+            Entry::Vacant(entry) => {
+                entry.insert(it);
+            }
+            Entry::Occupied(entry) => entry.into_mut().absorb(it),
+        }
+    }
+    let mut merged: Vec<Running> = merged.into_values().collect();
+    merged.sort_by_key(|it| (std::cmp::Reverse(it.container_count), it.tag.clone()));
+    merged
+}
+
+impl Running {
+    fn absorb(&mut self, other: Self) {
+        self.container_count += other.container_count;
+        self.is_current |= other.is_current;
+        self.last_seen = self.last_seen.max(other.last_seen);
+        self.places.extend(other.places);
+        self.places.sort_by(|a, b| a.key().cmp(&b.key()));
+        self.places.dedup_by(|next, kept| {
+            let is_same = next.key() == kept.key();
+            if is_same {
+                kept.container_count += next.container_count;
+                kept.last_seen = kept.last_seen.max(next.last_seen);
+            }
+            is_same
+        });
+    }
 }
 
 fn count(
@@ -230,6 +313,10 @@ fn count(
 }
 
 impl Place {
+    fn key(&self) -> (Runtime, &str, &str) {
+        (self.runtime, self.cluster.as_str(), self.namespace.as_str())
+    }
+
     /// Its name in the contract.
     #[must_use]
     pub fn context(&self) -> String {

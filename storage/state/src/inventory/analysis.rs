@@ -4,6 +4,7 @@ use crate::apply::{Draft, Result, Work, add_image, record_event, reject};
 use crate::query;
 use crate::row::{self, StateError, at};
 use kedge_artifact::digest::Digest;
+use kedge_artifact::image::Platform;
 use kedge_artifact::reference::Reference;
 use kedge_model::account::{Account, AccountState};
 use kedge_model::command::AddImage;
@@ -108,8 +109,29 @@ const DIGESTS_TRIED: usize = 16;
 pub fn image_of(
     view: &dyn View,
     account: &AccountName,
-    (digest, name): (&str, &str),
+    reported: (&str, &str),
 ) -> std::result::Result<Option<Image>, StateError> {
+    image_on(view, account, reported, None)
+}
+
+/// Whether two platforms have the same system and processor. Nodes of Kubernetes name no variant.
+#[must_use]
+pub fn is_same_machine(one: &Platform, other: &Platform) -> bool {
+    one.os == other.os && one.architecture == other.architecture
+}
+
+/// As [`image_of`], on a machine whose platform may be known: of an index only the image for it counts.
+/// Without a digest nothing is pulled yet, and the newest of the tag stands in when that one is missing.
+///
+/// # Errors
+/// When the store fails.
+pub fn image_on(
+    view: &dyn View,
+    account: &AccountName,
+    (digest, name): (&str, &str),
+    platform: Option<&Platform>,
+) -> std::result::Result<Option<Image>, StateError> {
+    let fits = |image: &Image| platform.is_none_or(|it| is_same_machine(it, &image.platform));
     let tag_of = |reference: &Reference, tag: &str| {
         query::image::tag(view, account, &reference.registry, &reference.repository, tag)
     };
@@ -119,7 +141,11 @@ pub fn image_of(
         let Some(reference) = reference.filter(|_| digest.is_empty()) else { return Ok(None) };
         let tag = tag_of(&reference, reference.tag.as_deref().unwrap_or_default())?;
         let newest = tag.and_then(|tag| tag.history.first().map(|(newest, _)| *newest));
-        return newest.map_or(Ok(None), |newest| query::image::brief(view, account, &newest));
+        let newest =
+            newest.map_or(Ok(None), |newest| query::image::brief(view, account, &newest))?;
+        let Some(other) = newest.as_ref().filter(|image| !fits(image)) else { return Ok(newest) };
+        let index = other.parent_digest.to_string();
+        return Ok(image_on(view, account, (index.as_str(), name), platform)?.or(newest));
     };
     if let Some(image) = query::image::brief(view, account, &digest)? {
         return Ok(Some(image));
@@ -132,7 +158,7 @@ pub fn image_of(
             let image = query::image::brief(view, account, known)?;
             // An image knows only its newest index; the tag that stands for an earlier one stays.
             let is_it = |image: &Image| image.parent_digest == digest || *tag == of_index;
-            if let Some(image) = image.filter(is_it) {
+            if let Some(image) = image.filter(is_it).filter(fits) {
                 return Ok(Some(image));
             }
         }

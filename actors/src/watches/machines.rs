@@ -1,0 +1,63 @@
+//! The platforms of the nodes of a Kubernetes cluster: they decide which image of an index runs.
+
+use kedge_artifact::image::Platform;
+use std::collections::{BTreeMap, HashMap};
+
+/// The platforms of a cluster's nodes, as far as their labels tell.
+#[derive(Debug, Clone, Default)]
+pub struct Machines {
+    by_uid: HashMap<String, Platform>,
+    /// That of all, when they have the same.
+    common: Option<Platform>,
+}
+
+/// The kubelet sets these two labels on every node, in the words of image indexes.
+fn platform(labels: &BTreeMap<String, String>) -> Option<Platform> {
+    let architecture = labels.get("kubernetes.io/arch")?;
+    let os = labels.get("kubernetes.io/os").map_or("linux", String::as_str);
+    format!("{os}/{architecture}").parse().ok()
+}
+
+impl Machines {
+    /// Those of these nodes, by UID and labels.
+    #[must_use]
+    pub fn new<'a>(nodes: impl Iterator<Item = (&'a str, &'a BTreeMap<String, String>)>) -> Self {
+        let known = nodes.filter_map(|(uid, labels)| Some((uid.to_owned(), platform(labels)?)));
+        let by_uid: HashMap<String, Platform> = known.collect();
+        let first = by_uid.values().next();
+        let common = first.filter(|first| by_uid.values().all(|it| it == *first)).cloned();
+        Self { by_uid, common }
+    }
+
+    /// Whether it matters on which node a pod runs.
+    #[must_use]
+    pub fn is_mixed(&self) -> bool {
+        self.common.is_none() && !self.by_uid.is_empty()
+    }
+
+    /// The platform of a node. One that is not known has that of all others, when they have the same.
+    #[must_use]
+    pub fn of(&self, uid: &str) -> Option<&Platform> {
+        self.common.as_ref().or_else(|| self.by_uid.get(uid))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_has_the_platform_of_its_labels_or_that_of_all() {
+        let labels = |architecture: &str| {
+            BTreeMap::from([("kubernetes.io/arch".to_owned(), architecture.to_owned())])
+        };
+        let (arm, amd, bad) = (labels("arm64"), labels("amd64"), labels("no cpu"));
+        let of = |machines: &Machines, uid: &str| machines.of(uid).map(Platform::to_string);
+        let same = Machines::new([("a", &arm), ("b", &bad)].into_iter());
+        assert_eq!(of(&same, "unknown").as_deref(), Some("linux/arm64"));
+        let mixed = Machines::new([("a", &arm), ("b", &amd)].into_iter());
+        assert_eq!(of(&mixed, "b").as_deref(), Some("linux/amd64"));
+        assert_eq!(of(&mixed, "unknown"), None);
+        assert!(mixed.is_mixed() && !same.is_mixed() && !Machines::default().is_mixed());
+    }
+}
