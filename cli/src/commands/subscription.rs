@@ -20,12 +20,12 @@ Examples:
 Types:
   repo_update      new tags of a repository are analyzed (kedgectl repo)
   tag_update       the tag is analyzed again when it moves
-  vuln_update      its vulnerabilities changed with new data
-  policy_eval      its policy evaluation has another outcome
-  analysis_update  its analysis ended
+  vuln_update      events of changed vulnerabilities name the subscription
+  policy_eval      an event when the tag moves to an image with another verdict
+  analysis_update  an event when its analysis succeeds; active by default
 
-The last three are kept for Anchore's clients and switch nothing: their events are recorded for
-every tag. Choose what you are told of with 'kedgectl notification'.";
+The last three need cluster version 9. Changes of one image's vulnerabilities or verdict are
+recorded for every tag. Choose what you are told of with 'kedgectl notification'.";
 
 /// See and change what an account watches and wants to be told of
 #[derive(Debug, Subcommand)]

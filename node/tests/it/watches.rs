@@ -108,10 +108,8 @@ async fn a_registry_shows_the_pulls_that_are_left_to_its_login_alone() {
     assert!(!other.text.contains("registry_pull_budget"), "a name is no login: {}", other.text);
 }
 
-/// Known to differ from Anchore: `apply` records the event, and cluster version 8 fixes that it does so
-/// without a look at the subscription.
 #[tokio::test]
-async fn an_analysis_is_told_although_its_subscription_is_inactive() {
+async fn an_analysis_is_told_only_while_its_subscription_is_active() {
     let (node, registry) = start().await;
     let tag = registry.push("team/app", "1", &debian());
     node.analyse(&tag).await;
@@ -122,7 +120,10 @@ async fn an_analysis_is_told_although_its_subscription_is_inactive() {
     registry.push("team/app", "1", &ImageBuilder::new().layer(&[("a", b"another")]).build());
     node.analyse(&tag).await;
     let events = node.admin.get("/v2/events?event_type=user.image.analysis.completed").await.json();
-    assert_eq!(events["results"].as_array().unwrap().len(), 2, "{events}");
+    assert_eq!(events["results"].as_array().unwrap().len(), 1, "{events}");
+    let details = &events["results"][0]["event"]["details"];
+    assert_eq!(details["subscription_type"], "analysis_update", "{events}");
+    assert_eq!(details["subscription_key"], list[0]["subscription_key"], "{events}");
 }
 
 #[tokio::test]

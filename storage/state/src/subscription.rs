@@ -8,6 +8,7 @@
 mod found;
 mod key;
 mod query;
+pub(crate) mod told;
 
 pub use query::{
     Effective, all, hook, list, of_place, of_tag, repository, revision, seen, watch, watched_tags,

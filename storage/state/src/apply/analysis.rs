@@ -2,6 +2,7 @@
 
 use super::{Result, Work, event, image, job, reject};
 use crate::row::{self, at};
+use crate::subscription::told;
 use kedge_model::command::Response;
 use kedge_model::event::EventLevel;
 use kedge_model::image::{AnalysisResult, AnalysisState, Image};
@@ -48,6 +49,14 @@ pub(super) fn store(
     row::mark(&mut work.txn, at::image_by_id(&account, &result.image_id, &digest))?;
     image::write(work, analyzed)?;
     let packages: u64 = result.package_counts.iter().map(|(_, count)| u64::from(*count)).sum();
+    let mut details = vec![
+        (from.to_owned(), name),
+        ("packages".to_owned(), packages.to_string()),
+        ("sbom".to_owned(), result.sbom_content.to_string()),
+    ];
+    if !told::wants_analysis(work, analyzed, &mut details)? {
+        return Ok(());
+    }
     event::record_for(
         work,
         &account,
@@ -56,11 +65,7 @@ pub(super) fn store(
             level: EventLevel::Info,
             resource: ("image_digest", &digest.to_string()),
             message: "image analysis completed",
-            details: vec![
-                (from.to_owned(), name),
-                ("packages".to_owned(), packages.to_string()),
-                ("sbom".to_owned(), result.sbom_content.to_string()),
-            ],
+            details,
             service: "analyzer",
         },
     )

@@ -2,6 +2,7 @@
 
 use super::{Result, Work, event, job, reject};
 use crate::row::{self, StateError, at};
+use crate::subscription::told;
 use crate::{alert, query};
 use kedge_model::command::Response;
 use kedge_model::evaluation::Evaluation;
@@ -10,13 +11,14 @@ use kedge_model::image::Image;
 use kedge_model::job::Task;
 use kedge_model::limits::{EVALUATIONS_KEPT_MAX, IMAGE_TAGS_MAX};
 use kedge_model::rejection::RejectionCode;
+use kedge_model::subscription::SubscriptionKind;
 use kedge_model::tokens::{Epoch, JobId};
 
 pub(super) fn record(work: &mut Work<'_, '_>, evaluation: &Evaluation) -> Result<Response> {
     let account = &evaluation.account;
-    if row::get::<Image>(&work.txn, at::image(account, &evaluation.digest))?.is_none() {
+    let Some(image) = row::get::<Image>(&work.txn, at::image(account, &evaluation.digest))? else {
         return reject(RejectionCode::ImageNotFound, "the image was deleted meanwhile");
-    }
+    };
     let prefix = at::evaluations(account, &evaluation.digest, &evaluation.tag, &evaluation.policy);
     let before = query::evaluation::latest(
         &work.txn,
@@ -34,6 +36,9 @@ pub(super) fn record(work: &mut Work<'_, '_>, evaluation: &Evaluation) -> Result
     let changed = Event::ImageChanged { account: account.clone(), digest: evaluation.digest };
     work.announce(changed);
     alert::judged(work, evaluation)?;
+    if before.is_none() {
+        told::first_judged(work, &image, evaluation)?;
+    }
     if let Some(before) = before
         && before.action.status() != evaluation.action.status()
     {
@@ -73,6 +78,14 @@ fn announce_change(
     evaluation: &Evaluation,
     before: &Evaluation,
 ) -> Result<()> {
+    let mut details = vec![
+        ("current".to_owned(), evaluation.action.status().to_owned()),
+        ("image_digest".to_owned(), evaluation.digest.to_string()),
+        ("last".to_owned(), before.action.status().to_owned()),
+        ("policy_id".to_owned(), evaluation.policy.clone()),
+    ];
+    let subscription = (SubscriptionKind::PolicyEval, evaluation.tag.as_str());
+    told::mark(work, &evaluation.account, subscription, &mut details)?;
     event::record_for(
         work,
         &evaluation.account,
@@ -81,12 +94,7 @@ fn announce_change(
             level: EventLevel::Info,
             resource: ("image_tag", &evaluation.tag),
             message: "policy evaluation changed",
-            details: vec![
-                ("current".to_owned(), evaluation.action.status().to_owned()),
-                ("image_digest".to_owned(), evaluation.digest.to_string()),
-                ("last".to_owned(), before.action.status().to_owned()),
-                ("policy_id".to_owned(), evaluation.policy.clone()),
-            ],
+            details,
             service: "policy_engine",
         },
     )

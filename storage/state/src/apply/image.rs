@@ -2,6 +2,7 @@
 
 use super::{Result, Work, analysis, event, job, reject, tag};
 use crate::row::{self, at, shelves};
+use crate::subscription::told;
 use crate::{annotation, archive, query, stig};
 use kedge_artifact::digest::Digest;
 use kedge_model::archive::LastRun;
@@ -94,7 +95,10 @@ fn record(work: &mut Work<'_, '_>, command: &AddImage) -> Result<(Image, bool)> 
         image.dockerfile = command.dockerfile;
     }
     image.last_updated = work.at();
-    tag::point(work, command)?;
+    if tag::point(work, command)? {
+        let name = format!("{}/{}:{}", command.registry, command.repository, command.tag);
+        told::moved(work, &image, &name)?;
+    }
     if let Some(id) = image.image_id {
         row::mark(&mut work.txn, at::image_by_id(account, &id, &image.digest))?;
     }

@@ -5,6 +5,7 @@ use super::{Result, Work, event, job, reject};
 use crate::notification::{self, Found};
 use crate::query;
 use crate::row::{self, at};
+use crate::subscription::told;
 use kedge_artifact::digest::Digest;
 use kedge_model::command::{Changed, ImageChange, RecordChanges, Response};
 use kedge_model::event::{EventLevel, EventRecord};
@@ -16,6 +17,7 @@ use kedge_model::limits::{
 };
 use kedge_model::notification::News;
 use kedge_model::rejection::RejectionCode;
+use kedge_model::subscription::SubscriptionKind;
 use kedge_model::tokens::AccountName;
 
 /// The type of the event that a tag has other vulnerabilities.
@@ -100,17 +102,19 @@ pub(crate) fn tell_arrived(
         return Ok(());
     };
     let name = image.tags.first().map_or_else(|| digest.to_string(), TagSeen::full_tag);
+    let mut details = vec![("image_digest".to_owned(), digest.to_string())];
+    told::mark(work, account, (SubscriptionKind::VulnUpdate, &name), &mut details)?;
     let draft = event::Draft {
         kind: VULNERABILITIES,
         level: EventLevel::Info,
         resource: ("image_tag", &name),
         message: "a new image has vulnerabilities that are known to be exploited",
-        details: vec![("image_digest".to_owned(), digest.to_string())],
+        details,
         service: "policy_engine",
     };
-    let (_, told) = event::complete(work, account, draft);
+    let (_, record) = event::complete(work, account, draft);
     let found = Found { cause: "new images", gather_ms: GATHER_MS, news };
-    notification::hear(work, &told, Some(&found))
+    notification::hear(work, &record, Some(&found))
 }
 
 /// Queues a new verdict for an image, if it is there and none is queued.
@@ -150,13 +154,13 @@ fn tell_by_tag(
         current.extend(current_tags(work, image, &older)?);
         current.truncate(IMAGE_TAGS_MAX);
     }
-    let mut first = None;
+    let mut events = Vec::new();
     for tag in current {
-        let event = announce(work, change, &tag, more)?;
-        first.get_or_insert(event);
+        events.push(announce(work, change, &tag, more)?);
     }
-    // People hear of the image once, whatever its names are.
-    first.map_or(Ok(()), |event| notification::hear(work, &event, found))
+    // People hear of the image once, whatever its names are: by one that they subscribed to, if any.
+    let heard = events.iter().find(|(_, is_subscribed)| *is_subscribed).or(events.first());
+    heard.map_or(Ok(()), |(event, _)| notification::hear(work, event, found))
 }
 
 /// Those of an image's tags that point to it now.
@@ -173,12 +177,13 @@ fn current_tags(work: &Work<'_, '_>, image: &Image, tags: &[TagSeen]) -> Result<
     Ok(current)
 }
 
+/// Lists the event of one tag. Answers it, and whether the tag's subscription is active.
 fn announce(
     work: &mut Work<'_, '_>,
     change: &ImageChange,
     tag: &str,
     more: u64,
-) -> Result<EventRecord> {
+) -> Result<(EventRecord, bool)> {
     let mut details = vec![("image_digest".to_owned(), change.digest.to_string())];
     if more > 0 {
         details.push(("more_tags".to_owned(), more.to_string()));
@@ -192,7 +197,9 @@ fn announce(
             details.push((format!("{word}_ids"), named.join(", ")));
         }
     }
-    event::list(
+    let subscription = (SubscriptionKind::VulnUpdate, tag);
+    let is_subscribed = told::mark(work, &change.account, subscription, &mut details)?;
+    let record = event::list(
         work,
         &change.account,
         event::Draft {
@@ -203,5 +210,6 @@ fn announce(
             details,
             service: "policy_engine",
         },
-    )
+    )?;
+    Ok((record, is_subscribed))
 }

@@ -66,8 +66,8 @@ fn keep(work: &mut Work<'_, '_>, image: &Image, seen: &TagSeen) -> Result<()> {
     Ok(row::put(&mut work.txn, key_of(image, seen), &older)?)
 }
 
-/// Has the tag of a submission point to its image.
-pub(super) fn point(work: &mut Work<'_, '_>, command: &AddImage) -> Result<()> {
+/// Has the tag of a submission point to its image. Answers whether it pointed to another before.
+pub(super) fn point(work: &mut Work<'_, '_>, command: &AddImage) -> Result<bool> {
     let AddImage { account, registry, repository, tag: name, digest, .. } = command;
     let key = at::tag(account, registry, repository, name);
     let mut tag = row::get::<Tag>(&work.txn, key.clone())?.unwrap_or_else(|| Tag {
@@ -77,7 +77,7 @@ pub(super) fn point(work: &mut Work<'_, '_>, command: &AddImage) -> Result<()> {
         history: Vec::new(),
     });
     if tag.history.first().is_some_and(|(newest, _)| newest == digest) {
-        return Ok(());
+        return Ok(false);
     }
     if let Some((before, _)) = tag.history.first() {
         work.announce(Event::ImageChanged { account: account.clone(), digest: *before });
@@ -89,7 +89,8 @@ pub(super) fn point(work: &mut Work<'_, '_>, command: &AddImage) -> Result<()> {
         let row = OlderDigest { order: work.index, since: *since };
         row::put(&mut work.txn, older.fixed(digest.as_bytes()), &row)?;
     }
-    Ok(row::put(&mut work.txn, key, &tag)?)
+    row::put(&mut work.txn, key, &tag)?;
+    Ok(tag.history.len() > 1)
 }
 
 /// Takes an image out of the history of all its tags.

@@ -30,6 +30,7 @@ mod reports;
 mod roles;
 mod running;
 mod subscriptions;
+mod tag_events;
 mod tags;
 mod upgrade;
 mod world;

@@ -24,7 +24,7 @@ fn entity(change: Change) -> Command {
     Command::Entity(Box::new(entities::Change::Subscription(change)))
 }
 
-fn put(kind: Kind, tag: &str, is_active: bool) -> Command {
+pub(crate) fn put(kind: Kind, tag: &str, is_active: bool) -> Command {
     entity(Change::Put {
         account: "acme".into(),
         kind,
@@ -98,7 +98,7 @@ pub(crate) fn commands() -> Vec<(Caller, Command)> {
     ]
 }
 
-fn world() -> World {
+pub(crate) fn world() -> World {
     let mut world = World::of_version_6();
     world.raise_to(7);
     world.raise_to(8);

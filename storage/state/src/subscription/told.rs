@@ -1,0 +1,188 @@
+//! What the subscriptions of a tag do to its events. Below [`LEVEL`] they do nothing.
+//!
+//! No row remembers that a move was told. It is told at the one moment at which the move and the verdicts
+//! on both images are there: with the move, or with the first verdict on the image that is judged last.
+
+use super::key;
+use crate::apply::{Draft, Result, Work, judge_again, record_event};
+use crate::query;
+use crate::row::{self, at};
+use kedge_artifact::digest::Digest;
+use kedge_artifact::time::Timestamp;
+use kedge_model::evaluation::Evaluation;
+use kedge_model::event::EventLevel;
+use kedge_model::image::{AnalysisState, Image};
+use kedge_model::limits::IMAGE_PLATFORMS_LOOK_MAX;
+use kedge_model::subscription::{Place, Subscription, SubscriptionKind, SubscriptionState};
+use kedge_model::tokens::AccountName;
+
+/// Since this cluster version events follow the subscriptions of their tags.
+const LEVEL: u32 = 9;
+
+/// Facts of an event.
+type Details = Vec<(String, String)>;
+
+/// The parts of `registry/repository:tag`.
+fn place_of(tag: &str) -> Option<Place> {
+    let (registry, rest) = tag.split_once('/')?;
+    let (repository, tag) = rest.rsplit_once(':')?;
+    Some(Place { registry: registry.into(), repository: repository.into(), tag: tag.into() })
+}
+
+/// The place of a tag whose subscription of a kind is active. One look-up.
+fn active(
+    work: &Work<'_, '_>,
+    account: &AccountName,
+    kind: SubscriptionKind,
+    tag: &str,
+) -> Result<Option<Place>> {
+    let Some(place) = place_of(tag).filter(|_| work.knows(LEVEL)) else { return Ok(None) };
+    let stored: Option<Subscription> =
+        row::get(&work.txn, key::subscription(account, kind, &place))?;
+    let is_default = kind == SubscriptionKind::AnalysisUpdate;
+    let is_active = stored.map_or(is_default, |row| row.state == SubscriptionState::Active);
+    Ok(is_active.then_some(place))
+}
+
+/// Names the subscription of a tag in the details of an event, if it is active. Answers whether it is.
+pub(crate) fn mark(
+    work: &Work<'_, '_>,
+    account: &AccountName,
+    (kind, tag): (SubscriptionKind, &str),
+    details: &mut Details,
+) -> Result<bool> {
+    let is_active = active(work, account, kind, tag)?.is_some();
+    if is_active {
+        details.push(("subscription_key".to_owned(), tag.to_owned()));
+        details.push(("subscription_type".to_owned(), kind.as_str().to_owned()));
+        details.sort();
+    }
+    Ok(is_active)
+}
+
+/// Whether the end of an analysis is told. It is one event for all tags of the image, so one tag that
+/// wants it is enough; the newest such is named in `details`.
+pub(crate) fn wants_analysis(
+    work: &Work<'_, '_>,
+    image: &Image,
+    details: &mut Details,
+) -> Result<bool> {
+    if !work.knows(LEVEL) || image.tags.is_empty() {
+        return Ok(true);
+    }
+    let kind = SubscriptionKind::AnalysisUpdate;
+    for seen in &image.tags {
+        if mark(work, &image.account, (kind, &seen.full_tag()), details)? {
+            return Ok(true);
+        }
+    }
+    for seen in query::image::older_tags(&work.txn, image)? {
+        if mark(work, &image.account, (kind, &seen.full_tag()), details)? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// A tag has moved to `image`. One that is not analysed yet is told of by [`first_judged`].
+pub(crate) fn moved(work: &mut Work<'_, '_>, image: &Image, tag: &str) -> Result<()> {
+    let account = &image.account;
+    if image.result.is_none() {
+        return Ok(());
+    }
+    let Some(place) = active(work, account, SubscriptionKind::PolicyEval, tag)? else {
+        return Ok(());
+    };
+    let Some(policy) = query::policy::active(&work.txn, account)? else { return Ok(()) };
+    let line = line(work, image, &place)?;
+    let [(current, _), (last, _), ..] = line[..] else { return Ok(()) };
+    // An image that is known by other tags only has no verdict under this one, and none would come.
+    for digest in [last, current] {
+        if query::evaluation::latest(&work.txn, account, &digest, tag, &policy.id)?.is_none()
+            && query::image::brief(&work.txn, account, &digest)?
+                .is_some_and(|known| known.result.is_some())
+        {
+            judge_again(work, account, &digest)?;
+        }
+    }
+    if current != image.digest {
+        return Ok(());
+    }
+    compare(work, account, (tag, &policy.id), (last, current))
+}
+
+/// `image` has got its first verdict under a tag and a policy: tells the moves that waited for it.
+pub(crate) fn first_judged(
+    work: &mut Work<'_, '_>,
+    image: &Image,
+    verdict: &Evaluation,
+) -> Result<()> {
+    let Evaluation { account, digest, tag, .. } = verdict;
+    let Some(place) = active(work, account, SubscriptionKind::PolicyEval, tag)? else {
+        return Ok(());
+    };
+    let policy = query::policy::active(&work.txn, account)?;
+    let Some(policy) = policy.filter(|policy| policy.id == verdict.policy) else { return Ok(()) };
+    let of_tag = at::evaluations_of(account, digest).text(tag);
+    let has_others = row::keys(&work.txn, &of_tag, 2)?.len() > 1;
+    for pair in line(work, image, &place)?.windows(2).rev() {
+        let [(current, since), (last, _)] = *pair else { continue };
+        // A policy that became active later judges all images anew, which moves no tag.
+        let is_old = has_others && since < policy.last_updated;
+        if !is_old && [last, current].contains(digest) {
+            compare(work, account, (tag, &policy.id), (last, current))?;
+        }
+    }
+    Ok(())
+}
+
+/// The newest images of a tag that are for the platform of `image`, newest first: the platforms of one
+/// push follow each other in the history, and are no moves. Those that cannot be judged are left out.
+fn line(work: &Work<'_, '_>, image: &Image, place: &Place) -> Result<Vec<(Digest, Timestamp)>> {
+    let Place { registry, repository, tag } = place;
+    let tag = query::image::tag(&work.txn, &image.account, registry, repository, tag)?;
+    let history = tag.map(|tag| tag.history).unwrap_or_default();
+    let mut line = Vec::new();
+    for (digest, since) in history.into_iter().take(IMAGE_PLATFORMS_LOOK_MAX) {
+        let other = query::image::brief(&work.txn, &image.account, &digest)?;
+        if other.is_some_and(|other| {
+            other.platform == image.platform
+                && (other.result.is_some() || other.analysis != AnalysisState::Failed)
+        }) {
+            line.push((digest, since));
+        }
+    }
+    Ok(line)
+}
+
+/// Tells of a move when both images have a verdict, and only one of them passes.
+fn compare(
+    work: &mut Work<'_, '_>,
+    account: &AccountName,
+    (tag, policy): (&str, &str),
+    (last, current): (Digest, Digest),
+) -> Result<()> {
+    let before = query::evaluation::latest(&work.txn, account, &last, tag, policy)?;
+    let now = query::evaluation::latest(&work.txn, account, &current, tag, policy)?;
+    let (Some(before), Some(now)) = (before, now) else { return Ok(()) };
+    if before.action.status() == now.action.status() {
+        return Ok(());
+    }
+    let mut details = vec![
+        ("current".to_owned(), now.action.status().to_owned()),
+        ("image_digest".to_owned(), current.to_string()),
+        ("last".to_owned(), before.action.status().to_owned()),
+        ("last_image_digest".to_owned(), last.to_string()),
+        ("policy_id".to_owned(), policy.to_owned()),
+    ];
+    mark(work, account, (SubscriptionKind::PolicyEval, tag), &mut details)?;
+    let draft = Draft {
+        kind: "user.checks.tag.policy_evaluation.update",
+        level: EventLevel::Info,
+        resource: ("image_tag", tag),
+        message: "the tag moved to an image with another verdict",
+        details,
+        service: "policy_engine",
+    };
+    record_event(work, account, draft)
+}
