@@ -1,0 +1,382 @@
+#!/usr/bin/env python3
+"""Nodes as the scanner of a real Harbor: registration, findings and an SBOM, an index, "scan all" over new
+and known artifacts, 100 scans at once, killed nodes, and pulls that the policy blocks.
+
+usage: harbor.py KEDGE KEDGECTL HARBOR [PART…]
+       HARBOR   a folder with Harbor's programs `core` and `jobservice`, and its folder `migrations`. Harbor's
+                job service has no setting for its address: unless it was built otherwise, it listens on all.
+                A file `about.md` there, on how they were built, goes into the result
+       PART     cycle, index, new, crowd, known, kill, policy; all when none is named
+env:   PORT=22000                    first of 30 ports on loopback
+       NEW=62 CROWD=100 KNOWN=1000   artifacts of these parts
+       KEEP                          a new folder for data and logs, which stays
+needs: python3, openssl, PostgreSQL, redis-server, docker-registry; images and feeds are made here
+makes: Markdown on standard output; results/harbor.md, too, when no part is named. Exits with 1 when a scan
+       failed, a known image was pulled, or a pull was not answered as the policy says
+"""
+
+import concurrent.futures
+import contextlib
+import dataclasses
+import datetime
+import json
+import os
+import pathlib
+import platform
+import re
+import signal
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable
+from typing import Any
+
+import estate_images
+from harbor_stack import ADMIN, CORE, INDEX, MANIFEST, PASSWORD, REGISTRY
+from harbor_stack import Balancer, Harbor, Node, Repository, ask, call, url, wait_until
+
+NEW, CROWD, KNOWN = (int(os.environ.get(*it)) for it in [("NEW", 62), ("CROWD", 100), ("KNOWN", 1000)])
+HERE = pathlib.Path(__file__).parent
+VULNERABLE = 45
+KILLS, SCANS_OF_A_KILL = 4, 10
+REPORT = "application/vnd.security.vulnerability.report; version=1.1"
+
+
+def feeds(folder: pathlib.Path) -> None:
+    """Medium flaws in the base that all images share, critical ones in some of their own packages."""
+    subprocess.run([sys.executable, HERE / "estate.py", "feeds", folder], check=True)
+    release = {"status": "open", "urgency": "medium", "repositories": {"bookworm": "1.0-1"}}
+    flaw = {"description": "made for a benchmark " * 8, "releases": {"bookworm": release}}
+    path = folder / "security-tracker.debian.org/tracker/data/json"
+    path.parent.mkdir(parents=True)
+    path.write_text(json.dumps({f"base-{n}": {f"CVE-2031-{1000 + n}": flaw} for n in range(VULNERABLE)}))
+
+
+@dataclasses.dataclass
+class Scans:
+    """Scans that have ended, by Harbor's own records. Times are seconds after they were ordered."""
+
+    spans: list[tuple[float, float]]
+    failures: list[str]
+    asked_again: int
+
+    @property
+    def seconds(self) -> float:
+        return max(end for _, end in self.spans)
+
+    def outcome(self) -> str:
+        reasons = "".join(f"; {reason}" for reason in sorted(set(self.failures))[:2])
+        return f"{len(self.spans) - len(self.failures)} of {len(self.spans)} succeeded{reasons}"
+
+
+class Run:
+    """Harbor, one node as its default scanner, and the parts that are measured."""
+
+    def __init__(self, stack: contextlib.ExitStack, folder: pathlib.Path, programs: list[str]) -> None:
+        self.stack, self.folder, (self.kedge, self.kedgectl, harbor) = stack, folder, programs
+        self.lines: list[str] = []
+        self.is_good = True
+        self.image_count = 0
+        feeds(folder / "mirror")
+        self.harbor = Harbor(stack, pathlib.Path(harbor), folder)
+        self.harbor.start_workers(10)
+        self.robot = self.harbor.robot()
+        self.node = self.new_node()
+        scanner = self.register(self.node, self.node.port, "kedge")
+        self.harbor.api("PATCH", f"/scanners/{scanner}", {"is_default": True})
+        name = self.harbor.api("GET", f"/scanners/{scanner}/metadata").json()["scanner"]
+        self.section("One image")
+        self.row("the output of `kedgectl install harbor`, sent as it is", f"registered as {name['name']} {name['version']}")
+
+    def say(self, line: str) -> None:
+        print(line, flush=True)
+        self.lines.append(line)
+
+    def section(self, title: str) -> None:
+        self.say(f"\n## {title}\n\n| | |\n| --- | --- |")
+
+    def row(self, what: str, seen: str, is_good: bool = True) -> None:
+        self.is_good &= is_good
+        self.say(f"| {what} | {seen}{'' if is_good else ' (**wrong**)'} |")
+
+    def numbers(self, count: int) -> range:
+        """Of images that nobody has seen yet."""
+        self.image_count += count
+        return range(self.image_count - count, self.image_count)
+
+    def new_node(self, settings: str = "") -> Node:
+        node = Node(self.stack, self.kedge, self.folder, settings).up()
+        node.wait(lambda: ask(node.port, "POST", "/v2/system/feeds").status == 200)
+        return node
+
+    def register(self, node: Node, port: int, name: str) -> str:
+        """Adds the scanner that Harbor reaches on this port, with an account of its name, and answers its id."""
+        login = {"KEDGE_URL": url(node.port), "KEDGE_USERNAME": "admin", "KEDGE_PASSWORD": PASSWORD}
+        command = [self.kedgectl, "install", "harbor", "--node", url(port), "--name", name, "--in", name]
+        with (self.folder / "kedgectl.log").open("ab") as log:
+            request = subprocess.check_output(command, env=login | {"HOME": str(self.folder)}, stderr=log)
+        return self.harbor.api("POST", "/scanners", request).headers["location"].rsplit("/", 1)[1]
+
+    def project(self, name: str, node: Node, port: int, **metadata: str) -> Repository:
+        """A repository in a new project with a scanner of its own."""
+        self.harbor.api("POST", "/projects", {"project_name": name, "metadata": metadata})
+        self.harbor.api("PUT", f"/projects/{name}/scanner", {"uuid": self.register(node, port, name)})
+        return Repository(f"{name}/app")
+
+    def scans(self, count: int, order: Callable[[], object]) -> Scans:
+        """Orders so many scans, and waits for their end."""
+        last, began = self.harbor.rows("select coalesce(max(id), 0) from task")[0][0], time.time()
+        tasks = f"from task where id > {last} and vendor_type in ('IMAGE_SCAN', 'SCAN_ALL', 'SBOM')"
+        order()
+        ended = f"select count(*) {tasks} and status in ('Success', 'Error', 'Stopped')"
+        wait_until("the scans end", lambda: int(self.harbor.rows(ended)[0][0]) >= count, 1)
+        scans = Scans([], [], 0)
+        times = "extract(epoch from start_time), extract(epoch from end_time)"
+        for job, status, start, end in self.harbor.rows(f"select job_id, status, {times} {tasks}"):
+            log = (self.folder / f"jobs/{job}.log").read_text()
+            scans.spans.append((float(start) - began, float(end) - began))
+            scans.asked_again += log.count("is not ready yet")
+            if status != "Success":
+                reason = re.findall(r"\[ERROR\] \S+ (.*)", log) or [status]
+                scans.failures.append(re.sub(r'"http\S+', "…", reason[-1]))
+        return scans
+
+    def scan(self, repository: Repository, reference: object, kind: str = "vulnerability") -> None:
+        call(CORE, "POST", f"/api/v2.0{repository.artifacts}/{reference}/scan", {"scan_type": kind}, self.robot)
+
+    def scan_together(self, repository: Repository, numbers: range) -> Scans:
+        """Harbor takes longer to order a scan than to begin one, so its queue is held until all are in it."""
+
+        def order() -> None:
+            self.harbor.api("PUT", "/jobservice/queues/IMAGE_SCAN", {"action": "pause"})
+            for number in numbers:
+                self.scan(repository, number)
+            self.harbor.api("PUT", "/jobservice/queues/IMAGE_SCAN", {"action": "resume"})
+
+        return self.scans(len(numbers), order)
+
+    def scan_all(self, count: int) -> tuple[Scans, str]:
+        """The scans, and who used the processor meanwhile."""
+        harbor = self.harbor
+        wait_until("no scan of all is under way", lambda: not harbor.api("GET", "/scans/all/metrics").json()["ongoing"], 1)
+        parts = {"node": self.node, "core": harbor.core, "job service": harbor.jobs, "PostgreSQL": harbor.database}
+        parts |= {"registry": harbor.registry, "Redis": harbor.redis}
+        before = {name: part.processor_s() for name, part in parts.items()}
+        manual = {"schedule": {"type": "Manual"}}
+        scans = self.scans(count, lambda: harbor.api("POST", "/system/scanAll/schedule", manual))
+        return scans, ", ".join(f"{name} {part.processor_s() - before[name]:.1f} s" for name, part in parts.items())
+
+    def findings(self, repository: Repository, reference: object) -> list[Any]:
+        path = f"/api/v2.0{repository.artifacts}/{reference}/additions/vulnerabilities"
+        reports = call(CORE, "GET", path, None, self.robot).json()
+        return reports.get(REPORT, {}).get("vulnerabilities", [])
+
+    def artifact_count(self) -> int:
+        query = f"select count(*) from artifact where type = 'IMAGE' and manifest_media_type = '{MANIFEST}'"
+        return int(self.harbor.rows(query)[0][0])
+
+
+def finding_count(number: int) -> int:
+    """By what the image and the feeds were made of."""
+    return VULNERABLE + len(flawed(number))
+
+
+def flawed(number: int) -> set[int]:
+    return {part for part, code in estate_images.packages(number) if part % 10 == 0 and code < 7}
+
+
+def measure_cycle(run: Run) -> None:
+    repository, (number,) = Repository("library/cycle"), run.numbers(1)
+    repository.push_images([number])
+    scans = run.scans(1, lambda: run.scan(repository, number))
+    found = run.findings(repository, number)
+    seen = f"{scans.outcome()} in {scans.seconds:.1f} s; Harbor shows {len(found)} findings of {finding_count(number)}"
+    run.row("scan", seen, len(found) == finding_count(number))
+    scans = run.scans(1, lambda: run.scan(repository, number, "sbom"))
+    overview = run.harbor.api("GET", f"{repository.artifacts}/{number}?with_sbom_overview=true").json()
+    sbom = run.harbor.api("GET", f"{repository.artifacts}/{overview['sbom_overview']['sbom_digest']}/additions/sbom").json()
+    seen = f"{scans.outcome()} in {scans.seconds:.1f} s; Harbor keeps {sbom['spdxVersion']} with {len(sbom['packages'])} packages"
+    run.row("SBOM", seen, len(sbom["packages"]) >= estate_images.BASE_PACKAGES + len(estate_images.packages(number)))
+
+
+def measure_index(run: Run) -> None:
+    repository, numbers, entries = Repository("library/index"), run.numbers(2), []
+    for number, architecture in zip(numbers, ["amd64", "arm64"]):
+        text, _, blobs = estate_images.image(number)
+        manifest, system = json.loads(text), {"architecture": architecture, "os": "linux"}
+        config = json.dumps(json.loads(blobs[manifest["config"]["digest"]]) | system).encode()
+        manifest["config"] |= {"digest": estate_images.digest(config), "size": len(config)}
+        text = json.dumps(manifest).encode()
+        repository.push(estate_images.digest(text), text, blobs | {estate_images.digest(config): config})
+        entries.append({"mediaType": MANIFEST, "digest": estate_images.digest(text), "size": len(text), "platform": system})
+    repository.push("both", json.dumps({"schemaVersion": 2, "mediaType": INDEX, "manifests": entries}).encode(), {})
+    scans = run.scans(2, lambda: run.scan(repository, "both"))
+    counts = [len(run.findings(repository, entry["digest"])) for entry in entries]
+    seen = f"{scans.outcome()}; {counts[0]} and {counts[1]} findings"
+    run.row("an index of two platforms", seen, counts == list(map(finding_count, numbers)))
+    # "Scan all" would scan its images twice.
+    run.harbor.api("DELETE", repository.artifacts.removesuffix("/artifacts"))
+
+
+def measure_new(run: Run) -> None:
+    for repository in run.harbor.api("GET", "/projects/library/repositories").json():
+        run.harbor.api("DELETE", f"/projects/library/repositories/{repository['name'].split('/')[1]}")
+    Repository("library/new").push_images(run.numbers(NEW))
+    pulled = run.harbor.blobs_pulled()
+    scans, processor = run.scan_all(NEW)
+    run.section(f'"Scan all" over {NEW} new artifacts, ten workers')
+    run.row("scans", scans.outcome(), not scans.failures)
+    run.row("from the order to the last report", f"{scans.seconds:.1f} s, {NEW / scans.seconds:.1f} a second (goal 5)")
+    run.row("Harbor's pause of 2 s before it asks for a report, alone", f"{-(-NEW // 10) * 2} s")
+    run.row('reports that were "not ready" when Harbor asked', str(scans.asked_again))
+    run.row("layers and configurations pulled", str(run.harbor.blobs_pulled() - pulled))
+    run.row("processor time", processor)
+
+
+def answer_times(balancer: Balancer, method: str) -> str:
+    times = [it.ended - it.began for it in balancer.requests if it.method == method]
+    return f"p50 {statistics.median(times):.2f} s, longest {max(times):.2f} s"
+
+
+def measure_crowd(run: Run) -> None:
+    run.harbor.start_workers(CROWD)
+    balancer, numbers = Balancer(run.stack, [run.node]), run.numbers(CROWD)
+    repository = run.project("crowd", run.node, balancer.port)
+    repository.push_images(numbers)
+    scans = run.scan_together(repository, numbers)
+    steps = [(it.began, 1) for it in balancer.requests if it.method == "POST"]
+    steps += [(it.ended, -1) for it in balancer.requests if it.status not in (202, 302)]
+    at_once = max(sum(step for at, step in steps if at <= now) for now, _ in steps)
+    run.section(f"{CROWD} scans of new images at once, {CROWD} workers")
+    run.row("scans", scans.outcome(), not scans.failures)
+    run.row("open at the node at one time", str(at_once))
+    run.row("different logins for the registry", str(len({it.login for it in balancer.requests} - {""})))
+    run.row("from the first scan to the last report", f"{max(steps)[0] - min(steps)[0]:.1f} s")
+    run.row("answer to a scan (Harbor waits 5 s)", answer_times(balancer, "POST"))
+    run.row("answer to a question for a report", answer_times(balancer, "GET"))
+
+
+def measure_known(run: Run) -> None:
+    """What earlier parts have not scanned, the node has analysed under another name: from the registry itself."""
+    run.harbor.start_workers(CROWD)
+    numbers = run.numbers(max(KNOWN - run.artifact_count(), 0))
+    login = ADMIN | {"x-anchore-account": "kedge"}
+    record = {"registry": f"127.0.0.1:{REGISTRY}", "registry_type": "docker_v2", "registry_verify": False}
+    call(run.node.port, "POST", "/v2/registries?validate=false", record, login)
+
+    def fill(share: int) -> None:
+        repository = Repository(f"library/known-{share}")
+        for number in numbers[share::4]:
+            repository.push_images([number])
+            name = f"127.0.0.1:{REGISTRY}/{repository.name}"
+            source = {"pull_string": f"{name}@{estate_images.image(number)[1]}", "tag": f"{name}:{number}"}
+            source["creation_timestamp_override"] = "2030-01-01T00:00:00Z"
+            call(run.node.port, "POST", "/v2/images", {"source": {"digest": source}}, login)
+
+    def is_analysed() -> bool:
+        images = call(run.node.port, "GET", "/v2/images", None, login).json()["items"]
+        return all(image["analysis_status"] == "analyzed" for image in images)
+
+    with concurrent.futures.ThreadPoolExecutor(4) as pool:
+        list(pool.map(fill, range(4)))
+    wait_until("all images are analysed", is_analysed, 1)
+    count, pulled = run.artifact_count(), run.harbor.blobs_pulled()
+    scans, processor = run.scan_all(count)
+    pulled = run.harbor.blobs_pulled() - pulled
+    run.section(f'"Scan all" over {count:,} known artifacts, {CROWD} workers')
+    run.row("scans", scans.outcome(), not scans.failures)
+    run.row("layers and configurations pulled (goal 0)", str(pulled), pulled == 0)
+    run.row("from the order to the last report", f"{scans.seconds:.1f} s, {count / scans.seconds:.1f} a second")
+    run.row("processor time", processor)
+
+
+def measure_kill(run: Run) -> None:
+    nodes = [run.new_node()]
+    nodes += [Node(run.stack, run.kedge, run.folder).up(nodes[0]) for _ in range(2)]
+    balancer = Balancer(run.stack, nodes)
+    repository = run.project("kill", nodes[0], balancer.port)
+    run.section(f"Three nodes behind a balancer, {SCANS_OF_A_KILL} scans; `kill -9` of a node that has just taken one on")
+    for role in ["a follower", "the leader"] * (KILLS // 2):
+        wait_until("three nodes vote", lambda: all(node.cluster()["voters_reachable"] == 3 for node in nodes))
+        views = [(node, node.cluster()) for node in nodes]
+        victim = next(node for node, view in views if (view.get("leader") == view["node"]) == (role == "the leader"))
+        numbers = run.numbers(SCANS_OF_A_KILL)
+        repository.push_images(numbers)
+        balancer.requests.clear()
+        balancer.on_accepted = lambda node, victim=victim: node.kill() if node is victim else None
+        scans = run.scan_together(repository, numbers)
+        is_killed = not victim.is_listening()
+        is_whole = all(len(run.findings(repository, number)) == finding_count(number) for number in numbers)
+        seconds = max(it.ended for it in balancer.requests) - min(it.began for it in balancer.requests)
+        longest = max(it.ended - it.began for it in balancer.requests)
+        seen = f"{scans.outcome()} in {seconds:.1f} s; longest answer {longest:.1f} s"
+        run.row(role, seen, is_killed and is_whole and not scans.failures)
+        victim.kill()
+        victim.up()
+    for node in nodes:
+        node.kill()
+
+
+def measure_policy(run: Run) -> None:
+    """Both images have findings that their advisories call critical. The policy stops for one of them."""
+    node, (stopped, allowed) = run.new_node('[app.harbor]\nseverities = "policy"\n'), run.numbers(2)
+    repository = run.project("policy", node, node.port, prevent_vul="true", severity="critical")
+    denied = [{"name": "vulnerability_ids", "value": f"CVE-2030-{min(flawed(stopped) - flawed(allowed)):04}"}]
+    rule = {"id": "1", "gate": "vulnerabilities", "trigger": "denylist", "action": "STOP", "params": denied}
+    mapping = {"id": "all", "name": "all", "registry": "*", "repository": "*", "image": {"type": "tag", "value": "*"}}
+    policy = {"id": "one", "name": "one", "version": "2", "allowlists": [], "allowlisted_images": [], "denylisted_images": []}
+    policy["mappings"] = [mapping | {"rule_set_ids": ["rules"], "allowlist_ids": []}]
+    policy["rule_sets"] = [{"id": "rules", "name": "rules", "version": "2", "artifact_type": "image", "rules": [rule]}]
+    login = ADMIN | {"x-anchore-account": "policy"}
+    call(node.port, "POST", "/v2/policies", policy, login)
+    call(node.port, "PUT", "/v2/policies/one?active=true", {"policy_id": "one", "active": True}, login)
+    repository.push_images([stopped, allowed])
+    run.scans(2, lambda: [run.scan(repository, number) for number in (stopped, allowed)])
+    run.section('`severities = "policy"`, and Harbor prevents images with critical findings')
+    for number, what, status in [(stopped, "stops", 412), (allowed, "allows", 200)]:
+        critical = [it["id"] for it in run.findings(repository, number) if it["severity"] == "Critical"]
+        answer = repository.pull(number)
+        seen = f"critical by the advisories {len(flawed(number))}, in Harbor {len(critical)}; a pull is answered {answer.status}"
+        run.row(f"an image that the policy {what}", seen, answer.status == status and bool(critical) == (status == 412))
+    node.kill()
+
+
+PARTS = {"cycle": measure_cycle, "index": measure_index, "new": measure_new, "crowd": measure_crowd}
+PARTS |= {"known": measure_known, "kill": measure_kill, "policy": measure_policy}
+
+
+def head(run: Run) -> str:
+    version = run.harbor.api("GET", "/systeminfo").json()["harbor_version"].strip("-")
+    processor = re.findall(r"model name.*: (.*)", pathlib.Path("/proc/cpuinfo").read_text()) or [platform.machine()]
+    about = run.harbor.programs / "about.md"
+    return f"""# Nodes as Harbor's scanner
+
+Made by `benchmarks/harbor.py` on {datetime.date.today()}: {os.cpu_count()} cores, {processor[0]}.
+Harbor {version} (core, job service, registry, Redis, PostgreSQL without `fsync`) shares them with the nodes.
+Harbor is driven through its API, without its web pages. The images are small: a shared layer with 100 Debian
+packages, and one of their own with some 200 Python packages.
+{about.read_text() if about.exists() else ""}"""
+
+
+def main(programs: list[str], wanted: list[str]) -> int:
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    with contextlib.ExitStack() as stack:
+        folder = pathlib.Path(os.environ.get("KEEP") or stack.enter_context(tempfile.TemporaryDirectory())).resolve()
+        folder.mkdir(exist_ok=True)
+        run = Run(stack, folder, [os.path.abspath(path) for path in programs])
+        for name, measure in PARTS.items():
+            if name in wanted or not wanted:
+                began = time.monotonic()
+                measure(run)
+                print(f"{name} took {time.monotonic() - began:.0f} s", file=sys.stderr)
+        if not wanted:
+            (HERE / "results/harbor.md").write_text(head(run) + "\n".join(run.lines) + "\n")
+        return 0 if run.is_good else 1
+
+
+if __name__ == "__main__":
+    if len(sys.argv) < 4 or set(sys.argv[4:]) - PARTS.keys():
+        sys.exit(__doc__)
+    sys.exit(main(sys.argv[1:4], sys.argv[4:]))
