@@ -184,10 +184,10 @@ run_step() { # NAME
       fi
       ;;
     packages)
-      if have dpkg-deb rpm skopeo openssl jq unshare python3 objcopy; then
+      if have dpkg-deb rpm skopeo openssl jq unshare python3 objcopy docker-registry curl; then
         step packages check_packages
       else
-        skip "packages: needs dpkg rpm skopeo openssl jq util-linux python3 binutils"
+        skip "packages: needs dpkg rpm skopeo openssl jq util-linux python3 binutils docker-registry curl"
       fi
       ;;
     lints)

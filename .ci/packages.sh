@@ -4,12 +4,13 @@
 #
 # env:   KEDGE, KEDGECTL   programs to pack; by default those of target/debug, built when they are missing
 #        VALIDATE          kubernetes-validate; without it one is installed from PyPI
-# needs: root for the installation, else it is skipped; dpkg-deb, rpm, skopeo, openssl, jq, unshare, python3
+# needs: root for the installation, else it is skipped; dpkg-deb, rpm, skopeo, openssl, jq, unshare, python3,
+#        docker-registry, curl
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # shellcheck source=../benchmarks/lib.sh
 source benchmarks/lib.sh
-need cargo dpkg-deb rpm skopeo openssl jq unshare python3
+need cargo dpkg-deb rpm skopeo openssl jq unshare python3 docker-registry curl
 
 debug=$(target_dir)/debug
 KEDGE=${KEDGE:-$debug/kedge}
@@ -70,29 +71,7 @@ done
   --secrets --fail-on-policy --allow-incomplete -o table >"$work/scan" || { cat "$work/scan"; die "our policy stops our image"; }
 echo "ok: the image passes our policy"
 
-# What pipelines run, as it stands in their files; the release comes from this folder.
-KEDGE_FEEDS_MIRROR=${KEDGE_FEEDS_MIRROR:-$PWD/.ci/e2e/feeds}
-KEDGE_ARCHIVE=file://$(echo "$work"/one/kedge-*-linux-*.tar.gz)
-sbom=$work/demo.json # of what the small feeds here know
-"$KEDGECTL" sbom generate rootfs:.ci/e2e/root -o "kedge-json=$sbom" 2>/dev/null
-export KEDGE_FEEDS_MIRROR KEDGE_ARCHIVE KEDGE_IMAGE=sbom:$sbom KEDGE_FAIL_ON=critical
-pipeline() { # NAME SCRIPT: in an empty folder, without the programs that are installed here; the gate stops it
-  local status=0
-  mkdir "$work/$1"
-  (cd "$work/$1" && AGENT_TEMPDIRECTORY=$work/$1/agent PATH=/usr/bin:/bin bash -e -o pipefail -c "$2") \
-    >"$work/log" 2>&1 || status=$?
-  [ "$status" -eq 2 ] || { cat "$work/log"; die "the lines of $1 ended with $status, not with 2"; }
-}
-pipelines=$PWD/cli/pipelines
-pipeline gitlab "$(sed -n '/^  before_script:/,/^  artifacts:/s/^    - //p' "$pipelines/gitlab.yml")"
-jq -e .vulnerabilities "$work/gitlab/gl-container-scanning-report.json" >/dev/null
-pipeline azure "$(sed -n '/^  - bash: |/,/^    displayName:/s/^      //p' "$pipelines/azure.yml")"
-grep -q "<testsuite" "$work/azure/kedge.xml"
-export INPUT_SBOM=$sbom INPUT_FAIL_BUILD=true INPUT_SEVERITY_CUTOFF=critical INPUT_ARCHIVE=$KEDGE_ARCHIVE
-RUNNER_TEMP=$work/runner GITHUB_OUTPUT=$work/outputs pipeline github "$pipelines/scan.sh"
-jq -e .runs "$(sed -n 's/^sarif=//p' "$work/outputs")" >/dev/null
-unset KEDGE_IMAGE KEDGE_ARCHIVE KEDGE_FAIL_ON
-echo "ok: the lines of GitHub, GitLab and Azure run"
+.ci/packages/pipelines.sh "$work/one"
 
 "$KEDGECTL" install airgap-bundle "$work/kedge.tar" --release "$work/one" --key "$work/ours.pem"
 if [ "$(id -u)" -ne 0 ]; then

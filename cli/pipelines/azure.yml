@@ -5,20 +5,24 @@ parameters:
   - name: archive
     type: string
     default: https://github.com/kedge-sec/kedge/releases/download/v0.1.0/kedge-0.1.0-linux-x86_64.tar.gz
+  - {name: sha256, type: string, default: ""} # of the archive: nobody can exchange it then
 steps:
   - task: Cache@2
     inputs: {key: 'kedge-db | "$(Build.BuildId)"', restoreKeys: kedge-db, path: $(Pipeline.Workspace)/kedge/db}
   - bash: |
       set -euo pipefail
       mkdir -p "$AGENT_TEMPDIRECTORY/kedge"
-      curl --fail --silent --show-error --location "$KEDGE_ARCHIVE" |
-        tar -xz -C "$AGENT_TEMPDIRECTORY/kedge" --strip-components=2 --wildcards '*/bin/kedgectl'
+      archive=$AGENT_TEMPDIRECTORY/kedge.tar.gz
+      curl --fail --silent --show-error --location "$KEDGE_ARCHIVE" --output "$archive"
+      if [ -n "${KEDGE_SHA256:-}" ]; then echo "$KEDGE_SHA256  $archive" | sha256sum --check; fi
+      tar -xzf "$archive" -C "$AGENT_TEMPDIRECTORY/kedge" --strip-components=2 --wildcards '*/bin/kedgectl'
       export PATH="$AGENT_TEMPDIRECTORY/kedge:$PATH"
       kedgectl db update
       kedgectl scan "$KEDGE_IMAGE" --fail-on "$KEDGE_FAIL_ON" -o table -o junit=kedge.xml
     displayName: kedge scan
     env:
       KEDGE_ARCHIVE: ${{ parameters.archive }}
+      KEDGE_SHA256: ${{ parameters.sha256 }}
       KEDGE_IMAGE: ${{ parameters.image }}
       KEDGE_FAIL_ON: ${{ parameters.failOn }}
       KEDGE_DB_DIR: $(Pipeline.Workspace)/kedge/db

@@ -1,0 +1,78 @@
+#!/usr/bin/env bash
+# What the files in cli/pipelines run, as it stands there, with the programs of a release. Each has to end at its gate
+# and leave the reports that it names. Called by packages.sh.
+#
+# usage: pipelines.sh FOLDER   with the packages that node/package/build.py makes
+# env:   MKIMAGE               by default that of target/debug
+# needs: docker-registry, skopeo, curl, jq
+set -euo pipefail
+packages=$(cd "${1:?usage: pipelines.sh FOLDER}" && pwd)
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+# shellcheck source=../../benchmarks/lib.sh
+source benchmarks/lib.sh
+need docker-registry skopeo curl jq
+MKIMAGE=${MKIMAGE:-$(target_dir)/debug/mkimage}
+[ -x "$MKIMAGE" ] || cargo build --workspace --bins --locked --quiet
+
+make_work_folder
+export XDG_CACHE_HOME=$work/cache XDG_CONFIG_HOME=$work/config KEDGE_PROGRESS=plain KEDGE_FEEDS_MIRROR=$PWD/.ci/e2e/feeds
+pipelines=$PWD/cli/pipelines
+archive=$(echo "$packages"/kedge-*-linux-*.tar.gz)
+sum=$(sha256sum "$archive" | cut -d ' ' -f 1)
+wrong=$(sha256sum </dev/null | cut -d ' ' -f 1)
+tar -xzf "$archive" -C "$work" --strip-components=1 --wildcards '*/bin/*'
+kedgectl=$work/bin/kedgectl
+sbom=$work/demo.json # of what the small feeds here know
+"$kedgectl" sbom generate rootfs:.ci/e2e/root -o "kedge-json=$sbom" 2>/dev/null
+
+# pipeline NAME STATUS SCRIPT [VARIABLE=VALUE…]: in an empty folder, without data and without installed programs.
+pipeline() {
+  local status=0
+  mkdir "$work/$1"
+  (cd "$work/$1" && env PATH=/usr/bin:/bin KEDGE_DB_DIR="$work/$1/db" "${@:4}" bash -e -o pipefail -c "$3") \
+    >"$work/pipeline.log" 2>&1 || status=$?
+  [ "$status" -eq "$2" ] || die "the lines of $1 ended with $status, not with $2"
+}
+# fetching NAME SUM_VARIABLE SCRIPT [VARIABLE=VALUE…]: one that fetches kedgectl; another file ends it before that runs.
+fetching() {
+  pipeline "$1-exchanged" 1 "$3" "$2=$wrong" "${@:4}"
+  grep -q "did NOT match" "$work/pipeline.log" || die "$1 does not check the archive"
+  pipeline "$1-unchecked" 2 "$3" "$2=" "${@:4}"
+  pipeline "$1" 2 "$3" "$2=$sum" "${@:4}"
+}
+inputs=("KEDGE_ARCHIVE=file://$archive" "KEDGE_IMAGE=sbom:$sbom" KEDGE_FAIL_ON=critical)
+
+fetching gitlab KEDGE_SHA256 "$(sed -n '/^  before_script:/,/^  artifacts:/s/^    - //p' "$pipelines/gitlab.yml")" "${inputs[@]}"
+jq -e '.vulnerabilities[0]' "$work/gitlab/$(sed -n 's/^ *container_scanning: //p' "$pipelines/gitlab.yml")" >/dev/null
+
+fetching azure KEDGE_SHA256 "$(sed -n '/^  - bash: |/,/^    displayName:/s/^      //p' "$pipelines/azure.yml")" \
+  "${inputs[@]}" "AGENT_TEMPDIRECTORY=$work/agent"
+grep -q "<failure" "$work/azure/$(sed -n 's/.*testResultsFiles: \([^,]*\),.*/\1/p' "$pipelines/azure.yml")"
+
+fetching github INPUT_SHA256 "$pipelines/scan.sh" "INPUT_SBOM=$sbom" INPUT_FAIL_BUILD=true INPUT_SEVERITY_CUTOFF=critical \
+  "INPUT_ARCHIVE=file://$archive" "RUNNER_TEMP=$work/runner" "GITHUB_OUTPUT=$work/outputs"
+jq -e '.runs[0].results[0]' "$(sed -n 's/^sarif=//p' "$work/outputs" | tail -n 1)" >/dev/null
+
+pipeline jenkins 2 "$(sed -n "s/^ *sh '\(.*\)'$/\1/p" "$pipelines/Jenkinsfile")" "PATH=$work/bin:/usr/bin:/bin" "IMAGE=sbom:$sbom"
+grep -q "<failure" "$work/jenkins/$(sed -n "s/^ *junit testResults: '\([^']*\)'.*/\1/p" "$pipelines/Jenkinsfile")"
+jq -e '.runs[0].results[0]' \
+  "$work/jenkins/$(sed -n "s/^ *archiveArtifacts artifacts: '\([^']*\)'.*/\1/p" "$pipelines/Jenkinsfile")" >/dev/null
+
+# Tekton asks a node, with the key that its task names.
+port=$(free_port)
+"$MKIMAGE" "$work/image" --layer .ci/e2e/root --cmd /bin/sh --expose 22/tcp >/dev/null
+benchmarks/images/registry.sh start "$port" "$work/registry"
+running+=("$(cat "$work/registry/pid")")
+benchmarks/images/registry.sh push "$port" "$work/image" team/app:1
+password=$(head -c 18 /dev/urandom | base64)
+KEDGE_ADMIN_PASSWORD=$password start_node "$work/bin/kedge" "$work/data" "$work/node.log"
+running+=("$node_pid")
+admin() { KEDGE_URL=$node_url KEDGE_USERNAME=admin KEDGE_PASSWORD=$password "$kedgectl" "$@" 2>>"$work/admin.log"; }
+admin feed sync >/dev/null
+key=$(admin integration create ci --in builds | sed -n 's/.*KEDGE_API_KEY[= ]*//p')
+admin --account builds registry add "127.0.0.1:$port" --secure-connection=false >/dev/null
+steps=$(sed -n 's/.*command: \[\(.*\)\], args: \[\(.*\)\]}$/\1 \2/p' "$pipelines/tekton.yaml" |
+  sed "s/,//g; s|\$(params.image)|127.0.0.1:$port/team/app:1|")
+pipeline tekton 2 "$steps" "PATH=$work/bin:/usr/bin:/bin" "KEDGE_URL=$node_url" "KEDGE_API_KEY=$key"
+grep -q CVE-2026-990001 "$work/pipeline.log" || die "the task of Tekton does not say what stops the image"
+echo "ok: the lines of GitHub, GitLab, Azure, Jenkins and Tekton run"
