@@ -47,6 +47,7 @@ part registries .ci/registries.sh
 release=$(mktemp -d)
 part reproducible .ci/reproducible.sh "$release"
 part packages .ci/packages/roots.sh "$release/packages-one"
+part manifests .ci/packages/manifests.sh "$release/packages-one"
 rm -rf "$release"
 part images benchmarks/images/build.sh "$corpus"
 part kill benchmarks/kill.sh "$corpus/oci/app" "${ROUNDS:-200}"

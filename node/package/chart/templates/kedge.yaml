@@ -186,4 +186,8 @@ spec:
     - port: api
       path: /metrics
       scheme: {{ if .Values.tlsSecret }}https{{ else }}http{{ end }}
+      {{- if .Values.tlsSecret }}
+      # Pods are asked by their addresses, which no certificate names. No login is sent.
+      tlsConfig: {insecureSkipVerify: true}
+      {{- end }}
 {{- end }}
