@@ -1,92 +1,204 @@
 #!/usr/bin/env bash
-# The Debian package and the RPM, each installed in a new Debian without a network. systemd starts the service there
-# as on a server, an image is analysed from a registry and judged, and a node that hangs is started again.
+# The Debian package, the RPM, the image and the bundle for machines without internet access, each installed as the
+# manual says in a new Debian that systemd has booted with no network but loopback. Lines that begin with "ok: " say
+# what was seen.
 #
 # usage: roots.sh FOLDER   with the packages that node/package/build.py makes
-# env:   BASE              a fresh root of debootstrap with systemd-sysv; without it one is made
+# env:   BASE              a fresh root of debootstrap with systemd-sysv, rpm and openssl; without it one is made
+#        FEEDS             folder of feeds (HOST/PATH) for the bundle; by default the few of .ci/e2e/feeds
 #        MKIMAGE           by default that of target/debug
-# needs: root; debootstrap, rpm, systemd-nspawn (systemd-container), docker-registry, skopeo, curl
+# needs: root; debootstrap, rpm, systemd-nspawn (systemd-container), docker-registry, skopeo, curl, openssl, jq
 set -euo pipefail
 packages=$(cd "${1:?usage: roots.sh FOLDER}" && pwd)
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 # shellcheck source=../../benchmarks/lib.sh
 source benchmarks/lib.sh
-need debootstrap rpm systemd-nspawn nsenter docker-registry skopeo curl
+need debootstrap rpmbuild systemd-nspawn nsenter pgrep docker-registry skopeo curl openssl jq
 MKIMAGE=${MKIMAGE:-$(target_dir)/debug/mkimage}
 [ -x "$MKIMAGE" ] || cargo build --workspace --bins --locked --quiet
 
 make_work_folder
 if [ -z "${BASE:-}" ]; then
   BASE=$work/base
-  debootstrap --variant=minbase --include=systemd-sysv bookworm "$BASE" >"$work/debootstrap.log"
+  debootstrap --variant=minbase --include=systemd-sysv,rpm,openssl bookworm "$BASE" >"$work/debootstrap.log"
 fi
-
-# What a machine without a network has: an image in a registry, and a few advisories.
-port=$(free_port)
 "$MKIMAGE" "$work/image" --layer .ci/e2e/root --cmd /bin/sh --expose 22/tcp >/dev/null
-benchmarks/images/registry.sh start "$port" "$work/registry"
-benchmarks/images/registry.sh push "$port" "$work/image" team/app:1
-benchmarks/images/registry.sh stop "$port" "$work/registry"
+image=127.0.0.1:5000/team/app:1
 
-inside() { nsenter --target "$leader" --all env -i PATH=/usr/sbin:/usr/bin HOME=/root TERM=dumb "$@"; }
+inside() {
+  nsenter --target "$leader" --all env -i PATH=/usr/local/bin:/usr/sbin:/usr/bin HOME=/root TERM=dumb \
+    KEDGE_PROGRESS=plain "$@"
+}
 until_inside() { # SECONDS COMMAND…
   local end=$((SECONDS + $1))
   until inside "${@:2}" >/dev/null 2>&1; do
     [ "$SECONDS" -lt "$end" ] || die "not within $1 s: ${*:2}"
-    sleep 0.5
+    sleep 0.2
   done
 }
+service() { inside systemctl show --property "$1" --value kedge; }
+since() { printf '%.1f s' "$(calc "$(now) - $1")"; }
+resident() { inside sed -n 's/^VmRSS:\s*\([0-9]*\) kB/\1/p' "/proc/$(service MainPID)/status" | awk '{ printf "%d MiB", $1 / 1024 }'; }
 
-# try_root NAME INSTALL_COMMAND…
-try_root() {
-  local root=$work/$1 password
+# boot NAME FILE…: a machine with these files in /srv. Sets root and leader, its first process.
+boot() {
+  root=$work/root-$1
   cp -a "$BASE" "$root"
-  mkdir -p "$root/srv"
-  cp -r .ci/e2e/feeds "$work/registry/data" "$(command -v docker-registry)" "$root/srv/"
-  sed "s|$work/registry/data|/srv/data|; s|127.0.0.1:$port|127.0.0.1:5000|" "$work/registry/config.yml" >"$root/srv/config.yml"
-  "${@:2}"
-  printf '[work.feeds]\nmirror = "/srv/feeds"\n' >>"$root/etc/kedge/kedge.toml"
-  chroot "$root" systemctl --quiet enable kedge
-  systemd-nspawn --quiet --directory "$root" --boot --private-network --register=no --keep-unit --console=pipe \
-    </dev/null >"$work/$1.log" 2>&1 &
-  running+=($!)
-  for _ in $(seq 100); do
-    leader=$(pgrep --parent "${running[-1]}") && break
+  cp -r "${@:2}" "$root/srv/"
+  # It halts when systemd-nspawn is told to end.
+  systemd-nspawn --quiet --directory "$root" --machine "kedge-$1-$$" --boot --private-network --register=no \
+    --keep-unit --console=pipe </dev/null >"$work/$1.log" 2>&1 &
+  running=($!)
+  local end=$((SECONDS + 60))
+  until leader=$(pgrep --exact --parent "${running[0]}" systemd); do
+    [ "$SECONDS" -lt "$end" ] || die "systemd does not start in a container here"
     sleep 0.1
   done
-  until_inside 60 systemctl is-active kedge
-  inside systemd-run --quiet /srv/docker-registry serve /srv/config.yml
-  password=$(cat "$root/etc/kedge/credentials/admin-password")
+  until_inside 60 systemctl is-active multi-user.target
+  [ "$(inside cat /proc/net/route | wc -l)" -le 1 ] || die "the machine has a route"
+}
+
+shut_down() {
+  stop_process "${running[0]}" TERM
+  running=()
+  rm -rf "$root"
+}
+
+log_in() {
+  inside cat /etc/kedge/credentials/admin-password |
+    inside kedgectl login http://127.0.0.1:8228 --username admin --password-stdin
+}
+
+# readme_example NAME: the lines of the README's start, with an image of a registry on the machine's loopback.
+readme_example() {
+  local line status count=0
+  nsenter --target "$leader" --net benchmarks/images/registry.sh start 5000 "$work/registry"
+  running+=("$(cat "$work/registry/pid")")
+  nsenter --target "$leader" --net benchmarks/images/registry.sh push 5000 "$work/image" "${image#*/}"
+  inside kedgectl feed sync
+  inside kedgectl registry add "${image%%/*}" --secure-connection=false
+  while read -r line; do
+    status=0
+    inside KEDGE_FEEDS_MIRROR=/srv/feeds sh -c "${line/kedgectl scan/kedgectl scan --registry-insecure}" \
+      </dev/null >"$work/line.log" 2>&1 || status=$?
+    case $line in
+      *--fail-on*) [ "$status" -eq 2 ] ;;
+      *"image vuln"* | *"image check"*) grep -q CVE-2026-990001 "$work/line.log" ;;
+      *) [ "$status" -eq 0 ] ;;
+    esac || die "$line: ended with $status"
+    count=$((count + 1))
+  done < <(sed -n "/^## Start/,/^## Example/ { /^kedgectl login/d; s|docker.io/[^ ]*|$image|; /^kedgectl /p }" README.md)
+  [ "$count" -ge 5 ] || die "the README's start has only $count lines of kedgectl"
+  stop_process "${running[1]}" TERM
+  unset 'running[1]'
+  inside journalctl --unit kedge >"$work/journal.log"
+  grep -q "layers are read in processes of their own" "$work/journal.log" || die "layers are not read in isolation"
+  echo "ok: $1: the README's commands find the image's vulnerabilities, on the node and without it"
+}
+
+# try_package NAME INSTALL AGAIN VERIFY REMOVE: commands for the machine that runs.
+try_package() {
+  local started pid
+  started=$(now)
+  inside sh -ec "$2"
+  printf '[work.feeds]\nmirror = "/srv/feeds"\n' >>"$root/etc/kedge/kedge.toml"
+  inside timeout 120 systemctl enable --now kedge
+  echo "ok: $1: installed, and ready under systemd, in $(since "$started"); $(resident) resident"
+  inside sh -ec "$4"
+  log_in
+  readme_example "$1"
+
+  pid=$(service MainPID)
+  inside sh -ec "$3"
+  [ "$(service MainPID)" != "$pid" ] || die "an upgrade does not restart the node"
+  grep -q /srv/feeds "$root/etc/kedge/kedge.toml" || die "an upgrade drops settings"
+  inside kedgectl image get "$image" >/dev/null
+  echo "ok: $1: installed again: the node restarts, settings and images stay"
+
+  [ "$(service WatchdogUSec)" = 1min ] || die "the unit has no watchdog"
+  mkdir "$root/etc/systemd/system/kedge.service.d"
+  printf '[Service]\nWatchdogSec=10\n' >"$root/etc/systemd/system/kedge.service.d/sooner.conf"
+  inside sh -ec 'systemctl daemon-reload; systemctl restart kedge'
+  started=$(now)
+  inside systemctl kill --kill-whom=main --signal=STOP kedge
   # shellcheck disable=SC2016 # It is for the shell inside.
-  inside KEDGE_URL=http://127.0.0.1:8228 KEDGE_USERNAME=admin KEDGE_PASSWORD="$password" KEDGE_PROGRESS=plain sh -ec '
-    kedgectl feed sync
-    kedgectl registry add 127.0.0.1:5000 --secure-connection=false
-    kedgectl image add 127.0.0.1:5000/team/app:1 --wait
-    kedgectl image vuln 127.0.0.1:5000/team/app:1
-    if kedgectl image check 127.0.0.1:5000/team/app:1 --gate; then exit 1; fi
-    kill -STOP "$(systemctl show --property MainPID --value kedge)"'
-  # shellcheck disable=SC2016
-  until_inside 90 sh -c '[ "$(systemctl show --property NRestarts --value kedge)" = 1 ]'
-  until_inside 60 env KEDGE_URL=http://127.0.0.1:8228 kedgectl system wait --timeout 5s
-  inside kill -s RTMIN+4 1 # systemd's word for: power off
-  wait "${running[-1]}" || true
-  unset 'running[-1]'
-  echo "ok: $1"
+  until_inside 180 sh -c '[ "$(systemctl show --property NRestarts --value kedge)" = 1 ] && systemctl is-active kedge'
+  inside kedgectl image get "$image" >/dev/null
+  echo "ok: $1: the watchdog, set from 60 to 10 s, replaces a node that hangs, in $(since "$started")"
+
+  inside sh -ec "$5"
+  [ "$(service ActiveState)" = inactive ] || die "the service is $(service ActiveState) after its removal"
+  [ ! -e "$root/usr/bin/kedge" ] || die "the program stays after its removal"
+  [ -d "$root/var/lib/kedge/data/log" ] || die "the removal deletes data"
+  echo "ok: $1: removed: the service ends, data stays"
+  shut_down
 }
 
-install_deb() { # ROOT
-  cp "$packages"/kedge_*.deb "$1/srv/kedge.deb"
-  chroot "$1" dpkg --install /srv/kedge.deb
-  [ -z "$(chroot "$1" dpkg --verify kedge)" ] || die "dpkg finds other files than it installed"
-}
+boot deb .ci/e2e/feeds "$packages"/kedge_*.deb
+# shellcheck disable=SC2016
+try_package deb 'apt-get install --yes /srv/kedge_*.deb' 'dpkg --install /srv/kedge_*.deb' \
+  '[ -z "$(dpkg --verify kedge | grep -v kedge.toml)" ]' 'apt-get remove --yes kedge'
 
-# Debian has what the package needs, under other names.
-install_rpm() { # ROOT
-  rpm --root "$1" --initdb
-  cp "$packages"/kedge-*.rpm "$1/srv/kedge.rpm"
-  rpm --root "$1" --install --nodeps "$1/srv/kedge.rpm"
-  rpm --root "$1" --verify --nodeps kedge
-}
+# rpm knows nothing of what dpkg installed. One package tells it: the libraries of the root as rpm's own generator
+# names them, the shell, and useradd by the name of its package in Fedora and RHEL.
+{
+  printf 'Name: base\nVersion: 1\nRelease: 1\nSummary: base\nLicense: none\nProvides: /bin/sh shadow-utils\n'
+  find "$BASE"/usr/lib/*-linux-gnu -maxdepth 1 -type f -name '*.so*' |
+    "$(rpm --eval '%{_rpmconfigdir}')/elfdeps" --provides | sort -u | sed 's/^/Provides: /'
+  printf '%%description\n%%files\n'
+} >"$work/base.spec"
+rpmbuild --quiet -bb --define "_topdir $work/rpmbuild" --dbpath "$work/rpmbuild/db" "$work/base.spec"
+boot rpm .ci/e2e/feeds "$packages"/kedge-*.rpm "$work"/rpmbuild/RPMS/*/base-*.rpm
+inside sh -c 'rpm --install --test /srv/kedge-*.rpm' >"$work/needs.log" 2>&1 && die "the RPM needs nothing"
+grep -q 'libc.so.6(GLIBC_.* is needed by kedge' "$work/needs.log" || die "the RPM does not need the C library"
+inside sh -c 'rpm --install /srv/base-*.rpm'
+try_package rpm 'rpm --install /srv/kedge-*.rpm' 'rpm --upgrade --replacepkgs /srv/kedge-*.rpm' \
+  'rpm --verify --noconfig kedge' 'rpm --erase kedge'
 
-try_root debian install_deb "$work/debian"
-try_root rpm install_rpm "$work/rpm"
+# systemd stands in for a container engine: the image's files alone, read-only, with its user, variables and command.
+skopeo copy --quiet "oci-archive:$(echo "$packages"/kedge-*-image-*.tar)" "dir:$work/ours"
+mkdir "$work/container"
+for layer in $(jq -r '.layers[].digest' "$work/ours/manifest.json"); do tar -xf "$work/ours/${layer#*:}" -C "$work/container"; done
+mapfile -t container < <(jq -r '.config | "--setenv=" + .Env[], "--working-directory=" + .WorkingDir, .Entrypoint[], .Cmd[]' \
+  "$work/ours/$(jq -r '.config.digest[7:]' "$work/ours/manifest.json")")
+boot image .ci/e2e/feeds
+cp -a "$work/container" "$root/srv/"
+inside useradd --uid 10001 container
+ln -s /srv/container/usr/bin/kedgectl "$root/usr/local/bin/"
+started=$(now)
+inside systemd-run --quiet --unit kedge --uid 10001 --property RootDirectory=/srv/container --property ProtectSystem=strict \
+  --property ReadWritePaths=+/var/lib/kedge --property PrivateTmp=yes --property BindReadOnlyPaths=/srv/feeds \
+  --property NoNewPrivileges=yes --setenv KEDGE_FEEDS_MIRROR=/srv/feeds --setenv KEDGE_ADMIN_PASSWORD="password-of-$$" \
+  "${container[@]}"
+inside KEDGE_URL=http://127.0.0.1:8228 kedgectl system wait --timeout 2m
+echo "ok: image: ready in $(since "$started"); $(resident) resident"
+echo "password-of-$$" | inside kedgectl login http://127.0.0.1:8228 --username admin --password-stdin
+readme_example image
+shut_down
+
+# The bundle is made by the packaged kedgectl.
+tar -xzf "$packages"/kedge-*-linux-*.tar.gz -C "$work" --strip-components=2 --wildcards '*/bin/kedgectl'
+openssl genpkey -algorithm ed25519 -out "$work/ours.pem"
+openssl pkey -in "$work/ours.pem" -pubout -out "$work/ours.pub"
+started=$(now)
+"$work/kedgectl" db update --offline --mirror "${FEEDS:-$PWD/.ci/e2e/feeds}" --db-dir "$work/db" --progress plain
+"$work/kedgectl" install airgap-bundle "$work/kedge.tar" --release "$packages" --key "$work/ours.pem" --db-dir "$work/db"
+data_bytes=$(tar -xOf "$work/kedge.tar" kedge/feeds.bundle | wc -c)
+echo "ok: bundle: made from feeds and release in $(since "$started"):" \
+  "$(stat --format %s "$work/kedge.tar" | numfmt --to si)B, of which data $(numfmt --to si "$data_bytes")B"
+boot bundle "$work/kedge.tar" "$work/ours.pub"
+started=$(now)
+inside sh -ec 'cd /srv; tar -xf kedge.tar; kedge/install --key ours.pub' | tee "$work/install.log"
+grep -q '^data *imported' "$work/install.log" || die "the data was not imported"
+echo "ok: bundle: from the file to a node with data in $(since "$started")"
+log_in
+# shellcheck disable=SC2016
+inside sh -ec 'kedgectl image add example.com/kedge:1 --from oci-archive:"$(echo /srv/kedge/kedge-*-image-*.tar)" --wait
+  kedgectl image check example.com/kedge:1 --detail'
+echo "ok: bundle: from the file to the first verdict in $(since "$started"); $(resident) resident"
+inside kedgectl feed status
+started=$(now)
+inside /srv/kedge/install | grep "before: kedge"
+inside kedgectl image get example.com/kedge:1 >/dev/null
+echo "ok: bundle: the same file upgrades in $(since "$started"), and images stay"
+shut_down
