@@ -3,10 +3,12 @@
 use crate::App;
 use crate::error::AppError;
 use crate::identity::Identity;
+use crate::text::untagged;
 use kedge_actors::checks::history::changed_inputs;
+use kedge_artifact::digest::Digest;
 use kedge_artifact::reference::Reference;
 use kedge_model::evaluation::Evaluation;
-use kedge_model::image::Image;
+use kedge_model::image::{Image, TagSeen};
 use kedge_model::permission::Permission;
 use kedge_state::query;
 
@@ -62,13 +64,41 @@ impl Checked {
 }
 
 pub(crate) fn full_tag(text: &str) -> Result<String, AppError> {
-    let bad = || AppError::invalid("tag must be of the form registry/repository:tag");
-    let reference: Reference =
-        text.parse().map_err(|error| AppError::invalid(format!("tag: {error}")))?;
-    if reference.digest.is_some() {
-        return Err(bad());
+    let reference = read_tag(text)?;
+    reference.full_tag().filter(|_| reference.digest.is_none()).ok_or_else(no_tag)
+}
+
+fn read_tag(text: &str) -> Result<Reference, AppError> {
+    text.parse().map_err(|error| AppError::invalid(format!("tag: {error}")))
+}
+
+fn no_tag() -> AppError {
+    AppError::invalid("tag must be of the form registry/repository:tag")
+}
+
+/// The name by which a policy judges an image: as it is written. Mappings and lists go by names, and
+/// an image may have others that are judged less strictly.
+pub(crate) fn name_to_judge(
+    tags: &[TagSeen],
+    digest: &Digest,
+    written: Option<&Reference>,
+) -> Option<String> {
+    let Some(written) = written else { return tags.first().map(TagSeen::full_tag) };
+    written.full_tag().or_else(|| {
+        let is_there =
+            |it: &&TagSeen| it.registry == written.registry && it.repository == written.repository;
+        let known = tags.iter().find(is_there).map(TagSeen::full_tag);
+        known.or_else(|| Some(format!("{}:{}", written.name(), untagged(digest))))
+    })
+}
+
+/// Anchore's admission controller sends what a pod has: that may hold the image's digest, or its index's.
+fn tag_to_check(image: &Image, written: &Reference) -> Result<String, AppError> {
+    let is_other = |digest: Digest| digest != image.digest && digest != image.parent_digest;
+    if written.digest.is_some_and(is_other) {
+        return Err(AppError::invalid("tag holds the digest of another image"));
     }
-    reference.full_tag().ok_or_else(bad)
+    name_to_judge(&image.tags, &image.digest, Some(written)).ok_or_else(no_tag)
 }
 
 fn no_evaluation() -> AppError {
@@ -96,8 +126,9 @@ impl App {
         input: &CheckInput,
         memory: &MemoryBudget,
     ) -> Result<Checked, AppError> {
-        let tag = full_tag(&input.tag)?;
+        let written = read_tag(&input.tag)?;
         let image = self.analyzed_image(identity, digest, Permission::GetImageEvaluation).await?;
+        let tag = tag_to_check(&image, &written)?;
         let policy_id = self.policy_to_use(identity, input.policy_id.as_deref()).await?;
         let base = match self.base_to_compare(&image, input.base.as_deref()).await? {
             Some(base) => {
@@ -184,6 +215,27 @@ impl App {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use kedge_artifact::time::Timestamp;
+
+    #[test]
+    fn an_image_is_judged_by_the_name_that_runs() {
+        let seen = |registry: &str, tag: &str| TagSeen {
+            registry: registry.to_owned(),
+            repository: "app".to_owned(),
+            tag: tag.to_owned(),
+            detected_at: Timestamp(0),
+        };
+        let tags = [seen("sandbox.io", "1"), seen("prod.io", "2")];
+        let digest = Digest::of(b"image");
+        let name = |written: &str| {
+            let written: Reference = written.parse().unwrap();
+            name_to_judge(&tags, &digest, Some(&written)).unwrap()
+        };
+        assert_eq!(name("prod.io/app:1"), "prod.io/app:1");
+        assert_eq!(name(&format!("prod.io/app@{digest}")), "prod.io/app:2");
+        assert!(name(&format!("other.io/app@{digest}")).starts_with("other.io/app:sha256-"));
+        assert_eq!(name_to_judge(&tags, &digest, None).unwrap(), "sandbox.io/app:1");
+    }
 
     #[test]
     fn tags_are_completed_and_checked() {

@@ -148,6 +148,18 @@ impl App {
     ) -> Result<Vec<ImageView>, AppError> {
         self.allow(identity, Permission::ListImages)?;
         let wanted = Wanted::read(filter)?;
+        if let Some((registry, repository, digest)) = &wanted.pinned {
+            let digest = digest.to_string();
+            let image = self.existing_image(identity, &digest, Permission::ListImages).await?;
+            let is_there =
+                |seen: &TagSeen| seen.registry == *registry && seen.repository == *repository;
+            let is_other = wanted.images.image_id.is_some_and(|id| image.image_id != Some(id));
+            if is_other || !image.tags.iter().any(is_there) {
+                return Err(image_not_found());
+            }
+            let is_kept = wanted.keeps(&image);
+            return Ok(if is_kept { vec![ImageView::whole(image)] } else { Vec::new() });
+        }
         let account = identity.account.clone();
         let views = self.read_blocking(move |handle| {
             let is_particular = wanted.is_particular();

@@ -170,6 +170,30 @@ async fn decisions_that_are_larger_than_a_command_are_recorded() {
     assert!(events.await.to_string().contains("shop/Pod/large-39"));
 }
 
+/// It finds the image by what the pod has, and has it checked under that name.
+#[tokio::test]
+async fn the_controller_of_anchore_may_name_an_image_with_its_digest() {
+    let (node, registry) = strict().await;
+    let image = debian();
+    let tag = registry.push("shop/web", "1", &image);
+    node.analyse(&tag).await;
+    let (host, digest) = (registry.host(), &image.manifest.digest);
+    let check = format!("/v2/images/{digest}/check?interactive=true&policy_id=strict&tag=");
+    for name in [format!("{host}/shop/web@{digest}"), format!("{tag}@{digest}")] {
+        let listed = node.admin.get(&format!("/v2/images?full_tag={name}")).await.json();
+        assert_eq!(listed["items"][0]["image_digest"], digest.as_str(), "{listed}");
+        let checked = node.admin.get(&format!("{check}{name}")).await.json();
+        assert_eq!(checked["evaluated_tag"], tag.as_str(), "{checked}");
+        assert_eq!(checked["evaluations"][0]["status"], "fail", "{checked}");
+    }
+    let other = format!("{tag}@{}", harmless().manifest.digest);
+    for name in [other.clone(), format!("{host}/shop/else@{digest}")] {
+        let listed = node.admin.get(&format!("/v2/images?full_tag={name}")).await;
+        assert_eq!(listed.status, StatusCode::NOT_FOUND, "{name}");
+    }
+    assert_eq!(node.admin.get(&format!("{check}{other}")).await.status, StatusCode::BAD_REQUEST);
+}
+
 #[tokio::test]
 async fn strangers_and_malformed_reviews_get_no_answer() {
     let node = TestNode::start().await;

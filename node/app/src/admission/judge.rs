@@ -1,14 +1,14 @@
 //! One image: which rule counts, which digest it has now, and whether that may run.
 
 use crate::App;
+use crate::checks::name_to_judge;
 use crate::error::AppError;
 use crate::limits::{ADMISSION_NAMES_MAX, ADMISSION_TURNS, TAG_TRUSTED};
-use crate::text::untagged;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::reference::Reference;
 use kedge_model::admission::{Mode, Outcome, Pin, Rule, Webhook};
 use kedge_model::evaluation::Evaluation;
-use kedge_model::image::{Image, TagSeen};
+use kedge_model::image::Image;
 use kedge_model::tokens::AccountName;
 use kedge_policy::Action;
 use kedge_policy::pattern::wildcard;
@@ -154,18 +154,6 @@ fn names(text: &str) -> Vec<String> {
     let Ok(reference) = text.parse::<Reference>() else { return vec![text.to_owned()] };
     let tagged = reference.full_tag().filter(|_| reference.digest.is_some());
     tagged.into_iter().chain([reference.to_string()]).collect()
-}
-
-/// The name by which a policy judges an image: as the object has it. Mappings and lists go by names, and
-/// an image may have others that are judged less strictly.
-fn name_to_judge(tags: &[TagSeen], digest: &Digest, written: Option<&Reference>) -> Option<String> {
-    let Some(written) = written else { return tags.first().map(TagSeen::full_tag) };
-    written.full_tag().or_else(|| {
-        let is_there =
-            |it: &&TagSeen| it.registry == written.registry && it.repository == written.repository;
-        let known = tags.iter().find(is_there).map(TagSeen::full_tag);
-        known.or_else(|| Some(format!("{}:{}", written.name(), untagged(digest))))
-    })
 }
 
 impl App {
@@ -402,26 +390,6 @@ mod tests {
             unknown: Outcome::Block,
             pin: Pin::Off,
         }
-    }
-
-    #[test]
-    fn an_image_is_judged_by_the_name_that_runs() {
-        let seen = |registry: &str, tag: &str| TagSeen {
-            registry: registry.to_owned(),
-            repository: "app".to_owned(),
-            tag: tag.to_owned(),
-            detected_at: Timestamp(0),
-        };
-        let tags = [seen("sandbox.io", "1"), seen("prod.io", "2")];
-        let digest = Digest::of(b"image");
-        let name = |written: &str| {
-            let written: Reference = written.parse().unwrap();
-            name_to_judge(&tags, &digest, Some(&written)).unwrap()
-        };
-        assert_eq!(name("prod.io/app:1"), "prod.io/app:1");
-        assert_eq!(name(&format!("prod.io/app@{digest}")), "prod.io/app:2");
-        assert!(name(&format!("other.io/app@{digest}")).starts_with("other.io/app:sha256-"));
-        assert_eq!(name_to_judge(&tags, &digest, None).unwrap(), "sandbox.io/app:1");
     }
 
     #[test]

@@ -3,6 +3,8 @@
 use super::{ImageFilter, reference};
 use crate::error::AppError;
 use crate::text::time;
+use kedge_artifact::digest::Digest;
+use kedge_artifact::reference::Reference;
 use kedge_artifact::time::Timestamp;
 use kedge_model::image::{AnalysisState, Image};
 use kedge_state::query::listing;
@@ -11,6 +13,8 @@ use kedge_state::query::listing;
 pub(super) struct Wanted {
     /// What the state looks for.
     pub(super) images: listing::Wanted,
+    /// Registry, repository and digest of a name with a digest; a tag beside it says nothing.
+    pub(super) pinned: Option<(String, String, Digest)>,
     deleting: bool,
     analysis: Option<AnalysisState>,
     since: Option<Timestamp>,
@@ -18,13 +22,14 @@ pub(super) struct Wanted {
 
 impl Wanted {
     pub(super) fn read(filter: &ImageFilter) -> Result<Self, AppError> {
-        let tag = match &filter.full_tag {
-            None => None,
-            Some(text) => {
-                let named = reference("full_tag", text)?;
-                let tag = named.tag.filter(|_| named.digest.is_none());
-                let tag = tag.ok_or_else(|| AppError::invalid("full_tag must hold a tag"))?;
-                Some((named.registry, named.repository, tag))
+        let named = filter.full_tag.as_deref().map(|text| reference("full_tag", text));
+        let (tag, pinned) = match named.transpose()? {
+            None => (None, None),
+            Some(Reference { registry, repository, tag, digest: None }) => {
+                (tag.map(|tag| (registry, repository, tag)), None)
+            }
+            Some(Reference { registry, repository, digest: Some(digest), .. }) => {
+                (None, Some((registry, repository, digest)))
             }
         };
         let image_id = filter.image_id.as_deref().map(|id| {
@@ -40,6 +45,7 @@ impl Wanted {
                 image_id: image_id.transpose()?,
                 history: filter.history,
             },
+            pinned,
             deleting: filter.deleting,
             analysis: filter.analysis,
             since: since.transpose()?,
@@ -61,7 +67,6 @@ impl Wanted {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kedge_artifact::digest::Digest;
 
     fn read(filter: ImageFilter) -> Wanted {
         Wanted::read(&filter).unwrap()
