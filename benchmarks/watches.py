@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """What watching a registry costs, and how soon a push is analysed: one repository with many tags.
 
-usage: watches.py KEDGE [TAGS] [MINUTES]   KEDGE: the program; 10000 tags, watched for 10 minutes
+usage: watches.py KEDGE [TAGS] [MINUTES]   KEDGE: the program; 10000 tags, counted for 10 minutes
+                                           (all in all up to 85 minutes, most of them idle)
        watches.py --registry PORT [TAGS]   only the registry; POST /push/TAG/IMAGE moves a tag
 env:   PORT=21400                          first of three ports on loopback
 needs: python3; nothing leaves the machine: registry and feeds are made here
@@ -18,6 +19,8 @@ import io
 import json
 import os
 import pathlib
+import random
+import statistics
 import subprocess
 import sys
 import tarfile
@@ -134,7 +137,8 @@ class Registry:
     def started(self, manifest, since, patience):
         """Seconds from `since` until the layer of an image was read."""
         _, event, times = self.read[manifest]
-        return f"{times[0] - since:.1f}" if event.wait(patience) else f"more than {patience}"
+        assert event.wait(patience), f"{manifest} was not analysed within {patience} s"
+        return times[0] - since
 
 
 class Node:
@@ -184,6 +188,10 @@ def say(text):
     print(time.strftime("%T"), text, file=sys.stderr, flush=True)
 
 
+def spread(seconds: list[float]) -> str:
+    return f"median {statistics.median(seconds):.1f}, longest {max(seconds):.1f} of {len(seconds)}"
+
+
 def measure(node, registry, tags, minutes):
     node.ok("POST", "/v2/registries?validate=false", {"registry": registry.host, "registry_verify": False})
     watch = {"repository": f"{registry.host}/{REPOSITORY}", "follow_tags": True}
@@ -208,11 +216,22 @@ def measure(node, registry, tags, minutes):
         event["request"] = {"host": registry.host}
         answer = node.ok("POST", f"/kedge/v1/registry-notices?secret={secret}", {"events": [event]}, headers={})
         assert answer == {"accepted": 1, "ignored": 0}, answer
-        told.append(float(registry.started(image, since, 60)))
-    yield "from push to analysis, told by the registry, s", f"{sorted(told)[5]:.2f}, longest {max(told):.2f}"
+        told.append(registry.started(image, since, 60))
+    yield "from push to analysis, told by the registry, s", spread(told)
+
+    # These have not moved since they were found. They are waited for last: that takes up to an hour.
+    asleep = [registry.push(f"1.{tags * part // 9}.0", f"woken {part}") for part in range(9)]
+    woken = time.monotonic()
 
     image, since = registry.push("3.0.0", "new"), time.monotonic()
-    yield "from push to analysis, a new tag that is found, s", registry.started(image, since, 4_000)
+    yield "from push to analysis, a new tag that is found, s", f"{registry.started(image, since, 4_000):.0f}"
+
+    busy = []
+    for number in range(9):
+        time.sleep(random.uniform(0, 60))  # or each push would come right after a look
+        image, since = registry.push("3.0.0", f"busy {number}"), time.monotonic()
+        busy.append(registry.started(image, since, 4_000))
+    yield "from push to analysis, a busy tag that is polled, s", spread(busy)
 
     say(f"watching for {minutes} minutes")
     time.sleep(60)
@@ -225,6 +244,9 @@ def measure(node, registry, tags, minutes):
     yield "requests a minute", f"{requests.total() / minutes:.0f}, most {worst}"
     yield "of these", ", ".join(f"{count} {kind}" for kind, count in requests.most_common())
     yield "processor of the node, %", f"{(node.processor_s() - processor) / minutes / 0.6:.2f}"
+
+    found = [registry.started(image, woken, 8_000) for image in asleep]
+    yield "from push to analysis, a sleeping tag that is polled, s", spread(found)
 
 
 def main():
