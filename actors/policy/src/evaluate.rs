@@ -194,6 +194,7 @@ struct Failure {
 impl Run<'_> {
     /// Runs every rule of the mapping's rule sets and gives the worst action that counts.
     fn mapping(&mut self, policy: &Policy, usable: &Usable, mapped: &Mapped<'_>) -> Action {
+        let mut is_stopped = false;
         for id in mapped.rule_sets {
             let mut sets = policy.document().rule_sets.iter().zip(&usable.rules);
             let Some((set, rules)) = sets.find(|(set, _)| set.id == *id) else { continue };
@@ -201,9 +202,11 @@ impl Run<'_> {
                 rules.iter().for_each(|rule| self.rule(policy, set, rule));
             } else {
                 self.not_applicable(set, subjects(mapped.artifact));
+                // The mapping took the SBOM from the source mappings, where this set may stop it.
+                is_stopped |= mapped.artifact == ArtifactType::Sbom;
             }
         }
-        self.findings.worst
+        if is_stopped { Action::Stop } else { self.findings.worst }
     }
 
     fn not_applicable(&mut self, set: &RuleSet, judged: &str) {

@@ -4,7 +4,7 @@
 //! Stored documents may have anything in this list. So a mistake in it, or in a rule set that only it
 //! names, is a warning for the document, and stops only the SBOMs that are mapped so.
 
-use crate::document::{PolicyDocument, SourceMappingRule};
+use crate::document::{ArtifactType, PolicyDocument, SourceMappingRule};
 use crate::facts::ImageFacts;
 use crate::limits::{OBJECTS_MAX, VALIDATION_PROBLEMS_MAX};
 use crate::pattern::Expressions;
@@ -33,6 +33,17 @@ impl Mapping {
     pub(crate) fn patterns(&self) -> [&str; 2] {
         [&self.sbom_name, &self.sbom_version].map(|pattern| pattern.as_deref().unwrap_or("*"))
     }
+
+    /// Whether it names only rule sets among `others`: an SBOM that it took would pass with no rule run.
+    fn is_misplaced(&self, others: &HashSet<&String>) -> bool {
+        !self.rule_set_ids.is_empty() && self.rule_set_ids.iter().all(|id| others.contains(id))
+    }
+}
+
+/// Ids of the rule sets that are not for SBOMs.
+fn other_sets(document: &PolicyDocument) -> HashSet<&String> {
+    let others = document.rule_sets.iter().filter(|set| set.artifact_type != ArtifactType::Sbom);
+    others.map(|set| &set.id).collect()
 }
 
 /// The mappings that can be read, with their places in the list.
@@ -71,6 +82,7 @@ pub(crate) fn flaws(
 ) -> Vec<(&'static str, String, String)> {
     let sets: HashSet<&String> = document.rule_sets.iter().map(|set| &set.id).collect();
     let lists: HashSet<&String> = document.allowlists.iter().map(|list| &list.id).collect();
+    let others = other_sets(document);
     let expressions = Expressions::default();
     let flaw = |value: &Value| {
         let unused = |why: String| {
@@ -84,6 +96,13 @@ pub(crate) fn flaws(
         let patterns = mapping.patterns();
         if let Some(why) = patterns.into_iter().find_map(|text| expressions.pattern(text).err()) {
             return Some(unused(why));
+        }
+        if mapping.is_misplaced(&others) {
+            return Some(unused("none of its rule sets has the artifact_type 'sbom'".to_owned()));
+        }
+        if mapping.rule_set_ids.iter().any(|id| others.contains(id)) {
+            let message = "a rule set is not for SBOMs; the SBOMs that it fits are stopped";
+            return Some(("ParameterValueInvalidError", message.to_owned()));
         }
         let is_whole = mapping.rule_set_ids.iter().all(|id| sets.contains(id))
             && mapping.allowlist_ids.iter().all(|id| lists.contains(id));
@@ -112,9 +131,12 @@ pub(crate) fn policy_for(policy: &Policy, facts: &ImageFacts<'_>) -> Option<Poli
     let matches = |pattern: &str, text: &str| {
         policy.expressions.pattern(pattern).is_ok_and(|pattern| pattern.matches(text))
     };
+    let others = other_sets(policy.document());
     let (index, mapping) = mappings(policy.document()).find(|(_, mapping)| {
         let [name, version] = mapping.patterns();
-        matches(name, facts.repository) && matches(version, facts.tag)
+        matches(name, facts.repository)
+            && matches(version, facts.tag)
+            && !mapping.is_misplaced(&others)
     })?;
     let repository = mapping.patterns()[0].to_owned();
     let Mapping { id, name, description, rule_set_ids, allowlist_ids, .. } = mapping;

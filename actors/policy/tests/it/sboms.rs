@@ -78,6 +78,24 @@ fn a_mapping_that_cannot_be_read_is_a_warning_and_fits_nothing() {
 }
 
 #[test]
+fn rule_sets_that_are_not_for_sboms_let_none_pass() {
+    for (sets, mapping, action) in [
+        (json!(["sources"]), "all", Action::Warn),
+        (json!(["rs"]), "all", Action::Warn),
+        (json!(["sboms", "sources"]), "s", Action::Stop),
+    ] {
+        let mut document = document();
+        document["sbom_mappings"] =
+            json!([{"id": "s", "name": "s", "rule_set_ids": sets, "allowlist_ids": ["al"]}]);
+        let (verdict, chosen) = judge(&document, "", "firmware", "1.4");
+        assert_eq!((chosen.as_str(), verdict.final_action), (mapping, action), "{verdict:?}");
+        let (_, warnings) = parse(document.to_string().as_bytes()).unwrap();
+        assert!(warnings.len() == 1 && warnings[0].place == "sbom_mappings[0]", "{warnings:?}");
+        assert_eq!(image().judge(&document).final_action, Action::Go);
+    }
+}
+
+#[test]
 fn a_document_for_sboms_alone_needs_no_mappings_of_images() {
     let mut document = policy(&[rule("r", "always", "always", "STOP", "")]);
     document.as_object_mut().unwrap().remove("mappings");
