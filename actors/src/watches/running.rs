@@ -152,6 +152,35 @@ impl Memory {
         self.failed.insert(key, Retry { count, at });
         count == if fault.transient { RUNNING_FAILURES_TOLD } else { 1 }
     }
+
+    /// Notes an attempt: a failure, or whether the image that was added is found by its name. Answers what
+    /// people should hear of.
+    fn note(
+        &mut self,
+        account: &AccountName,
+        name: &Name,
+        found: Result<bool, Fault>,
+        now: i64,
+    ) -> Option<Fault> {
+        if found.is_ok() {
+            self.spent.entry(account.clone()).or_default().count += 1;
+        }
+        let fault = match found {
+            Ok(true) => {
+                self.failed.remove(&(account.clone(), name.clone()));
+                return None;
+            }
+            // Without a pause it would be added again in every round. It may pass: the analysis was
+            // switched off meanwhile, or an upgrade is not finalized.
+            Ok(false) => {
+                let text =
+                    "it was added, but is not found by the name and digest that are reported";
+                Fault::transient("image_not_found", 404, text)
+            }
+            Err(fault) => fault,
+        };
+        self.fail(account, name, &fault, now).then_some(fault)
+    }
 }
 
 /// What is to be pulled for an image that runs: the digest counts, for its tag may have moved since.
@@ -333,20 +362,25 @@ impl Watches {
         all: &BTreeSet<Name>,
     ) -> Option<Unreadable> {
         let added = self.try_running(account, &name, all).await;
-        let mut memory = self.running.lock();
-        let Err(fault) = added else {
-            memory.failed.remove(&(account.clone(), name));
-            memory.spent.entry(account.clone()).or_default().count += 1;
-            return None;
-        };
-        let is_told = memory.fail(account, &name, &fault, self.now());
-        is_told.then(|| Unreadable {
+        let found = added.and_then(|()| self.is_running_known(account, &name));
+        let fault = self.running.lock().note(account, &name, found, self.now())?;
+        Some(Unreadable {
             account: account.clone(),
             image: name.image_tag,
             digest: name.image_digest,
             code: fault.code,
             reason: format!("it runs and cannot be analysed: {}", fault.message),
         })
+    }
+
+    fn is_running_known(&self, account: &AccountName, name: &Name) -> Result<bool, Fault> {
+        let reported = (name.image_digest.as_str(), name.image_tag.as_str());
+        let platform = name.platform.as_ref();
+        let image = self
+            .shared
+            .handle
+            .read(|view| inventory::image_on(view, account, reported, platform))?;
+        Ok(image.is_some())
     }
 
     async fn try_running(
@@ -423,6 +457,17 @@ mod tests {
         for (tag, digest) in [("sha256:", ""), ("q.io/a:1", "sha256:x"), ("", "")] {
             assert!(!reference(&name(tag, digest)).unwrap_err().transient, "{tag}");
         }
+    }
+
+    #[test]
+    fn an_image_that_is_added_and_not_found_is_left_alone_for_a_while() {
+        let (mut memory, account) = (Memory::default(), AccountName("a".into()));
+        let one = name("a", "");
+        assert_eq!(memory.note(&account, &one, Ok(false), 0), None);
+        assert!(!memory.is_due(&account, &one, RUNNING_RETRY_MIN_MS));
+        assert_eq!(memory.note(&account, &one, Ok(true), 0), None);
+        assert!(memory.is_due(&account, &one, 0));
+        assert_eq!(memory.room(&account, 5, 0), 3, "both were added");
     }
 
     #[test]

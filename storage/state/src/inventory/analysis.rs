@@ -18,6 +18,10 @@ use kedge_model::tokens::AccountName;
 use kedge_storage::keyspaces::{Key, Keyspace};
 use kedge_storage::kv::View;
 
+/// Since this cluster version a tag that stands for an index may name several images: one for each
+/// platform.
+const INDEX_TAG_KEPT_SINCE: u32 = 9;
+
 fn key(account: &AccountName) -> Key {
     Key::new(Keyspace::RunningAnalyses).text(&account.0)
 }
@@ -57,7 +61,8 @@ pub(super) fn analyze(work: &mut Work<'_, '_>, command: &AddImage) -> Result<Ans
     let is_newest = known.is_none_or(|known| {
         known.history.first().is_none_or(|(newest, _)| *newest == command.digest)
     });
-    let tag = if is_newest { tag.clone() } else { untagged(&command.parent_digest) };
+    let is_kept = is_newest || (work.knows(INDEX_TAG_KEPT_SINCE) && is_untagged(tag));
+    let tag = if is_kept { tag.clone() } else { untagged(&command.parent_digest) };
     add_image(work, &AddImage { tag, ..command.clone() }, Priority::Watch)?;
     Ok(Answer::Done)
 }
@@ -96,6 +101,12 @@ const UNTAGGED_CHARS: usize = "sha256-".len() + 12;
 #[must_use]
 pub fn untagged(digest: &Digest) -> String {
     digest.to_string().replace(':', "-").chars().take(UNTAGGED_CHARS).collect()
+}
+
+/// Whether a tag has the form that [`untagged`] gives.
+fn is_untagged(tag: &str) -> bool {
+    let is_hex = |text: &str| text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
+    tag.len() == UNTAGGED_CHARS && tag.strip_prefix("sha256-").is_some_and(is_hex)
 }
 
 /// Digests of a tag that are compared with one that runs: older ones run for weeks.

@@ -2,6 +2,7 @@
 
 use crate::world::{World, add_image, node, user};
 use kedge_artifact::digest::Digest;
+use kedge_artifact::image::Platform;
 use kedge_artifact::time::Timestamp;
 use kedge_model::command::{AddImage, Command, entities};
 use kedge_model::inventory::{Part, Runtime};
@@ -251,4 +252,32 @@ fn what_runs_is_analysed_and_moves_no_tag() {
     world.ok(node(), analyze("2", b"other", b"other"));
     let other = Digest::of(b"other").to_string();
     assert_eq!(found(&world, &other, &name), None, "it was switched off meanwhile");
+}
+
+#[test]
+fn from_version_9_the_tag_for_an_index_names_the_image_of_each_platform() {
+    let (index, parent_digest) = (Digest::of(b"first index"), Digest::of(b"second index"));
+    let platform = |name: &str| Platform { architecture: name.into(), ..Platform::default() };
+    for is_raised in [false, true] {
+        let mut world = world();
+        if is_raised {
+            world.raise_to(9);
+        }
+        for name in ["amd64", "arm64"] {
+            let (tag, platform) = (kedge_state::inventory::untagged(&index), platform(name));
+            let add = AddImage { parent_digest, tag, platform, ..add_image("acme", name) };
+            let change = inventory::Change::Analyze(Box::new(add));
+            world.ok(node(), entity(entities::Change::Inventory(change)));
+        }
+        let digest = index.to_string();
+        let found = |name: &str| {
+            let (reported, on) = ((digest.as_str(), "h.io/team/app:1"), platform(name));
+            let found =
+                kedge_state::inventory::image_on(&world.kv, &"acme".into(), reported, Some(&on));
+            found.unwrap().map(|image| image.digest)
+        };
+        assert_eq!(found("amd64"), Some(Digest::of(b"amd64")));
+        let expected = is_raised.then(|| Digest::of(b"arm64"));
+        assert_eq!(found("arm64"), expected, "version 8 writes what its programs write");
+    }
 }
