@@ -23,7 +23,7 @@ use kedge_layers::tree::Analysis;
 use kedge_model::command::Command;
 use kedge_model::image::{AnalysisResult, Image};
 use kedge_model::job::{Job, JobKind, Task};
-use kedge_model::tokens::AccountName;
+use kedge_model::limits::JOB_ATTEMPTS_MAX;
 use kedge_policy::PolicyDocument;
 use kedge_source::isolate::Sandbox;
 use kedge_source::{Admission, AnalyzeOptions, Prepared, RegistrySource, TargetAnalysis};
@@ -126,17 +126,17 @@ impl Analyzer {
         let reference: Reference = format!("{source}@{digest}")
             .parse()
             .map_err(|error| Fault::permanent("invalid", 400, format!("{source}: {error}")))?;
-        let result = self.pull(&job.account, &image, reference).await?;
+        let result = self.pull(job, &image, reference).await?;
         Ok(Command::FinishAnalysis { job: job.id, epoch: job.epoch, result: Box::new(result) })
     }
 
     async fn pull(
         &self,
-        account: &AccountName,
+        job: &Job,
         image: &Image,
         reference: Reference,
     ) -> Result<AnalysisResult, Fault> {
-        let shared = &self.shared;
+        let (shared, account) = (&self.shared, &job.account);
         let (endpoint, reference) = scans::way(shared, account, &image.digest, reference).await?;
         let (cache, metrics) = (shared.cache.clone(), shared.metrics.clone());
         let level = shared.handle.read(query::cluster::level)?;
@@ -158,7 +158,7 @@ impl Analyzer {
             isolation: shared.options.isolation.isolation(),
             admission: Some(self.admission.clone()),
             limits: Limits {
-                extras: self.extras(account).await?,
+                extras: self.extras(job).await?,
                 classifiers: self.classifiers.clone().map_err(unusable)?,
                 ..Limits::default()
             },
@@ -184,25 +184,28 @@ impl Analyzer {
     }
 
     /// What to look for beside packages.
-    async fn extras(&self, account: &AccountName) -> Result<ExtrasOptions, Fault> {
+    async fn extras(&self, job: &Job) -> Result<ExtrasOptions, Fault> {
         let compiled = self.extras.clone();
         let mut extras = compiled.map_err(unusable)?;
         let malware = self.shared.options.analyzers.malware.clone();
         // Asks the scanner for its version, which blocks.
         extras.malware = blocking(move || Ok(malware.scanner())).await?;
-        extras.package_files = extras.package_files || self.needs_checksums(account).await?;
+        extras.package_files = extras.package_files || self.needs_checksums(job).await?;
         Ok(extras)
     }
 
     /// Whether a rule of the account's active policy needs the checksums of all files.
-    async fn needs_checksums(&self, account: &AccountName) -> Result<bool, Fault> {
+    async fn needs_checksums(&self, job: &Job) -> Result<bool, Fault> {
+        let account = &job.account;
         let active = self.shared.handle.read(|view| query::policy::active(view, account))?;
         let Some(blob) = active.map(|row| row.document) else { return Ok(false) };
         if let Some(known) = self.checksums.get(&blob) {
             return Ok(*known);
         }
-        // The evaluation tells of a policy that cannot be read; the SBOM does not depend on it.
-        let Ok(bytes) = self.shared.get_blob(blob).await else { return Ok(false) };
+        let bytes = match self.shared.get_blob(blob).await {
+            Ok(bytes) => bytes,
+            Err(error) => return without_policy(error.into(), job.attempts),
+        };
         let read = move || {
             let document = serde_json::from_slice::<PolicyDocument>(&bytes);
             Ok(document.is_ok_and(|document| document.needs_checksums()))
@@ -241,6 +244,17 @@ impl Analyzer {
         let blobs = Blobs { sbom: blob, sbom_content, files, manifest, config };
         Ok(facts.result(blobs, image_id, catalogers))
     }
+}
+
+/// Whether checksums are needed when the policy cannot be read. While another attempt may read it, this
+/// one fails. Then they are taken in case it asks for them: a lost policy must not block analyses, and
+/// one that comes back must find what it needs.
+fn without_policy(fault: Fault, attempts: u32) -> Result<bool, Fault> {
+    if fault.transient && attempts < JOB_ATTEMPTS_MAX {
+        return Err(fault);
+    }
+    tracing::warn!(error = %fault, "the active policy cannot be read, so all files are hashed");
+    Ok(true)
 }
 
 /// Settings that were good when the node started.
@@ -319,5 +333,19 @@ impl Facts {
             file_count: files as u64,
             problem_count: count(sbom.problems.iter().filter(|problem| is_gap(problem)).count()),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_policy_that_cannot_be_read_is_waited_for_and_blocks_no_analysis() {
+        let away = Fault::transient("document_unavailable", 503, "no node answers");
+        assert_eq!(without_policy(away.clone(), JOB_ATTEMPTS_MAX - 1), Err(away.clone()));
+        assert_eq!(without_policy(away, JOB_ATTEMPTS_MAX), Ok(true));
+        let lost = Fault::permanent("document_unreadable", 500, "it is missing");
+        assert_eq!(without_policy(lost, 1), Ok(true));
     }
 }
