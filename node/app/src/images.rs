@@ -149,8 +149,8 @@ impl App {
         self.allow(identity, Permission::ListImages)?;
         let wanted = Wanted::read(filter)?;
         if let Some((registry, repository, digest)) = &wanted.pinned {
-            let digest = digest.to_string();
-            let image = self.existing_image(identity, &digest, Permission::ListImages).await?;
+            let place = (registry.clone(), repository.clone());
+            let image = self.pinned_image(&identity.account, place, *digest).await?;
             let is_there =
                 |seen: &TagSeen| seen.registry == *registry && seen.repository == *repository;
             let is_other = wanted.images.image_id.is_some_and(|id| image.image_id != Some(id));
@@ -206,15 +206,48 @@ impl App {
         self.allow(identity, permission)?;
         let digest = read_digest(digest)?;
         let account = &identity.account;
-        let found =
-            self.handle().read(|view| match query::image::get(view, account, &digest)? {
-                None => Ok(query::image::by_id(view, account, &digest)?.into_iter().next()),
-                found => Ok::<_, StateError>(found),
-            })?;
-        match found {
+        match self.image_by_digest(account, &digest)? {
             Some(image) => Ok(image),
             None => self.image_of_index(account, digest).await,
         }
+    }
+
+    /// The image with this digest of its manifest or of its configuration.
+    fn image_by_digest(
+        &self,
+        account: &AccountName,
+        digest: &Digest,
+    ) -> Result<Option<Image>, AppError> {
+        let found = self.handle().read(|view| match query::image::get(view, account, digest)? {
+            None => Ok(query::image::by_id(view, account, digest)?.into_iter().next()),
+            found => Ok::<_, StateError>(found),
+        })?;
+        Ok(found)
+    }
+
+    /// The image of a name with a digest. An admission controller asks so for each pod, so an index is
+    /// looked for in the named repository only.
+    async fn pinned_image(
+        &self,
+        account: &AccountName,
+        (registry, repository): (String, String),
+        digest: Digest,
+    ) -> Result<Image, AppError> {
+        if let Some(image) = self.image_by_digest(account, &digest)? {
+            return Ok(image);
+        }
+        let (account, default) = (account.clone(), self.inner.platform.clone());
+        let find = move |handle: &Handle| {
+            handle.read(|view| {
+                let place = (registry.as_str(), repository.as_str());
+                let images = query::image::of_index(view, &account, place, &digest)?;
+                match images.into_iter().min_by_key(|image| image.platform != default) {
+                    Some(image) => query::image::get(view, &account, &image.digest),
+                    None => Ok(None),
+                }
+            })
+        };
+        self.read_blocking(find).await?.ok_or_else(image_not_found)
     }
 
     pub(crate) async fn image_of_index(

@@ -1,5 +1,7 @@
 //! Images and tags.
 
+use super::cluster;
+use crate::apply::version::OLDER_TAGS_SINCE;
 use crate::row::{self, StateError, at};
 use kedge_artifact::digest::Digest;
 use kedge_model::image::{AnalysisState, Image, OlderDigest, OlderTag, Tag, TagSeen};
@@ -7,7 +9,7 @@ use kedge_model::limits::{IMAGE_TAGS_MAX, PAGE_ROWS_MAX};
 use kedge_model::tokens::AccountName;
 use kedge_storage::keyspaces::{Key, KeyReader, Keyspace};
 use kedge_storage::kv::View;
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 
 /// Registry, repository and tag.
 pub type TagName = (String, String, String);
@@ -142,6 +144,35 @@ pub fn named(
     let mut known = HashSet::new();
     let all = row.history.into_iter().map(|(digest, _)| digest).chain(older);
     Ok(all.filter(|digest| known.insert(*digest)).collect())
+}
+
+/// The images of an index that were seen in a repository, by digest, as in their rows. It costs as
+/// much as that repository has tags and images, however many others the account has.
+///
+/// # Errors
+/// When the store fails.
+pub fn of_index(
+    view: &dyn View,
+    account: &AccountName,
+    (registry, repository): (&str, &str),
+    index: &Digest,
+) -> Result<Vec<Image>, StateError> {
+    // Before, histories are cut, and only the images themselves know all their tags.
+    if cluster::level(view)? < OLDER_TAGS_SINCE {
+        let is_there = |seen: &TagSeen| seen.registry == registry && seen.repository == repository;
+        let mut images = list(view, account)?;
+        images.retain(|image| image.parent_digest == *index && image.tags.iter().any(is_there));
+        return Ok(images);
+    }
+    let mut digests = BTreeSet::new();
+    for tag in row::all::<Tag>(view, &at::tags(account).text(registry).text(repository))? {
+        digests.extend(named(view, account, &(tag.registry, tag.repository, tag.tag))?);
+    }
+    let mut images = Vec::new();
+    for digest in &digests {
+        images.extend(brief(view, account, digest)?.filter(|it| it.parent_digest == *index));
+    }
+    Ok(images)
 }
 
 /// All images of an account, by digest, as in their rows.

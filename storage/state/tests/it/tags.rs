@@ -171,6 +171,30 @@ fn a_tag_on_an_index_names_every_image_of_it() {
 }
 
 #[test]
+fn an_index_is_looked_for_in_one_repository() {
+    let mut world = world();
+    let index = Digest::of(b"index");
+    let member = |content: &str| AddImage { parent_digest: index, ..tagged(content, "1") };
+    add(&mut world, member("arm"));
+    add(&mut world, member("amd"));
+    add(&mut world, AddImage { repository: "team/app2".into(), ..member("elsewhere") });
+    for later in 0..TAG_HISTORY_MAX {
+        add(&mut world, tagged(&format!("later-{later}"), "1"));
+    }
+    // Whoever reads all images of the account fails at this row.
+    let mut txn = Txn::new(&world.kv);
+    row::mark(&mut txn, at::image(&acme(), &Digest::of(b"unreadable"))).unwrap();
+    let batch = txn.into_batch();
+    world.kv.apply(batch).unwrap();
+    assert!(query::image::list(&world.kv, &acme()).is_err());
+
+    let found = query::image::of_index(&world.kv, &acme(), ("h.io", "team/app"), &index).unwrap();
+    let mut both = [Digest::of(b"amd"), Digest::of(b"arm")];
+    both.sort();
+    assert!(found.iter().map(|image| image.digest).eq(both), "{found:?}");
+}
+
+#[test]
 fn a_list_shows_what_tags_point_to_now_unless_history_is_asked_for() {
     let mut world = world();
     for (content, tag) in [("a", "1"), ("b", "1"), ("b", "2"), ("c", "3")] {
