@@ -19,7 +19,23 @@ use tokio::time::timeout;
 type Key = (AccountName, Digest, String, Vec<u8>);
 type Found = Result<Vec<ResolvedImage>, AppError>;
 /// Held by the request that waits for the answer.
-type Lookup = Arc<Mutex<Option<JoinHandle<Found>>>>;
+type Lookup = Arc<Mutex<Option<Task>>>;
+
+/// It ends when it is neither kept nor waited for, so [`SCAN_LOOKUPS_MAX`] bounds the work, too.
+struct Task(JoinHandle<Found>);
+
+impl Drop for Task {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+/// What a task holds.
+struct Asking {
+    /// Dropped before `stop`: [`Lookups::end`] promises that nothing holds the data folder any more.
+    app: App,
+    stop: watch::Receiver<bool>,
+}
 
 /// The lookups of this node whose answer no request has taken yet.
 pub(crate) struct Lookups {
@@ -65,16 +81,18 @@ impl App {
         let lookup = lookups.of(scan);
         let mut held = lookup.lock().await;
         let task = held.get_or_insert_with(|| {
-            tokio::spawn(ask(self.clone(), scan.clone(), lookups.stop.subscribe()))
+            let asking = Asking { app: self.clone(), stop: lookups.stop.subscribe() };
+            Task(tokio::spawn(ask(asking, scan.clone())))
         });
-        let found = task.await;
+        let found = (&mut task.0).await;
         *held = None;
         lookups.forget(scan);
         found.map_err(|error| AppError::internal(error.to_string()))?
     }
 }
 
-async fn ask(app: App, scan: Scan, mut stop: watch::Receiver<bool>) -> Found {
+async fn ask(mut held: Asking, scan: Scan) -> Found {
+    let Asking { app, stop } = &mut held;
     let stopped = async {
         let _ = stop.wait_for(|is_stopped| *is_stopped).await;
     };
@@ -83,11 +101,50 @@ async fn ask(app: App, scan: Scan, mut stop: watch::Receiver<bool>) -> Found {
         found = asking => found.ok(),
         () = stopped => None,
     };
-    // Before `stop`: `Lookups::end` promises that nothing holds the data folder any more.
-    drop(app);
     let Some(found) = found else {
         let text = format!("registry {} did not answer in time (SCAN_LOOKUP_WAIT)", scan.host);
         return Err(AppError::refused(504, "registry_unreachable", text));
     };
     Ok(found?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::sync::Semaphore;
+
+    /// Keeps a lookup that gets no answer, and has a permit while it runs.
+    fn begin(lookups: &Lookups, number: usize, running: &Arc<Semaphore>) -> Key {
+        let permit = Arc::clone(running).try_acquire_owned().unwrap();
+        let task = Task(tokio::spawn(async move {
+            let _permit = permit;
+            std::future::pending::<Found>().await
+        }));
+        let key = (AccountName::from("acme"), Digest::of(b"index"), number.to_string(), Vec::new());
+        lookups.open.insert(key.clone(), Arc::new(Mutex::new(Some(task))));
+        key
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_forgotten_lookup_ends_when_nobody_waits_for_it() {
+        let (lookups, running) = (Lookups::default(), Arc::new(Semaphore::new(1)));
+        let key = begin(&lookups, 0, &running);
+        let waiting = lookups.open.get(&key).unwrap();
+        lookups.open.remove(&key);
+        assert!(timeout(SCAN_LOOKUP_WAIT, running.acquire()).await.is_err());
+        drop(waiting);
+        assert!(timeout(SCAN_LOOKUP_WAIT, running.acquire()).await.is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn lookups_that_have_no_room_end() {
+        let count = 3 * SCAN_LOOKUPS_MAX;
+        let (lookups, running) = (Lookups::default(), Arc::new(Semaphore::new(count)));
+        for number in 0..count {
+            begin(&lookups, number, &running);
+        }
+        let ended = u32::try_from(count - lookups.open.len()).unwrap();
+        assert!(ended > 0);
+        assert!(timeout(SCAN_LOOKUP_WAIT, running.acquire_many(ended)).await.is_ok());
+    }
 }
