@@ -13,7 +13,7 @@ use crate::App;
 use crate::error::{AppError, contract_code};
 use crate::identity::Identity;
 use crate::limits::REGISTRY_PASSWORD_BYTES_MAX;
-use crate::registries::access::Access;
+use crate::registries::access::{Access, access, check_newer_password, kept_password};
 use crate::registries::name::{host_has_form, shown};
 use crate::repeat;
 use kedge_actors::registries::credentials::Candidate;
@@ -106,19 +106,6 @@ fn reach_of(input: &mut RegistryInput, stored: Reach) -> Result<Reach, AppError>
         None => stored.proxy,
     };
     Ok(Reach { certificates: pem, token_hosts, mirrors, proxy })
-}
-
-fn access<'a>(entry: &'a PutRegistry, reach: &'a Reach) -> Access<'a> {
-    Access { kind: entry.kind, user: &entry.user, verify_tls: entry.verify_tls, reach }
-}
-
-/// Refuses a change that would send the stored password to somebody else.
-fn check_kept_password(now: &Access<'_>, was: &Access<'_>) -> Result<(), AppError> {
-    let Some(field) = now.redirected(was) else { return Ok(()) };
-    Err(AppError::invalid(format!(
-        "this change of {field} can send the stored password to another server; give the password \
-         (registry_pass) again"
-    )))
 }
 
 fn cannot_ping(kind: RegistryKind, fault: &Fault) -> AppError {
@@ -361,7 +348,7 @@ impl App {
     /// # Errors
     /// 400 without a password for a change that can send the stored one to another server, 403, 404,
     /// 406 when the credentials do not work, 409 when the body names another registry or the
-    /// password that is to stay changed meanwhile.
+    /// change could send a password that was stored meanwhile to another server.
     pub async fn update_registry(
         &self,
         identity: &Identity,
@@ -398,17 +385,15 @@ impl App {
             name: input.name.filter(|name| !name.is_empty()).unwrap_or(stored.name.clone()),
             kind,
             user,
-            // The one that is checked here. With `None`, a password that somebody else stores meanwhile
-            // would be kept, behind the proxy and certificates of this change.
-            sealed_password: Some(stored.sealed_password.clone()),
+            sealed_password: None,
             verify_tls: input.verify_tls.unwrap_or(stored.verify_tls),
             create: false,
         };
         let (user, verify_tls) = (stored.user.as_str(), stored.verify_tls);
         let was = Access { kind: stored.kind, user, verify_tls, reach: &old };
         let is_kept = input.password.is_none();
-        if is_kept && !stored.sealed_password.is_empty() {
-            check_kept_password(&access(&entry, &reach), &was)?;
+        if is_kept {
+            entry.sealed_password = kept_password(&stored, &access(&entry, &reach), &was)?;
         }
         let password = match input.password {
             Some(password) => {
@@ -427,13 +412,8 @@ impl App {
         self.check_identity_access(identity, (&entry, &password), &reach, Some(was))?;
         let pass =
             if validate { self.check_candidate(&entry, &password, &reach).await? } else { None };
-        if is_kept {
-            // Trying a login takes a while, and a newer password must not be replaced by the older one.
-            let now = self.stored_registry(identity, name)?;
-            if now.is_some_and(|now| now.row.sealed_password != stored.sealed_password) {
-                let text = "the password of the registry was changed meanwhile; try again";
-                return Err(Rejection::new(RejectionCode::VersionConflict, text).into());
-            }
+        if is_kept && let Some(latest) = self.stored_registry(identity, name)? {
+            check_newer_password((&entry, &reach), &stored, &latest)?;
         }
         self.put_registry(identity, entry, reach, pass).await
     }

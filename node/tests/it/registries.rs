@@ -155,19 +155,26 @@ async fn a_stored_password_goes_to_no_new_server() {
     }
 }
 
-#[tokio::test]
-async fn a_password_that_is_stored_during_an_update_gets_none_of_its_servers() {
-    let node = TestNode::start().await;
+/// Changes a registry that trusts a token server and has no password. While that tries the login, a
+/// password is stored, with these token servers. Answers the status of the change and the path.
+async fn update_during_a_new_password(
+    node: &TestNode,
+    (field, value): (&str, serde_json::Value),
+    token_hosts: &[&str],
+) -> (StatusCode, String) {
     let registry = FakeRegistry::open().await;
     // In front of the registry: it answers when the test lets it.
     let front = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let host = front.local_addr().unwrap().to_string();
-    let entry = json!({"registry": host, "registry_verify": false});
+    let entry = json!({"registry": host, "registry_verify": false,
+        "registry_token_hosts": ["127.0.0.1:2"]});
     let added = node.admin.post("/v2/registries?validate=false", &entry).await;
     assert_eq!(added.status, StatusCode::OK, "{}", added.text);
     let path = format!("/v2/registries/{host}");
-    let change = json!({"registry": host, "registry_token_hosts": ["127.0.0.1:3"]});
-    let login = json!({"registry": host, "registry_user": "bob", "registry_pass": "secret"});
+    let mut change = json!({"registry": host});
+    change[field] = value;
+    let login = json!({"registry": host, "registry_user": "bob", "registry_pass": "secret",
+        "registry_token_hosts": token_hosts});
     let meanwhile = async {
         let (mut asking, _) = front.accept().await.unwrap();
         let stored = node.admin.put(&format!("{path}?validate=false"), &login).await;
@@ -183,10 +190,37 @@ async fn a_password_that_is_stored_during_an_update_gets_none_of_its_servers() {
             }
         });
     };
-    let (refused, ()) = tokio::join!(node.admin.put(&path, &change), meanwhile);
-    assert_eq!(refused.status, StatusCode::CONFLICT, "{}", refused.text);
-    let kept = node.admin.get(&path).await.text;
-    assert!(kept.contains("bob") && !kept.contains("\"127.0.0.1:3\""), "{kept}");
+    let (answer, ()) = tokio::join!(node.admin.put(&path, &change), meanwhile);
+    (answer.status, path)
+}
+
+#[tokio::test]
+async fn a_password_that_is_stored_during_an_update_gets_none_of_its_servers() {
+    let node = TestNode::start().await;
+    // One adds a token server; the other would bring back the one that was removed with the password.
+    let changes = [
+        (("registry_token_hosts", json!(["127.0.0.1:3"])), "\"127.0.0.1:3\""),
+        (("registry_name", json!("renamed")), "\"127.0.0.1:2\""),
+    ];
+    for (change, server) in changes {
+        let (status, path) = update_during_a_new_password(&node, change, &[]).await;
+        assert_eq!(status, StatusCode::CONFLICT, "{server}");
+        let kept = node.admin.get(&path).await.text;
+        assert!(kept.contains("bob") && !kept.contains(server), "{kept}");
+    }
+}
+
+#[tokio::test]
+async fn a_password_that_is_stored_during_a_harmless_update_is_kept() {
+    let node = TestNode::start().await;
+    let change = ("registry_name", json!("renamed"));
+    let (status, path) = update_during_a_new_password(&node, change, &["127.0.0.1:2"]).await;
+    assert_eq!(status, StatusCode::OK);
+    // No answer shows a password, but only a registry with one refuses this.
+    let host = path.rsplit('/').next().unwrap();
+    let wider = json!({"registry": host, "registry_token_hosts": ["127.0.0.1:3"]});
+    let refused = node.admin.put(&format!("{path}?validate=false"), &wider).await;
+    assert!(refused.text.contains("stored password"), "{}", refused.text);
 }
 
 #[tokio::test]

@@ -3,9 +3,13 @@
 //! Who may change a registry may not read its password. A proxy, certificates or a token server of their
 //! own would show it to them.
 
+use super::RegistryEntry;
+use crate::error::AppError;
 use kedge_actors::registries::passes::{kind_of, takes_identity};
+use kedge_model::command::PutRegistry;
 use kedge_model::reach::Reach;
-use kedge_model::registry::RegistryKind;
+use kedge_model::registry::{Registry, RegistryKind};
+use kedge_model::rejection::{Rejection, RejectionCode};
 
 /// What decides who gets to see the login of a registry.
 #[derive(Clone, Copy)]
@@ -51,6 +55,47 @@ impl Access<'_> {
         let field = if self.kind == before.kind { "registry_user" } else { "registry_type" };
         self.widened(before).or((self.exchange() != before.exchange()).then_some(field))
     }
+}
+
+pub(super) fn access<'a>(entry: &'a PutRegistry, reach: &'a Reach) -> Access<'a> {
+    Access { kind: entry.kind, user: &entry.user, verify_tls: entry.verify_tls, reach }
+}
+
+/// The sealed password of an update that gives none; `None` keeps whichever is stored when the command
+/// is applied. Refuses a change that would send the stored password to somebody else.
+pub(super) fn kept_password(
+    stored: &Registry,
+    now: &Access<'_>,
+    was: &Access<'_>,
+) -> Result<Option<Vec<u8>>, AppError> {
+    let Some(field) = now.redirected(was) else { return Ok(None) };
+    if stored.sealed_password.is_empty() {
+        // A password that somebody else stores meanwhile must not end up behind this change.
+        return Ok(Some(Vec::new()));
+    }
+    Err(AppError::invalid(format!(
+        "this change of {field} can send the stored password to another server; give the password \
+         (registry_pass) again"
+    )))
+}
+
+/// Trying a login takes a while. Refuses an update without a password that would remove one that was
+/// stored meanwhile, or send it to somebody else.
+pub(super) fn check_newer_password(
+    (entry, reach): (&PutRegistry, &Reach),
+    stored: &Registry,
+    latest: &RegistryEntry,
+) -> Result<(), AppError> {
+    let row = &latest.row;
+    let (user, verify_tls) = (row.user.as_str(), row.verify_tls);
+    let theirs = Access { kind: row.kind, user, verify_tls, reach: &latest.reach };
+    let is_harmless =
+        entry.sealed_password.is_none() && access(entry, reach).redirected(&theirs).is_none();
+    if is_harmless || row.sealed_password == stored.sealed_password {
+        return Ok(());
+    }
+    let text = "the password of the registry was changed meanwhile; try again";
+    Err(Rejection::new(RejectionCode::VersionConflict, text).into())
 }
 
 #[cfg(test)]
