@@ -7,7 +7,8 @@ use crate::{Nodes, Voice, now};
 use kedge_api::anchore::inventory::Labels;
 use parking_lot::Mutex;
 use serde::Serialize;
-use std::collections::HashMap;
+use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -28,11 +29,11 @@ struct Namespace<'a> {
     labels: &'a Labels,
 }
 
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 struct Node<'a> {
     uid: &'a str,
     name: &'a str,
-    labels: &'a Labels,
+    labels: Cow<'a, Labels>,
     arch: &'a str,
     kernel_version: &'a str,
     container_runtime_version: &'a str,
@@ -65,12 +66,47 @@ struct Container<'a> {
 struct Ready {
     to: usize,
     names: Vec<Box<str>>,
-    has_nodes: bool,
+    has_all_nodes: bool,
     bytes: Vec<u8>,
 }
 
-/// When each account last got the nodes. All need them: they say which image of an index runs.
-type Told = HashMap<usize, Instant>;
+/// When the agent's own account last got all nodes.
+type Told = Option<Instant>;
+
+/// The place of the agent's own account.
+const OWN: usize = 0;
+
+/// They say which image of an index runs.
+const PLATFORM_LABELS: [&str; 2] = ["kubernetes.io/arch", "kubernetes.io/os"];
+
+fn all_nodes(cluster: &Cluster) -> Vec<Node<'_>> {
+    let nodes = cluster.nodes.iter().map(|(name, node)| Node {
+        uid: &node.uid,
+        name,
+        labels: Cow::Borrowed(&node.labels),
+        arch: &node.info.architecture,
+        kernel_version: &node.info.kernel_version,
+        container_runtime_version: &node.info.container_runtime_version,
+        kube_proxy_version: &node.info.kube_proxy_version,
+        kubelet_version: &node.info.kubelet_version,
+        operating_system: &node.info.operating_system,
+    });
+    nodes.collect()
+}
+
+/// What another account learns of nodes: the platforms of those that run the pods of these namespaces.
+/// kedge adds them to the nodes of the account's earlier reports.
+fn nodes_of_pods<'a>(cluster: &'a Cluster, names: &[Box<str>]) -> Vec<Node<'a>> {
+    let pods = names.iter().flat_map(|name| cluster.namespaces[name].pods.values());
+    let used: BTreeSet<&str> = pods.map(|pod| &*pod.node).collect();
+    let known = used.into_iter().filter_map(|name| cluster.nodes.get_key_value(name));
+    let nodes = known.map(|(name, node)| {
+        let labels = PLATFORM_LABELS.iter().filter_map(|key| node.labels.get_key_value(*key));
+        let labels: Labels = labels.map(|(key, value)| (key.clone(), value.clone())).collect();
+        Node { uid: &node.uid, name, labels: Cow::Owned(labels), ..Node::default() }
+    });
+    nodes.collect()
+}
 
 /// Takes as many of the namespaces that are due as fit in one report of one account, beside the nodes.
 fn take(cluster: &mut Cluster, interval: Duration) -> Option<Vec<Box<str>>> {
@@ -95,7 +131,7 @@ fn ready(cluster: &mut Cluster, name: &str, interval: Duration, told: &mut Told)
         return None;
     }
     if std::mem::take(&mut cluster.have_nodes_changed) {
-        told.clear();
+        *told = None;
     }
     let names = take(cluster, interval)?;
     let mut report = Report {
@@ -129,22 +165,14 @@ fn ready(cluster: &mut Cluster, name: &str, interval: Duration, told: &mut Told)
             }));
         }
     }
-    let has_nodes = told.get(&to).is_none_or(|at| at.elapsed() >= interval);
-    if has_nodes {
-        report.nodes.extend(cluster.nodes.iter().map(|(name, node)| Node {
-            uid: &node.uid,
-            name,
-            labels: &node.labels,
-            arch: &node.info.architecture,
-            kernel_version: &node.info.kernel_version,
-            container_runtime_version: &node.info.container_runtime_version,
-            kube_proxy_version: &node.info.kube_proxy_version,
-            kubelet_version: &node.info.kubelet_version,
-            operating_system: &node.info.operating_system,
-        }));
+    let has_all_nodes = to == OWN && told.is_none_or(|at| at.elapsed() >= interval);
+    if has_all_nodes {
+        report.nodes = all_nodes(cluster);
+    } else if to != OWN {
+        report.nodes = nodes_of_pods(cluster, &names);
     }
     let bytes = crate::nodes::bytes(&report);
-    Some(Ready { to, names, has_nodes, bytes })
+    Some(Ready { to, names, has_all_nodes, bytes })
 }
 
 /// Reports what is due, for ever.
@@ -155,10 +183,10 @@ pub(super) async fn run(
     voice: &Voice,
 ) {
     let mut trouble = Trouble::new(voice, "cannot report what runs");
-    let (mut told, mut pause, mut is_first) = (Told::new(), PAUSE.0, true);
+    let (mut told, mut pause, mut is_first) = (Told::None, PAUSE.0, true);
     loop {
         let next = ready(&mut cluster.lock(), name, interval, &mut told);
-        let Some(Ready { to, names, has_nodes, bytes }) = next else {
+        let Some(Ready { to, names, has_all_nodes, bytes }) = next else {
             tokio::time::sleep(REPORT_LOOK).await;
             continue;
         };
@@ -168,8 +196,8 @@ pub(super) async fn run(
             Ok(()) => {
                 trouble.ends();
                 pause = PAUSE.0;
-                if has_nodes {
-                    told.insert(to, Instant::now());
+                if has_all_nodes {
+                    told = Some(Instant::now());
                 }
                 if std::mem::take(&mut is_first) {
                     voice.note(&format!("reporting what runs in {name}"));
@@ -187,7 +215,7 @@ pub(super) async fn run(
 
 #[cfg(test)]
 mod tests {
-    use super::super::objects::{Metadata, Pod as PodObject};
+    use super::super::objects::{Metadata, Node as NodeObject, Pod as PodObject};
     use super::*;
     use serde_json::{Value, json};
     use std::sync::Arc;
@@ -208,7 +236,7 @@ mod tests {
         .unwrap();
         cluster.put_pod(&pod, 1);
         let interval = Duration::from_secs(1);
-        let mut told = Told::new();
+        let mut told = None;
         assert!(
             ready(&mut cluster, "prod", interval, &mut told).is_none(),
             "nobody knows what runs"
@@ -216,9 +244,7 @@ mod tests {
         cluster.current =
             super::super::cluster::Current { namespaces: true, nodes: true, pods: true };
         let first = ready(&mut cluster, "prod", interval, &mut told).unwrap();
-        told.insert(first.to, Instant::now());
         let second = ready(&mut cluster, "prod", interval, &mut told).unwrap();
-        assert!(first.has_nodes && second.has_nodes, "each account hears of the nodes");
         assert_eq!((first.to, second.to), (0, 1), "each account gets its own");
         let read: kedge_api::anchore::inventory::KubernetesInventory =
             serde_json::from_slice(&first.bytes).unwrap();
@@ -230,5 +256,43 @@ mod tests {
         let expected = json!({"id": "x", "name": "c", "image_tag": "a:1", "image_digest": "sha256:1", "pod_uid": "1"});
         assert_eq!(container, &expected);
         assert!(ready(&mut cluster, "prod", interval, &mut told).is_none());
+    }
+
+    #[test]
+    fn another_account_learns_only_the_platforms_of_the_nodes_of_its_pods() {
+        let route = |name: &str| Some(usize::from(name == "team"));
+        let mut cluster = Cluster::new(Arc::new(route), true);
+        for name in ["shop", "team"] {
+            let uid = name.to_owned();
+            cluster.put_namespace(Metadata { name: name.into(), uid, ..Metadata::default() }, 1);
+            let labels = json!({"kubernetes.io/arch": "arm64", "kubernetes.io/os": "linux",
+                "pool": "private"});
+            let node: NodeObject = serde_json::from_value(json!({
+                "metadata": {"name": format!("of-{name}"), "uid": name, "labels": labels},
+                "status": {"nodeInfo": {"kernelVersion": "private"}},
+            }))
+            .unwrap();
+            cluster.put_node(node, 1);
+            let pod: PodObject = serde_json::from_value(json!({
+                "metadata": {"name": "p", "namespace": name, "uid": name},
+                "spec": {"nodeName": format!("of-{name}"), "containers": [{"name": "c", "image": "a:1"}]},
+                "status": {"containerStatuses": [{"name": "c", "containerID": "x", "imageID": "y"}]},
+            }))
+            .unwrap();
+            cluster.put_pod(&pod, 1);
+        }
+        cluster.current =
+            super::super::cluster::Current { namespaces: true, nodes: true, pods: true };
+        let mut next = || {
+            let report = ready(&mut cluster, "prod", Duration::from_secs(300), &mut None).unwrap();
+            serde_json::from_slice::<Value>(&report.bytes).unwrap()["nodes"].clone()
+        };
+        let (own, other) = (next(), next());
+        assert_eq!(own.to_string().matches("private").count(), 4, "{own}");
+        assert_eq!(other.as_array().unwrap().len(), 1, "{other}");
+        assert_eq!((&other[0]["uid"], &other[0]["name"]), (&json!("team"), &json!("of-team")));
+        let platform = json!({"kubernetes.io/arch": "arm64", "kubernetes.io/os": "linux"});
+        assert_eq!(other[0]["labels"], platform);
+        assert!(!other.to_string().contains("private"), "{other}");
     }
 }
