@@ -140,10 +140,13 @@ pub(crate) async fn create(
     let account = args.account.or_else(|| args.name.clone()).unwrap_or_else(|| usual.clone());
     ensure_account(session, client, &account).await?;
     let name = match args.name {
-        Some(name) => name,
-        None => free_name(client, &account, &usual).await?,
+        Some(name) => {
+            create_user(client, &account, &name).await?;
+            name
+        }
+        None => create_numbered_user(client, &account, &usual).await?,
     };
-    create_user(client, &account, &name).await?;
+    delete_password(client, &account, &name).await?;
     set_role(client, &account, &name, args.kind.role()).await?;
     let body = KeyRequest {
         name: "integration".to_owned(),
@@ -180,27 +183,37 @@ async fn ensure_account(session: &Session, client: &Client, name: &str) -> Resul
     }
 }
 
-/// `usual`, or that with a number: each cluster or pipeline of an account gets a user of its own, and a
-/// key is never made for one who is there already.
-async fn free_name(client: &Client, account: &str, usual: &str) -> Result<String, Failure> {
+/// Creates the user `usual`, or that with a number, and answers the name: each cluster or pipeline of an
+/// account gets a user of its own, and a key is never made for one who is there already.
+async fn create_numbered_user(
+    client: &Client,
+    account: &str,
+    usual: &str,
+) -> Result<String, Failure> {
     for number in 1..=INTEGRATION_USERS_MAX {
         let name = if number == 1 { usual.to_owned() } else { format!("{usual}-{number}") };
         let place = ["v2", "accounts", account, "users", name.as_str()];
         let found = client.get::<User>(&place, Query::new()).await;
         match found {
-            Ok(_) => {}
-            Err(Error::Refused(refusal)) if refusal.status == 404 => return Ok(name),
+            Ok(_) => continue,
+            Err(Error::Refused(refusal)) if refusal.status == 404 => {}
+            Err(error) => return Err(error.into()),
+        }
+        let created = create_user(client, account, &name).await;
+        match created {
+            Ok(()) => return Ok(name),
+            // Another account has the name, or somebody took it just now.
+            Err(Error::Refused(refusal)) if refusal.message.contains("already exists") => {}
             Err(error) => return Err(error.into()),
         }
     }
-    let what = format!(
-        "{account} has {INTEGRATION_USERS_MAX} users named {usual} (INTEGRATION_USERS_MAX)"
-    );
+    let what =
+        format!("{INTEGRATION_USERS_MAX} users are named {usual} already (INTEGRATION_USERS_MAX)");
     Err(Failure::error(what).hint("delete those that are not used any more"))
 }
 
-/// A user whom no password lets in.
-async fn create_user(client: &Client, account: &str, name: &str) -> Result<(), Failure> {
+/// A user with a password that nobody knows.
+async fn create_user(client: &Client, account: &str, name: &str) -> Result<(), Error> {
     let body = UserCreationRequest {
         username: name.to_owned(),
         password: Some(Secret::new(kedge_client::fresh_key()?)),
@@ -209,6 +222,11 @@ async fn create_user(client: &Client, account: &str, name: &str) -> Result<(), F
     };
     let place = ["v2", "accounts", account, "users"];
     let _: User = client.send_json(Method::POST, &place, Query::new(), &body).await?;
+    Ok(())
+}
+
+/// After this no password lets the user in.
+async fn delete_password(client: &Client, account: &str, name: &str) -> Result<(), Failure> {
     let mut query = Query::new();
     put(&mut query, "credential_type", Some("password"));
     client.delete(&["v2", "accounts", account, "users", name, "credentials"], query).await?;

@@ -104,6 +104,29 @@ fn a_second_cluster_of_an_account_gets_a_user_of_its_own() {
     assert_eq!(selectors[0]["PolicyReference"]["Username"], "_api_key");
 }
 
+#[test]
+fn a_name_that_another_account_has_is_passed_over() {
+    let account = json!({"name": "a", "type": "user", "state": "enabled",
+        "created_at": "2026-01-01T00:00:00Z", "last_updated": "2026-01-01T00:00:00Z"});
+    let taken = json!({"message": "User already exists", "httpcode": 400, "code": 400,
+        "error_type": "BadRequest", "detail": {"error_codes": []}});
+    let stub = Stub::new(vec![
+        // Ends the search at the third name.
+        ("GET /v2/accounts/a/users/ecs-a-3", 403, "{}".to_owned()),
+        ("GET /v2/accounts/a/users/", 404, "{}".to_owned()),
+        ("GET /v2/accounts/a", 200, account.to_string()),
+        ("POST /v2/accounts/a/users", 400, taken.to_string()),
+    ]);
+    let create = ["integration", "create", "ecs", "--in", "a"];
+    assert_ne!(home(&stub).run(&create).code, 0);
+    let named = home(&stub).run(&[&create[..], &["--name", "mine"]].concat());
+    assert!(named.stderr.contains("already exists"), "{}", named.stderr);
+    let sent = stub.requests().into_iter().filter(|request| !request.line.starts_with("GET "));
+    let bodies = sent.map(|request| serde_json::from_str::<Value>(&request.body).unwrap());
+    let names: Vec<Value> = bodies.map(|body| body["username"].clone()).collect();
+    assert_eq!(names, ["ecs-a", "ecs-a-2", "mine"], "and no role or key for any of them");
+}
+
 fn provider() -> Value {
     json!({"name": "corp", "label": "Corp", "has_secret": true, "certificates": "",
         "open_id": {"issuer": "https://id.example", "client_id": "kedge",
