@@ -230,3 +230,20 @@ fn a_login_may_name_several_nodes() {
     let saved = home.ok(&["context", "list", "-o", "json"]).json();
     assert_eq!(saved["items"][0]["url"], list);
 }
+
+#[test]
+fn a_support_bundle_without_its_subject_gets_a_warning() {
+    let warns = |names: &str, flags: &[&str]| {
+        let stub = Stub::new(vec![("GET /kedge/v1/system/support-bundle", 200, names.to_owned())]);
+        let mut home = Home::new();
+        home.set("KEDGE_URL", &stub.url);
+        home.set("KEDGE_API_KEY", "kedge_canary");
+        let file = home.path("bundle.zip");
+        let command = ["system", "support-bundle", "-o", file.to_str().unwrap()];
+        home.ok(&[&command[..], flags].concat()).stderr.contains("too old for --scan and --job")
+    };
+    let older = "PK kedge-support/index.html";
+    assert!(warns(older, &["--job", "7"]) && warns(older, &["--scan", "x"]));
+    assert!(!warns(older, &[]));
+    assert!(!warns("PK kedge-support/index.html kedge-support/subject.json PK", &["--job", "7"]));
+}

@@ -79,8 +79,22 @@ pub(super) async fn bundle(session: &Session, args: BundleArgs) -> Result<(), Fa
     drop(stage);
     draft.publish().map_err(failed)?;
     session.ui.finished("Collected", &format!("{} ({})", path.display(), text::bytes(count)));
+    let has_subject = args.scan.is_some() || args.job.is_some();
+    if has_subject && !has_records(&std::fs::read(path).map_err(failed)?) {
+        session.ui.warn(
+            "the node is too old for --scan and --job: the bundle has no records of that scan or job; \
+             upgrade the node, or ask a newer one",
+        );
+    }
     session.ui.note("look through index.html in it before you pass it on");
     Ok(())
+}
+
+/// Whether a bundle has the file about a scan or job. ZIP does not compress the names of files, and lists
+/// them at its end.
+fn has_records(bundle: &[u8]) -> bool {
+    let name = b"kedge-support/subject.json".as_slice();
+    bundle.windows(name.len()).rev().any(|bytes| bytes == name)
 }
 
 /// Runs `system logging`.
