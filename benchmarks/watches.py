@@ -220,16 +220,21 @@ def measure(node, registry, tags, minutes):
     yield "from push to analysis, told by the registry, s", spread(told)
 
     # These have not moved since they were found. They are waited for last: that takes up to an hour.
-    asleep = [registry.push(f"1.{tags * part // 9}.0", f"woken {part}") for part in range(9)]
+    names = [f"1.{tags * part // 9}.0" for part in range(9)]
+    asleep = {tag: registry.push(tag, f"woken {tag}") for tag in names}
     woken = time.monotonic()
 
     image, since = registry.push("3.0.0", "new"), time.monotonic()
     yield "from push to analysis, a new tag that is found, s", f"{registry.started(image, since, 4_000):.0f}"
 
+    # A tag is busy once it was seen to move; a new one sleeps, as most never move.
+    while not (awake := [tag for tag, image in asleep.items() if registry.read[image][1].is_set()]):
+        assert time.monotonic() - woken < 8_000, "no tag that moved was found"
+        time.sleep(1)
     busy = []
     for number in range(9):
         time.sleep(random.uniform(0, 60))  # or each push would come right after a look
-        image, since = registry.push("3.0.0", f"busy {number}"), time.monotonic()
+        image, since = registry.push(awake[0], f"busy {number}"), time.monotonic()
         busy.append(registry.started(image, since, 4_000))
     yield "from push to analysis, a busy tag that is polled, s", spread(busy)
 
@@ -245,7 +250,7 @@ def measure(node, registry, tags, minutes):
     yield "of these", ", ".join(f"{count} {kind}" for kind, count in requests.most_common())
     yield "processor of the node, %", f"{(node.processor_s() - processor) / minutes / 0.6:.2f}"
 
-    found = [registry.started(image, woken, 8_000) for image in asleep]
+    found = [registry.started(image, woken, 8_000) for image in asleep.values()]
     yield "from push to analysis, a sleeping tag that is polled, s", spread(found)
 
 
