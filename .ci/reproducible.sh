@@ -16,10 +16,13 @@ if [ -z "$folder" ]; then
   trap 'rm -rf "$folder"' EXIT
 fi
 unset CARGO_TARGET_DIR
+# It takes long enough for somebody to commit meanwhile.
+commit=$(git rev-parse HEAD)
 for clone in one a-place/with/a-longer/name/two; do
-  git clone --quiet . "$folder/$clone"
+  git clone --quiet --no-checkout . "$folder/$clone"
+  git -C "$folder/$clone" checkout --quiet --detach "$commit"
   echo "building in $folder/$clone"
   "$folder/$clone/node/package/build.py" --fast --out "$folder/packages-${clone##*/}"
 done
 diff -r "$folder/packages-one" "$folder/packages-two" || die "two builds of one commit differ"
-echo "ok: $(git rev-parse --short HEAD) gives the same bytes wherever it is built"
+echo "ok: ${commit:0:8} gives the same bytes wherever it is built"

@@ -46,6 +46,9 @@ def build(root, target):
         **os.environ,
         "CARGO_TARGET_DIR": str(folder),
         "CARGO_INCREMENTAL": "0",
+        # The allocator's C code has __DATE__ and __TIME__. Not the time of the commit: cargo would keep what it
+        # has built for an earlier one.
+        "SOURCE_DATE_EPOCH": "0",
         "CARGO_ENCODED_RUSTFLAGS": "\x1f".join(flags),
         "CFLAGS": " ".join(f"-ffile-prefix-map={place}={name}" for place, name in reversed(places.items())),
     }
