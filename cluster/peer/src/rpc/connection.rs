@@ -132,17 +132,18 @@ pub(super) async fn connect(
     configs: Arc<Configs>,
     counters: CallCounters,
 ) -> Result<Connection, NoConnection> {
-    let mut failed = NoConnection::Unreachable("no address is known".to_owned());
+    // The failure at the likeliest address is told: at the seeds behind it other nodes answer.
+    let mut first: Option<String> = None;
     for candidate in candidates {
         match connect_to(node, &candidate, &configs, counters.clone()).await {
             Ok(connection) => return Ok(connection),
             Err(NoConnection::Unreachable(reason)) => {
-                failed = NoConnection::Unreachable(format!("{candidate}: {reason}"));
+                first = first.or_else(|| Some(format!("{candidate}: {reason}")));
             }
             Err(refused @ NoConnection::Refused(_)) => return Err(refused),
         }
     }
-    Err(failed)
+    Err(NoConnection::Unreachable(first.unwrap_or_else(|| "no address is known".to_owned())))
 }
 
 async fn connect_to(

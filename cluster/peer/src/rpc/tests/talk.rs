@@ -122,6 +122,16 @@ async fn a_peer_that_is_nowhere_is_left_alone_for_a_while() {
 }
 
 #[tokio::test]
+async fn a_peer_that_is_away_is_told_with_its_own_address_and_not_with_a_seed() {
+    let (one, two) = pair(&authority()).await;
+    one.book.set_seeds([two.address()]);
+    let free = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+    one.meet(3, &free.to_string());
+    let reason = unreachable(one.ask(3, Lane::Work).await);
+    assert!(reason.contains(&free.to_string()), "{reason}");
+}
+
+#[tokio::test]
 async fn a_restart_at_another_address_is_found_in_the_book() {
     let authority = authority();
     let (one, two) = pair(&authority).await;
