@@ -25,6 +25,7 @@ pub(super) const TASK: Task<Services> = Task {
 };
 
 async fn request(services: Arc<Services>) -> Result<u64, Fault> {
+    measure(&services.shared)?;
     let Some(command) = due(&services.shared)? else { return Ok(0) };
     match services.shared.propose(command).await {
         Ok(_) => {
@@ -38,6 +39,17 @@ async fn request(services: Arc<Services>) -> Result<u64, Fault> {
         }
         Err(error) => Err(error.into()),
     }
+}
+
+/// Sets the metrics of the feeds from the state. A sync sets them too, but only on its node, and data that
+/// gets old has no sync: it was imported, or fetched before the last start.
+fn measure(shared: &Shared) -> Result<(), Fault> {
+    for report in shared.handle.read(query::feed::reports)? {
+        if let Some(at) = report.last_success {
+            shared.metrics.feed(&report.name, at.0 / 1_000, report.record_count);
+        }
+    }
+    Ok(())
 }
 
 /// The sync that is due now.

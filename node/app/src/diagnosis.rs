@@ -223,6 +223,12 @@ fn feeds(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
         old.truncate(FEEDS_NAMED_MAX);
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
         let text = format!("no news for over 3 days from {}{more}", old.join(", "));
+        return tell(Level::Warn, text, offline);
+    }
+    // Data that is imported gets old without any failure.
+    let newest = facts.reports.iter().filter_map(|report| report.last_success).max();
+    if let Some(age_ms) = newest.map(|at| facts.now.0 - at.0).filter(|age| *age > FEED_AGE_MS_MAX) {
+        let text = format!("the newest vulnerability data is {} days old", age_ms / DAY_MS);
         tell(Level::Warn, text, offline);
     }
 }
@@ -376,6 +382,9 @@ mod tests {
         check(found, Level::Warn, "quorum", "one more loss");
         check(worst(|facts| facts.is_disk_low = true), Level::Fail, "disk", "nearly full");
         check(worst(|facts| facts.has_data = false), Level::Fail, "feeds", "no vulnerability data");
+        let last_success = Some(Timestamp(90 * DAY_MS));
+        let imported = DriverReport { last_success, ..DriverReport::default() };
+        check(worst(|facts| facts.reports.push(imported)), Level::Warn, "feeds", "10 days old");
         check(worst(|facts| facts.parked_count = 2), Level::Warn, "jobs", "2 jobs");
         check(worst(|facts| facts.cluster.level = 7), Level::Warn, "version", "version 7");
         check(worst(|facts| facts.now.0 += 3 * HOUR_MS), Level::Fail, "backups", "newest backup");

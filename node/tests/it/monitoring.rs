@@ -45,6 +45,20 @@ async fn alerts_and_dashboard_are_about_metrics_that_exist() {
 }
 
 #[tokio::test]
+async fn the_age_of_the_feeds_is_told_after_a_restart() {
+    let mut node = TestNode::start().await;
+    node.sync_feeds().await;
+    node.restart().await;
+    let line = "kedge_feed_last_success_timestamp_seconds{feed=\"debian\"}";
+    node.admin
+        .until_answer(
+            |admin| async move { admin.get("/metrics").await },
+            |answer| answer.text.contains(line),
+        )
+        .await;
+}
+
+#[tokio::test]
 async fn a_new_node_is_told_what_it_lacks() {
     let node = TestNode::start().await;
     let found = node.admin.get("/kedge/v1/system/doctor").await.json();
