@@ -52,6 +52,21 @@ grep -q "<failure" "$work/azure/$(sed -n 's/.*testResultsFiles: \([^,]*\),.*/\1/
 fetching github INPUT_SHA256 "$pipelines/scan.sh" "INPUT_SBOM=$sbom" INPUT_FAIL_BUILD=true INPUT_SEVERITY_CUTOFF=critical \
   "INPUT_ARCHIVE=file://$archive" "RUNNER_TEMP=$work/runner" "GITHUB_OUTPUT=$work/outputs"
 jq -e '.runs[0].results[0]' "$(sed -n 's/^sarif=//p' "$work/outputs" | tail -n 1)" >/dev/null
+# action NAME STATUS LINES [VARIABLE=VALUE…]: the action with installed programs, after these lines.
+action() {
+  pipeline "$1" "$2" "$3; $pipelines/scan.sh" "PATH=$work/bin:/usr/bin:/bin" "RUNNER_TEMP=$work/runner" \
+    "GITHUB_OUTPUT=$work/outputs" INPUT_SEVERITY_CUTOFF=High "${@:4}"
+}
+action no-target 2 "cp -r '$PWD/.ci/e2e/root/.' ." INPUT_FAIL_BUILD=True
+action no-boolean 64 : "INPUT_SBOM=$sbom" INPUT_FAIL_BUILD=yes
+action no-gate 0 : "INPUT_SBOM=$sbom" INPUT_FAIL_BUILD=FALSE INPUT_OUTPUT_FORMAT=cyclonedx-json
+jq -e '.vulnerabilities[0]' "$(sed -n 's/^cyclonedx-json=//p' "$work/outputs")" >/dev/null
+[ -z "$(sed -n 's/^report=//p' "$work/outputs" | sort | uniq -d)" ] || die "two scans of a job wrote one report"
+accept="echo CVE-2026-990001 >.kedgeignore; echo 'ignore: [{package: {type: python}}]' >.grype.yaml"
+action config-found 0 "$accept" "INPUT_SBOM=$sbom" INPUT_OUTPUT_FORMAT=cyclonedx-xml
+grep -q "<bom" "$(sed -n 's/^cyclonedx-xml=//p' "$work/outputs")"
+action config-named 0 "$accept" "INPUT_SBOM=$sbom" INPUT_CONFIG=$'.grype.yaml\n .kedgeignore\n'
+action config-off 2 "$accept" "INPUT_SBOM=$sbom" INPUT_CONFIG=/dev/null
 
 pipeline jenkins 2 "$(sed -n "s/^ *sh '\(.*\)'$/\1/p" "$pipelines/Jenkinsfile")" "PATH=$work/bin:/usr/bin:/bin" "IMAGE=sbom:$sbom"
 grep -q "<failure" "$work/jenkins/$(sed -n "s/^ *junit testResults: '\([^']*\)'.*/\1/p" "$pipelines/Jenkinsfile")"

@@ -8,7 +8,14 @@ fail() {
   echo "::error::$*"
   exit 64
 }
-is_on() { [ "${!1:-false}" = true ]; }
+is_on() { # VARIABLE [DEFAULT]
+  local value=${!1:-${2:-false}}
+  case ${value,,} in
+    true) return 0 ;;
+    false) return 1 ;;
+    *) fail "$1 is '$value'; give true or false" ;;
+  esac
+}
 folder=${RUNNER_TEMP:-$(mktemp -d)}/kedge
 mkdir -p "$folder"
 
@@ -21,7 +28,7 @@ for kind in image path sbom; do
   [ "$kind" != sbom ] || target=sbom:$target
   [ "$kind" != path ] || [ -e "$target" ] || fail "path: $target does not exist"
 done
-[ -n "$target" ] || fail "give one of image, path and sbom"
+target=${target:-dir:.}
 
 if ! command -v kedgectl >/dev/null; then
   curl --fail --silent --show-error --location "$INPUT_ARCHIVE" --output "$folder/kedge.tar.gz"
@@ -31,15 +38,27 @@ if ! command -v kedgectl >/dev/null; then
 fi
 
 format=${INPUT_OUTPUT_FORMAT:-sarif}
-report=${INPUT_OUTPUT_FILE:-$folder/report.$format}
+# A folder for each scan: a job may have several.
+report=${INPUT_OUTPUT_FILE:-$(mktemp -d "$folder/scan.XXXXXX")/report.$format}
 arguments=(-o table -o "$format=$report")
-if is_on INPUT_FAIL_BUILD; then arguments+=(--fail-on "${INPUT_SEVERITY_CUTOFF:-medium}"); fi
+if is_on INPUT_FAIL_BUILD true; then arguments+=(--fail-on "${INPUT_SEVERITY_CUTOFF:-medium}"); fi
 if is_on INPUT_ONLY_FIXED; then arguments+=(--only-fixed); fi
 if is_on INPUT_BY_CVE; then arguments+=(--by-cve); fi
 if is_on INPUT_ALLOW_INCOMPLETE; then arguments+=(--allow-incomplete); fi
-if [ -n "${INPUT_CONFIG:-}" ]; then arguments+=(--ignore-file "$INPUT_CONFIG"); fi
+if [ -n "${INPUT_CONFIG:-}" ]; then
+  while read -r file; do
+    if [ -n "$file" ]; then arguments+=(--ignore-file "$file"); fi
+  done <<<"$INPUT_CONFIG"
+else
+  for file in .kedgeignore .grype.yaml .grype.yml .grype/config.yaml .grype/config.yml; do
+    if [ -f "$file" ]; then arguments+=(--ignore-file "$file"); fi
+  done
+fi
 IFS=$' ,\n' read -r -d '' -a documents <<<"${INPUT_VEX:-}" || true
 for document in "${documents[@]}"; do arguments+=(--vex "$document"); done
+if [ -n "${INPUT_REGISTRY_USERNAME:-}" ]; then
+  export KEDGE_REGISTRY_AUTH_USERNAME=$INPUT_REGISTRY_USERNAME KEDGE_REGISTRY_AUTH_PASSWORD=${INPUT_REGISTRY_PASSWORD:-}
+fi
 
 kedgectl db update
 status=0
@@ -47,7 +66,7 @@ kedgectl scan "${arguments[@]}" -- "$target" || status=$?
 if [ -e "$report" ]; then
   {
     echo "report=$report"
-    case $format in sarif | json) echo "$format=$report" ;; esac
+    case $format in sarif | json | cyclonedx-json | cyclonedx-xml) echo "$format=$report" ;; esac
   } >>"${GITHUB_OUTPUT:-/dev/null}"
 fi
 exit "$status"

@@ -24,7 +24,7 @@ Scans
   sarif          SARIF 2.1.0 for code scanning
   gitlab         GitLab's report for container or dependency scanning
   junit          JUnit XML: a finding is a failed test, what was not checked a skipped one
-  cyclonedx-json the SBOM of the target with its vulnerabilities
+  cyclonedx-json, cyclonedx-xml   the SBOM of the target with its vulnerabilities
   spdx-json, kedge-sbom   the SBOM of the target, without findings
 
 SBOMs, written

@@ -42,6 +42,7 @@ pub use document::{Document, DocumentInfo, Issue, Level, Loss};
 pub use foreign::python_name;
 pub use format::{CycloneDx, Format, FormatError};
 pub use sieve::Sieve;
+pub use syft::kinds::words as syft_words;
 pub use unstated::{MODULE_NOT_STATED, OWNER_NOT_STATED};
 
 use crate::limits::{SBOM_DOCUMENT_BYTES_MAX, SBOM_PACKAGES_MAX};

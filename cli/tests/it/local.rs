@@ -103,6 +103,8 @@ fn other_programs_get_reports_in_their_formats() {
     let again = home
         .run_with(&["scan", "-", "-q", "-o", "json"], report("cyclonedx-json").stdout.as_bytes());
     assert_eq!(again.json()["findings"].as_array().unwrap().len(), 3, "it is still an SBOM");
+    let xml = report("cyclonedx-xml").stdout;
+    assert!(xml.contains("<vulnerabilities>") && xml.contains("CVE-2030-0001"), "{xml}");
 }
 
 #[test]
@@ -125,6 +127,42 @@ fn accepted_vulnerabilities_are_set_aside_with_their_reason() {
     assert!(bad.code == 1 && bad.stderr.contains("mine:1: 'b' is too much"), "{bad:?}");
     let severe = home.ok(&["scan", "app.tar", "--severity", "critical", "-o", "json=-"]).json();
     assert!(severe["findings"].as_array().unwrap().iter().all(|f| f["severity"] == "critical"));
+}
+
+#[test]
+fn rules_of_grype_ignore_what_meets_all_their_conditions() {
+    let home = scanned();
+    fs::write(home.path("mine"), "CVE-2030-0002").unwrap();
+    let scan = |settings: &str, more: &[&str]| {
+        fs::write(home.path("grype.yaml"), settings).unwrap();
+        let flags = ["scan", "app.tar", "-o", "json", "--ignore-file", "grype.yaml"];
+        home.run(&[&flags[..], more].concat())
+    };
+    for (rule, count, warning) in [
+        ("vulnerability: CVE-2030-0001", 1, ""),
+        ("{vulnerability: CVE-2030-0001, package: {name: other}}", 0, ""),
+        ("fix-state: not-fixed", 1, ""),
+        ("package: {name: 'libssl.*', version: 3.0.9-1, type: deb}", 2, ""),
+        ("package: {name: libssl}", 0, ""),
+        ("package: {name: libssl3, version: '3'}", 0, ""),
+        ("package: {language: python, location: '/usr/lib/**'}", 1, ""),
+        ("package: {location: '/usr/lib/*'}", 0, ""),
+        ("{vulnerability: CVE-2030-0001, namespace: x}", 0, "'namespace' is not supported"),
+        ("{fix-state: fixed, package: libssl3}", 0, "'package' is not supported"),
+        ("package: {name: '('}", 0, "is no pattern"),
+        ("reason: none", 0, "it has no condition"),
+    ] {
+        let run = scan(&format!("ignore:\n  - {rule}\n"), &[]);
+        assert!(run.code == 0 && run.stderr.contains(warning), "{rule}: {run:?}");
+        assert_eq!(run.json()["findings"].as_array().unwrap().len(), 3 - count, "{rule}");
+    }
+    let settings = "quiet: true\nignore:\n- vulnerability: CVE-2030-0001\n  reason: not used\n";
+    let both = scan(settings, &["--ignore-file", "mine"]);
+    assert!(both.stderr.contains("the setting 'quiet' is not read"), "{both:?}");
+    assert_eq!(both.json()["findings"].as_array().unwrap().len(), 1);
+    assert!(both.stdout.contains("grype.yaml, rule 1 not used"), "{both:?}");
+    let bad = scan("ignore: all", &[]);
+    assert!(bad.code == 1 && bad.stderr.contains("'ignore' is no list"), "{bad:?}");
 }
 
 #[test]

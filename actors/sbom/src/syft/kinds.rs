@@ -74,7 +74,8 @@ const ALSO: [(&str, PackageKind); 9] = [
 ];
 
 /// Syft's type, and the language, of our kind.
-pub(super) fn words(kind: PackageKind) -> (&'static str, &'static str) {
+#[must_use]
+pub fn words(kind: PackageKind) -> (&'static str, &'static str) {
     let found = TABLE.iter().find(|row| row.kind == kind);
     let row = found.expect("every kind has a row, as a test proves");
     (row.word, row.language)

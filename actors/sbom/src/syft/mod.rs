@@ -1,6 +1,6 @@
 //! Syft JSON (schema 16), written and read: what Syft and Grype hand to each other.
 
-mod kinds;
+pub(crate) mod kinds;
 mod metadata;
 mod read;
 mod write;

@@ -4,6 +4,7 @@
 //! CVE-2030-1 openssl until=2030-06-30  # not reachable, see ticket 12
 //! ```
 
+use super::grype;
 use crate::exit::Failure;
 use crate::{Session, input, text};
 use kedge_artifact::finding::{Finding, Matches, Suppressed};
@@ -27,31 +28,43 @@ struct Entry {
     reason: String,
 }
 
-/// The entries of a file.
-#[derive(Debug, Default)]
+/// The entries of a file, or its rules when it is Grype's.
+#[derive(Debug)]
 pub(super) struct IgnoreFile {
     name: String,
     entries: Vec<Entry>,
+    rules: Vec<grype::Rule>,
 }
 
 impl IgnoreFile {
-    /// Reads the named file, else the usual one if it is there.
-    pub(super) fn read(session: &Session, named: Option<&Path>) -> Result<Self, Failure> {
-        let usual = PathBuf::from(USUAL_FILE);
-        let path = match named {
-            Some(path) => path,
-            None if usual.is_file() => &usual,
-            None => return Ok(Self::default()),
-        };
+    /// Reads the named files, else the usual one if it is there.
+    pub(super) fn read_all(session: &Session, named: &[PathBuf]) -> Result<Vec<Self>, Failure> {
+        let usual = Path::new(USUAL_FILE);
+        if named.is_empty() && usual.is_file() {
+            return Ok(vec![Self::read(session, usual)?]);
+        }
+        named.iter().map(|path| Self::read(session, path)).collect()
+    }
+
+    fn read(session: &Session, path: &Path) -> Result<Self, Failure> {
         let name = path.display().to_string();
         let bytes = input::document(path)?;
         let content = String::from_utf8_lossy(&bytes);
-        let entries = parse(content.trim_start_matches('\u{feff}'))
-            .map_err(|what| Failure::error(format!("{name}:{what}")).code("ignore_file_invalid"))?;
-        session
-            .ui
-            .finished("Ignore file", &format!("{name}, {}", text::count(entries.len(), "entry")));
-        Ok(Self { name, entries })
+        let content = content.trim_start_matches('\u{feff}');
+        let invalid = |what: String| Failure::error(what).code("ignore_file_invalid");
+        let (entries, rules) = if path.extension().is_some_and(|end| end == "yaml" || end == "yml")
+        {
+            let read = grype::parse(content).map_err(|what| invalid(format!("{name}: {what}")))?;
+            for warning in &read.warnings {
+                session.ui.warn(&format!("{name}: {warning}"));
+            }
+            (Vec::new(), read.rules)
+        } else {
+            (parse(content).map_err(|what| invalid(format!("{name}:{what}")))?, Vec::new())
+        };
+        let count = text::count(entries.len() + rules.len(), "entry");
+        session.ui.finished("Ignore file", &format!("{name}, {count}"));
+        Ok(Self { name, entries, rules })
     }
 
     /// Moves what is ignored to the suppressed findings, and tells what an entry no longer does.
@@ -65,10 +78,13 @@ impl IgnoreFile {
         }
         let mut kept = Vec::new();
         for finding in std::mem::take(&mut matches.findings) {
-            match valid.iter().find(|entry| entry.is_about(&finding)) {
+            let entry = valid.iter().find(|entry| entry.is_about(&finding));
+            let rule = self.rules.iter().find(|rule| rule.is_about(&finding));
+            let by_entry = entry.map(|it| format!("{}:{} {}", self.name, it.line, it.reason));
+            let by_rule = rule.map(|it| format!("{}, rule {} {}", self.name, it.number, it.reason));
+            match by_entry.or(by_rule) {
                 None => kept.push(finding),
-                Some(entry) => {
-                    let place = format!("{}:{} {}", self.name, entry.line, entry.reason);
+                Some(place) => {
                     let (rule, reason) = ("ignore_file".to_owned(), place.trim_end().to_owned());
                     matches.suppressed.push(Suppressed { finding, rule, reason });
                 }

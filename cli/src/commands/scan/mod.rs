@@ -1,6 +1,7 @@
 //! `kedgectl scan`: what is inside a target, and what is wrong with it. No server.
 
 pub(crate) mod document;
+mod grype;
 mod ignore;
 pub(crate) mod render;
 mod reports;
@@ -78,9 +79,10 @@ pub(crate) struct ScanArgs {
     #[arg(long, value_name = "SEVERITY", value_parser = severity)]
     severity: Option<SeverityRank>,
     /// Suppress the vulnerabilities in this file, one a line: ID, and if you like PACKAGE, until=DATE
-    /// and # REASON. .kedgeignore is read without being named
+    /// and # REASON. .kedgeignore is read without being named. Of a .yaml file, Grype's ignore rules
+    /// are read. Repeatable
     #[arg(long, value_name = "FILE")]
-    ignore_file: Option<PathBuf>,
+    ignore_file: Vec<PathBuf>,
     /// Only findings that an update fixes; the others count as suppressed
     #[arg(long)]
     only_fixed: bool,
@@ -142,7 +144,7 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
     args.target_flags.package_files |=
         policy.as_ref().is_some_and(|policy| policy.document().needs_checksums());
     let statements = vex::Documents::read(session, &args.vex)?;
-    let ignored = IgnoreFile::read(session, args.ignore_file.as_deref())?;
+    let ignored = IgnoreFile::read_all(session, &args.ignore_file)?;
     let located = target::locate(&args.target)?;
     let dataset = Arc::new(args.database.open()?);
     let built = dataset.manifest().built;
@@ -165,7 +167,9 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
     let published = published(policy.as_ref(), &dataset, &content)?;
     let mut matches = find(session, &content, dataset, options).await?;
     statements.check_use(session, &mut matches);
-    ignored.apply(session, &mut matches);
+    for file in &ignored {
+        file.apply(session, &mut matches);
+    }
     filter(&mut matches, &args);
     let stale = check_age(session, &matches, args.max_db_age);
     let evaluation = policy.map(|policy| judge(&policy, &content, (&matches, published.as_ref())));

@@ -31,6 +31,7 @@ pub(crate) enum ScanFormat {
     Csv,
     Markdown,
     CycloneDx,
+    CycloneDxXml,
     Spdx,
     NativeSbom,
     Sarif,
@@ -45,7 +46,8 @@ impl ScanFormat {
             Self::Table | Self::Wide | Self::Json | Self::Markdown => true,
             // Reports for CI have one, which nobody sees in the log of the job.
             Self::Sarif | Self::Gitlab | Self::Junit => false,
-            Self::JsonLines | Self::Csv | Self::CycloneDx | Self::Spdx | Self::NativeSbom => false,
+            Self::JsonLines | Self::Csv | Self::Spdx | Self::NativeSbom => false,
+            Self::CycloneDx | Self::CycloneDxXml => false,
         }
     }
 }
@@ -68,6 +70,7 @@ impl FromStr for ScanFormat {
                 ("gitlab", Self::Gitlab),
                 ("junit", Self::Junit),
                 ("cyclonedx-json", Self::CycloneDx),
+                ("cyclonedx-xml", Self::CycloneDxXml),
                 ("spdx-json", Self::Spdx),
                 ("kedge-sbom", Self::NativeSbom),
             ],
@@ -98,7 +101,8 @@ impl Outcome<'_> {
             ScanFormat::JsonLines => self.lines()?,
             ScanFormat::Csv => self.table(true).csv(true).into_bytes(),
             ScanFormat::Markdown => self.markdown().into_bytes(),
-            ScanFormat::CycloneDx => reports::cyclonedx::report(self),
+            ScanFormat::CycloneDx => reports::cyclonedx::json(self),
+            ScanFormat::CycloneDxXml => reports::cyclonedx::xml(self),
             ScanFormat::Sarif => pretty(&reports::sarif::report(self))?,
             ScanFormat::Gitlab => pretty(&reports::gitlab::report(self))?,
             ScanFormat::Junit => reports::junit::report(self).into_bytes(),

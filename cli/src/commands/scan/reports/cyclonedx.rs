@@ -2,12 +2,18 @@
 
 use crate::commands::scan::render::Outcome;
 use kedge_artifact::finding::Finding;
-use kedge_sbom::{Told, found_to_json};
+use kedge_sbom::{Told, found_to_json, found_to_xml};
 
-/// The document.
-pub(in crate::commands::scan) fn report(outcome: &Outcome<'_>) -> Vec<u8> {
-    let content = outcome.content;
+const TOLD: Told = Told { texts: true, remarks: false };
+
+/// The document in JSON.
+pub(in crate::commands::scan) fn json(outcome: &Outcome<'_>) -> Vec<u8> {
     let findings: Vec<&Finding> = outcome.matches.findings.iter().collect();
-    let told = Told { texts: true, remarks: false };
-    found_to_json(&content.sbom, &content.info, &findings, told)
+    found_to_json(&outcome.content.sbom, &outcome.content.info, &findings, TOLD)
+}
+
+/// The document in XML.
+pub(in crate::commands::scan) fn xml(outcome: &Outcome<'_>) -> Vec<u8> {
+    let findings: Vec<&Finding> = outcome.matches.findings.iter().collect();
+    found_to_xml(&outcome.content.sbom, &outcome.content.info, &findings, TOLD)
 }

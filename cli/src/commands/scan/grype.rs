@@ -1,0 +1,156 @@
+//! The `ignore` rules of a Grype configuration (`.grype.yaml`), for those who come from there.
+//!
+//! Source: `grype/match/ignore.go`. A rule ignores a finding when all of its conditions hold. One with a
+//! condition that is not known here ignores nothing: without that condition it would hide more than was meant.
+
+use globset::{GlobBuilder, GlobMatcher};
+use kedge_artifact::advisory::FixState;
+use kedge_artifact::finding::Finding;
+use kedge_artifact::package::PackageKind;
+use kedge_catalogers::yaml::{self, Yaml};
+use regex::Regex;
+
+/// Rules of one file: thousands are a policy, and belong into one.
+const RULES_MAX: usize = 10_000;
+
+/// What is taken from a configuration.
+#[derive(Debug, Default)]
+pub(super) struct Configuration {
+    pub(super) rules: Vec<Rule>,
+    /// What is not, and why.
+    pub(super) warnings: Vec<String>,
+}
+
+/// One item of `ignore`.
+#[derive(Debug)]
+pub(super) struct Rule {
+    /// Its place in the list, from 1.
+    pub(super) number: usize,
+    pub(super) reason: String,
+    /// At least one.
+    conditions: Vec<Condition>,
+}
+
+#[derive(Debug)]
+enum Condition {
+    Vulnerability(String),
+    FixState(String),
+    Name(Regex),
+    Version(String),
+    Type(String),
+    Language(String),
+    Location(GlobMatcher),
+}
+
+/// Reads a configuration, or says why the text is none.
+pub(super) fn parse(content: &str) -> Result<Configuration, String> {
+    let document = yaml::document(content).map_err(|error| error.to_string())?;
+    if !matches!(document, Yaml::Map(_) | Yaml::Null) {
+        return Err("is no Grype configuration: it has no settings such as 'ignore'".to_owned());
+    }
+    let mut configuration = Configuration::default();
+    for (key, value) in document.entries() {
+        if key != "ignore" {
+            configuration.warnings.push(format!("the setting '{key}' is not read"));
+            continue;
+        }
+        if !matches!(value, Yaml::List(_) | Yaml::Null) {
+            return Err("'ignore' is no list".to_owned());
+        }
+        if value.items().len() > RULES_MAX {
+            return Err(format!("more than {RULES_MAX} rules (RULES_MAX); use a policy"));
+        }
+        for (index, item) in value.items().iter().enumerate() {
+            let number = index + 1;
+            match Rule::read(number, item) {
+                Ok(rule) => configuration.rules.push(rule),
+                Err(what) => {
+                    configuration.warnings.push(format!("rule {number} is not applied: {what}"));
+                }
+            }
+        }
+    }
+    Ok(configuration)
+}
+
+impl Rule {
+    fn read(number: usize, item: &Yaml<'_>) -> Result<Self, String> {
+        let mut conditions = Vec::new();
+        for (key, value) in item.entries() {
+            if key == "package" && matches!(value, Yaml::Map(_) | Yaml::Null) {
+                for (key, value) in value.entries() {
+                    conditions.extend(Condition::read(&format!("package.{key}"), value)?);
+                }
+            } else if key != "reason" && key != "include-aliases" {
+                conditions.extend(Condition::read(key, value)?);
+            }
+        }
+        if conditions.is_empty() {
+            return Err("it has no condition".to_owned());
+        }
+        let reason = item.field("reason").unwrap_or_default().trim().to_owned();
+        Ok(Self { number, reason, conditions })
+    }
+
+    pub(super) fn is_about(&self, finding: &Finding) -> bool {
+        self.conditions.iter().all(|condition| condition.holds(finding))
+    }
+}
+
+impl Condition {
+    /// `None` for a key without a value, which asks for nothing.
+    fn read(key: &str, value: &Yaml<'_>) -> Result<Option<Self>, String> {
+        if matches!(value, Yaml::Null) || value.text() == Some("") {
+            return Ok(None);
+        }
+        let text = value.text().ok_or_else(|| format!("'{key}' is no text"))?;
+        let wrong = || format!("'{text}' is no pattern");
+        let condition = match key {
+            "vulnerability" => Self::Vulnerability(text.to_owned()),
+            "fix-state" => Self::FixState(text.to_owned()),
+            "package.name" => {
+                Self::Name(Regex::new(&format!("^(?:{text})$")).map_err(|_| wrong())?)
+            }
+            "package.version" => Self::Version(text.to_owned()),
+            "package.type" => Self::Type(text.to_owned()),
+            "package.language" => Self::Language(text.to_owned()),
+            "package.location" => {
+                let pattern = text.trim_start_matches('/');
+                let glob = GlobBuilder::new(pattern).literal_separator(true).build();
+                Self::Location(glob.map_err(|_| wrong())?.compile_matcher())
+            }
+            _ => return Err(format!("'{key}' is not supported")),
+        };
+        Ok(Some(condition))
+    }
+
+    fn holds(&self, finding: &Finding) -> bool {
+        match self {
+            Self::Vulnerability(id) => finding.is_about(id),
+            Self::FixState(word) => word == fix_word(finding),
+            Self::Name(name) => name.is_match(package_name(finding)),
+            Self::Version(version) => *version == finding.package_version,
+            Self::Type(word) => word == kedge_sbom::syft_words(finding.package_kind).0,
+            Self::Language(word) => word == kedge_sbom::syft_words(finding.package_kind).1,
+            Self::Location(glob) => glob.is_match(finding.path.trim_start_matches('/')),
+        }
+    }
+}
+
+/// Grype names a Java package without its group.
+fn package_name(finding: &Finding) -> &str {
+    let name = finding.package_name.as_str();
+    let parts = name.split_once(':').filter(|_| finding.package_kind == PackageKind::Java);
+    parts.map_or(name, |(_, artifact)| artifact)
+}
+
+/// Grype has no word for deferred: Debian's `no-dsa` is `wont-fix` there.
+fn fix_word(finding: &Finding) -> &'static str {
+    match finding.fix.state {
+        FixState::Fixed => "fixed",
+        FixState::WontFix => "wont-fix",
+        FixState::Deferred if finding.package_kind == PackageKind::Deb => "wont-fix",
+        FixState::NotFixed | FixState::Deferred => "not-fixed",
+        FixState::Unknown => "unknown",
+    }
+}
