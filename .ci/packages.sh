@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # The packages of a release, made of the programs of the tests: twice, to compare them byte by byte, read by the
 # tools of distributions, scanned by our own under a policy, and installed from one file without a network.
+# Their alert rules and dashboard are tried by Prometheus.
 #
 # env:   KEDGE, KEDGECTL   programs to pack; by default those of target/debug, built when they are missing
 #        VALIDATE          kubernetes-validate; without it one is installed from PyPI
@@ -72,6 +73,7 @@ done
 echo "ok: the image passes our policy"
 
 .ci/packages/pipelines.sh "$work/one"
+.ci/packages/monitoring.sh "$work/programs"
 
 "$KEDGECTL" install airgap-bundle "$work/kedge.tar" --release "$work/one" --key "$work/ours.pem"
 if [ "$(id -u)" -ne 0 ]; then

@@ -1,17 +1,27 @@
-# Alert rules for Prometheus (rule_files), for every node of a cluster. A test holds each metric against what
-# a node tells.
+# Alert rules for Prometheus (rule_files). Scrape every node. The nodes of one cluster are those with the same
+# job and, in Kubernetes, the same namespace.
 groups:
   - name: kedge
     rules:
+      # All other rules need a node that answers.
+      - alert: KedgeDown
+        expr: >-
+          count by (namespace, job) (last_over_time(kedge_raft_term[1d]))
+          unless count by (namespace, job) (kedge_raft_term)
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "No node of {{ $labels.job }} answers Prometheus."
+          description: Start the nodes; their log says why they ended. See docs/operate/troubleshooting.md.
       - alert: KedgeNoQuorum
-        expr: max by (job) (kedge_cluster_voters_reachable - kedge_cluster_quorum) < 0
+        expr: max by (namespace, job) (kedge_cluster_voters_reachable - kedge_cluster_quorum) < 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: Changes are refused, because too few voters answer.
           description: Start the missing nodes with their disks. See docs/operate/lost-quorum.md.
       - alert: KedgeNodeLost
-        expr: min by (job) (kedge_cluster_voters_reachable) < max by (job) (kedge_cluster_voters)
+        expr: min by (namespace, job) (kedge_cluster_voters_reachable) < max by (namespace, job) (kedge_cluster_voters)
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -39,42 +49,55 @@ groups:
           summary: Stored documents are on no node any more.
           description: Bring lost nodes back, or restore a backup.
       - alert: KedgeFeedsOld
-        expr: time() - max by (job) (kedge_feed_last_success_timestamp_seconds > 0) > 172800
+        expr: time() - max by (namespace, job) (kedge_feed_last_success_timestamp_seconds > 0) > 172800
         for: 1h
         labels: {severity: warning}
         annotations:
           summary: No vulnerability data came for two days.
           description: kedgectl feed list shows why. Without a network, import a bundle.
       - alert: KedgeJobsFailed
-        expr: max by (job, kind) (kedge_jobs{state="parked"}) > 0
+        expr: max by (namespace, job, kind) (kedge_jobs{state="parked"}) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "Jobs of the kind {{ $labels.kind }} failed for good."
           description: kedgectl job list --state parked shows why.
       - alert: KedgeQueueGrows
-        expr: max by (job) (kedge_jobs{kind="analyze",state="ready"}) > 100
+        expr: max by (namespace, job) (kedge_jobs{kind="analyze",state="ready"}) > 100
         for: 1h
         labels: {severity: warning}
         annotations:
           summary: Images wait for their analysis for an hour.
           description: Add workers, or raise work.analyzer_count.
+      # Also when none was ever made, or the store does not tell their age. One is tried every ten minutes.
+      - alert: KedgeBackupFails
+        expr: >-
+          sum by (namespace, job) (increase(kedge_task_duration_seconds_count{task="make_backups",outcome="failed"}[30m]))
+          > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: Scheduled backups fail for an hour.
+          description: kedgectl system backups list shows why.
       - alert: KedgeBackupOld
-        expr: time() - max by (job) (kedge_backup_last_success_timestamp_seconds > 0) > 172800
+        expr: time() - max by (namespace, job) (kedge_backup_last_success_timestamp_seconds > 0) > 172800
         for: 10m
         labels: {severity: critical}
         annotations:
           summary: The newest scheduled backup is two days old.
           description: kedgectl system backups list shows why.
       - alert: KedgeBackupNotProven
-        expr: time() - max by (job) (kedge_backup_last_restore_timestamp_seconds > 0) > 1209600
+        expr: time() - max by (namespace, job) (kedge_backup_last_restore_timestamp_seconds > 0) > 1209600
         for: 1h
         labels: {severity: warning}
         annotations:
           summary: No scheduled backup was restored for a test for two weeks.
           description: kedgectl system backups test shows why.
+      # Probes get 503 from a node that is not ready, however few requests there are.
       - alert: KedgeOverloaded
-        expr: sum by (job) (rate(kedge_http_requests_total{status=~"429|503"}[5m])) > 1
+        expr: >-
+          sum by (namespace, job) (rate(kedge_http_requests_total{status=~"429|503",route!~"/readyz.*|/health/ready"}[5m]))
+          > 1
         for: 10m
         labels: {severity: warning}
         annotations:
