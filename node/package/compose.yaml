@@ -6,6 +6,8 @@ name: kedge
 x-node: &node
   image: "{{ .Values.image }}:{{ .Chart.AppVersion }}"
   restart: unless-stopped
+  # A node gives requests and analyses up to 15 s to end; the default would kill it after 10.
+  stop_grace_period: 1m
   read_only: true
   tmpfs: [/tmp]
   cap_drop: [ALL]
