@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # A node that is asked for four times what it can do, and another account beside the flood.
 #
-# usage: overload.sh [SECONDS]    each of four measurements takes 10 s
+# usage: overload.sh [SECONDS]    each flood takes 10 s
 # makes: results/overload.md
 set -euo pipefail
 # shellcheck source=lib.sh

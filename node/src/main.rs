@@ -257,7 +257,10 @@ fn run(verb: Verb, config: &Config, given: Given, manager: &ServiceManager) -> R
         say(config.to_toml()?.trim_end());
         return Ok(());
     }
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
+    // What other threads have finished goes on from the global queue. By default that gets one turn in a
+    // dozen or more, so under a flood of refusals accepted requests would wait there for seconds.
+    let mut runtime = tokio::runtime::Builder::new_multi_thread();
+    let runtime = runtime.global_queue_interval(2).enable_all().build()?;
     let outcome = runtime.block_on(async {
         match verb {
             Verb::Up(_) => up(config, given, manager).await,

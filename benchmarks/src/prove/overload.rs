@@ -1,13 +1,14 @@
-//! Four times what a node can do: what it accepts keeps its time, the rest is told to come back, and another
-//! account does not notice.
+//! Four times what a node can do: how much it accepts and how fast, how fast the rest is told to come back,
+//! and what another account notices.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use bytes::Bytes;
 use futures::future::join_all;
+use http::header::CONTENT_TYPE;
 use kedge_rig::cluster::{Between, Cluster};
 use kedge_rig::figures::Figures;
 use kedge_rig::kedge::{Kedge, Method};
@@ -16,14 +17,26 @@ use tokio::task::JoinSet;
 
 use super::{Common, Report, progress};
 
-/// A read that costs the node something: a policy with all its rules.
-const PATH: &str = "/v2/policies?detail=true&stale=ok";
+/// The policies of an account with all their rules.
+const POLICIES: &str = "/v2/policies?detail=true&stale=ok";
+/// So many make a large read of it.
+const MANY_POLICIES: usize = 50;
+/// What refusals ask for.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// Longer answers count as failures.
 const PATIENCE: Duration = Duration::from_secs(20);
 /// Requests a second of the account that is not to notice.
 const QUIET_RATE: f64 = 50.0;
+/// Questions a second whether the node is ready.
+const MONITOR_RATE: f64 = 10.0;
 /// Clients that ask again at once: enough to use the node fully.
 const BUSY_CLIENTS: usize = 16;
+/// The same, of a large pool of threads: fewer than a node refuses.
+const MANY_CLIENTS: usize = 400;
+/// So long a flood is told apart from its rest: a node takes its first requests for a burst.
+const ONSET_S: u64 = 2;
+/// Requests at a time that a node lets one connection have.
+const STREAMS_MAX: usize = 200;
 /// From one look at what is due to the next.
 const TICK: Duration = Duration::from_millis(1);
 
@@ -50,6 +63,8 @@ struct Outcome {
     refused: Figures,
     /// Refusals that did not say when to come back, and requests without an answer.
     broken_count: usize,
+    /// Requests that were not sent, because their connection had as many as it may.
+    unsent_count: usize,
 }
 
 impl Outcome {
@@ -57,44 +72,102 @@ impl Outcome {
         self.accepted.extend(other.accepted);
         self.refused.extend(other.refused);
         self.broken_count += other.broken_count;
+        self.unsent_count += other.unsent_count;
     }
 
-    fn row(&self, what: &str, seconds: f64) -> String {
+    fn row(&self, what: &str, seconds: u64) -> String {
+        let seconds = seconds as f64;
         format!(
-            "| {what} | {:.0} | {} | {:.0} | {} | {} |",
+            "| {what} | {:.0} | {} | {:.0} | {} | {:.0} | {} |",
             self.accepted.count() as f64 / seconds,
             self.accepted.line(),
             self.refused.count() as f64 / seconds,
             self.refused.line(),
+            self.unsent_count as f64 / seconds,
             self.broken_count
         )
     }
 }
 
+/// What is asked for again and again.
+#[derive(Debug, Clone, Copy)]
+enum Work {
+    SmallRead,
+    LargeRead,
+    Change,
+}
+
+impl Work {
+    fn heading(self) -> String {
+        match self {
+            Self::SmallRead => "A small read: one policy".to_owned(),
+            Self::LargeRead => format!("A large read: {MANY_POLICIES} policies"),
+            Self::Change => "A change: a policy is stored".to_owned(),
+        }
+    }
+}
+
+/// A request, and the connection that it goes over.
+struct Asking {
+    client: Kedge,
+    method: Method,
+    path: String,
+    body: Bytes,
+}
+
 /// Somebody with connections of their own.
 struct User {
-    connections: Vec<Arc<Kedge>>,
+    connections: Vec<Arc<Asking>>,
 }
 
 const PASSWORD: &str = "an-example-1";
 
 impl User {
-    async fn make(cluster: &Cluster, name: &str, connections: usize) -> Result<Self> {
-        let admin = &cluster.nodes[0].client;
+    async fn make(cluster: &Cluster, name: &str, work: Work, connections: usize) -> Result<Self> {
+        let (admin, api) = (&cluster.nodes[0].client, cluster.nodes[0].api);
         admin.ok(Method::POST, "/v2/accounts", Some(&json!({ "name": name }))).await?;
         let user = json!({ "username": name, "password": PASSWORD });
         admin.ok(Method::POST, &format!("/v2/accounts/{name}/users"), Some(&user)).await?;
-        let api = cluster.nodes[0].api;
-        let connections =
-            (0..connections).map(|_| Arc::new(Kedge::of(api, name, PASSWORD))).collect();
-        Ok(Self { connections })
+        let own = Kedge::of(api, name, PASSWORD);
+        let stored = own.ok(Method::GET, POLICIES, None).await?[0].take();
+        let (method, path, body) = match work {
+            Work::SmallRead => (Method::GET, POLICIES.to_owned(), Bytes::new()),
+            Work::LargeRead => {
+                let mut policy = stored["policy"].clone();
+                for number in 1..MANY_POLICIES {
+                    (policy["id"], policy["name"]) = (json!(number.to_string()), json!("copy"));
+                    own.ok(Method::POST, "/v2/policies", Some(&policy)).await?;
+                }
+                (Method::GET, POLICIES.to_owned(), Bytes::new())
+            }
+            Work::Change => {
+                let id = stored["policy_id"].as_str().unwrap_or_default();
+                (Method::PUT, format!("/v2/policies/{id}"), stored.to_string().into())
+            }
+        };
+        let connect = |_| {
+            let (method, path, body) = (method.clone(), path.clone(), body.clone());
+            Arc::new(Asking { client: Kedge::of(api, name, PASSWORD), method, path, body })
+        };
+        Ok(Self { connections: (0..connections).map(connect).collect() })
+    }
+
+    /// Who asks whether the node is ready.
+    fn monitor(cluster: &Cluster) -> Self {
+        let (client, path) = (Kedge::new(cluster.nodes[0].api), "/readyz".to_owned());
+        let asking = Asking { client, method: Method::GET, path, body: Bytes::new() };
+        Self { connections: vec![Arc::new(asking)] }
     }
 }
 
-async fn ask(client: &Kedge, since: Instant) -> Outcome {
-    let request = client.request(Method::GET, PATH);
+async fn ask(asking: &Asking, since: Instant) -> Outcome {
+    let Asking { client, method, path, body } = asking;
+    let mut request = client.request(method.clone(), path);
+    if !body.is_empty() {
+        request = request.header(CONTENT_TYPE, "application/json");
+    }
     let mut outcome = Outcome::default();
-    match client.send(request, Bytes::new(), PATIENCE).await {
+    match client.send(request, body.clone(), PATIENCE).await {
         Ok(answer) if answer.status == 200 => outcome.accepted.push(since.elapsed()),
         Ok(answer) if matches!(answer.status, 429 | 503) => {
             outcome.refused.push(since.elapsed());
@@ -106,9 +179,9 @@ async fn ask(client: &Kedge, since: Instant) -> Outcome {
 }
 
 /// As many as the node answers.
-async fn busy(user: &User, seconds: u64) -> Outcome {
+async fn busy(user: &User, clients: usize, seconds: u64) -> Outcome {
     let is_over = AtomicBool::new(false);
-    let clients = (0..BUSY_CLIENTS).map(|at| {
+    let clients = (0..clients).map(|at| {
         let (client, is_over) = (&user.connections[at % user.connections.len()], &is_over);
         async move {
             let mut outcome = Outcome::default();
@@ -132,22 +205,87 @@ fn sum(outcomes: Vec<Outcome>) -> Outcome {
     all
 }
 
-/// So many a second, whatever becomes of those before.
-async fn steady(user: &User, rate: f64, seconds: u64) -> Outcome {
-    let (begin, length) = (Instant::now(), Duration::from_secs(seconds));
-    let (mut tasks, mut sent) = (JoinSet::new(), 0_usize);
+/// So many a second, whatever becomes of those before: the outcome of the onset, and of `seconds` after it.
+async fn steady(user: &User, rate: f64, seconds: u64) -> (Outcome, Outcome) {
+    let (begin, length) = (Instant::now(), Duration::from_secs(ONSET_S + seconds));
+    let (mut onset, mut rest, mut sent) = (JoinSet::new(), JoinSet::new(), 0_usize);
+    let (mut first, mut later) = (Outcome::default(), Outcome::default());
     let mut ticks = tokio::time::interval(TICK);
     while begin.elapsed() < length {
         ticks.tick().await;
         let due = (begin.elapsed().as_secs_f64() * rate) as usize;
         for at in sent..due {
-            let client = Arc::clone(&user.connections[at % user.connections.len()]);
-            let since = Instant::now();
+            let (client, since) = (&user.connections[at % user.connections.len()], Instant::now());
+            let is_onset = (since - begin).as_secs() < ONSET_S;
+            let (tasks, outcome) =
+                if is_onset { (&mut onset, &mut first) } else { (&mut rest, &mut later) };
+            // Each request under way holds one, and so does the user.
+            if Arc::strong_count(client) > STREAMS_MAX {
+                outcome.unsent_count += 1;
+                continue;
+            }
+            let client = Arc::clone(client);
             tasks.spawn(async move { ask(&client, since).await });
         }
         sent = due;
     }
-    sum(tasks.join_all().await)
+    first.add(sum(onset.join_all().await));
+    later.add(sum(rest.join_all().await));
+    (first, later)
+}
+
+/// One kind of work on a node of its own.
+async fn measure(options: &Options, work: Work, report: &mut Report) -> Result<()> {
+    let mut cluster = Cluster::empty(options.common.program())?;
+    cluster.add(Between::Loopback).await?;
+    // The flood needs processors too.
+    let one = ("TOKIO_WORKER_THREADS".to_owned(), "1".to_owned());
+    cluster.nodes[0].environment.push(one);
+    cluster.join(0).await?;
+    let loud = User::make(&cluster, "loud", work, options.connections).await?;
+    let usual = if matches!(work, Work::Change) { work } else { Work::SmallRead };
+    let quiet = User::make(&cluster, "quiet", usual, 1).await?;
+    let monitor = User::monitor(&cluster);
+    // Connections are made, and caches filled.
+    busy(&loud, options.connections, 1).await;
+
+    let (seconds, half) = (options.seconds, options.seconds.div_ceil(2));
+    let (_, alone) = steady(&quiet, QUIET_RATE, half).await;
+    let (many, (_, beside_many)) =
+        tokio::join!(busy(&loud, MANY_CLIENTS, ONSET_S + half), steady(&quiet, QUIET_RATE, half));
+    tokio::time::sleep(RETRY_AFTER).await;
+    let peak = busy(&loud, BUSY_CLIENTS, seconds).await;
+    let rate = peak.accepted.count() as f64 / seconds as f64;
+    ensure!(rate > 0.0, "{work:?}: no request was accepted");
+    progress(&format!("{rate:.0} a second, now {} times that", options.times));
+    let before_mib = cluster.nodes[0].process().usage()?.resident_kib / 1024;
+    cluster.nodes[0].process().forget_peak()?;
+    let (flood, beside, ready) = tokio::join!(
+        steady(&loud, rate * options.times, seconds),
+        steady(&quiet, QUIET_RATE, seconds),
+        steady(&monitor, MONITOR_RATE, seconds)
+    );
+    let most_mib = cluster.nodes[0].process().usage()?.peak_kib / 1024;
+    tokio::time::sleep(RETRY_AFTER).await;
+    let after = busy(&loud, BUSY_CLIENTS, 1).await;
+
+    report.line(&format!("\n## {}\n", work.heading()));
+    report.line(
+        "| | accepted/s | their time | refused/s | their time | not sent/s | without answer or `Retry-After` |",
+    );
+    report.line("|---|---|---|---|---|---|---|");
+    report.line(&peak.row(&format!("all that it can do, {BUSY_CLIENTS} clients"), seconds));
+    report.line(&many.row(&format!("{MANY_CLIENTS} clients"), ONSET_S + half));
+    report.line(&flood.0.row(&format!("flood of {} times that: onset", options.times), ONSET_S));
+    report.line(&flood.1.row("flood: from then on", seconds));
+    report.line(&after.row(&format!("{BUSY_CLIENTS} clients, a second after the flood"), 1));
+    report.line(&alone.row("another account, alone", half));
+    report.line(&beside_many.row(&format!("another account, {MANY_CLIENTS} clients"), half));
+    report.line(&beside.0.row("another account, onset", ONSET_S));
+    report.line(&beside.1.row("another account, from then on", seconds));
+    report.line(&ready.1.row("`/readyz` during the flood", seconds));
+    report.line(&format!("\nMemory: {before_mib} MiB before the flood, at most {most_mib} in it."));
+    Ok(())
 }
 
 /// Runs it.
@@ -155,42 +293,15 @@ async fn steady(user: &User, rate: f64, seconds: u64) -> Outcome {
 /// # Errors
 /// When the node fails.
 pub async fn run(options: &Options) -> Result<Report> {
-    let mut cluster = Cluster::empty(options.common.program())?;
-    cluster.add(Between::Loopback).await?;
-    // The flood needs processors too.
-    let one = ("TOKIO_WORKER_THREADS".to_owned(), "1".to_owned());
-    cluster.nodes[0].environment.push(one);
-    cluster.join(0).await?;
-    let loud = User::make(&cluster, "loud", options.connections).await?;
-    let quiet = User::make(&cluster, "quiet", 1).await?;
-    // Passwords are checked once, and remembered.
-    busy(&loud, 1).await;
-    steady(&quiet, QUIET_RATE, 1).await;
-
-    let seconds = options.seconds;
-    let alone = steady(&quiet, QUIET_RATE, seconds).await;
-    let peak = busy(&loud, seconds).await;
-    let rate = peak.accepted.count() as f64 / seconds as f64;
-    progress(&format!("{rate:.0} a second, now {} times that", options.times));
-    let (flood, beside) = tokio::join!(
-        steady(&loud, rate * options.times, seconds),
-        steady(&quiet, QUIET_RATE, seconds)
-    );
-
     let mut report = Report::new("Overload", &options.common);
-    report.line("");
     report.line(&format!(
-        "One node with one thread for requests, {seconds} s each. Times in ms: p50 / p99 / longest."
+        "\nOne node with one thread for requests; the flood comes from the same machine for {ONSET_S} + {} s, over {} \
+         HTTP/2\nconnections, and ignores `Retry-After`. The other account asks for the small read, or for the \
+         change.\nA request is not sent when its connection has {STREAMS_MAX} under way. Times in ms: p50 / p99 / longest.",
+        options.seconds, options.connections
     ));
-    report.line("");
-    report.line(
-        "| | accepted/s | their time | refused/s | their time | without answer or `Retry-After` |",
-    );
-    report.line("|---|---|---|---|---|---|");
-    let seconds = seconds as f64;
-    report.line(&alone.row("another account, alone", seconds));
-    report.line(&peak.row(&format!("all that it can do, {BUSY_CLIENTS} clients"), seconds));
-    report.line(&flood.row(&format!("{} times that", options.times), seconds));
-    report.line(&beside.row("another account meanwhile", seconds));
+    for work in [Work::SmallRead, Work::LargeRead, Work::Change] {
+        measure(options, work, &mut report).await?;
+    }
     Ok(report)
 }

@@ -30,6 +30,27 @@ pub const LOAD_LATE_MAX: Duration = Duration::from_millis(100);
 /// The users of one account may have this part of a concurrency limit, so that one tenant with slow
 /// requests leaves room for others.
 pub const ACCOUNT_SHARE: usize = 2;
+/// Reads that keep one processor at work. Further ones of the same login wait for their turn, and who goes
+/// on asking after a refusal has no further ones.
+pub const READS_AT_WORK: usize = 4;
+/// Changes that do. They take no turns: the more of them share a write to the disk, the cheaper each is.
+pub const WRITES_AT_WORK: usize = 16;
+/// How long a read waits for its turn: those before it may be slow without using a processor.
+pub const TURN_WAIT_MAX: Duration = Duration::from_secs(2);
+/// After this time whoever floods has the usual share again, for a try: the small one may be all that causes
+/// their refusals by now.
+pub const FLOOD_TIME_MAX: Duration = Duration::from_secs(60);
+/// Floods that are remembered for one limit. Further ones have the usual share.
+pub const FLOODS_MAX: usize = 256;
+/// Lines a second in the log for requests over a concurrency limit: a flood must not fill the disk. The metrics
+/// count all.
+pub const REFUSALS_LOGGED_MAX: u32 = 20;
+/// Such requests a second that are answered at once, for each thread of the runtime: a quarter of its time.
+pub const REFUSALS_PER_THREAD: u32 = 8_000;
+/// As many as that rate has in this time may come together.
+pub const REFUSAL_BURST: Duration = Duration::from_millis(100);
+/// How long further ones wait at most: no longer than they are told to.
+pub const REFUSAL_DELAY_MAX: Duration = Duration::from_secs(RETRY_AFTER_S as u64);
 /// The concurrency limit of verdicts is this part of the others: a verdict is an answer from a
 /// cache or costs a processor for long.
 pub const VERDICT_SHARE: usize = 4;

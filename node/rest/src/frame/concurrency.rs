@@ -5,16 +5,18 @@
 
 use crate::frame::errors::Failure;
 use crate::frame::load::Load;
+use crate::frame::shares::{Share, Shares};
 use crate::limits::{
-    ACCOUNT_SHARE, CLUSTER_REQUESTS_MAX, LOGIN_REQUESTS_MAX, PROBES_MAX, VERDICT_SHARE,
+    CLUSTER_REQUESTS_MAX, LOGIN_REQUESTS_MAX, PROBES_MAX, READS_AT_WORK, VERDICT_SHARE,
+    WRITES_AT_WORK,
 };
 use kedge_api::routes::{ConcurrencyLimit, Route};
 use kedge_model::tokens::AccountName;
-use parking_lot::Mutex;
-use std::collections::HashMap;
-use std::hash::Hash;
+use std::num::NonZeroUsize;
 use std::sync::Arc;
+use std::thread::available_parallelism;
 use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::Instant;
 
 /// One concurrency limit. Clones share it.
 #[derive(Debug, Clone)]
@@ -29,70 +31,22 @@ pub(crate) struct Limiter {
     accounts: Arc<Shares<AccountName>>,
 }
 
-/// How many requests each of them has. Those without any have no entry, so there are never more entries than
-/// requests.
-type Counts<K> = (usize, HashMap<K, usize>);
-
-/// The requests of all, and of each.
-#[derive(Debug)]
-struct Shares<K>(Mutex<Counts<K>>);
-
-/// A request that counts against a share until this is dropped.
-#[derive(Debug)]
-pub(crate) struct Share<K: Eq + Hash> {
-    shares: Arc<Shares<K>>,
-    owner: K,
-}
-
 /// In the share of an account.
 pub(crate) type AccountPermit = Share<AccountName>;
-
-impl<K> Default for Shares<K> {
-    fn default() -> Self {
-        Self(Mutex::new((0, HashMap::new())))
-    }
-}
-
-impl<K: Eq + Hash + Clone> Shares<K> {
-    /// One more of `owner`, of `allowed` in all. Who has none yet gets in: others have taken the rest.
-    fn take(self: &Arc<Self>, owner: &K, allowed: usize) -> Option<Share<K>> {
-        // At least one: a small limit must not shut everybody out.
-        let own_max = (allowed / ACCOUNT_SHARE).max(1);
-        let mut counts = self.0.lock();
-        let own = counts.1.get(owner).copied().unwrap_or_default();
-        if own >= own_max || (counts.0 >= allowed && own > 0) {
-            return None;
-        }
-        counts.0 += 1;
-        counts.1.insert(owner.clone(), own + 1);
-        Some(Share { shares: Arc::clone(self), owner: owner.clone() })
-    }
-}
-
-impl<K: Eq + Hash> Drop for Share<K> {
-    fn drop(&mut self) {
-        let mut counts = self.shares.0.lock();
-        counts.0 -= 1;
-        if let Some(count) = counts.1.get_mut(&self.owner) {
-            *count -= 1;
-            if *count == 0 {
-                counts.1.remove(&self.owner);
-            }
-        }
-    }
-}
 
 impl Limiter {
     fn new(name: &'static str, requests_max: usize) -> Self {
         let requests_max = requests_max.min(Semaphore::MAX_PERMITS);
         let permits = Arc::new(Semaphore::new(requests_max));
-        let (logins, accounts) = (Arc::default(), Arc::default());
+        let (logins, accounts) = (Shares::new(requests_max), Shares::new(requests_max));
         Self { name, requests_max, permits, load: None, logins, accounts }
     }
 
-    /// The same limit, lower while the processors cannot keep up.
-    fn under(self, load: &Load) -> Self {
-        Self { load: Some(load.clone()), ..self }
+    /// The same limit, lower while the processors cannot keep up, each of which so many requests keep at work.
+    fn under(self, load: &Load, per_processor: usize) -> Self {
+        let at_work_max = per_processor * available_parallelism().map_or(1, NonZeroUsize::get);
+        let (logins, accounts) = (Shares::new(at_work_max), Shares::new(at_work_max));
+        Self { load: Some(load.clone()), logins, accounts, ..self }
     }
 
     fn allowed(&self) -> usize {
@@ -108,14 +62,14 @@ impl Limiter {
     /// next to nothing, and checking a login is the most expensive part of many requests.
     pub(crate) fn acquire_as(&self, login: u64) -> Result<Share<u64>, Failure> {
         self.logins
-            .take(&login, self.allowed())
+            .take(&login, self.allowed(), Instant::now())
             .ok_or(Failure::AccountOverloaded { limit: self.name })
     }
 
     /// A permit in the share of an account.
     pub(crate) fn acquire_for(&self, account: &AccountName) -> Result<AccountPermit, Failure> {
         self.accounts
-            .take(account, self.allowed())
+            .take(account, self.allowed(), Instant::now())
             .ok_or(Failure::AccountOverloaded { limit: self.name })
     }
 }
@@ -136,8 +90,10 @@ impl Limits {
         Self {
             cluster: Limiter::new("CLUSTER_REQUESTS_MAX", CLUSTER_REQUESTS_MAX),
             verdicts: Limiter::new("rest.requests_max, verdicts", verdicts_max),
-            reads: Limiter::new("rest.requests_max, reads", requests_max).under(load),
-            writes: Limiter::new("rest.requests_max, writes", requests_max).under(load),
+            reads: Limiter::new("rest.requests_max, reads", requests_max)
+                .under(load, READS_AT_WORK),
+            writes: Limiter::new("rest.requests_max, writes", requests_max)
+                .under(load, WRITES_AT_WORK),
             logins: Limiter::new("LOGIN_REQUESTS_MAX", LOGIN_REQUESTS_MAX),
         }
     }
@@ -159,7 +115,9 @@ impl Limits {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::limits::ACCOUNT_SHARE;
     use kedge_api::routes::by_operation;
+    use std::iter::from_fn;
 
     #[test]
     fn a_reached_limit_leaves_the_others() {
@@ -199,8 +157,18 @@ mod tests {
         assert!(matches!(limiter.acquire_as(1), Err(Failure::AccountOverloaded { .. })));
         let others = [limiter.acquire_as(2), limiter.acquire_as(2), limiter.acquire_as(3)];
         assert!(others.iter().all(Result::is_ok), "who has none yet gets in");
-        drop((flood, others));
-        assert!(limiter.logins.0.lock().1.is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn floods_of_reads_and_changes_get_less_and_those_of_verdicts_do_not() {
+        let limits = Limits::new(1 << 16, &Load::default());
+        let is_cut = |operation| {
+            let limiter = limits.of(by_operation(operation).unwrap()).unwrap();
+            let burst = || from_fn(|| limiter.acquire_as(1).ok()).collect::<Vec<_>>().len();
+            burst() > burst()
+        };
+        assert!(is_cut("list_images") && is_cut("add_image"));
+        assert!(!is_cut("get_image_policy_check_by_digest"));
     }
 
     #[test]
@@ -212,7 +180,6 @@ mod tests {
         assert!(matches!(limiter.acquire_for(&one), Err(Failure::AccountOverloaded { .. })));
         assert!(limiter.acquire_for(&two).is_ok());
         drop(permits);
-        assert!(limiter.accounts.0.lock().1.is_empty(), "idle accounts take no memory");
         assert!(limiter.acquire_for(&one).is_ok());
         assert!(Limiter::new("test", 0).acquire_for(&one).is_ok());
     }

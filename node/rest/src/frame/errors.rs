@@ -3,6 +3,7 @@
 //! too old from one that says no by exactly this.
 
 use crate::frame::context::{self, Context};
+use crate::frame::refusals::OverLimit;
 use crate::harbor::while_busy;
 use crate::limits::RETRY_AFTER_S;
 use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
@@ -82,6 +83,12 @@ fn problem(document: ProblemDocument) -> Response {
     response
 }
 
+fn over_limit(document: ProblemDocument) -> Response {
+    let mut response = with_retry(problem(document), Some(RETRY_AFTER_S));
+    response.extensions_mut().insert(OverLimit);
+    response
+}
+
 fn titled(code: u16, detail: impl Into<String>) -> ProblemDocument {
     let title = status(code).canonical_reason().unwrap_or("Error");
     let mut document = ProblemDocument::new(code, title, detail);
@@ -154,13 +161,13 @@ impl IntoResponse for Failure {
             Self::Overloaded { limit } => {
                 let text = format!("too many requests are being worked on ({limit})");
                 let document = titled(503, text).with_code("overloaded");
-                with_retry(problem(document), Some(RETRY_AFTER_S))
+                over_limit(document)
             }
             Self::AccountOverloaded { limit } => {
                 let text =
                     format!("too many requests of this account are being worked on ({limit})");
                 let document = titled(429, text).with_code("account_overloaded");
-                with_retry(problem(document), Some(RETRY_AFTER_S))
+                over_limit(document)
             }
             Self::Timeout => with_retry(
                 problem(titled(503, "the request took too long").with_code("timeout")),

@@ -18,7 +18,7 @@ use base64::engine::general_purpose::STANDARD;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use kedge_api::kedge::sessions::CSRF_HEADER;
-use kedge_api::routes::{Access, Body, Method, Route, Timeout};
+use kedge_api::routes::{Access, Body, ConcurrencyLimit, Method, Route, Timeout};
 use kedge_app::audit::on_behalf_of;
 use kedge_app::error::AppError;
 use kedge_app::identity::{Identity, Need};
@@ -118,7 +118,7 @@ async fn answer(endpoint: &Endpoint, request: Request) -> Result<Response, Failu
     // Before the credentials are looked at: checking them is the most expensive part.
     let limiter = endpoint.limiter.as_ref();
     let _permit = limiter.map(Limiter::acquire).transpose()?;
-    let _share = match endpoint.route.access {
+    let share = match endpoint.route.access {
         Access::Open => None,
         Access::AnyUser
         | Access::InAccount(_)
@@ -139,6 +139,11 @@ async fn answer(endpoint: &Endpoint, request: Request) -> Result<Response, Failu
     }
     let admitted = timeout_at(deadline, admit(endpoint, request)).await;
     let (request, _permit, repeated) = admitted.map_err(|_| Failure::Timeout)??;
+    // Only now: reads that wait together are confirmed together.
+    let _turn = match &share {
+        Some(share) if route.limit == ConcurrencyLimit::Reads => share.turn().await,
+        Some(_) | None => None,
+    };
     match repeated {
         None => in_time(deadline, origin, endpoint.handle(request).map(Ok)).await,
         Some((caller, key)) => {

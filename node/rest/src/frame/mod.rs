@@ -15,7 +15,9 @@ pub(crate) mod metrics;
 pub(crate) mod mistakes;
 pub(crate) mod observe;
 pub(crate) mod proxy;
+mod refusals;
 pub(crate) mod repeat;
+mod shares;
 pub(crate) mod stale;
 pub(crate) mod table;
 
@@ -24,12 +26,15 @@ use crate::frame::concurrency::Limits;
 use crate::frame::load::Load;
 use crate::frame::metrics::Metrics;
 use crate::frame::proxy::Proxies;
+use crate::frame::refusals::Refusals;
 use axum::http::header::{AUTHORIZATION, COOKIE};
 use axum::http::{HeaderMap, HeaderValue};
 use kedge_app::App;
 use std::hash::{BuildHasher as _, RandomState};
 use std::ops::Deref;
 use std::sync::Arc;
+use tokio::runtime::Handle;
+use tokio::time::Instant;
 
 /// What every handler holds. Cloned several times for each request.
 #[derive(Clone)]
@@ -44,6 +49,7 @@ pub(crate) struct Parts {
     /// Names logins for the limits; another one in each process.
     logins: RandomState,
     pub(crate) proxies: Proxies,
+    refusals: Refusals,
 }
 
 impl Server {
@@ -53,7 +59,8 @@ impl Server {
         let limits = Limits::new(options.requests_max, &load);
         let proxies = Proxies::new(&options.trusted_proxies);
         let logins = RandomState::new();
-        Self(Arc::new(Parts { app, metrics, options, limits, logins, proxies }))
+        let refusals = Refusals::new(Handle::current().metrics().num_workers(), Instant::now());
+        Self(Arc::new(Parts { app, metrics, options, limits, logins, proxies, refusals }))
     }
 
     /// A number for what a request shows to be let in, or for where it comes from.

@@ -4,6 +4,7 @@
 use crate::Interface;
 use crate::frame::context::{Context, is_request_id, new_request_id};
 use crate::frame::errors::Failure;
+use crate::frame::refusals::OverLimit;
 use axum::extract::Request;
 use axum::http::header::{
     CACHE_CONTROL, CONTENT_LENGTH, CONTENT_SECURITY_POLICY, REFERRER_POLICY,
@@ -15,6 +16,7 @@ use futures::FutureExt as _;
 use kedge_app::admission::WEBHOOK_KEY_PREFIX;
 use std::borrow::Cow;
 use std::panic::AssertUnwindSafe;
+use std::time::Duration;
 use tokio::time::Instant;
 use tower::Service as _;
 use tracing::Instrument as _;
@@ -81,7 +83,14 @@ pub(crate) async fn observe(interface: Interface, request: Request) -> Response 
     let (status, elapsed) = (response.status().as_u16(), begun.elapsed());
     server.metrics.answered(route, method, status, elapsed);
     let duration_ms = u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX);
-    span.in_scope(|| tracing::info!(route, status, duration_ms, "request answered"));
+    let is_refusal = response.extensions().get::<OverLimit>().is_some();
+    if !is_refusal || server.refusals.may_log(begun + elapsed) {
+        span.in_scope(|| tracing::info!(route, status, duration_ms, "request answered"));
+    }
+    let delay = if is_refusal { server.refusals.delay(begun + elapsed) } else { Duration::ZERO };
+    if !delay.is_zero() {
+        tokio::time::sleep(delay).await;
+    }
     add_headers(&mut response, request_id);
     if source.is_secure {
         // A year: browsers ask over plain HTTP never again.

@@ -1,0 +1,202 @@
+//! The part of a concurrency limit that one login or one account may have.
+//!
+//! Half of a limit is room for a burst: hundreds of requests, where a few keep the processors at work. So that
+//! nobody else waits behind them, they can take turns. A flood would keep that line full for good, so whoever
+//! is refused has only those few, until they have paused as `Retry-After` says
+//! (`docs/decisions/024-overload.md`).
+
+use crate::limits::{ACCOUNT_SHARE, FLOOD_TIME_MAX, FLOODS_MAX, RETRY_AFTER_S, TURN_WAIT_MAX};
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::hash::Hash;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::{Instant, timeout};
+
+/// The requests of all, and of each.
+#[derive(Debug)]
+pub(crate) struct Shares<K> {
+    /// Requests of one owner that have their turn at a time, and all that one has who floods.
+    at_work_max: usize,
+    counts: Mutex<Counts<K>>,
+}
+
+#[derive(Debug)]
+struct Counts<K> {
+    all: usize,
+    /// Those without a request have no entry, so there are never more entries than requests.
+    each: HashMap<K, Own>,
+    floods: HashMap<K, Flood>,
+}
+
+/// The requests of one owner.
+#[derive(Debug)]
+struct Own {
+    count: usize,
+    turns: Arc<Semaphore>,
+}
+
+/// Refusals of one owner, with no pause between them.
+#[derive(Debug, Clone, Copy)]
+struct Flood {
+    first: Instant,
+    last: Instant,
+}
+
+impl Flood {
+    fn goes_on(self, now: Instant) -> bool {
+        now - self.last < Duration::from_secs(RETRY_AFTER_S.into())
+            && now - self.first < FLOOD_TIME_MAX
+    }
+}
+
+/// A request that counts against a share until this is dropped.
+#[derive(Debug)]
+pub(crate) struct Share<K: Eq + Hash> {
+    shares: Arc<Shares<K>>,
+    owner: K,
+    turns: Arc<Semaphore>,
+}
+
+impl<K: Eq + Hash> Share<K> {
+    /// Waits until only a few earlier requests of its owner are at work. `None` after [`TURN_WAIT_MAX`]: it
+    /// goes on beside them.
+    pub(crate) async fn turn(&self) -> Option<SemaphorePermit<'_>> {
+        timeout(TURN_WAIT_MAX, self.turns.acquire()).await.ok()?.ok()
+    }
+}
+
+impl<K: Eq + Hash + Clone> Shares<K> {
+    pub(crate) fn new(at_work_max: usize) -> Arc<Self> {
+        let counts = Counts { all: 0, each: HashMap::new(), floods: HashMap::new() };
+        Arc::new(Self { at_work_max, counts: Mutex::new(counts) })
+    }
+
+    /// One more of `owner`, of `allowed` in all. Who has none yet gets in: others have taken the rest.
+    pub(crate) fn take(
+        self: &Arc<Self>,
+        owner: &K,
+        allowed: usize,
+        now: Instant,
+    ) -> Option<Share<K>> {
+        let mut counts = self.counts.lock();
+        let flood = counts.floods.get(owner).copied().filter(|flood| flood.goes_on(now));
+        let share = allowed / ACCOUNT_SHARE;
+        let own_max = if flood.is_some() { share.min(self.at_work_max) } else { share };
+        let own = counts.each.get(owner).map_or(0, |own| own.count);
+        if own > 0 && (own >= own_max || counts.all >= allowed) {
+            if own >= self.at_work_max {
+                let first = flood.map_or(now, |flood| flood.first);
+                counts.note(owner, Flood { first, last: now });
+            }
+            return None;
+        }
+        counts.all += 1;
+        let first = || Own { count: 0, turns: Arc::new(Semaphore::new(self.at_work_max)) };
+        let own = counts.each.entry(owner.clone()).or_insert_with(first);
+        own.count += 1;
+        Some(Share {
+            shares: Arc::clone(self),
+            owner: owner.clone(),
+            turns: Arc::clone(&own.turns),
+        })
+    }
+}
+
+impl<K: Eq + Hash + Clone> Counts<K> {
+    fn note(&mut self, owner: &K, flood: Flood) {
+        if let Some(known) = self.floods.get_mut(owner) {
+            *known = flood;
+            return;
+        }
+        self.floods.retain(|_, other| other.goes_on(flood.last));
+        if self.floods.len() < FLOODS_MAX {
+            self.floods.insert(owner.clone(), flood);
+        }
+    }
+}
+
+impl<K: Eq + Hash> Drop for Share<K> {
+    fn drop(&mut self) {
+        let mut counts = self.shares.counts.lock();
+        counts.all -= 1;
+        if let Some(own) = counts.each.get_mut(&self.owner) {
+            own.count -= 1;
+            if own.count == 0 {
+                counts.each.remove(&self.owner);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures::FutureExt as _;
+
+    const SHARE: usize = 10;
+    const SMALL: usize = 2;
+    const PAUSE: Duration = Duration::from_secs(RETRY_AFTER_S as u64);
+
+    /// How many requests the owner gets in at once. The next one is refused, and then all end.
+    fn burst(shares: &Arc<Shares<usize>>, owner: usize, now: Instant) -> usize {
+        let taken = std::iter::from_fn(|| shares.take(&owner, SHARE * ACCOUNT_SHARE, now));
+        taken.collect::<Vec<_>>().len()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn requests_wait_for_those_of_their_owner_alone_and_not_for_ever() {
+        let (shares, now) = (Shares::new(SMALL), Instant::now());
+        let [one, two, three, four, other] =
+            [1, 1, 1, 1, 2].map(|owner| shares.take(&owner, SHARE * ACCOUNT_SHARE, now).unwrap());
+        let (first, _second) = (one.turn().await.unwrap(), two.turn().await.unwrap());
+        let mut waiting = Box::pin(three.turn());
+        assert!(waiting.as_mut().now_or_never().is_none());
+        assert!(other.turn().await.is_some());
+        drop(first);
+        let _third = waiting.await.unwrap();
+        assert!(four.turn().await.is_none());
+    }
+
+    #[test]
+    fn who_does_not_pause_after_a_refusal_has_a_small_share() {
+        let (shares, now) = (Shares::new(SMALL), Instant::now());
+        assert_eq!(burst(&shares, 1, now), SHARE);
+        assert_eq!(burst(&shares, 1, now + PAUSE / 2), SMALL);
+        assert_eq!(burst(&shares, 2, now + PAUSE / 2), SHARE, "others have all of theirs");
+        assert_eq!(burst(&shares, 1, now + PAUSE), SMALL, "the last refusal counts");
+        assert_eq!(burst(&shares, 1, now + PAUSE * 2), SHARE);
+        assert!(shares.counts.lock().each.is_empty(), "who has no request takes no memory");
+    }
+
+    #[test]
+    fn the_small_share_ends_even_if_it_causes_refusals_itself() {
+        let (shares, first) = (Shares::new(SMALL), Instant::now());
+        assert_eq!(burst(&shares, 1, first), SHARE);
+        let times = (1..1_000).map(|step| PAUSE / 2 * step);
+        let mut whole = times.filter(|after| burst(&shares, 1, first + *after) == SHARE);
+        assert_eq!(whole.next(), Some(FLOOD_TIME_MAX));
+    }
+
+    #[test]
+    fn who_is_refused_because_of_others_does_not_flood() {
+        let (shares, now) = (Shares::new(SMALL), Instant::now());
+        let allowed = SHARE * ACCOUNT_SHARE;
+        let others: Vec<_> = (1..=allowed).map(|other| shares.take(&other, allowed, now)).collect();
+        assert_eq!(burst(&shares, 0, now), 1, "who has none yet gets in");
+        drop(others);
+        assert_eq!(burst(&shares, 0, now), SHARE);
+    }
+
+    #[test]
+    fn made_up_logins_do_not_fill_the_memory() {
+        let (shares, now) = (Shares::new(SMALL), Instant::now());
+        for owner in 0..2 * FLOODS_MAX {
+            burst(&shares, owner, now);
+        }
+        assert_eq!(shares.counts.lock().floods.len(), FLOODS_MAX);
+        burst(&shares, usize::MAX, now + PAUSE);
+        assert_eq!(shares.counts.lock().floods.len(), 1);
+    }
+}
