@@ -288,11 +288,11 @@ impl App {
                 counts.push((kind, state, fits.count() as u64));
             }
         }
-        let feeds = self.handle().read(query::feed::state)?;
+        let feeds = self.handle().read(query::feed::reports)?;
         Ok(Statistics {
             jobs: counts,
             images: self.handle().read(query::image::counts)?,
-            feeds: feeds.drivers.into_iter().map(|row| (row.name, row.last_success)).collect(),
+            feeds: feeds.into_iter().map(|row| (row.name, row.last_success)).collect(),
             blob_bytes: self.handle().blobs().total_bytes(),
         })
     }

@@ -49,11 +49,12 @@ async fn the_age_of_the_feeds_is_told_after_a_restart() {
     let mut node = TestNode::start().await;
     node.sync_feeds().await;
     node.restart().await;
-    let line = "kedge_feed_last_success_timestamp_seconds{feed=\"debian\"}";
+    let lines = ["kedge_feed_last_success_timestamp_seconds", "kedge_feed_age_seconds"]
+        .map(|name| format!("{name}{{feed=\"debian\"}}"));
     node.admin
         .until_answer(
             |admin| async move { admin.get("/metrics").await },
-            |answer| answer.text.contains(line),
+            |answer| lines.iter().all(|line| answer.text.contains(line)),
         )
         .await;
 }
