@@ -36,6 +36,9 @@ kedgectl image add example.com/kedge:1 --from "oci-archive:$(echo "$layers"/kedg
 kedgectl image check example.com/kedge:1 --detail
 echo "ok: from the file to the first verdict in $((SECONDS - started)) s"
 
+# What an older bundle left in the folder, or anybody added to the tar, is in no list and is not installed.
+echo old >"$layers/kedge/kedge-0.0.1-linux-$(uname -m).tar.gz"
+install -D /bin/false "$layers/kedge/bin/kedge"
 "$layers/kedge/install" | grep "before: kedge"
 kedgectl vuln show CVE-2026-990001 >/dev/null
 echo "ok: the same file upgrades"

@@ -188,7 +188,10 @@ echo "ok: bundle: made from feeds and release in $(since "$started"):" \
   "$(stat --format %s "$work/kedge.tar" | numfmt --to si)B, of which data $(numfmt --to si "$data_bytes")B"
 boot bundle "$work/kedge.tar" "$work/ours.pub"
 started=$(now)
-inside sh -ec 'cd /srv; tar -xf kedge.tar; kedge/install --key ours.pub' | tee "$work/install.log"
+inside sh -ec 'cd /srv; tar -xf kedge.tar
+  openssl pkeyutl -verify -pubin -inkey ours.pub -rawin -in kedge/SHA256SUMS -sigfile kedge/SHA256SUMS.sig
+  (cd kedge && sha256sum --quiet --check SHA256SUMS)
+  kedge/install --key ours.pub' | tee "$work/install.log"
 grep -q '^data *imported' "$work/install.log" || die "the data was not imported"
 echo "ok: bundle: from the file to a node with data in $(since "$started")"
 log_in
