@@ -3,6 +3,7 @@
 # fails leaves its earlier result, what it has so far goes to RESULT.failed, and the next part begins.
 #
 #   builds       what the 100th build of one application adds on disk, on a node of its own    results/estate.md
+#   upgrade      with EARLIER: care with that program, then a rolling upgrade to this one       results/estate-upgrade.md
 #   console      time and bytes of each page, when 10,000 images are in                        results/console.md
 #   preview      the preview of one changed rule, when 20,000 are in                           results/preview.md
 #   postgres     the same rows in PostgreSQL, to ask beside the node
@@ -16,6 +17,8 @@
 #        WITHOUT="a b"        leave these parts out
 #        KEEP=DIR             work there and keep it. Images that it has are not loaded again, and console and
 #                             preview measure with all of them; more IMAGES go on where the load ended
+#        EARLIER=FILE         the kedge of an earlier release, which has loaded the kept folder. The parts after
+#                             upgrade convert the folder, so it serves once
 #        SECONDS_MAX=600      begin no batch of images after this time of loading, and measure with those that are there
 #        ROUNDS=200           times that each question is asked
 # needs: curl, jq, python3; cargo without the binaries; postgres, initdb, pg_ctl and psql on the PATH or in
@@ -169,6 +172,14 @@ measure_care() {
   estate care "$data" "$work/care"
   rm -rf "$work"/care/data*
 }
+measure_upgrade() {
+  local newer=$KEDGE
+  rm -rf "$work/care" && mkdir "$work/care"
+  heading "Rolling upgrade with $(loaded) images"
+  echo "The steps before the upgrade are those of the earlier program."
+  KEDGE=$EARLIER estate upgrade "$data" "$work/care" "$newer"
+  rm -rf "$work"/care/data*
+}
 
 # load_until COUNT: only the time of batches counts, so what is measured between them is in no rate.
 load_until() {
@@ -205,6 +216,8 @@ until grep -qs '^ready$' "$work/registry.log"; do
   sleep 0.1
 done
 part builds "$work/pieces/builds"
+# Before this program opens the folder: a single node finalizes an upgrade by itself.
+[ -z "${EARLIER:-}" ] || part upgrade "$results/estate-upgrade.md"
 
 start
 estate prepare "$node_url" "$port"

@@ -1,4 +1,4 @@
-"""Care of a large estate, for estate.py: backup, restore, new nodes and restarts, and what others notice.
+"""Care of a large estate, for estate.py: backup, restore, new nodes and a rolling upgrade, and what others notice.
 
 The cluster grows from the restored copy, so the folder that was loaded stays that of a single node.
 """
@@ -151,25 +151,35 @@ class Care:
             wait_until("the index is whole", Client(node.url).is_whole)
         self.serving.append(node)
 
-    def restart(self) -> None:
+    def restart(self, newer: str | None) -> None:
         def leads(node: Node) -> bool:
             status = Client(node.url).get("/kedge/v1/cluster/status")
             return bool(status["leader"] == status["node"])
 
-        with self.step("three nodes restarted one by one, the leader last, each until its index is whole"):
+        what = "upgraded" if newer else "restarted"
+        with self.step(f"three nodes {what} one by one, the leader last, each until its index is whole"):
             for node in sorted(self.serving, key=leads):
                 node.stop()
-                node.launch("up")
+                node.launch("up", program=newer)
                 self.wait_caught_up(node, len(self.serving))
                 wait_until("the index is whole", Client(node.url).is_whole)
 
+    def finalize(self) -> None:
+        url = self.serving[0].url
+        status = Client(url).get("/kedge/v1/cluster/status")
+        with self.step(f"finalized, from cluster version {status['level']} to {status['level_available']}"):
+            self.run(kedgectl(url, "cluster", "finalize"))
+            for node in self.serving:
+                self.wait_caught_up(node, len(self.serving))
 
-def care(data: pathlib.Path, folder: pathlib.Path) -> None:
+
+def care(data: pathlib.Path, folder: pathlib.Path, newer: str | None = None) -> None:
+    """With the program in KEDGE; at the end, the nodes are upgraded to a newer one, or else restarted."""
     own, file = Care(), folder / "backup.kedge"
     loaded = Node(data, folder / "loaded.log")
     copies = [Node(folder / f"data{number}", folder / f"node{number}.log") for number in (1, 2, 3)]
     own.nodes = [loaded, *copies]
-    print("All nodes share this machine's cores and disk, and run the same program. Memory is the peak of the largest")
+    print("All nodes share this machine's cores and disk. Memory is the peak of the largest")
     print(f"process. The others are one client that rests {PAUSE_S * 1000:.0f} ms between requests: an image by its tag, pages of")
     print("images, and a write. When a node refuses, it asks the next; that time counts, and after")
     print(f"{PATIENCE_S} s the request has failed.\n")
@@ -181,4 +191,6 @@ def care(data: pathlib.Path, folder: pathlib.Path) -> None:
         own.restore(copies[0], file)
         for node in copies[1:]:
             own.join(node)
-        own.restart()
+        own.restart(newer)
+        if newer:
+            own.finalize()

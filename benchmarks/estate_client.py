@@ -146,10 +146,10 @@ class Node:
         self.url = f"http://{self.listen}"
         self.process: subprocess.Popen[bytes] | None = None
 
-    def launch(self, *command: str) -> None:
+    def launch(self, *command: str, program: str | None = None) -> None:
         places = ["--data-dir", str(self.data), "--listen", self.listen, "--peer-listen", self.peer]
         with self.log.open("ab") as log:
-            call = [os.environ["KEDGE"], *command, *places]
+            call = [program or os.environ["KEDGE"], *command, *places]
             self.process = subprocess.Popen(call, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
     def wait_ready(self) -> None:
