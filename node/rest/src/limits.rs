@@ -30,17 +30,19 @@ pub const LOAD_LATE_MAX: Duration = Duration::from_millis(100);
 /// The users of one account may have this part of a concurrency limit, so that one tenant with slow
 /// requests leaves room for others.
 pub const ACCOUNT_SHARE: usize = 2;
-/// Reads that keep one processor at work. Further ones of the same login wait for their turn, and who goes
-/// on asking after a refusal has no further ones.
+/// Reads that keep one processor at work. Further ones of the same login wait for their turn, and a login
+/// that floods has no further ones.
 pub const READS_AT_WORK: usize = 4;
 /// Changes that do. They take no turns: the more of them share a write to the disk, the cheaper each is.
 pub const WRITES_AT_WORK: usize = 16;
 /// How long a read waits for its turn: those before it may be slow without using a processor.
 pub const TURN_WAIT_MAX: Duration = Duration::from_secs(2);
+/// Refusals of one login in a second that are a flood: more than a pool of clients gets that waits as it is told.
+pub const FLOOD_REFUSALS: usize = 512;
 /// After this time whoever floods has the usual share again, for a try: the small one may be all that causes
 /// their refusals by now.
 pub const FLOOD_TIME_MAX: Duration = Duration::from_secs(60);
-/// Floods that are remembered for one limit. Further ones have the usual share.
+/// Logins whose refusals are counted, for one limit. Further ones have the usual share.
 pub const FLOODS_MAX: usize = 256;
 /// Lines a second in the log for requests over a concurrency limit: a flood must not fill the disk. The metrics
 /// count all.

@@ -45,8 +45,8 @@ impl Limiter {
     /// The same limit, lower while the processors cannot keep up, each of which so many requests keep at work.
     fn under(self, load: &Load, per_processor: usize) -> Self {
         let at_work_max = per_processor * available_parallelism().map_or(1, NonZeroUsize::get);
-        let (logins, accounts) = (Shares::new(at_work_max), Shares::new(at_work_max));
-        Self { load: Some(load.clone()), logins, accounts, ..self }
+        // Of logins alone: one script that runs wild must not cut the share of its whole account.
+        Self { load: Some(load.clone()), logins: Shares::new(at_work_max), ..self }
     }
 
     fn allowed(&self) -> usize {
@@ -115,7 +115,7 @@ impl Limits {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::limits::ACCOUNT_SHARE;
+    use crate::limits::{ACCOUNT_SHARE, FLOOD_REFUSALS};
     use kedge_api::routes::by_operation;
     use std::iter::from_fn;
 
@@ -164,8 +164,13 @@ mod tests {
         let limits = Limits::new(1 << 16, &Load::default());
         let is_cut = |operation| {
             let limiter = limits.of(by_operation(operation).unwrap()).unwrap();
-            let burst = || from_fn(|| limiter.acquire_as(1).ok()).collect::<Vec<_>>().len();
-            burst() > burst()
+            let burst = || {
+                let taken: Vec<_> = from_fn(|| limiter.acquire_as(1).ok()).collect();
+                assert!((0..FLOOD_REFUSALS).all(|_| limiter.acquire_as(1).is_err()));
+                taken.len()
+            };
+            let first = burst();
+            burst() < first
         };
         assert!(is_cut("list_images") && is_cut("add_image"));
         assert!(!is_cut("get_image_policy_check_by_digest"));

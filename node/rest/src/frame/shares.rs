@@ -2,10 +2,12 @@
 //!
 //! Half of a limit is room for a burst: hundreds of requests, where a few keep the processors at work. So that
 //! nobody else waits behind them, they can take turns. A flood would keep that line full for good, so whoever
-//! is refused has only those few, until they have paused as `Retry-After` says
+//! is refused hundreds of times a second has only those few, until that has ended for a second
 //! (`docs/decisions/024-overload.md`).
 
-use crate::limits::{ACCOUNT_SHARE, FLOOD_TIME_MAX, FLOODS_MAX, RETRY_AFTER_S, TURN_WAIT_MAX};
+use crate::limits::{
+    ACCOUNT_SHARE, FLOOD_REFUSALS, FLOOD_TIME_MAX, FLOODS_MAX, RETRY_AFTER_S, TURN_WAIT_MAX,
+};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -13,6 +15,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout};
+
+/// What a refusal asks for.
+const PAUSE: Duration = Duration::from_secs(RETRY_AFTER_S as u64);
 
 /// The requests of all, and of each.
 #[derive(Debug)]
@@ -27,7 +32,7 @@ struct Counts<K> {
     all: usize,
     /// Those without a request have no entry, so there are never more entries than requests.
     each: HashMap<K, Own>,
-    floods: HashMap<K, Flood>,
+    refused: HashMap<K, Refused>,
 }
 
 /// The requests of one owner.
@@ -37,17 +42,30 @@ struct Own {
     turns: Arc<Semaphore>,
 }
 
-/// Refusals of one owner, with no pause between them.
+/// The refusals of one owner.
 #[derive(Debug, Clone, Copy)]
-struct Flood {
-    first: Instant,
-    last: Instant,
+struct Refused {
+    /// When the second that is counted began.
+    begun: Instant,
+    count: usize,
+    /// When there were too many in a second, for the first and the last time.
+    flood: Option<(Instant, Instant)>,
 }
 
-impl Flood {
-    fn goes_on(self, now: Instant) -> bool {
-        now - self.last < Duration::from_secs(RETRY_AFTER_S.into())
-            && now - self.first < FLOOD_TIME_MAX
+impl Refused {
+    fn flood_began(self, now: Instant) -> Option<Instant> {
+        let (first, last) = self.flood?;
+        (now - last < PAUSE && now - first < FLOOD_TIME_MAX).then_some(first)
+    }
+
+    fn add_one(&mut self, now: Instant) {
+        if now - self.begun >= PAUSE {
+            (self.begun, self.count) = (now, 0);
+        }
+        self.count += 1;
+        if self.count >= FLOOD_REFUSALS {
+            self.flood = Some((self.flood_began(now).unwrap_or(now), now));
+        }
     }
 }
 
@@ -69,7 +87,7 @@ impl<K: Eq + Hash> Share<K> {
 
 impl<K: Eq + Hash + Clone> Shares<K> {
     pub(crate) fn new(at_work_max: usize) -> Arc<Self> {
-        let counts = Counts { all: 0, each: HashMap::new(), floods: HashMap::new() };
+        let counts = Counts { all: 0, each: HashMap::new(), refused: HashMap::new() };
         Arc::new(Self { at_work_max, counts: Mutex::new(counts) })
     }
 
@@ -81,14 +99,13 @@ impl<K: Eq + Hash + Clone> Shares<K> {
         now: Instant,
     ) -> Option<Share<K>> {
         let mut counts = self.counts.lock();
-        let flood = counts.floods.get(owner).copied().filter(|flood| flood.goes_on(now));
+        let flood = counts.refused.get(owner).and_then(|refused| refused.flood_began(now));
         let share = allowed / ACCOUNT_SHARE;
         let own_max = if flood.is_some() { share.min(self.at_work_max) } else { share };
         let own = counts.each.get(owner).map_or(0, |own| own.count);
         if own > 0 && (own >= own_max || counts.all >= allowed) {
             if own >= self.at_work_max {
-                let first = flood.map_or(now, |flood| flood.first);
-                counts.note(owner, Flood { first, last: now });
+                counts.note_refusal(owner, now);
             }
             return None;
         }
@@ -105,14 +122,13 @@ impl<K: Eq + Hash + Clone> Shares<K> {
 }
 
 impl<K: Eq + Hash + Clone> Counts<K> {
-    fn note(&mut self, owner: &K, flood: Flood) {
-        if let Some(known) = self.floods.get_mut(owner) {
-            *known = flood;
-            return;
+    fn note_refusal(&mut self, owner: &K, now: Instant) {
+        if let Some(known) = self.refused.get_mut(owner) {
+            return known.add_one(now);
         }
-        self.floods.retain(|_, other| other.goes_on(flood.last));
-        if self.floods.len() < FLOODS_MAX {
-            self.floods.insert(owner.clone(), flood);
+        self.refused.retain(|_, other| now - other.begun < 2 * PAUSE);
+        if self.refused.len() < FLOODS_MAX {
+            self.refused.insert(owner.clone(), Refused { begun: now, count: 1, flood: None });
         }
     }
 }
@@ -137,12 +153,13 @@ mod tests {
 
     const SHARE: usize = 10;
     const SMALL: usize = 2;
-    const PAUSE: Duration = Duration::from_secs(RETRY_AFTER_S as u64);
 
-    /// How many requests the owner gets in at once. The next one is refused, and then all end.
-    fn burst(shares: &Arc<Shares<usize>>, owner: usize, now: Instant) -> usize {
-        let taken = std::iter::from_fn(|| shares.take(&owner, SHARE * ACCOUNT_SHARE, now));
-        taken.collect::<Vec<_>>().len()
+    /// How many requests the owner gets in at once. So many more are refused, and then all end.
+    fn burst(shares: &Arc<Shares<usize>>, owner: usize, refused: usize, now: Instant) -> usize {
+        let take = || shares.take(&owner, SHARE * ACCOUNT_SHARE, now);
+        let taken: Vec<_> = std::iter::from_fn(take).collect();
+        assert!((1..refused).all(|_| take().is_none()));
+        taken.len()
     }
 
     #[tokio::test(start_paused = true)]
@@ -160,23 +177,32 @@ mod tests {
     }
 
     #[test]
-    fn who_does_not_pause_after_a_refusal_has_a_small_share() {
+    fn who_floods_has_a_small_share_until_they_pause() {
         let (shares, now) = (Shares::new(SMALL), Instant::now());
-        assert_eq!(burst(&shares, 1, now), SHARE);
-        assert_eq!(burst(&shares, 1, now + PAUSE / 2), SMALL);
-        assert_eq!(burst(&shares, 2, now + PAUSE / 2), SHARE, "others have all of theirs");
-        assert_eq!(burst(&shares, 1, now + PAUSE), SMALL, "the last refusal counts");
-        assert_eq!(burst(&shares, 1, now + PAUSE * 2), SHARE);
+        assert_eq!(burst(&shares, 1, FLOOD_REFUSALS, now), SHARE);
+        assert_eq!(burst(&shares, 2, 1, now), SHARE, "others have all of theirs");
+        assert_eq!(burst(&shares, 1, 1, now + PAUSE / 2), SMALL);
+        assert_eq!(burst(&shares, 1, FLOOD_REFUSALS, now + PAUSE), SMALL, "the last one counts");
+        assert_eq!(burst(&shares, 1, 1, now + PAUSE * 2), SHARE);
         assert!(shares.counts.lock().each.is_empty(), "who has no request takes no memory");
+    }
+
+    #[test]
+    fn clients_that_wait_as_they_are_told_are_no_flood() {
+        let (shares, first) = (Shares::new(SMALL), Instant::now());
+        // Half of them at a time, and each comes back after a second.
+        for step in 0..10 {
+            assert_eq!(burst(&shares, 1, FLOOD_REFUSALS / 2 - 1, first + PAUSE / 2 * step), SHARE);
+        }
     }
 
     #[test]
     fn the_small_share_ends_even_if_it_causes_refusals_itself() {
         let (shares, first) = (Shares::new(SMALL), Instant::now());
-        assert_eq!(burst(&shares, 1, first), SHARE);
-        let times = (1..1_000).map(|step| PAUSE / 2 * step);
-        let mut whole = times.filter(|after| burst(&shares, 1, first + *after) == SHARE);
-        assert_eq!(whole.next(), Some(FLOOD_TIME_MAX));
+        assert_eq!(burst(&shares, 1, FLOOD_REFUSALS, first), SHARE);
+        let is_whole =
+            |after: &Duration| burst(&shares, 1, FLOOD_REFUSALS, first + *after) == SHARE;
+        assert_eq!((1..200).map(|step| PAUSE / 2 * step).find(is_whole), Some(FLOOD_TIME_MAX));
     }
 
     #[test]
@@ -184,19 +210,19 @@ mod tests {
         let (shares, now) = (Shares::new(SMALL), Instant::now());
         let allowed = SHARE * ACCOUNT_SHARE;
         let others: Vec<_> = (1..=allowed).map(|other| shares.take(&other, allowed, now)).collect();
-        assert_eq!(burst(&shares, 0, now), 1, "who has none yet gets in");
+        assert_eq!(burst(&shares, 0, FLOOD_REFUSALS, now), 1, "who has none yet gets in");
         drop(others);
-        assert_eq!(burst(&shares, 0, now), SHARE);
+        assert_eq!(burst(&shares, 0, 1, now), SHARE);
     }
 
     #[test]
     fn made_up_logins_do_not_fill_the_memory() {
         let (shares, now) = (Shares::new(SMALL), Instant::now());
         for owner in 0..2 * FLOODS_MAX {
-            burst(&shares, owner, now);
+            burst(&shares, owner, 1, now);
         }
-        assert_eq!(shares.counts.lock().floods.len(), FLOODS_MAX);
-        burst(&shares, usize::MAX, now + PAUSE);
-        assert_eq!(shares.counts.lock().floods.len(), 1);
+        assert_eq!(shares.counts.lock().refused.len(), FLOODS_MAX);
+        burst(&shares, usize::MAX, 1, now + 2 * PAUSE);
+        assert_eq!(shares.counts.lock().refused.len(), 1);
     }
 }

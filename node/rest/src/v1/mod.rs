@@ -13,7 +13,7 @@ use crate::limits::{POLICY_BODY_BYTES_MAX, REQUEST_TIMEOUT, TRANSLATED_BYTES_MAX
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::extract::Request;
-use axum::http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, COOKIE};
+use axum::http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, RETRY_AFTER};
 use axum::http::{Extensions, HeaderMap, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{any, get};
@@ -67,7 +67,10 @@ async fn translate(inner: Router, request: Request) -> Result<Response, Failure>
         }
         return Ok(Response::from_parts(parts, Body::from(bytes)));
     };
-    let more = more(&inner, login, row, &answer).await;
+    let more = match more(&inner, login, row, &answer).await {
+        Ok(more) => more,
+        Err(busy) => return Ok(busy),
+    };
     let reshape = move || serde_json::to_vec(&row.answer.reshape(answer, more, began.elapsed()));
     let bytes = spawn_blocking(reshape).await.map_err(|_| Failure::Panicked)?;
     Ok(Response::from_parts(parts, Body::from(bytes.map_err(|_| Failure::Panicked)?)))
@@ -119,25 +122,34 @@ fn login(headers: &HeaderMap) -> HeaderMap {
     kept.map(|(name, value)| (name.clone(), value.clone())).collect()
 }
 
-/// What version 1 tells in an answer and version 2 in another one.
-async fn more(inner: &Router, login: HeaderMap, row: &Row, answer: &Value) -> Value {
+/// What version 1 tells in an answer and version 2 in another one; or that the caller should ask again.
+async fn more(
+    inner: &Router,
+    login: HeaderMap,
+    row: &Row,
+    answer: &Value,
+) -> Result<Value, Response> {
     let path = if let Answer::Check = row.answer {
         format!("/v2/images/{}", answer["image_digest"].as_str().unwrap_or_default())
     } else if let Answer::Synced = row.answer {
         "/v2/system/feeds".to_owned()
     } else {
-        return Value::Null;
+        return Ok(Value::Null);
     };
     let mut request = Request::new(Body::empty());
     *request.method_mut() = Method::GET;
     *request.headers_mut() = login;
-    let Ok(uri) = path.parse() else { return Value::Null };
+    let Ok(uri) = path.parse() else { return Ok(Value::Null) };
     *request.uri_mut() = uri;
     let response = ask(inner, request).await;
+    // A check can be repeated, and must not name another image id. A sync has been done.
+    if matches!(row.answer, Answer::Check) && response.headers().contains_key(RETRY_AFTER) {
+        return Err(response);
+    }
     let is_json = response.headers().get(CONTENT_TYPE).is_some_and(|it| it == "application/json");
     if !response.status().is_success() || !is_json {
-        return Value::Null;
+        return Ok(Value::Null);
     }
     let bytes = to_bytes(response.into_body(), TRANSLATED_BYTES_MAX).await.unwrap_or_default();
-    serde_json::from_slice(&bytes).unwrap_or_default()
+    Ok(serde_json::from_slice(&bytes).unwrap_or_default())
 }
