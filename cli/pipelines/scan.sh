@@ -28,7 +28,11 @@ for kind in image path sbom; do
   [ "$kind" != sbom ] || target=sbom:$target
   [ "$kind" != path ] || [ -e "$target" ] || fail "path: $target does not exist"
 done
-target=${target:-dir:.}
+if [ -z "$target" ]; then
+  # As scan-action does. But the cause may be a step's output that is empty.
+  echo "::warning::image, path and sbom are all empty, so the working directory is scanned"
+  target=dir:.
+fi
 
 if ! command -v kedgectl >/dev/null; then
   curl --fail --silent --show-error --location "$INPUT_ARCHIVE" --output "$folder/kedge.tar.gz"

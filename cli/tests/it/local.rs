@@ -141,6 +141,8 @@ fn rules_of_grype_ignore_what_meets_all_their_conditions() {
     for (rule, count, warning) in [
         ("vulnerability: CVE-2030-0001", 1, ""),
         ("{vulnerability: CVE-2030-0001, package: {name: other}}", 0, ""),
+        ("vulnerability: CVE-2030-0100", 1, ""),
+        ("{vulnerability: CVE-2030-0100, include-aliases: false}", 0, ""),
         ("fix-state: not-fixed", 1, ""),
         ("package: {name: 'libssl.*', version: 3.0.9-1, type: deb}", 2, ""),
         ("package: {name: libssl}", 0, ""),
@@ -161,6 +163,8 @@ fn rules_of_grype_ignore_what_meets_all_their_conditions() {
     assert!(both.stderr.contains("the setting 'quiet' is not read"), "{both:?}");
     assert_eq!(both.json()["findings"].as_array().unwrap().len(), 1);
     assert!(both.stdout.contains("grype.yaml, rule 1 not used"), "{both:?}");
+    let ours = scan("# accepted\nCVE-2030-0001  # see: ticket 12\n", &[]);
+    assert_eq!(ours.json()["findings"].as_array().unwrap().len(), 2, "{ours:?}");
     let bad = scan("ignore: all", &[]);
     assert!(bad.code == 1 && bad.stderr.contains("'ignore' is no list"), "{bad:?}");
 }

@@ -33,13 +33,22 @@ pub(super) struct Rule {
 
 #[derive(Debug)]
 enum Condition {
-    Vulnerability(String),
+    Vulnerability(String, Aliases),
     FixState(String),
     Name(Regex),
     Version(String),
     Type(String),
     Language(String),
     Location(GlobMatcher),
+}
+
+/// Which other ids of a finding a rule may name.
+#[derive(Debug, Clone, Copy)]
+enum Aliases {
+    None,
+    /// Grype may tell the finding under any of them. But one CVE does not stand for an advisory about several.
+    OfOneFlaw,
+    All,
 }
 
 /// Reads a configuration, or says why the text is none.
@@ -75,14 +84,19 @@ pub(super) fn parse(content: &str) -> Result<Configuration, String> {
 
 impl Rule {
     fn read(number: usize, item: &Yaml<'_>) -> Result<Self, String> {
+        let aliases = match item.field("include-aliases") {
+            None => Aliases::OfOneFlaw,
+            Some(word) if word.eq_ignore_ascii_case("true") => Aliases::All,
+            Some(_) => Aliases::None,
+        };
         let mut conditions = Vec::new();
         for (key, value) in item.entries() {
             if key == "package" && matches!(value, Yaml::Map(_) | Yaml::Null) {
                 for (key, value) in value.entries() {
-                    conditions.extend(Condition::read(&format!("package.{key}"), value)?);
+                    conditions.extend(Condition::read(&format!("package.{key}"), value, aliases)?);
                 }
             } else if key != "reason" && key != "include-aliases" {
-                conditions.extend(Condition::read(key, value)?);
+                conditions.extend(Condition::read(key, value, aliases)?);
             }
         }
         if conditions.is_empty() {
@@ -99,14 +113,14 @@ impl Rule {
 
 impl Condition {
     /// `None` for a key without a value, which asks for nothing.
-    fn read(key: &str, value: &Yaml<'_>) -> Result<Option<Self>, String> {
+    fn read(key: &str, value: &Yaml<'_>, aliases: Aliases) -> Result<Option<Self>, String> {
         if matches!(value, Yaml::Null) || value.text() == Some("") {
             return Ok(None);
         }
         let text = value.text().ok_or_else(|| format!("'{key}' is no text"))?;
         let wrong = || format!("'{text}' is no pattern");
         let condition = match key {
-            "vulnerability" => Self::Vulnerability(text.to_owned()),
+            "vulnerability" => Self::Vulnerability(text.to_owned(), aliases),
             "fix-state" => Self::FixState(text.to_owned()),
             "package.name" => {
                 Self::Name(Regex::new(&format!("^(?:{text})$")).map_err(|_| wrong())?)
@@ -126,7 +140,7 @@ impl Condition {
 
     fn holds(&self, finding: &Finding) -> bool {
         match self {
-            Self::Vulnerability(id) => finding.is_about(id),
+            Self::Vulnerability(id, aliases) => aliases.name(id, finding),
             Self::FixState(word) => word == fix_word(finding),
             Self::Name(name) => name.is_match(package_name(finding)),
             Self::Version(version) => *version == finding.package_version,
@@ -134,6 +148,17 @@ impl Condition {
             Self::Language(word) => word == kedge_sbom::syft_words(finding.package_kind).1,
             Self::Location(glob) => glob.is_match(finding.path.trim_start_matches('/')),
         }
+    }
+}
+
+impl Aliases {
+    fn name(self, id: &str, finding: &Finding) -> bool {
+        let do_count = match self {
+            Self::None => false,
+            Self::OfOneFlaw => finding.cves.len() <= 1,
+            Self::All => true,
+        };
+        finding.vulnerability.eq_ignore_ascii_case(id) || (do_count && finding.is_about(id))
     }
 }
 

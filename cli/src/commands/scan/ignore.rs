@@ -36,6 +36,15 @@ pub(super) struct IgnoreFile {
     rules: Vec<grype::Rule>,
 }
 
+/// A file of our own lines may have any name. YAML begins with a key and a colon, or with a sign that no id has.
+fn is_of_grype(path: &Path, content: &str) -> bool {
+    let first =
+        content.lines().map(str::trim).find(|line| !line.is_empty() && !line.starts_with('#'));
+    let word = first.and_then(|line| line.split_whitespace().next()).unwrap_or_default();
+    let is_id = word.starts_with(char::is_alphanumeric) && !word.ends_with(':');
+    !is_id && path.extension().is_some_and(|end| end == "yaml" || end == "yml")
+}
+
 impl IgnoreFile {
     /// Reads the named files, else the usual one if it is there.
     pub(super) fn read_all(session: &Session, named: &[PathBuf]) -> Result<Vec<Self>, Failure> {
@@ -52,8 +61,7 @@ impl IgnoreFile {
         let content = String::from_utf8_lossy(&bytes);
         let content = content.trim_start_matches('\u{feff}');
         let invalid = |what: String| Failure::error(what).code("ignore_file_invalid");
-        let (entries, rules) = if path.extension().is_some_and(|end| end == "yaml" || end == "yml")
-        {
+        let (entries, rules) = if is_of_grype(path, content) {
             let read = grype::parse(content).map_err(|what| invalid(format!("{name}: {what}")))?;
             for warning in &read.warnings {
                 session.ui.warn(&format!("{name}: {warning}"));
