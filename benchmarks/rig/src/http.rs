@@ -130,7 +130,8 @@ async fn exchange(
     let (response, mut stream) =
         sender.send_request(request, is_empty).map_err(|e| Fault::Unsent(e.to_string()))?;
     if !is_empty {
-        stream.send_data(body, true).map_err(|e| fault_of(&e))?;
+        // A server may answer without the body, and close the stream first. The response tells.
+        let _ = stream.send_data(body, true);
     }
     let (head, mut body) = response.await.map_err(|e| fault_of(&e))?.into_parts();
     let mut pieces = Vec::new();
