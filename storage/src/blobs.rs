@@ -52,6 +52,8 @@ pub struct Blobs {
 #[derive(Debug)]
 struct Inner {
     dir: PathBuf,
+    // Open from the beginning: a sync tells of the writes that have failed since its file was opened.
+    folder: File,
     blobs_count: AtomicU64,
     total_bytes: AtomicU64,
     next_temporary: AtomicU64,
@@ -114,6 +116,7 @@ impl Blobs {
         files::sync_dir(files::parent(&dir)).map_err(|e| fail("syncing folder", &dir, e))?;
         let blobs = Self {
             inner: Arc::new(Inner {
+                folder: File::open(&dir).map_err(|e| fail("opening folder", &dir, e))?,
                 dir,
                 blobs_count: AtomicU64::new(0),
                 total_bytes: AtomicU64::new(0),
@@ -339,6 +342,16 @@ impl Blobs {
                 .map_err(|error| BlobError::from_io("syncing folder", folder, &error))?;
         }
         Ok(stored)
+    }
+
+    /// Makes all that was committed without a sync durable, by one sync of the file system: a sync for each of
+    /// 250,000 blobs takes many minutes.
+    ///
+    /// # Errors
+    /// A failure of the file system, also of an earlier write.
+    pub fn sync_all(&self) -> Result<(), BlobError> {
+        let synced = rustix::fs::syncfs(&self.inner.folder).map_err(io::Error::from);
+        synced.map_err(|error| BlobError::from_io("syncing blobs", &self.inner.dir, &error))
     }
 
     /// Makes a stored blob young again, so that nobody collects it before the row that names it

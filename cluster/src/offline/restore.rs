@@ -159,6 +159,7 @@ fn build(
         let (count, digest) = (source.missing.len(), hex::encode(digest));
         return Err(OfflineError::BlobsMissing { count, digest });
     }
+    source.blobs.sync_all()?;
     let newest = &headers[order[0]];
     let reach = load(&history, &source, &what.files[order[0]], newest)?;
     check_blobs(&history.kv, &source.blobs)?;
@@ -236,7 +237,7 @@ impl Source {
                 Record::Blob { digest, bytes } if self.missing.contains(&digest) => {
                     let mut writer = self.blobs.writer()?;
                     reader.copy(&mut writer).map_err(&fail)?;
-                    writer.commit_as(&BlobDigest::new(digest))?;
+                    writer.commit_unsynced_as(&BlobDigest::new(digest))?;
                     self.missing.remove(&digest);
                     self.blobs_count += 1;
                     self.blob_bytes += bytes;

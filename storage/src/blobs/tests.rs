@@ -21,6 +21,22 @@ fn damage(blobs: &Blobs, digest: &BlobDigest) {
 }
 
 #[test]
+fn blobs_that_are_synced_together_are_checked_and_counted_too() {
+    let (dir, blobs) = store();
+    let commit = |bytes: &[u8], digest| {
+        let mut writer = blobs.writer().unwrap();
+        writer.append(bytes).unwrap();
+        writer.commit_unsynced_as(&digest)
+    };
+    let digest = BlobDigest::of(b"abc");
+    assert!(matches!(commit(b"other", digest), Err(BlobError::Mismatch { .. })));
+    commit(b"abc", digest).unwrap();
+    blobs.sync_all().unwrap();
+    assert_eq!(blobs.get(&digest).unwrap(), b"abc");
+    assert_eq!((blobs.total_count(), blobs.total_bytes(), count_temporary(&dir)), (1, 3, 0));
+}
+
+#[test]
 fn digest_is_the_sha256_of_the_bytes() {
     // FIPS 180-2, appendix B.1.
     let text = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";

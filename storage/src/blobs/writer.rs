@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::PoisonError;
 
 use kedge_sha256::Sha256;
@@ -53,11 +53,18 @@ impl BlobWriter {
     /// # Errors
     /// [`BlobError::Mismatch`], or the file system failed; nothing is stored.
     pub fn commit_as(self, expected: &BlobDigest) -> Result<(), BlobError> {
-        let found = BlobDigest::new(self.hasher.clone().finalize());
-        if found != *expected {
-            return Err(BlobError::Mismatch { expected: *expected, found });
-        }
-        self.store(found)
+        self.check(expected)?;
+        self.store(*expected)
+    }
+
+    /// Like [`BlobWriter::commit_as`], but a power cut may leave the name with other bytes until
+    /// [`Blobs::sync_all`]. Only for a folder that nothing uses before that.
+    ///
+    /// # Errors
+    /// [`BlobError::Mismatch`], or the file system failed; nothing is stored.
+    pub fn commit_unsynced_as(self, expected: &BlobDigest) -> Result<(), BlobError> {
+        self.check(expected)?;
+        self.name(expected).map(drop)
     }
 
     /// Bytes written so far.
@@ -66,28 +73,39 @@ impl BlobWriter {
         self.bytes
     }
 
+    fn check(&self, expected: &BlobDigest) -> Result<(), BlobError> {
+        let found = BlobDigest::new(self.hasher.clone().finalize());
+        if found != *expected {
+            return Err(BlobError::Mismatch { expected: *expected, found });
+        }
+        Ok(())
+    }
+
     fn store(&self, digest: BlobDigest) -> Result<(), BlobError> {
-        let inner = &self.blobs.inner;
-        let path = self.blobs.path(&digest);
-        let folder = files::parent(&path).to_owned();
-        let fail =
-            |operation, path: &Path, error: &io::Error| BlobError::from_io(operation, path, error);
+        let (fail, root) = (BlobError::from_io, &self.blobs.inner.dir);
         self.file.sync_data().map_err(|e| fail("syncing blob", &self.path, &e))?;
-        if !folder.is_dir() {
-            fs::create_dir_all(&folder).map_err(|e| fail("creating folder", &folder, &e))?;
-        }
-        {
-            let _names = inner.names.lock().unwrap_or_else(PoisonError::into_inner);
-            // A copy that is already there is replaced: it may be damaged, this one is not.
-            let before = self.blobs.stored_bytes(&digest)?;
-            failpoint("blob::before_rename").map_err(|e| fail("naming blob", &path, &e))?;
-            fs::rename(&self.path, &path).map_err(|e| fail("naming blob", &path, &e))?;
-            inner.count(before, Some(self.bytes));
-        }
+        let folder = self.name(&digest)?;
         failpoint("blob::after_rename").map_err(|e| fail("syncing folder", &folder, &e))?;
         files::sync_dir(&folder).map_err(|e| fail("syncing folder", &folder, &e))?;
         // The folder may be new, perhaps made by another thread a moment ago.
-        files::sync_dir(&inner.dir).map_err(|e| fail("syncing folder", &inner.dir, &e))
+        files::sync_dir(root).map_err(|e| fail("syncing folder", root, &e))
+    }
+
+    /// Moves the file to its name. Answers the folder that it is in then.
+    fn name(&self, digest: &BlobDigest) -> Result<PathBuf, BlobError> {
+        let (fail, inner) = (BlobError::from_io, &self.blobs.inner);
+        let path = self.blobs.path(digest);
+        let folder = files::parent(&path).to_owned();
+        if !folder.is_dir() {
+            fs::create_dir_all(&folder).map_err(|e| fail("creating folder", &folder, &e))?;
+        }
+        let _names = inner.names.lock().unwrap_or_else(PoisonError::into_inner);
+        // A copy that is already there is replaced: it may be damaged, this one is not.
+        let before = self.blobs.stored_bytes(digest)?;
+        failpoint("blob::before_rename").map_err(|e| fail("naming blob", &path, &e))?;
+        fs::rename(&self.path, &path).map_err(|e| fail("naming blob", &path, &e))?;
+        inner.count(before, Some(self.bytes));
+        Ok(folder)
     }
 }
 
