@@ -22,7 +22,6 @@ usage: estate.py registry PORT COUNT        serves images app/000000:1 … on lo
        estate.py builds PORT DIR            what builds of one application add to a new node in DIR, in Markdown
        estate.py care DATA_DIR DIR          backup of a stopped node's folder, restore, joining and restarts, in
                                             Markdown; the copies are in DIR
-       estate.py upgrade DATA_DIR DIR NEWER  the same, and the restarts are a rolling upgrade to that program
 env:   KEDGE_ADMIN_PASSWORD                 of the node at URL
        NODE_PID, REGISTRY_PID, BATCH=1000   for load: two processes, and the images of a batch
        KEDGE, KEDGECTL                      the programs, for preview, builds and care
@@ -249,8 +248,6 @@ def main(arguments):
             estate_parts.builds(int(port), pathlib.Path(folder))
         case ["care", data, folder]:
             estate_care.care(pathlib.Path(data), pathlib.Path(folder))
-        case ["upgrade", data, folder, newer]:
-            estate_care.care(pathlib.Path(data), pathlib.Path(folder), newer)
         case ["postgres", socket, count]:
             postgres.psql(socket, postgres.rows(int(count)))
         case ["ask", url, rounds, *socket]:

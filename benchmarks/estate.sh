@@ -3,22 +3,21 @@
 # fails leaves its earlier result, what it has so far goes to RESULT.failed, and the next part begins.
 #
 #   builds       what the 100th build of one application adds on disk, on a node of its own    results/estate.md
-#   upgrade      with EARLIER: care with that program, then a rolling upgrade to this one       results/estate-upgrade.md
 #   console      time and bytes of each page, when 10,000 images are in                        results/console.md
 #   preview      the preview of one changed rule, when 20,000 are in                           results/preview.md
 #   postgres     the same rows in PostgreSQL, to ask beside the node
 #   questions    start after kill -9, and questions about all images                           results/estate.md
 #   advisories   how fast new advisories reach the verdicts                                    results/estate.md
 #   index        how fast a deleted index comes back                                           results/estate.md
-#   care         backup, restore, new nodes, restarts one by one; needs room for 4 copies      results/estate-care.md
+#   care         backup, restore, new nodes, rolling upgrade; needs room for 4 copies          results/estate-care.md
 #
 # usage: estate.sh [IMAGES]   100000; with a kept folder that has images, those
 # env:   KEDGE, KEDGECTL      use these binaries instead of building release ones
 #        WITHOUT="a b"        leave these parts out
 #        KEEP=DIR             work there and keep it. Images that it has are not loaded again, and console and
 #                             preview measure with all of them; more IMAGES go on where the load ended
-#        EARLIER=FILE         the kedge of an earlier release, which has loaded the kept folder. The parts after
-#                             upgrade convert the folder, so it serves once
+#        EARLIER=FILE         the kedge of an earlier release, which has loaded the kept folder: only care runs,
+#                             and upgrades from it. Without it, care restarts the nodes instead
 #        SECONDS_MAX=600      begin no batch of images after this time of loading, and measure with those that are there
 #        ROUNDS=200           times that each question is asked
 # needs: curl, jq, python3; cargo without the binaries; postgres, initdb, pg_ctl and psql on the PATH or in
@@ -172,14 +171,6 @@ measure_care() {
   estate care "$data" "$work/care"
   rm -rf "$work"/care/data*
 }
-measure_upgrade() {
-  local newer=$KEDGE
-  rm -rf "$work/care" && mkdir "$work/care"
-  heading "Rolling upgrade with $(loaded) images"
-  echo "The steps before the upgrade are those of the earlier program."
-  KEDGE=$EARLIER estate upgrade "$data" "$work/care" "$newer"
-  rm -rf "$work"/care/data*
-}
 
 # load_until COUNT: only the time of batches counts, so what is measured between them is in no rate.
 load_until() {
@@ -215,9 +206,12 @@ until grep -qs '^ready$' "$work/registry.log"; do
   kill -0 "$registry_pid" 2>/dev/null || die "the registry cannot listen on port $port"
   sleep 0.1
 done
+if [ -n "${EARLIER:-}" ]; then
+  # The other parts would convert the folder.
+  part care "$results/estate-care.md"
+  exit "${#failed[@]}"
+fi
 part builds "$work/pieces/builds"
-# Before this program opens the folder: a single node finalizes an upgrade by itself.
-[ -z "${EARLIER:-}" ] || part upgrade "$results/estate-upgrade.md"
 
 start
 estate prepare "$node_url" "$port"

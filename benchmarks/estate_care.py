@@ -1,6 +1,8 @@
 """Care of a large estate, for estate.py: backup, restore, new nodes and a rolling upgrade, and what others notice.
 
 The cluster grows from the restored copy, so the folder that was loaded stays that of a single node.
+With EARLIER, the program that loaded it, the cluster keeps that one's version until the upgrade: a single node
+finalizes by itself, so the earlier program makes the backup, and runs the restored node.
 """
 
 import contextlib
@@ -22,6 +24,7 @@ PAUSE_S = 0.05
 # A request that no node has answered by then has failed.
 PATIENCE_S = 10
 QUIET_S = 10
+EARLIER = os.environ.get("EARLIER")
 
 
 class Care:
@@ -120,7 +123,7 @@ class Care:
         wait_until("the node has caught up", is_there)
 
     def back_up(self, node: Node, file: pathlib.Path) -> None:
-        node.start()
+        node.start(EARLIER)
         client = Client(node.url)
         wait_until("the node is at rest", lambda: client.is_whole() and client.is_idle())
         self.tags = [image["image_detail"][0]["full_tag"] for image in client.get("/kedge/v1/images")["images"]]
@@ -135,7 +138,7 @@ class Care:
     def restore(self, node: Node, file: pathlib.Path) -> None:
         with self.step(f"restore of {file.stat().st_size / 2**20:,.0f} MiB, until the node is ready"):
             self.run([os.environ["KEDGE"], "restore", str(file), "--data-dir", str(node.data)])
-            node.start()
+            node.start(EARLIER)
         file.unlink()
         self.serving = [node]
         with self.step("then until its index is whole"):
@@ -149,22 +152,27 @@ class Care:
             self.wait_caught_up(node, number)
         with self.step("then until its index is whole"):
             wait_until("the index is whole", Client(node.url).is_whole)
+        # None is missing before it has looked, either.
+        half = gauge(first, "blobs") // 2
+        with self.step("then until it has all stored documents"):
+            wait_until("it has all blobs", lambda: gauge(node, "blobs") > half and not gauge(node, "blobs_missing"))
         self.serving.append(node)
 
-    def restart(self, newer: str | None) -> None:
+    def restart(self, what: str, nodes: list[Node], program: str | None = None) -> None:
         def leads(node: Node) -> bool:
             status = Client(node.url).get("/kedge/v1/cluster/status")
             return bool(status["leader"] == status["node"])
 
-        what = "upgraded" if newer else "restarted"
-        with self.step(f"three nodes {what} one by one, the leader last, each until its index is whole"):
-            for node in sorted(self.serving, key=leads):
+        with self.step(f"{len(nodes)} nodes {what} one by one, the leader last, each until its index is whole"):
+            for node in sorted(nodes, key=leads):
                 node.stop()
-                node.launch("up", program=newer)
+                node.launch("up", program=program)
                 self.wait_caught_up(node, len(self.serving))
                 wait_until("the index is whole", Client(node.url).is_whole)
 
-    def finalize(self) -> None:
+    def upgrade(self) -> None:
+        self.restart("taken back to the earlier program", self.serving[1:], EARLIER)
+        self.restart("upgraded", self.serving)
         url = self.serving[0].url
         status = Client(url).get("/kedge/v1/cluster/status")
         with self.step(f"finalized, from cluster version {status['level']} to {status['level_available']}"):
@@ -173,12 +181,17 @@ class Care:
                 self.wait_caught_up(node, len(self.serving))
 
 
-def care(data: pathlib.Path, folder: pathlib.Path, newer: str | None = None) -> None:
-    """With the program in KEDGE; at the end, the nodes are upgraded to a newer one, or else restarted."""
+def gauge(node: Node, name: str) -> int:
+    return int(re.findall(rf"^kedge_{name} (\d+)$", Client(node.url).call("GET", "/metrics").decode(), re.M)[0])
+
+
+def care(data: pathlib.Path, folder: pathlib.Path) -> None:
     own, file = Care(), folder / "backup.kedge"
     loaded = Node(data, folder / "loaded.log")
     copies = [Node(folder / f"data{number}", folder / f"node{number}.log") for number in (1, 2, 3)]
     own.nodes = [loaded, *copies]
+    if EARLIER:
+        print("An earlier release makes the backup and runs the first node, until the upgrade.")
     print("All nodes share this machine's cores and disk. Memory is the peak of the largest")
     print(f"process. The others are one client that rests {PAUSE_S * 1000:.0f} ms between requests: an image by its tag, pages of")
     print("images, and a write. When a node refuses, it asks the next; that time counts, and after")
@@ -191,6 +204,7 @@ def care(data: pathlib.Path, folder: pathlib.Path, newer: str | None = None) -> 
         own.restore(copies[0], file)
         for node in copies[1:]:
             own.join(node)
-        own.restart(newer)
-        if newer:
-            own.finalize()
+        if EARLIER:
+            own.upgrade()
+        else:
+            own.restart("restarted", copies)

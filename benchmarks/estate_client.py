@@ -162,8 +162,8 @@ class Node:
 
         wait_until("the node is ready", is_ready)
 
-    def start(self) -> None:
-        self.launch("up")
+    def start(self, program: str | None = None) -> None:
+        self.launch("up", program=program)
         self.wait_ready()
 
     def stop(self) -> None:
