@@ -176,7 +176,7 @@ class Care:
         url = self.serving[0].url
         status = Client(url).get("/kedge/v1/cluster/status")
         with self.step(f"finalized, from cluster version {status['level']} to {status['level_available']}"):
-            self.run(kedgectl(url, "cluster", "finalize"))
+            self.run(kedgectl(url, "cluster", "finalize", "--yes"))
             for node in self.serving:
                 self.wait_caught_up(node, len(self.serving))
 
