@@ -190,7 +190,7 @@ boot bundle "$work/kedge.tar" "$work/ours.pub"
 started=$(now)
 inside sh -ec 'cd /srv; tar -xf kedge.tar
   openssl pkeyutl -verify -pubin -inkey ours.pub -rawin -in kedge/SHA256SUMS -sigfile kedge/SHA256SUMS.sig
-  (cd kedge && sha256sum --quiet --check SHA256SUMS)
+  (cd kedge/ && sha256sum --quiet --check SHA256SUMS)
   kedge/install --key ours.pub' | tee "$work/install.log"
 grep -q '^data *imported' "$work/install.log" || die "the data was not imported"
 echo "ok: bundle: from the file to a node with data in $(since "$started")"
