@@ -54,19 +54,14 @@ enum Earlier {
 }
 
 impl Found {
-    /// What tells a verdict on this from one on something else; empty when there is nothing.
+    /// Returns the part of the verdict key that covers these inputs; empty if there are none. Stored
+    /// verdicts are looked up by it, so the hashed bytes must never change.
     pub(super) fn mark(&self) -> String {
         let stigs = self.evaluations.iter().map(|it| format!("{} {}\n", it.id, it.uploaded_at.0));
         let sources = self.sources.iter().map(|it| format!("{} {}\n", it.id, it.last_updated.0));
-        let previous = self.previous.iter().map(|image| {
-            let content = image.result.as_ref().map(|result| result.sbom_content);
-            format!("after {} {content:?}\n", image.digest)
-        });
-        let ancestry = self.ancestry.iter().map(|ancestry| format!("{ancestry:?}\n"));
-        let base = self.base.iter().map(|image| {
-            let content = image.result.as_ref().map(|result| result.sbom_content);
-            format!("on {} {content:?}\n", image.digest)
-        });
+        let previous = self.previous.iter().map(|image| image_line("after", image));
+        let ancestry = self.ancestry.iter().map(ancestry_line);
+        let base = self.base.iter().map(|image| image_line("on", image));
         let text: String =
             stigs.chain(sources).chain(previous).chain(ancestry).chain(base).collect();
         match text.as_str() {
@@ -74,6 +69,39 @@ impl Found {
             text => format!("+beside.{}", &Digest::of(text.as_bytes()).hex()[..16]),
         }
     }
+}
+
+fn image_line(label: &str, image: &Image) -> String {
+    content_line(label, image.digest, image.result.as_ref().map(|result| result.sbom_content))
+}
+
+fn content_line(label: &str, image: Digest, sbom_content: Option<Digest>) -> String {
+    match sbom_content {
+        Some(content) => format!("{label} {image} Some({content})\n"),
+        None => format!("{label} {image} None\n"),
+    }
+}
+
+fn ancestry_line(ancestry: &Ancestry) -> String {
+    let Ancestry { ancestors, unknown } = ancestry;
+    let ancestor = |facts::Ancestor { digests, tags, is_base }: &facts::Ancestor| {
+        let digests = join(digests.iter().map(Digest::to_string));
+        let tags = join(tags.iter().map(|tag| quote(tag)));
+        format!("Ancestor {{ digests: [{digests}], tags: [{tags}], is_base: {is_base} }}")
+    };
+    let ancestors = join(ancestors.iter().map(ancestor));
+    let unknown = join(unknown.iter().map(|name| quote(name)));
+    format!("Ancestry {{ ancestors: [{ancestors}], unknown: {{{unknown}}} }}\n")
+}
+
+fn join(items: impl Iterator<Item = String>) -> String {
+    items.collect::<Vec<_>>().join(", ")
+}
+
+/// Quotes an image reference. References are printable ASCII; only a mistyped name in a policy rule
+/// needs more than these escapes, and it then costs one re-evaluation.
+fn quote(text: &str) -> String {
+    format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
 }
 
 impl Beside {
@@ -257,4 +285,35 @@ fn is_analyzed(
         }
     }
     Ok(false)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The expected lines are those that release 0.1.0 hashed into the keys of stored verdicts.
+    #[test]
+    fn the_verdict_key_is_made_of_the_released_bytes() {
+        let [one, two] = [1, 2].map(|byte| Digest::from_bytes([byte; 32]));
+        assert_eq!(content_line("after", one, Some(two)), format!("after {one} Some({two})\n"));
+        assert_eq!(content_line("on", one, None), format!("on {one} None\n"));
+        assert_eq!(
+            ancestry_line(&Ancestry::default()),
+            "Ancestry { ancestors: [], unknown: {} }\n"
+        );
+        let tags = vec!["r.example/a:1".to_owned(), "r.example/a:2".to_owned()];
+        let ancestors = vec![
+            facts::Ancestor { digests: vec![one, two], tags, is_base: true },
+            facts::Ancestor { digests: vec![two], tags: Vec::new(), is_base: false },
+        ];
+        let unknown = BTreeSet::from(["a\"b".to_owned(), "r.example/c:1".to_owned()]);
+        assert_eq!(
+            ancestry_line(&Ancestry { ancestors, unknown }),
+            format!(
+                "Ancestry {{ ancestors: [Ancestor {{ digests: [{one}, {two}], tags: \
+                 [\"r.example/a:1\", \"r.example/a:2\"], is_base: true }}, Ancestor {{ digests: \
+                 [{two}], tags: [], is_base: false }}], unknown: {{\"a\\\"b\", \"r.example/c:1\"}} }}\n"
+            )
+        );
+    }
 }

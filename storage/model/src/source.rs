@@ -84,7 +84,9 @@ impl Build {
     #[must_use]
     pub fn id(&self) -> String {
         let Self { workflow, ran_at, branch, author } = self;
-        uuid_of(&format!("{workflow}\0{ran_at:?}\0{branch}\0{author}"))
+        // The ID is stored, so these bytes must never change.
+        let ran_at = ran_at.map_or("None".to_owned(), |at| format!("Some(Timestamp({}))", at.0));
+        uuid_of(&format!("{workflow}\0{ran_at}\0{branch}\0{author}"))
     }
 }
 

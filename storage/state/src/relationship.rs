@@ -5,7 +5,7 @@ use crate::row::{self, StateError, at, rows};
 use kedge_artifact::digest::Digest;
 use kedge_model::limits::{RELATIONSHIP_BYTES_MAX, RELATIONSHIPS_MAX};
 use kedge_model::rejection::RejectionCode;
-use kedge_model::relationship::{Answer, Change, Kind, Relationship};
+use kedge_model::relationship::{Answer, Change, Kind, Relation, Relationship, Side};
 use kedge_model::tokens::{AccountName, uuid_of};
 use kedge_storage::keyspaces::{Key, Keyspace};
 use kedge_storage::kv::View;
@@ -90,11 +90,7 @@ fn add(work: &mut Work<'_, '_>, new: &Relationship) -> Result<Answer> {
         );
         return reject(RejectionCode::Limit, text);
     }
-    let name = format!(
-        "relationship\0{:?}\0{}\0{:?}\0{:?}\0{}",
-        new.source.kind, new.source.id, new.relation, new.target.kind, new.target.id
-    );
-    let id = uuid_of(&name);
+    let id = id_of(new);
     if let Some(known) = get(&work.txn, &new.account, &id)? {
         return Ok(Answer::Relationship(Box::new(known)));
     }
@@ -124,4 +120,18 @@ fn judge(work: &mut Work<'_, '_>, known: &Relationship) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Derives the stored ID. The hashed names are replicated state and must never change.
+fn id_of(relationship: &Relationship) -> String {
+    let side = |side: &Side| match side.kind {
+        Kind::Source => format!("Source\0{}", side.id),
+        Kind::Image => format!("Image\0{}", side.id),
+    };
+    let relation = match relationship.relation {
+        Relation::Contains => "Contains",
+        Relation::ContainedBy => "ContainedBy",
+    };
+    let (source, target) = (side(&relationship.source), side(&relationship.target));
+    uuid_of(&format!("relationship\0{source}\0{relation}\0{target}"))
 }
