@@ -36,14 +36,10 @@ pub(crate) const INDEXES_SKIPPED: u64 = 1_000_000_000;
 /// Counter of an account's events, which pruning goes by.
 const EVENTS: &str = "events";
 
-/// What belongs to the old cluster or to somebody's session.
-const LEFT_BEHIND: [Keyspace; 5] = [
-    Keyspace::Nodes,
-    Keyspace::JoinTokens,
-    Keyspace::Authorities,
-    Keyspace::Sessions,
-    Keyspace::Tokens,
-];
+/// Rows that belong to the old cluster or to a login session. Token revocations are not among them:
+/// refresh tokens are signed, not stored, so they survive a restore.
+const LEFT_BEHIND: [Keyspace; 4] =
+    [Keyspace::Nodes, Keyspace::JoinTokens, Keyspace::Authorities, Keyspace::Sessions];
 
 /// Why there is a new history, for its first event.
 pub(crate) struct Reason {
