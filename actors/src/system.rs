@@ -31,7 +31,6 @@ use crate::runtime::task::AbortOnDrop;
 use crate::runtime::tree::{self, Pools, Roots};
 use crate::runtime::vault::Vault;
 use crate::services::Services;
-use crate::tasks::TASKS;
 use crate::watches::Watches;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
@@ -119,7 +118,7 @@ impl System {
             let first = shared.handle.read(|view| duty::read(view, shared.node))?;
             let (says_duty, duty) = watch::channel(first);
             let (says_settled, settled) = watch::channel(false);
-            let tasks = Tasks::new(TASKS, duty.clone());
+            let tasks = Tasks::new(crate::tasks::enabled(&shared.handle), duty.clone());
             let pools = Pools::default();
             let roots = Roots {
                 services: Arc::clone(&services),

@@ -21,6 +21,7 @@ use crate::consensus::snapshot::SnapshotError;
 use crate::consensus::{EngineError, MakeSnapshotError};
 use crate::identity::IdentityError;
 use crate::membership::admission::AdmissionError;
+use crate::membership::removal::Removal;
 
 /// A client that was told to come back waits this long when a leader is being found.
 const RETRY_ELECTION: Duration = Duration::from_secs(1);
@@ -30,8 +31,8 @@ const RETRY_OVERLOAD: Duration = Duration::from_millis(200);
 const RETRY_DISK: Duration = Duration::from_secs(10);
 
 /// What to do when too few voters answer.
-pub(crate) const QUORUM_WAY_OUT: &str = "start the silent voters again; only if too few of them can ever \
-                                         come back, make a new cluster of one that is left: kedge recover";
+pub(crate) const QUORUM_WAY_OUT: &str = "start the unreachable voters or repair the network; only if a \
+                                         majority is permanently lost and no other node has a quorum, run kedge recover";
 
 /// Why a command did not take effect, or is not known to have.
 #[derive(Debug, Error)]
@@ -333,18 +334,20 @@ pub enum StartError {
         /// The last entry that the log does not have any more.
         purged_index: u64,
     },
-    /// There is a state, but the log with this node's votes is gone.
+    /// The node has run before, but its log is gone.
     #[error(
-        "the log in {log} is empty, but there is a state up to entry {state_index}; a node that \
-         lost its log must not go on under its old identity: restore a backup, or let this \
-         machine join again under a new identity"
+        "the Raft log in {log} is empty, so {node} cannot vote under its old ID; in a cluster, \
+         replace it with `kedgectl cluster replace`; if it was the only node, restore a backup"
     )]
     LogLost {
-        /// Folder of the log.
+        /// Directory of the log.
         log: String,
-        /// How far state and snapshots reach.
-        state_index: u64,
+        /// The old ID.
+        node: NodeId,
     },
+    /// The node is no longer a member of its cluster.
+    #[error("{0}")]
+    Removed(Removal),
     /// The upgrade of the cluster to a later program was finalized. This one would apply entries in
     /// another way than its peers.
     #[error("the cluster has version {found}, this program knows {known}; install a newer program")]
@@ -367,7 +370,7 @@ impl From<EngineError> for StartError {
 
 impl StartError {
     /// Whether the node has lost what it promised to its peers: with peers it can come back under
-    /// a new number ([`rejoin`](crate::rejoin)), alone it cannot.
+    /// a new number ([`rejoin`](crate::rejoin())), alone it cannot.
     #[must_use]
     pub fn is_history_lost(&self) -> bool {
         match self {
@@ -384,6 +387,7 @@ impl StartError {
             | Self::Listen { .. }
             | Self::DuplicateNode { .. }
             | Self::NewerCluster { .. }
+            | Self::Removed(_)
             | Self::Secret(_)
             | Self::Credentials(_)
             | Self::Tls(_)

@@ -14,6 +14,8 @@ use kedge_peer::{ClusterId, Identity};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+use crate::first_start;
+
 const FILE: &str = "identity.json";
 const FORMAT: u32 = 1;
 /// The file has two short fields; anything larger is not ours.
@@ -149,7 +151,15 @@ fn read(root: &Path) -> Result<Option<Identity>, IdentityError> {
 }
 
 /// What a first start makes in a folder before it has an identity, and what a new file system has.
-const BEFORE_IDENTITY: [&str; 4] = ["FORMAT", "FORMAT.tmp", "LOCK", "lost+found"];
+const BEFORE_IDENTITY: [&str; 7] = [
+    "FORMAT",
+    "FORMAT.tmp",
+    "LOCK",
+    "lost+found",
+    first_start::FILE,
+    "first-start.tmp",
+    "identity.json.tmp",
+];
 /// Folders of a data folder that hold something once a node has worked in it.
 const WORKED_IN: [&str; 3] = ["log", "snapshots", "state"];
 /// Folders that may hold something before that: a join begins with a key.
@@ -211,6 +221,11 @@ fn create(root: &Path) -> Result<Identity, IdentityError> {
     let mut cluster = [0; 16];
     crate::simulation::fill(&mut cluster).map_err(IdentityError::Random)?;
     let identity = Identity { cluster: ClusterId(cluster), node: FIRST_NODE };
+    first_start::allow(root, identity).map_err(|source| IdentityError::Io {
+        operation: "preparing",
+        path: path(root),
+        source,
+    })?;
     write(root, identity)?;
     Ok(identity)
 }

@@ -20,6 +20,7 @@ use crate::holds::{Hold, Holds};
 use crate::lifecycle::Lifecycle;
 use crate::membership::claims::{Claim, Claims};
 use crate::membership::peered::Peered;
+use crate::membership::progress::Progress;
 use crate::membership::roster::{Roster, Rows};
 use crate::options::Clock;
 use crate::propose::Proposals;
@@ -34,6 +35,7 @@ pub(crate) struct Inner {
     pub(crate) version: String,
     /// Newest cluster version it knows.
     pub(crate) level: u32,
+    pub(crate) is_drill: bool,
     pub(crate) clock: Clock,
     pub(crate) lifecycle: Lifecycle,
     pub(crate) storage: Storage,
@@ -50,6 +52,7 @@ pub(crate) struct Inner {
     pub(crate) peered: Option<Peered>,
     pub(crate) roster: Roster,
     pub(crate) claims: Claims,
+    pub(crate) progress: Mutex<Progress>,
     pub(crate) peer_blobs: PeerBlobs,
     /// What the rest of the node told of itself.
     pub(crate) report: Mutex<Report>,
@@ -167,6 +170,7 @@ impl Inner {
             };
             problems.push(format!("the disk of {} hangs: {effect}", log.display()));
         }
+        problems.extend(self.progress.lock().problem());
         if let Some(claim) = self.claims.claim() {
             problems.push(self.claimed(claim).to_string());
         }

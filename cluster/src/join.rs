@@ -1,11 +1,7 @@
-//! How a folder becomes a node of an existing cluster, before the node first starts, and how a node
-//! that lost its log comes back under a new number.
+//! Joins an existing cluster with a token, before the node first starts.
 
-use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::time::Duration;
 
 use futures::future::BoxFuture;
 use kedge_model::cluster::LEVEL_FIRST;
@@ -14,12 +10,10 @@ use kedge_peer::pki::credentials::{forget_key, open_or_create_key};
 use kedge_peer::pki::{
     Credentials, CredentialsError, JoinToken, NodeKeyPair, PkiError, TokenError,
 };
-use kedge_peer::rpc::Transport;
 use kedge_peer::rpc::book::Book;
 use kedge_peer::rpc::join::{JoinError, JoinRefusal, JoinRequest};
-use kedge_peer::rpc::peers::Peers;
-use kedge_peer::rpc::tls::{TlsError, TlsState};
-use kedge_peer::rpc::wire::{Answer, Bytes, Issued, Lane, PeerError, Request};
+use kedge_peer::rpc::tls::TlsError;
+use kedge_peer::rpc::wire::{Issued, Place};
 use kedge_peer::{ClusterId, Identity};
 use kedge_storage::data_dir::{DataDir, DataDirError};
 use kedge_storage::secrets::{NodeKey, Sealed, Secret, SecretError};
@@ -29,17 +23,14 @@ use crate::blocking::{Stopped, blocking};
 use crate::identity::{self, IdentityError};
 use crate::membership::admission::export_aad;
 use crate::membership::peered::{BOOK_FILE, NODE_KEY_FILE};
+use crate::membership::removal::{Removal, removal_of};
 use crate::options::system_clock;
-
-/// Who a node will be after it lost its log, until it is.
-const STAGED: &str = "rejoin";
-/// How long a peer may take to answer a node that lost its log: it writes to the cluster.
-const REJOIN_TIMEOUT: Duration = Duration::from_secs(10);
+use crate::{first_start, new_id};
 
 /// See [`join`].
 #[derive(Debug, Clone)]
 pub struct JoinOptions {
-    /// The data folder; must be new.
+    /// The data directory: new, or that of a node that was removed from the cluster.
     pub data_dir: PathBuf,
     /// Peer addresses of the cluster, `host:port`; tried in turn.
     pub addresses: Vec<String>,
@@ -112,12 +103,18 @@ pub enum JoinClusterError {
     /// TLS.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// No peer gave a new number.
-    #[error("no peer gives this node a new number: {reason}")]
+    /// No peer assigned a new ID; a later attempt may succeed.
+    #[error("no peer assigned a new node ID: {reason}")]
     NotReadmitted {
-        /// What the last one said.
+        /// The last failure.
         reason: String,
     },
+    /// The node cannot get a new ID without an operator.
+    #[error("the node cannot rejoin automatically: {0}")]
+    CannotRejoin(&'static str),
+    /// The node asked for a new ID, but its old ID was removed.
+    #[error("{0}")]
+    Removed(Removal),
     /// A failure of the file system.
     #[error("{operation} {path}: {source}")]
     Io {
@@ -137,7 +134,10 @@ impl From<Stopped> for JoinClusterError {
     }
 }
 
-fn io_error(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> JoinClusterError {
+pub(crate) fn io_error(
+    operation: &'static str,
+    path: &Path,
+) -> impl FnOnce(io::Error) -> JoinClusterError + use<> {
     let path = path.to_owned();
     move |source| JoinClusterError::Io { operation, path, source }
 }
@@ -153,10 +153,18 @@ pub fn join(options: JoinOptions) -> BoxFuture<'static, Result<Identity, JoinClu
     // Boxed, or every crate that awaits this would compile it again.
     Box::pin(async move {
         let token = JoinToken::parse(&options.token)?;
-        let data = prepare(&options.data_dir, options.disk_reserve_bytes).await?;
+        let (root, reserve_bytes) = (options.data_dir.clone(), options.disk_reserve_bytes);
+        let cluster = token.cluster;
+        let (data, was_removed) = blocking(move || prepare(root, reserve_bytes, cluster)).await??;
         let keys = data.keys();
         let (folder, is_key_new) = (keys.clone(), options.is_key_new);
         let key = blocking(move || {
+            if was_removed {
+                // The files of the removed ID stay intact until the cluster has admitted the new one.
+                let what = "key";
+                return NodeKeyPair::generate()
+                    .map_err(|source| CredentialsError::Bad { what, source });
+            }
             if is_key_new {
                 forget_key(&folder)?;
             }
@@ -177,6 +185,12 @@ pub fn join(options: JoinOptions) -> BoxFuture<'static, Result<Identity, JoinClu
         let sealed = answer.sealed_cluster_key.0;
         let issued = answer.issued;
         blocking(move || {
+            if was_removed {
+                new_id::adopt(&data, identity, key, issued)?;
+                return Ok(identity);
+            }
+            first_start::allow(data.root(), identity)
+                .map_err(io_error("writing to", data.root()))?;
             let aad = export_aad(identity.node, key.public_key());
             NodeKey::import(
                 &keys.join(NODE_KEY_FILE),
@@ -240,28 +254,31 @@ async fn ask_one(
     }
 }
 
-async fn prepare(root: &Path, reserve_bytes: u64) -> Result<Arc<DataDir>, JoinClusterError> {
-    let root = root.to_owned();
-    blocking(move || {
-        let data = DataDir::open(&root)?;
-        let is_empty = |folder: &Path| -> io::Result<bool> {
-            Ok(!folder.exists() || folder.read_dir()?.next().is_none())
-        };
+/// Opens the data directory. Also returns true if it belongs to a node that was removed from
+/// `cluster`.
+fn prepare(
+    root: PathBuf,
+    reserve_bytes: u64,
+    cluster: ClusterId,
+) -> Result<(DataDir, bool), JoinClusterError> {
+    let data = DataDir::open(&root)?;
+    let was_removed = removal_of(&root).is_some()
+        && identity::identity_of(&root)?.is_some_and(|old| old.cluster == cluster);
+    if !was_removed {
         for folder in [data.log(), data.snapshots(), data.state()] {
-            if !is_empty(&folder).map_err(io_error("looking into", &folder))? {
+            if folder.read_dir().map_err(io_error("listing", &folder))?.next().is_some() {
                 return Err(JoinClusterError::NotNew { path: root });
             }
         }
-        if identity::exists(data.root()) {
+        if identity::exists(&root) {
             return Err(JoinClusterError::NotNew { path: root });
         }
-        let free = fs4::available_space(data.root()).map_err(io_error("looking at", &root))?;
-        if free < reserve_bytes {
-            return Err(JoinClusterError::DiskFull { path: root, reserve_bytes });
-        }
-        Ok(Arc::new(data))
-    })
-    .await?
+    }
+    let free = fs4::available_space(&root).map_err(io_error("looking at", &root))?;
+    if free < reserve_bytes {
+        return Err(JoinClusterError::DiskFull { path: root, reserve_bytes });
+    }
+    Ok((data, was_removed))
 }
 
 fn write_down(
@@ -274,159 +291,20 @@ fn write_down(
     let credentials =
         Credentials::new(identity, key, issued.certificate.0, issued.authority.0, trust)?;
     credentials.save(&data.keys())?;
+    save_addresses(data, identity, &issued.book)
+}
+
+/// Adds the addresses that a peer returned to the address book.
+pub(crate) fn save_addresses(
+    data: &DataDir,
+    identity: Identity,
+    places: &[Place],
+) -> Result<(), JoinClusterError> {
     let book = Book::open(&data.root().join(BOOK_FILE), identity.node);
-    book.merge(identity.node, &issued.book, system_clock()());
+    book.merge(identity.node, places, system_clock()());
     book.save().map_err(|error| {
         io_error("writing the address book in", data.root())(io::Error::other(error))
     })
-}
-
-/// Gives a node that lost its log or its state a new number in the place of its old one: the old
-/// one may have promised votes that nobody remembers. Its blobs stay; log, snapshots and state are
-/// set aside, and come back from the peers.
-///
-/// # Errors
-/// See [`JoinClusterError`]; nothing was changed then.
-pub async fn rejoin(data_dir: &Path, seeds: &[String]) -> Result<Identity, JoinClusterError> {
-    let root = data_dir.to_owned();
-    let (data, old, credentials, book) = blocking(move || {
-        let data = DataDir::open(&root)?;
-        let old = identity::load_or_create(data.root(), false)?;
-        let path = data.keys();
-        let credentials = Credentials::load(&path, old)?.ok_or_else(|| {
-            JoinClusterError::NotReadmitted { reason: "it has no certificate".to_owned() }
-        })?;
-        let book = Book::open(&data.root().join(BOOK_FILE), old.node);
-        Ok::<_, JoinClusterError>((data, old, credentials, book))
-    })
-    .await??;
-    book.set_seeds(seeds.iter().cloned());
-    // The same key: whoever asks again because an answer was lost is known by it.
-    let key = NodeKeyPair::from_der(&credentials.key().to_der())?;
-    let request = key.request()?;
-    let peers = Peers::new(TlsState::new(credentials)?, Arc::clone(&book));
-    let issued = ask_again(&peers, &book, old, request).await;
-    peers.close();
-    let issued = issued?;
-    let identity = Identity { cluster: old.cluster, node: issued.node };
-    blocking(move || {
-        let book = Book::open(&data.root().join(BOOK_FILE), identity.node);
-        book.merge(identity.node, &issued.book, system_clock()());
-        book.save().map_err(|error| {
-            io_error("writing the address book in", data.root())(io::Error::other(error))
-        })?;
-        stage(&data, identity, key, issued)?;
-        finish_rejoin(&data)?;
-        Ok(identity)
-    })
-    .await?
-}
-
-/// Writes down who this node will be, beside who it still is. From here on there is no way back,
-/// and a start that finds it goes on with [`finish_rejoin`].
-fn stage(
-    data: &DataDir,
-    identity: Identity,
-    key: NodeKeyPair,
-    issued: Issued,
-) -> Result<(), JoinClusterError> {
-    let trust = issued.trust.into_iter().map(|certificate| certificate.0);
-    let credentials =
-        Credentials::new(identity, key, issued.certificate.0, issued.authority.0, trust)?;
-    let unfinished = data.root().join(format!("{STAGED}.tmp"));
-    if unfinished.exists() {
-        fs::remove_dir_all(&unfinished).map_err(io_error("removing", &unfinished))?;
-    }
-    let keys = unfinished.join("keys");
-    fs::create_dir_all(&keys).map_err(io_error("creating", &keys))?;
-    credentials.save(&keys)?;
-    identity::write(&unfinished, identity)?;
-    let staged = data.root().join(STAGED);
-    fs::rename(&unfinished, &staged).map_err(io_error("naming", &staged))?;
-    sync(data.root())
-}
-
-/// Makes a node the one it was told to be by its peers: sets aside what belongs to its old number
-/// and takes over identity and certificate. May be cut short anywhere and done again.
-///
-/// # Errors
-/// A failure of the file system.
-pub(crate) fn finish_rejoin(data: &DataDir) -> Result<(), JoinClusterError> {
-    let staged = data.root().join(STAGED);
-    if !staged.exists() {
-        return Ok(());
-    }
-    set_aside(data)?;
-    let keys = staged.join("keys");
-    let mut moves: Vec<(PathBuf, PathBuf)> = Vec::new();
-    for entry in fs::read_dir(&keys).map_err(io_error("listing", &keys))? {
-        let entry = entry.map_err(io_error("listing", &keys))?;
-        moves.push((entry.path(), data.keys().join(entry.file_name())));
-    }
-    moves.push((identity::path(&staged), identity::path(data.root())));
-    for (from, to) in moves.into_iter().filter(|(from, _)| from.exists()) {
-        fs::rename(&from, &to).map_err(io_error("moving", &from))?;
-    }
-    sync(&data.keys())?;
-    sync(data.root())?;
-    fs::remove_dir_all(&staged).map_err(io_error("removing", &staged))?;
-    sync(data.root())
-}
-
-fn sync(folder: &Path) -> Result<(), JoinClusterError> {
-    let synced = fs::File::open(folder).and_then(|folder| folder.sync_all());
-    synced.map_err(io_error("syncing", folder))
-}
-
-async fn ask_again(
-    peers: &Peers,
-    book: &Book,
-    old: Identity,
-    request: Vec<u8>,
-) -> Result<Issued, JoinClusterError> {
-    let mut reason = "it knows no peer".to_owned();
-    for place in book.places() {
-        if place.node == old.node {
-            continue;
-        }
-        let request = Request::Rejoin { request: Bytes(request.clone()) };
-        match peers.call(place.node, Lane::Work, request, REJOIN_TIMEOUT).await {
-            Ok(Answer::Certificate(issued)) => return Ok(*issued),
-            Ok(_) => reason = format!("{} answered something else", place.node),
-            Err(
-                error @ (PeerError::Unreachable { .. }
-                | PeerError::NoAnswer { .. }
-                | PeerError::Refused { .. }),
-            ) => {
-                reason = error.to_string();
-            }
-        }
-    }
-    Err(JoinClusterError::NotReadmitted { reason })
-}
-
-/// Renames what the node cannot use any more; one set is kept for whoever wants to look into it.
-fn set_aside(data: &DataDir) -> Result<(), JoinClusterError> {
-    let is_empty =
-        |folder: &Path| folder.read_dir().map_or(true, |mut names| names.next().is_none());
-    let folders = [data.log(), data.snapshots(), data.state()];
-    if folders.iter().all(|folder| is_empty(folder)) {
-        return Ok(());
-    }
-    let aside = data.root().join("set-aside");
-    if aside.exists() {
-        fs::remove_dir_all(&aside).map_err(io_error("removing", &aside))?;
-    }
-    fs::create_dir(&aside).map_err(io_error("creating", &aside))?;
-    for folder in folders {
-        let Some(name) = folder.file_name() else { continue };
-        if folder.exists() {
-            fs::rename(&folder, aside.join(name)).map_err(io_error("setting aside", &folder))?;
-        }
-        fs::create_dir(&folder).map_err(io_error("creating", &folder))?;
-    }
-    tracing::warn!(path = %aside.display(), "log and state set aside, restoring them from peers");
-    sync(data.root())
 }
 
 /// The cluster a token's text is for.

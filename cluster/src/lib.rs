@@ -22,6 +22,9 @@ pub mod offline;
 pub mod simulation;
 pub mod status;
 
+mod first_start;
+mod new_id;
+mod rejoin;
 mod start;
 
 mod inner;
@@ -53,17 +56,19 @@ pub use errors::{
 pub use events::Change;
 pub use handle::{Handle, Metrics, Report};
 pub use identity::identity_of;
-pub use join::{JoinClusterError, JoinOptions, cluster_of, join, rejoin};
+pub use join::{JoinClusterError, JoinOptions, cluster_of, join};
 pub use kedge_model::cluster::is_node_name;
 pub use kedge_model::tokens::NodeId;
 pub use kedge_peer::rpc::book::is_address;
-pub use kedge_peer::rpc::join::cluster_at;
+pub use kedge_peer::rpc::join::identity_at;
 pub use kedge_peer::rpc::meet::{
     ClusterSecret, MeetError, Meeting, Question, ServeMeet, Standing, Waiting, meet, name_list,
 };
 pub use kedge_peer::{ClusterId, Identity};
 pub use membership::admission::AdmissionError;
+pub use membership::removal::{Removal, removal_of};
 pub use options::{Engine, Options, PeerOptions, Peering, Timing};
-pub use origin::takes_place_of;
+pub use origin::{mark_drill, takes_place_of};
 pub use questions::Answers;
+pub use rejoin::rejoin;
 pub use start::start;

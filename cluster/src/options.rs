@@ -73,6 +73,8 @@ pub enum Peering {
         transport: Arc<dyn Transport>,
         /// The first voters, this node with them.
         members: Vec<NodeId>,
+        /// True if this ID has never run. Stands in for the join of a real node.
+        is_first_start: bool,
     },
 }
 

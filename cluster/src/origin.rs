@@ -10,6 +10,8 @@ use kedge_peer::ClusterId;
 use kedge_storage::private_files::{self, PrivateFileError};
 use serde::{Deserialize, Serialize};
 
+use crate::handle::Handle;
+
 /// Beside the identity.
 pub(crate) const FILE: &str = "origin.json";
 /// The file has two short fields.
@@ -22,6 +24,9 @@ struct Origin {
     /// The cluster that the settings named when the folder was first started.
     #[serde(default)]
     instead_of: Option<String>,
+    /// True for a restore drill, whose node does no background work that reaches other systems.
+    #[serde(default)]
+    is_drill: bool,
 }
 
 /// Notes that a new cluster was made from another one's state.
@@ -29,7 +34,34 @@ struct Origin {
 /// # Errors
 /// A failure of the file system.
 pub(crate) fn write(root: &Path, kind: &str) -> Result<(), PrivateFileError> {
-    save(root, &Origin { kind: kind.to_owned(), instead_of: None })
+    save(root, &Origin { kind: kind.to_owned(), ..Origin::default() })
+}
+
+/// Marks a freshly restored data directory as a restore drill.
+///
+/// # Errors
+/// A failure of the file system.
+pub fn mark_drill(root: &Path) -> Result<(), PrivateFileError> {
+    save(root, &Origin { is_drill: true, ..read(root)?.unwrap_or_default() })
+}
+
+impl Handle {
+    /// Returns true if the data directory was written by `kedge restore --drill`.
+    #[must_use]
+    pub fn is_drill(&self) -> bool {
+        self.inner().is_drill
+    }
+}
+
+/// See [`Handle::is_drill`].
+pub(crate) fn is_drill(root: &Path) -> Result<bool, PrivateFileError> {
+    Ok(read(root)?.is_some_and(|origin| origin.is_drill))
+}
+
+/// Returns `None` if the file is missing or damaged.
+fn read(root: &Path) -> Result<Option<Origin>, PrivateFileError> {
+    let bytes = private_files::read_open(&root.join(FILE), FILE_BYTES_MAX)?;
+    Ok(bytes.and_then(|bytes| serde_json::from_slice(&bytes).ok()))
 }
 
 fn save(root: &Path, origin: &Origin) -> Result<(), PrivateFileError> {
@@ -48,11 +80,7 @@ pub(crate) fn exists(root: &Path) -> bool {
 /// # Errors
 /// A failure of the file system.
 pub fn takes_place_of(root: &Path, named: ClusterId) -> Result<bool, PrivateFileError> {
-    let Some(bytes) = private_files::read_open(&root.join(FILE), FILE_BYTES_MAX)? else {
-        return Ok(false);
-    };
-    // Whatever is wrong with it, the file is no proof then.
-    let Ok(mut origin) = serde_json::from_slice::<Origin>(&bytes) else { return Ok(false) };
+    let Some(mut origin) = read(root)? else { return Ok(false) };
     let named = named.to_string();
     match &origin.instead_of {
         Some(known) => Ok(*known == named),

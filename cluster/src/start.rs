@@ -1,13 +1,14 @@
 //! How a node comes up: data folder, identity, log and state, peers, engine, in this order.
 
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use kedge_model::tokens::NodeId;
 use kedge_peer::Identity;
-use kedge_peer::rpc::wire::{Answer, Lane, PeerError, Pulse, Request};
+use kedge_peer::rpc::wire::{Answer, Lane, PeerError, Pulse, Refusal, Request};
 use kedge_peer::rpc::{Boxed, Transport};
 use kedge_storage::data_dir::DataDir;
 use parking_lot::Mutex;
@@ -27,6 +28,7 @@ use crate::inner::Inner;
 use crate::lifecycle::{Lifecycle, Running};
 use crate::membership::claims::Claims;
 use crate::membership::peered::Peered;
+use crate::membership::removal::Removal;
 use crate::membership::roster::Roster;
 use crate::membership::{certificates, pulse, reconcile};
 use crate::options::{Options, Peering};
@@ -34,7 +36,7 @@ use crate::propose::Proposals;
 use crate::reads::ReadRounds;
 use crate::simulation;
 use crate::storage::Storage;
-use crate::{origin, stall};
+use crate::{first_start, new_id, origin, stall};
 
 /// Starts the node whose data is in `options.data_dir`; a new folder starts a new cluster of one.
 /// Returns once everything that was ever acknowledged can be read and commands are taken.
@@ -45,7 +47,8 @@ pub fn start(options: Options) -> BoxFuture<'static, Result<Handle, StartError>>
     // Boxed, or every crate that awaits this would compile the engine again.
     Box::pin(async move {
         let opening = options.clone();
-        let Opened { storage, identity, claims } = blocking(move || open(&opening)).await??;
+        let Opened { storage, identity, claims, is_drill } =
+            blocking(move || open(&opening)).await??;
         let peered = match &options.peering {
             Peering::Listen(peers) => Some(Peered::open(peers, &storage, identity).await?),
             Peering::Alone | Peering::Virtual { .. } => None,
@@ -58,8 +61,7 @@ pub fn start(options: Options) -> BoxFuture<'static, Result<Handle, StartError>>
             let peers: Vec<NodeId> = known.filter(|node| *node != identity.node).collect();
             let clock_ms = (options.clock)();
             let pulse = Pulse { run, clock_ms, ..Pulse::default() };
-            let alone = pulse::wait_for_duplicate(&*transport, &peers, pulse).await;
-            alone.map_err(|_| StartError::DuplicateNode { node: identity.node })?;
+            check_with_peers(&*transport, &peers, pulse, identity, storage.data.root()).await?;
         }
         let (holds, events) = (Arc::new(Holds::default()), Events::new());
         let parts = Parts {
@@ -81,6 +83,7 @@ pub fn start(options: Options) -> BoxFuture<'static, Result<Handle, StartError>>
             identity,
             version: version(&options.peering),
             level: options.level,
+            is_drill,
             lifecycle: Lifecycle::new(run),
             disk: Disk::new(root, options.disk_reserve_bytes, Arc::clone(&holds)),
             holds,
@@ -99,6 +102,7 @@ pub fn start(options: Options) -> BoxFuture<'static, Result<Handle, StartError>>
             peered,
             roster: Roster::new(identity.node),
             claims,
+            progress: Mutex::default(),
             report: Mutex::default(),
             answers: Mutex::default(),
             clock: Arc::clone(&options.clock),
@@ -108,6 +112,26 @@ pub fn start(options: Options) -> BoxFuture<'static, Result<Handle, StartError>>
         begin(handle.inner(), &options, released).await?;
         Ok(handle)
     })
+}
+
+/// Fails if the peers report that this ID was removed or that another process uses it.
+async fn check_with_peers(
+    transport: &dyn Transport,
+    peers: &[NodeId],
+    pulse: Pulse,
+    identity: Identity,
+    root: &Path,
+) -> Result<(), StartError> {
+    let node = identity.node;
+    match pulse::announce_start(transport, peers, pulse).await {
+        Ok(()) => Ok(()),
+        Err(Refusal::NotMember) => {
+            let removal = Removal { node, was_running: false };
+            removal.save(root).await;
+            Err(StartError::Removed(removal))
+        }
+        Err(_) => Err(StartError::DuplicateNode { node }),
+    }
 }
 
 /// Starts the consensus engine, and answers once this node has applied what it may have acknowledged. The
@@ -223,27 +247,37 @@ struct Opened {
     storage: Storage,
     identity: Identity,
     claims: Claims,
+    is_drill: bool,
 }
 
 fn open(options: &Options) -> Result<Opened, StartError> {
     let data = DataDir::open(&options.data_dir)?;
-    crate::join::finish_rejoin(&data)
-        .map_err(|error| StartError::State(io::Error::other(error)))?;
+    new_id::finish(&data).map_err(|error| StartError::State(io::Error::other(error)))?;
     let identity = match &options.peering {
-        Peering::Virtual { identity, .. } => *identity,
+        Peering::Virtual { identity, is_first_start, .. } => {
+            if *is_first_start {
+                first_start::allow(data.root(), *identity).map_err(StartError::State)?;
+            }
+            *identity
+        }
         Peering::Alone | Peering::Listen(_) => {
             let is_new = is_new(&data).map_err(StartError::State)?;
             identity::load_or_create(data.root(), is_new)?
         }
     };
-    let storage = Storage::open(options, data, identity.cluster)?;
+    if let Some(removal) = Removal::read(data.root(), identity) {
+        return Err(StartError::Removed(removal));
+    }
+    let storage = Storage::open(options, data, identity)?;
     let root = storage.data.root();
     let is_settled = match &options.peering {
         Peering::Listen(peers) => peers.cluster == Some(identity.cluster) || origin::exists(root),
         Peering::Alone | Peering::Virtual { .. } => true,
     };
     let claims = Claims::open(root, is_settled);
-    Ok(Opened { storage, identity, claims })
+    let is_drill =
+        origin::is_drill(root).map_err(|error| StartError::State(io::Error::other(error)))?;
+    Ok(Opened { storage, identity, claims, is_drill })
 }
 
 /// True when no node ever worked in the folder.

@@ -7,7 +7,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use kedge_peer::ClusterId;
+use kedge_peer::Identity;
 use kedge_storage::blobs::Blobs;
 use kedge_storage::data_dir::DataDir;
 use kedge_storage::kv::Kv;
@@ -19,6 +19,7 @@ use kedge_storage::write_behind::WriteBehind;
 use crate::consensus::StateStore;
 use crate::consensus::snapshot::SnapshotFolder;
 use crate::errors::{ShutdownError, StartError};
+use crate::first_start;
 use crate::options::{Engine, Options};
 use crate::simulation::{LogWriting, spawn_blocking};
 
@@ -42,8 +43,9 @@ impl Storage {
     pub(crate) fn open(
         options: &Options,
         data: DataDir,
-        cluster: ClusterId,
+        identity: Identity,
     ) -> Result<Self, StartError> {
+        let cluster = identity.cluster;
         let folder = SnapshotFolder::open(&data.snapshots(), cluster.0)?;
         let writing = LogWriting::new();
         let log_options = LogOptions {
@@ -58,6 +60,7 @@ impl Storage {
         let state = StateStore::open(kv, folder, cluster.0, Arc::clone(&options.clock))
             .map_err(StartError::State)?;
         check_level(&state, options.level)?;
+        first_start::check_log(data.root(), identity, &log)?;
         check_reach(&log, &state, &data)?;
         let blobs = Blobs::open(data.blobs())?;
         Ok(Self { data: Arc::new(data), log, state: Arc::new(state), sled, blobs })
@@ -144,21 +147,16 @@ fn sled_dir(data: &DataDir) -> PathBuf {
     data.state().join("sled")
 }
 
-/// The state, or a snapshot, must reach to where the log begins, and a state without a log has
-/// lost its votes.
+/// The state, or a snapshot, must reach to where the log begins.
 fn check_reach(log: &Log, state: &StateStore, data: &DataDir) -> Result<(), StartError> {
     let applied = state.applied().0.map(|applied| applied.id.index);
     let snapshot = state.folder().newest().and_then(|snapshot| snapshot.index());
     let reach = applied.max(snapshot);
-    let log_dir = || data.log().display().to_string();
-    if let (Some(state_index), None) = (reach, log.vote()) {
-        return Err(StartError::LogLost { log: log_dir(), state_index });
-    }
     let purged = log.state().last_purged.map(|purged| purged.index);
     match purged {
         Some(purged_index) if reach < Some(purged_index) => {
-            let state_index = reach.unwrap_or(0);
-            Err(StartError::StateLost { log: log_dir(), state_index, purged_index })
+            let (log, state_index) = (data.log().display().to_string(), reach.unwrap_or(0));
+            Err(StartError::StateLost { log, state_index, purged_index })
         }
         Some(_) | None => Ok(()),
     }

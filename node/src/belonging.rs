@@ -172,7 +172,7 @@ async fn at_seeds(config: &Config) -> Option<Named> {
     let own = [&config.cluster.advertise, &config.cluster.listen];
     let seeds = config.cluster.seeds.iter().filter(|seed| !own.contains(seed));
     let asked = seeds.map(|seed| async move {
-        let cluster = kedge_cluster::cluster_at(seed).await?;
+        let cluster = kedge_cluster::identity_at(seed).await?.cluster;
         Some(Named { cluster, by: format!("cluster.seeds: {seed} is a node of it") })
     });
     futures::future::join_all(asked).await.into_iter().flatten().next()

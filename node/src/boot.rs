@@ -4,6 +4,7 @@ use crate::belonging;
 use crate::config::Config;
 use crate::meeting;
 use crate::own_certificate::OwnCertificate;
+use crate::rejoining;
 use crate::serve::{self, Early, Faces, Listener};
 use crate::tls;
 use anyhow::{Context, Result, bail};
@@ -88,7 +89,8 @@ impl Node {
         }
         let config = &config;
         starting.say("reading its state");
-        let handle = open_cluster(config, &starting).await?;
+        let handle =
+            wait_until_usable(rejoining::start(config, &starting).await?, &starting).await?;
         let started = finish_start(config, password, handle.clone(), early, address).await;
         if started.is_err() {
             // The first error is the one to show.
@@ -125,6 +127,12 @@ impl Node {
     #[must_use]
     pub fn handle(&self) -> &Handle {
         &self.handle
+    }
+
+    /// The actors and their periodic tasks.
+    #[must_use]
+    pub fn system(&self) -> &System {
+        &self.system
     }
 
     /// Waits until the node cannot go on, and says why.
@@ -188,7 +196,7 @@ fn install_crypto() {
     let _ = rustls::crypto::ring::default_provider().install_default();
 }
 
-fn cluster_options(config: &Config) -> Result<kedge_cluster::Options> {
+pub(crate) fn cluster_options(config: &Config) -> Result<kedge_cluster::Options> {
     let mut options = kedge_cluster::Options::new(&config.data_dir);
     options.engine = Engine::Sled { cache_bytes: config.store.cache_mib << 20 };
     options.disk_reserve_bytes = config.store.disk_reserve_mib << 20;
@@ -213,7 +221,7 @@ pub(crate) fn peer_port_taken(address: String, source: std::io::Error) -> anyhow
     anyhow::Error::new(source).context(format!("cannot listen for peers on {address} {what}"))
 }
 
-fn start_failed(config: &Config, error: StartError) -> anyhow::Error {
+pub(crate) fn start_failed(config: &Config, error: StartError) -> anyhow::Error {
     if let StartError::Listen { address, source } = error {
         return peer_port_taken(address, source);
     }
@@ -221,24 +229,8 @@ fn start_failed(config: &Config, error: StartError) -> anyhow::Error {
     anyhow::Error::new(error).context(format!("cannot open the data folder {folder}"))
 }
 
-async fn open_cluster(config: &Config, starting: &Starting) -> Result<Handle> {
-    let options = cluster_options(config)?;
-    let failed = |error| start_failed(config, error);
-    let handle = match kedge_cluster::start(options.clone()).await {
-        Err(error) if error.is_history_lost() => {
-            tracing::error!(%error, "this node lost what it promised; asking its peers for a new place");
-            let rejoined = kedge_cluster::rejoin(&config.data_dir, &config.cluster.seeds).await;
-            match rejoined {
-                Ok(identity) => tracing::warn!(node = %identity.node, "this node has a new number"),
-                Err(refused) => {
-                    tracing::error!(error = %refused, "no new place");
-                    return Err(failed(error));
-                }
-            }
-            kedge_cluster::start(options).await.map_err(failed)?
-        }
-        started => started.map_err(failed)?,
-    };
+/// Waits until the node can serve, and shuts it down if that fails.
+async fn wait_until_usable(handle: Handle, starting: &Starting) -> Result<Handle> {
     let settled = settle(&handle, starting).await;
     if let Err(error) = settled {
         // The first error is the one to show.
@@ -317,6 +309,9 @@ async fn finish_start(
     if is_exposed(config, address) {
         options.notice = EXPOSED.to_owned();
     }
+    if handle.is_drill() {
+        options.notice = crate::offline::DRILL_NOTICE.to_owned();
+    }
     options.settings = config.to_toml()?;
     let options_url = options.base_url.clone();
     let app = App::new(system.clone(), options)?;
@@ -385,8 +380,10 @@ pub async fn join(config: &Config, addresses: Vec<String>, token: String) -> Res
             let (folder, node, other) = (config.data_dir.display(), known.node, known.cluster);
             bail!("{folder} is of {node} of cluster {other}; name an empty folder with --data-dir");
         }
-        let remembered = belonging::remember(config, cluster).ok();
-        return Ok(Joined { cluster, node: known.node, remembered, is_new: false });
+        if kedge_cluster::removal_of(&config.data_dir).is_none() {
+            let remembered = belonging::remember(config, cluster).ok();
+            return Ok(Joined { cluster, node: known.node, remembered, is_new: false });
+        }
     }
     // Held until the token is used: a node that was admitted and cannot start is a dead member.
     let _api = listen(config).await?;
@@ -466,7 +463,9 @@ pub async fn reset_password(config: &Config, user: &str) -> Result<String> {
     if kedge_cluster::identity_of(&config.data_dir)?.is_none() {
         bail!("{} is not a data folder of a node", config.data_dir.display());
     }
-    let handle = open_cluster(config, &Starting::default()).await?;
+    let started = kedge_cluster::start(cluster_options(config)?).await;
+    let handle = started.map_err(|error| start_failed(config, error))?;
+    let handle = wait_until_usable(handle, &Starting::default()).await?;
     let outcome = bootstrap::reset_password(&handle, user).await;
     handle.shutdown().await.context("closing the store")?;
     Ok(outcome?)

@@ -13,6 +13,7 @@ mod meeting;
 pub mod offline;
 mod own_certificate;
 pub mod procfs;
+mod rejoining;
 mod serve;
 pub mod service_manager;
 pub mod telemetry;

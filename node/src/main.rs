@@ -319,6 +319,9 @@ async fn up(config: &Config, given: Given, manager: &ServiceManager) -> Result<(
         say(&format!("peers                {peers}"));
     }
     say(&format!("metrics and health   {scheme}://{address}/metrics  /livez  /readyz"));
+    if node.handle().is_drill() {
+        say(&format!("warning              {}", offline::DRILL_NOTICE));
+    }
     say("ready");
     manager.tell(READY);
     if boot::is_exposed(config, address) {

@@ -182,7 +182,8 @@ async fn open(config: &Config, secret: &ClusterSecret, list: &List) -> Result<Wa
     Waiting::begin(port, meeting).map_err(anyhow::Error::msg)
 }
 
-async fn join(
+/// Gets a token from the member at `address` and joins there.
+pub(crate) async fn join(
     config: &Config,
     secret: &ClusterSecret,
     own: &str,

@@ -14,6 +14,10 @@ use std::path::{Path, PathBuf};
 /// Bytes read from a passphrase file: more than any passphrase has.
 const PASSPHRASE_FILE_BYTES_MAX: u64 = 4 * 1024;
 
+/// Shown by the restore command, at each start and in the console of a drill node.
+pub const DRILL_NOTICE: &str = "this is a restore drill: feed syncs, analyses, registry checks, \
+                                notifications, reports and backups are disabled";
+
 /// What works without a running node.
 #[derive(Debug, clap::Subcommand)]
 pub enum OfflineVerb {
@@ -32,6 +36,10 @@ pub enum OfflineVerb {
         /// File with the passphrase, '-' for standard input
         #[arg(long, value_name = "FILE")]
         passphrase_file: Option<PathBuf>,
+        /// Restore for a drill: the node never syncs feeds, contacts registries or sends
+        /// notifications in the background
+        #[arg(long)]
+        drill: bool,
     },
     /// Make a stopped node the first of a new cluster, after the majority was lost for good
     ///
@@ -56,11 +64,11 @@ pub enum OfflineVerb {
 /// What failed. Data folders are then as they were.
 pub fn run(verb: OfflineVerb, environment: &mut Environment, out: &mut dyn Write) -> Result<()> {
     match verb {
-        OfflineVerb::Restore { files, data_dir, passphrase_file } => {
+        OfflineVerb::Restore { files, data_dir, passphrase_file, drill } => {
             // Taken out at once: nothing else may see or print it.
             let variable = environment.remove(environment::BACKUP_PASSPHRASE);
             let passphrase = passphrase(passphrase_file.as_deref(), variable)?;
-            run_restore(&files, &data_dir, &passphrase, out)
+            run_restore(&files, &data_dir, &passphrase, drill, out)
         }
         OfflineVerb::Recover { data_dir, unsafe_single } => {
             run_recover(&folder(data_dir, environment)?, unsafe_single, out)
@@ -114,11 +122,16 @@ fn run_restore(
     files: &[PathBuf],
     data_dir: &Path,
     passphrase: &Passphrase,
+    is_drill: bool,
     out: &mut dyn Write,
 ) -> Result<()> {
     let (now_ms, by) = (now_ms(), operator());
     let restored = restore(&Restore { files, data_dir, passphrase, now_ms, by: &by })
         .context("nothing was restored")?;
+    if is_drill {
+        kedge_cluster::mark_drill(data_dir)
+            .context("the directory is restored, but not marked as a drill; delete it and retry")?;
+    }
     let age = age(now_ms - restored.backup_created_ms);
     writeln!(out, "restored      backup {}", restored.backup)?;
     writeln!(out, "              made {} ({age} ago)", time(restored.backup_created_ms))?;
@@ -149,6 +162,9 @@ fn run_restore(
     }
     for key in &restored.api_keys {
         writeln!(out, "  API key     {key}")?;
+    }
+    if is_drill {
+        writeln!(out, "drill         {DRILL_NOTICE}")?;
     }
     writeln!(out, "next          kedge up --data-dir {}", data_dir.display())?;
     Ok(())

@@ -137,7 +137,10 @@ pub struct Tasks {
 }
 
 impl Tasks {
-    pub(crate) fn new<C>(tasks: &[Task<C>], duty: watch::Receiver<Duty>) -> Self {
+    pub(crate) fn new<'t, C: 't>(
+        tasks: impl IntoIterator<Item = &'t Task<C>>,
+        duty: watch::Receiver<Duty>,
+    ) -> Self {
         let slot = |task: &Task<C>| Slot {
             name: task.name,
             interval: task.interval,
@@ -145,7 +148,7 @@ impl Tasks {
             progress: Mutex::default(),
             requested: Notify::new(),
         };
-        Self { slots: tasks.iter().map(slot).collect(), duty }
+        Self { slots: tasks.into_iter().map(slot).collect(), duty }
     }
 
     /// How every task stands.

@@ -12,7 +12,7 @@ use crate::runtime::pool::{self, Pool, Work};
 use crate::runtime::spread::{self, Spread};
 use crate::runtime::supervisor::{self, ChildSpec};
 use crate::services::Services;
-use crate::tasks::TASKS;
+use crate::tasks;
 use parking_lot::Mutex;
 use ractor::{Actor, ActorRef};
 use std::sync::Arc;
@@ -102,13 +102,15 @@ pub(crate) fn children(roots: &Roots) -> Vec<ChildSpec> {
         spread(roots),
         pool_child("evaluator", roots, evaluate, EVALUATOR_PERMITS),
         pool_child("refresher", roots, refresh, 1),
-        pool_child("analyzer", roots, analyzer, analyzer_permits(&shared.options)),
     ];
-    if shared.options.feeds.sync {
-        let sync = Arc::new(SyncFeeds(Arc::clone(&services.feeds)));
-        children.push(pool_child("feeds", roots, sync, 1));
+    if !shared.handle.is_drill() {
+        children.push(pool_child("analyzer", roots, analyzer, analyzer_permits(&shared.options)));
+        if shared.options.feeds.sync {
+            let sync = Arc::new(SyncFeeds(Arc::clone(&services.feeds)));
+            children.push(pool_child("feeds", roots, sync, 1));
+        }
     }
-    children.extend(TASKS.iter().map(|task| periodic(roots, task)));
+    children.extend(tasks::enabled(&shared.handle).map(|task| periodic(roots, task)));
     children
 }
 

@@ -24,9 +24,18 @@ mod watch_agents;
 
 use crate::runtime::periodic::Task;
 use crate::services::Services;
+use kedge_cluster::Handle;
+
+/// Returns the periodic tasks that this node runs. A restore drill runs only those that contact no
+/// other system and delete nothing.
+pub(crate) fn enabled(handle: &Handle) -> impl Iterator<Item = &'static Task<Services>> + use<> {
+    let in_drill = [count_findings::TASK.name, index_images::TASK.name];
+    let is_drill = handle.is_drill();
+    TASKS.iter().filter(move |task| !is_drill || in_drill.contains(&task.name))
+}
 
 /// Every periodic task.
-pub(crate) const TASKS: &[Task<Services>] = &[
+const TASKS: &[Task<Services>] = &[
     analyze_running::TASK,
     archive_images::TASK,
     check_registries::TASK,

@@ -97,7 +97,12 @@ impl Peers {
             let mut options = Options::new(folder.join("data"));
             options.engine = Engine::Memory;
             options.disk_reserve_bytes = 0;
-            options.peering = Peering::Virtual { identity, transport, members: NODES.to_vec() };
+            options.peering = Peering::Virtual {
+                identity,
+                transport,
+                members: NODES.to_vec(),
+                is_first_start: true,
+            };
             let handle = kedge_cluster::start(options).await.unwrap();
             wires.serves.lock().unwrap().insert(own, handle.serve());
             let shared = shared(handle, &folder, PACE);

@@ -106,6 +106,13 @@ impl VirtualDisk {
         state.fails_next_sync = false;
     }
 
+    /// Deletes every file.
+    pub fn erase(&self) {
+        let mut state = self.lock();
+        state.names.clear();
+        state.durable_names.clear();
+    }
+
     /// The machine loses power.
     pub fn cut_power(&self, random: &mut Random) {
         let mut guard = self.lock();

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use kedge_cluster::handle::Handle;
 use kedge_cluster::options::{Clock, Engine, Options, Peering, Timing};
-use kedge_cluster::{ClusterId, Identity};
+use kedge_cluster::{ClusterId, Identity, StartError};
 use kedge_model::tokens::NodeId;
 use kedge_peer::rpc::Serve;
 use kedge_peer::rpc::wire::Request;
@@ -19,12 +19,13 @@ use tokio::time::Instant;
 use crate::disk::VirtualDisk;
 use crate::limits::TICK_MS;
 use crate::network::{Network, Reply};
+use crate::plan::Part;
 use crate::random::Random;
 
 /// What a process leaves for the simulation to find.
 #[derive(Default)]
 struct Outbox {
-    started: Option<Result<Handle, String>>,
+    started: Option<Result<Handle, StartError>>,
     fatal: Option<String>,
 }
 
@@ -47,6 +48,8 @@ pub enum Stepped {
     Started(Handle),
     /// It did not.
     StartFailed(String),
+    /// The node lost files and refuses to run under its old ID. A real node would rejoin under a new one.
+    Retired,
     /// It says that it cannot go on.
     Fatal(String),
 }
@@ -84,6 +87,10 @@ pub struct Machine {
     pub starts_at_ms: u64,
     /// A fault explains that the node gives up.
     pub may_give_up: bool,
+    /// Parts of its data directory were deleted, so the node may refuse to start.
+    has_lost_files: bool,
+    is_retired: bool,
+    is_first_start: bool,
     folder: PathBuf,
     setup: Setup,
     process: Option<Process>,
@@ -102,6 +109,9 @@ impl Machine {
             missed_ticks: 0,
             starts_at_ms: 0,
             may_give_up: false,
+            has_lost_files: false,
+            is_retired: false,
+            is_first_start: true,
             folder,
             setup,
             process: None,
@@ -118,6 +128,31 @@ impl Machine {
     #[must_use]
     pub const fn is_on(&self) -> bool {
         self.process.is_some()
+    }
+
+    /// Returns true if the node has left the cluster permanently; see [`Stepped::Retired`].
+    #[must_use]
+    pub const fn is_retired(&self) -> bool {
+        self.is_retired
+    }
+
+    /// Deletes parts of the data directory of a stopped node.
+    ///
+    /// # Errors
+    /// The file system failed.
+    pub fn lose(&mut self, parts: &[Part]) -> std::io::Result<()> {
+        self.has_lost_files = true;
+        for part in parts {
+            let path = self.folder.join(part.name());
+            if *part == Part::Log {
+                self.disk.erase();
+            } else if path.is_dir() {
+                fs::remove_dir_all(path)?;
+            } else if path.exists() {
+                fs::remove_file(path)?;
+            }
+        }
+        Ok(())
     }
 
     fn options(&self) -> Options {
@@ -137,6 +172,7 @@ impl Machine {
                 identity: Identity { cluster: ClusterId(self.setup.cluster), node: self.node },
                 transport: Arc::new(self.setup.network.port(self.node)),
                 members: self.setup.members.clone(),
+                is_first_start: self.is_first_start,
             },
             ..Options::new(&self.folder)
         }
@@ -151,7 +187,7 @@ impl Machine {
         let outbox: Arc<Mutex<Outbox>> = Arc::default();
         let (options, letters) = (self.options(), Arc::clone(&outbox));
         runtime.spawn(async move {
-            let started = kedge_cluster::start(options).await.map_err(|error| error.to_string());
+            let started = kedge_cluster::start(options).await;
             let handle = started.as_ref().ok().cloned();
             lock(&letters).started = Some(started);
             if let Some(handle) = handle {
@@ -175,9 +211,14 @@ impl Machine {
         match outbox.started.take() {
             Some(Ok(handle)) => {
                 process.handle = Some(handle.clone());
+                self.is_first_start = false;
                 return Stepped::Started(handle);
             }
-            Some(Err(error)) => return Stepped::StartFailed(error),
+            Some(Err(error)) if self.has_lost_files && error.is_history_lost() => {
+                self.is_retired = true;
+                return Stepped::Retired;
+            }
+            Some(Err(error)) => return Stepped::StartFailed(error.to_string()),
             None => {}
         }
         outbox.fatal.take().map_or(Stepped::Ran, Stepped::Fatal)

@@ -23,6 +23,15 @@ pub enum Fault {
         /// How long it is down.
         down_ms: u64,
     },
+    /// A node is killed and restarts without these parts of its data directory.
+    LoseFiles {
+        /// The node.
+        node: NodeId,
+        /// The deleted parts.
+        parts: Vec<Part>,
+        /// How long the node is down.
+        down_ms: u64,
+    },
     /// All machines lose power at once.
     BlackOut {
         /// How long they are down.
@@ -72,6 +81,43 @@ pub enum Fault {
     },
 }
 
+/// A part of a simulated node's data directory. The state is in memory and is lost at every stop;
+/// the identity always survives, as it does in `keys/`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Part {
+    /// The Raft log with the vote.
+    Log,
+    /// All snapshots.
+    Snapshots,
+    /// All blobs.
+    Blobs,
+    /// The file that marks the directory as a data directory.
+    Format,
+}
+
+impl Part {
+    /// Every part.
+    pub const ALL: [Self; 4] = [Self::Log, Self::Snapshots, Self::Blobs, Self::Format];
+
+    /// Returns the parts whose bit is set in `mask`, in the order of [`Part::ALL`].
+    #[must_use]
+    pub fn subset(mask: u64) -> Vec<Self> {
+        let numbered = Self::ALL.into_iter().enumerate();
+        numbered.filter(|(bit, _)| mask & (1 << bit) != 0).map(|(_, part)| part).collect()
+    }
+
+    /// Returns the name in the data directory.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Log => "log",
+            Self::Snapshots => "snapshots",
+            Self::Blobs => "blobs",
+            Self::Format => "FORMAT",
+        }
+    }
+}
+
 /// The faults of a run, by time.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Plan {
@@ -93,6 +139,14 @@ impl Plan {
                 let at_ms = start_ms + step * 1_000 + random.below(1_000);
                 faults.push((at_ms, fault(random, nodes, taste)));
             }
+        }
+        // At most one node loses files: a cluster of three does not survive the loss of two.
+        if random.chance(200) && !faults.is_empty() {
+            let (node, parts) =
+                (*random.pick(nodes), Part::subset(random.below(1 << Part::ALL.len())));
+            let position = usize::try_from(random.below(faults.len() as u64)).unwrap_or(0);
+            faults[position].1 =
+                Fault::LoseFiles { node, parts, down_ms: random.between(50, 6_000) };
         }
         Self { faults }
     }

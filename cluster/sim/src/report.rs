@@ -11,6 +11,8 @@ pub struct Summary {
     pub nodes_count: usize,
     /// Faults that were injected.
     pub faults_count: u64,
+    /// Nodes that lost files and refused to run under their old ID.
+    pub retired_count: usize,
     /// Simulated milliseconds.
     pub simulated_ms: u64,
     /// Operations of clients: acknowledged, failed, of unknown outcome.

@@ -2,6 +2,7 @@
 
 mod heal;
 mod history;
+mod inject;
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -19,7 +20,7 @@ use crate::limits::{ELECTION_MS_MAX, NODES_MAX, STEPS, TICK_MS};
 use crate::machine::{Machine, Setup, Stepped};
 use crate::network::{Delivery, Network, Tamper};
 use crate::operations::{self, Slot, told};
-use crate::plan::{Fault, Plan};
+use crate::plan::Plan;
 use crate::random::Random;
 use crate::report::{Failure, Summary};
 use crate::trace::Trace;
@@ -285,7 +286,8 @@ impl Run {
         let node = machine.node;
         self.world.run(node, machine.sync_ms);
         if !machine.is_on() {
-            return if now_ms >= machine.starts_at_ms { self.start(number) } else { Ok(()) };
+            let is_due = now_ms >= machine.starts_at_ms && !machine.is_retired();
+            return if is_due { self.start(number) } else { Ok(()) };
         }
         if now_ms < machine.still_until_ms {
             machine.missed_ticks += 1;
@@ -310,6 +312,10 @@ impl Run {
                 machine.spawn(worker::work(handle.clone(), random, self.manners.clone()));
                 machine.spawn(worker::watch(handle, self.manners.clone()));
                 self.see(Happened::Started(node))
+            }
+            Stepped::Retired => {
+                self.summary.retired_count += 1;
+                self.kill(number, 0)
             }
             Stepped::StartFailed(error) if !self.machines[number].may_give_up => {
                 self.see(Happened::StartFailed(node, error))
@@ -387,66 +393,6 @@ impl Run {
 
     fn number_of(&self, node: NodeId) -> usize {
         self.machines.iter().position(|machine| machine.node == node).unwrap_or(0)
-    }
-
-    fn inject(&mut self, fault: &Fault) -> Result<(), Broken> {
-        self.summary.faults_count += 1;
-        self.trace.note(self.now_ms, &format!("fault {fault:?}"));
-        let now_ms = self.now_ms;
-        match fault {
-            Fault::Kill { node, down_ms } => self.kill(self.number_of(*node), *down_ms)?,
-            Fault::PowerCut { node, down_ms } => {
-                self.cut_power(self.number_of(*node), *down_ms)?;
-            }
-            Fault::BlackOut { down_ms } => {
-                for number in 0..self.machines.len() {
-                    let more_ms = self.chance.below(1_000);
-                    self.cut_power(number, down_ms + more_ms)?;
-                }
-            }
-            Fault::Pause { node, still_ms } => {
-                let number = self.number_of(*node);
-                let machine = &mut self.machines[number];
-                if machine.is_on() && now_ms >= machine.still_until_ms {
-                    machine.still_until_ms = now_ms + still_ms;
-                }
-            }
-            Fault::Partition { side } => {
-                for (from, to) in self.pairs() {
-                    if side.contains(&from) != side.contains(&to) {
-                        self.network.cut(from, to);
-                    }
-                }
-            }
-            Fault::OneWay { from, to } => self.network.cut(*from, *to),
-            Fault::Mend => self.network.mend(),
-            Fault::Weather(weather) => self.network.set_weather(*weather),
-            Fault::SlowDisk { node, delay_ms } => {
-                let number = self.number_of(*node);
-                self.machines[number].sync_ms = *delay_ms;
-            }
-            Fault::SyncError { node } => {
-                let number = self.number_of(*node);
-                let machine = &mut self.machines[number];
-                if machine.is_on() {
-                    machine.disk.fail_next_sync();
-                    machine.may_give_up = true;
-                }
-            }
-            Fault::Clock { node, skew_ms } => {
-                let number = self.number_of(*node);
-                let before = self.machines[number].skew_ms.swap(*skew_ms, Ordering::Relaxed);
-                if *skew_ms < before {
-                    self.see(Happened::ClockSetBack(*node))?;
-                }
-            }
-        }
-        Ok(())
-    }
-
-    fn pairs(&self) -> Vec<(NodeId, NodeId)> {
-        let nodes: Vec<NodeId> = self.machines.iter().map(|machine| machine.node).collect();
-        nodes.iter().flat_map(|from| nodes.iter().map(move |to| (*from, *to))).collect()
     }
 
     /// Shows what happened to all rules.

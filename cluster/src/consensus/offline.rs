@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use kedge_model::tokens::NodeId;
 use kedge_storage::keyspaces::Keyspace;
 use kedge_storage::kv::{Batch, Kv, Txn};
-use kedge_storage::log::{Log, LogEntry};
+use kedge_storage::log::{Log, LogEntry, LogError};
 
 use super::digest::{Change, next_digest};
 use super::record::{AppliedRecord, LogIdRecord, SnapshotHeader, VoteRecord};
@@ -118,6 +118,23 @@ fn change(kv: &dyn Kv, line: &Line) -> io::Result<Change> {
     Ok(Change { writes: done.writes, added: done.added, level: done.level })
 }
 
+/// Writes the vote that the engine assumes for an empty log, so that the log is never without one.
+///
+/// # Errors
+/// The log failed.
+pub(crate) fn save_initial_vote(log: &Log, node: NodeId) -> Result<(), LogError> {
+    log.save_vote(initial_vote(node))
+}
+
+/// Returns true until the node has taken part in a term.
+pub(crate) fn has_never_voted(log: &Log, node: NodeId) -> bool {
+    log.vote().is_none_or(|vote| vote == initial_vote(node))
+}
+
+fn initial_vote(node: NodeId) -> Vec<u8> {
+    encoding::encode_vote(VoteRecord::in_term(0, node).into())
+}
+
 /// Where a new history begins: the entry that nobody wrote, after all that came before.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Beginning {
@@ -207,7 +224,7 @@ impl Beginning {
     ///
     /// # Errors
     /// The log failed.
-    pub(crate) fn begin_log(&self, log: &Log) -> Result<(), kedge_storage::log::LogError> {
+    pub(crate) fn begin_log(&self, log: &Log) -> Result<(), LogError> {
         log.purge(self.index, encoding::encode_log_id(self.id().into()))?;
         log.save_vote(encoding::encode_vote(VoteRecord::in_term(self.term, self.node).into()))
     }

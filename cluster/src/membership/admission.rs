@@ -111,14 +111,17 @@ impl Inner {
         }
     }
 
-    /// The newest authority, opened, and all that are trusted.
+    /// Returns the CA that signs for joining nodes, and all trusted CAs. The signer is the CA of this
+    /// node's own certificate: during a rotation, other nodes may not trust the newest one yet.
     fn signer(&self) -> Result<(Authority, Vec<Bytes>), AdmissionError> {
         let peered = self.peered.as_ref().ok_or(AdmissionError::NoPeers)?;
         let rows =
             self.storage.state.read(kedge_state::query::cluster::authorities).map_err(failed)?;
-        let newest = rows.first().ok_or(AdmissionError::NoAuthority)?;
+        let own = self.certificate_state().authority;
+        let signer = rows.iter().find(|row| row.digest == own).or(rows.first());
+        let signer = signer.ok_or(AdmissionError::NoAuthority)?;
         let trust = rows.iter().map(|row| Bytes(row.certificate.clone())).collect();
-        Ok((self.open_authority(peered, newest)?, trust))
+        Ok((self.open_authority(peered, signer)?, trust))
     }
 
     /// The join token with this secret, whose hash the cluster must know.
@@ -247,16 +250,18 @@ impl Handle {
         Ok(Secret::from(self.inner().join_token(secret)?.to_text().to_string()))
     }
 
-    /// Makes a new authority. Every node trusts it first and then gets itself a certificate of it;
-    /// the old one is retired when all have. No connection breaks for it.
+    /// Starts a CA rotation, which interrupts no connection. Returns the names of the unreachable
+    /// nodes: the old CA stays in use until they return or are removed.
     ///
     /// # Errors
     /// See [`AdmissionError`].
-    pub async fn rotate_authority(&self) -> Result<(), AdmissionError> {
+    pub async fn rotate_authority(&self) -> Result<Vec<String>, AdmissionError> {
         let inner = self.inner();
         let peered = inner.peered.as_ref().ok_or(AdmissionError::NoPeers)?;
         let authority = Authority::generate(inner.identity.cluster, (inner.clock)())?;
-        inner.install_authority(peered, &authority, None).await
+        inner.install_authority(peered, &authority, None).await?;
+        let nodes = self.cluster_status().nodes.into_iter();
+        Ok(nodes.filter(|node| !node.reachable).map(|node| node.name).collect())
     }
 
     /// Where this node listens for peers; `None` when it does not.

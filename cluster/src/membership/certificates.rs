@@ -1,9 +1,9 @@
 //! What a node proves itself with: founding an authority, opening the peer port, renewing and
 //! rotating certificates.
 //!
-//! Every node looks after its own certificate. An authority is exchanged without a connection
-//! breaking: all trust the new one first, then each gets itself a certificate of it, and the old
-//! one goes when nobody uses it any more.
+//! Every node renews its own certificate. A CA rotation has three steps: all nodes trust the new CA,
+//! each node switches to a certificate from it, and the leader retires the old CA. Until the first step
+//! is complete, renewals and joins use the old CA, so a node that is down is not locked out.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,6 +41,15 @@ pub(crate) struct CertificateState {
     pub(crate) expires_ms: Option<i64>,
 }
 
+/// Tracks whether all nodes trust a CA.
+#[derive(Debug)]
+pub(super) struct Spread {
+    /// The applied index at which this node first saw the CA: an upper bound for the index of its row.
+    index: u64,
+    /// Since when all nodes have been reachable and past that index.
+    applied_since: Option<Instant>,
+}
+
 /// Runs until the node stops: founds, listens, renews, rotates.
 pub(crate) async fn run(inner: Arc<Inner>) {
     let mut stop = inner.lifecycle.stopped();
@@ -75,8 +84,7 @@ impl Inner {
     /// Everything about certificates that is due now.
     async fn maintain_certificates(self: &Arc<Self>) -> Result<(), AdmissionError> {
         let Some(peered) = &self.peered else { return Ok(()) };
-        let authorities =
-            self.storage.state.read(kedge_state::query::cluster::authorities).map_err(failed)?;
+        let (authorities, is_current) = self.read_authorities(peered).await?;
         let is_alone = self.consensus.members().voters.len() <= 1;
         if is_alone && self.is_leader() {
             if authorities.is_empty() {
@@ -86,7 +94,7 @@ impl Inner {
             self.raise_alone().await?;
         }
         if let Some(newest) = authorities.first() {
-            self.refresh_credentials(peered, &authorities, newest).await?;
+            self.refresh_credentials(peered, &authorities, newest, is_current).await?;
         }
         self.open_peer_port(peered)?;
         self.update_own_row(peered).await?;
@@ -94,6 +102,27 @@ impl Inner {
             self.retire_authorities(&authorities).await?;
         }
         Ok(())
+    }
+
+    /// Returns the CAs, newest first, and false if they may be older than this node's credentials.
+    ///
+    /// After a crash the state restarts from an old snapshot and may list only a retired CA. Following
+    /// it would lock the node out, so trust is withdrawn only after a linearizable read.
+    async fn read_authorities(
+        &self,
+        peered: &Peered,
+    ) -> Result<(Vec<AuthorityRow>, bool), AdmissionError> {
+        let read =
+            || self.storage.state.read(kedge_state::query::cluster::authorities).map_err(failed);
+        let rows = read()?;
+        let is_listed = |trusted: &Vec<u8>| rows.iter().any(|row| row.certificate == *trusted);
+        if peered.transport.credentials().is_none_or(|known| known.trust().iter().all(is_listed)) {
+            return Ok((rows, true));
+        }
+        if self.consensus.leader().is_some() && self.read_round().await.is_ok() {
+            return Ok((read()?, true));
+        }
+        Ok((rows, false))
     }
 
     pub(super) async fn propose_own(&self, command: Command) -> Result<Response, ProposeError> {
@@ -162,6 +191,7 @@ impl Inner {
         peered: &Peered,
         authorities: &[AuthorityRow],
         newest: &AuthorityRow,
+        is_current: bool,
     ) -> Result<(), AdmissionError> {
         let now_ms = (self.clock)();
         let trust: Vec<Vec<u8>> = authorities.iter().map(|row| row.certificate.clone()).collect();
@@ -172,11 +202,17 @@ impl Inner {
             let issued = Credentials::issue(self.identity, key, &authority, trust, now_ms)?;
             return self.use_credentials(peered, issued).await;
         };
-        let signer = known.authority_digest();
-        let is_signer_trusted = authorities.iter().any(|row| row.digest == signer);
-        let is_rotation_due = signer != newest.digest && self.is_known_to_all(peered, newest);
-        if known.renew_due(now_ms) || !is_signer_trusted || is_rotation_due {
-            let authority = self.open_authority(peered, newest)?;
+        let trust = if is_current { trust } else { known.trust().to_vec() };
+        let signer = match authorities.iter().find(|row| row.digest == known.authority_digest()) {
+            Some(own) if own.digest == newest.digest => own,
+            Some(_) if is_current && self.is_known_to_all(peered, newest) => newest,
+            Some(own) => own,
+            // An expired certificate is useless, so any CA is worth a try.
+            None if is_current || known.not_after_ms() <= now_ms => newest,
+            None => return Ok(()),
+        };
+        if known.renew_due(now_ms) || signer.digest != known.authority_digest() {
+            let authority = self.open_authority(peered, signer)?;
             let renewed = known.renew(&authority, trust, now_ms)?;
             tracing::info!(expires_ms = renewed.not_after_ms(), "certificate renewed");
             return self.use_credentials(peered, renewed).await;
@@ -190,26 +226,21 @@ impl Inner {
         Ok(())
     }
 
-    /// Whether every node has applied the row of an authority, so that none refuses a certificate
-    /// signed by it. The index at which this node first saw the row stands for the row's.
+    /// Returns true if every node trusts `newest`, so that none refuses a certificate from it.
     fn is_known_to_all(&self, peered: &Peered, newest: &AuthorityRow) -> bool {
-        let applied = self.storage.state.applied().0.map_or(0, |applied| applied.id.index);
+        let index = self.storage.state.applied().0.map_or(0, |applied| applied.id.index);
         let mut seen = peered.authorities_seen.lock();
-        let first_seen = (applied, Instant::now());
-        let (seen_at, since) = *seen.entry(newest.digest).or_insert(first_seen);
-        drop(seen);
-        // Applied is not trusted yet: each node's own look does that.
-        if since.elapsed() < 3 * CHECK_INTERVAL {
+        let spread = seen.entry(newest.digest).or_insert(Spread { index, applied_since: None });
+        let is_applied = self.peers().into_iter().all(|node| {
+            let last = self.roster.last_pulse(node);
+            last.is_some_and(|last| last.is_fresh() && last.pulse.applied_index >= spread.index)
+        });
+        if !is_applied {
+            spread.applied_since = None;
             return false;
         }
-        let rows = self.roster.rows();
-        let own = self.identity.node;
-        let mut others =
-            rows.nodes.values().filter(|node| node.state != NodeState::Removed && node.id != own);
-        others.all(|node| {
-            let last = self.roster.last_pulse(node.id);
-            last.is_some_and(|last| last.is_fresh() && last.pulse.applied_index >= seen_at)
-        })
+        // A node that has applied the row trusts the CA only after its own next check.
+        spread.applied_since.get_or_insert_with(Instant::now).elapsed() >= 2 * CHECK_INTERVAL
     }
 
     /// An authority goes once every node uses the newest one's certificate.

@@ -19,10 +19,12 @@ use kedge_peer::rpc::{Boxed, Transport};
 use kedge_storage::secrets::NodeKey;
 use parking_lot::Mutex;
 use tokio::net::TcpListener;
-use tokio::time::Instant;
 
+use super::certificates::Spread;
 use crate::blocking::blocking;
+use crate::consensus::offline::has_never_voted;
 use crate::errors::StartError;
+use crate::identity::FIRST_NODE;
 use crate::options::{PeerOptions, system_clock};
 use crate::storage::Storage;
 
@@ -47,8 +49,8 @@ pub(crate) struct Peered {
     /// Waits for credentials before it is listened on.
     pub(super) waiting: Mutex<Option<TcpListener>>,
     pub(super) listener: Mutex<Option<Listener>>,
-    /// Up to where the state was when this node first saw an authority, and when; by its digest.
-    pub(super) authorities_seen: Mutex<BTreeMap<[u8; 32], (u64, Instant)>>,
+    /// How far each CA has spread, by its digest.
+    pub(super) authorities_seen: Mutex<BTreeMap<[u8; 32], Spread>>,
 }
 
 /// The way to the peers, which is there once this node has credentials: a new cluster gets its
@@ -125,11 +127,14 @@ impl Peered {
         let waiting = TcpListener::bind(listen).await.map_err(bind)?;
         let address = waiting.local_addr().map_err(bind)?;
         let (keys, root) = (storage.data.keys(), storage.data.root().to_owned());
-        let (folder, is_new) = (keys.clone(), storage.log.vote().is_none());
+        let (folder, is_new) = (keys.clone(), has_never_voted(&storage.log, identity.node));
         let read = blocking(move || {
             let path = folder.join(NODE_KEY_FILE);
             // A new key beside old secrets would make them unreadable without a word.
-            let key = if is_new { NodeKey::open_or_create(&path) } else { NodeKey::open(&path) }?;
+            let key = match is_new && identity.node == FIRST_NODE {
+                true => NodeKey::open_or_create(&path),
+                false => NodeKey::open(&path),
+            }?;
             // A node that has worked can sign for itself. One that has just joined has its only ones.
             let credentials = match is_new {
                 true => Credentials::load(&folder, identity),

@@ -33,8 +33,9 @@ const DUPLICATE_TIMEOUT: Duration = Duration::from_secs(6);
 /// Returns once no peer hears another process under this node's number, or none can be asked.
 ///
 /// # Errors
-/// Another process goes on: this one must not start, or both would vote.
-pub(crate) async fn wait_for_duplicate(
+/// `DuplicateNode` if another process keeps running under this ID, because both would vote;
+/// `NotMember` if the ID was removed.
+pub(crate) async fn announce_start(
     transport: &dyn Transport,
     peers: &[NodeId],
     pulse: Pulse,
@@ -46,10 +47,15 @@ pub(crate) async fn wait_for_duplicate(
             transport.call(*peer, Lane::Work, request, PULSE_TIMEOUT)
         });
         let answers = futures::future::join_all(asked).await;
-        let is_duplicate = answers.iter().any(|answer| {
-            matches!(answer, Err(PeerError::Refused { refusal: Refusal::DuplicateNode, .. }))
-        });
-        if !is_duplicate {
+        let is_refused = |expected: Refusal| {
+            answers.iter().any(|answer| {
+                matches!(answer, Err(PeerError::Refused { refusal, .. }) if *refusal == expected)
+            })
+        };
+        if is_refused(Refusal::NotMember) {
+            return Err(Refusal::NotMember);
+        }
+        if !is_refused(Refusal::DuplicateNode) {
             return Ok(());
         }
         if Instant::now() >= deadline {
@@ -90,6 +96,7 @@ pub(crate) async fn run(inner: Arc<Inner>) {
             let (inner, pulse) = (Arc::clone(&inner), pulse.clone());
             asking.spawn(async move { inner.exchange_pulse(peer, pulse).await });
         }
+        inner.check_progress(pulse.applied_index);
         inner.check_digests();
         inner.expire_claims();
         alerts.check(&inner);
@@ -138,6 +145,9 @@ impl Inner {
                 let reason = format!("another process runs as {}", self.identity.node);
                 tracing::error!(peer = peer.0, reason, "this node stops");
                 self.lifecycle.fail(reason);
+            }
+            Err(PeerError::Refused { refusal: Refusal::NotMember, .. }) => {
+                self.stop_as_removed(peer).await;
             }
             // A peer that does not answer shows as silent; there is nothing else to do about it.
             Ok(_) | Err(_) => {}
@@ -195,6 +205,13 @@ impl Inner {
             Some((index, self.storage.state.digest_at(index).ok()??))
         });
         kept.collect()
+    }
+
+    fn check_progress(&self, applied_index: u64) {
+        let pulses = self.roster.last_pulses();
+        let fresh = pulses.values().filter(|last| last.is_fresh());
+        let committed_index = fresh.map(|last| last.pulse.committed_index).max().unwrap_or(0);
+        self.progress.lock().observe(applied_index, committed_index);
     }
 
     /// Compares the digests of the peers with this node's. One that differs from what most of the

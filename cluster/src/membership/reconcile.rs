@@ -156,8 +156,14 @@ impl View<'_> {
     }
 
     fn retire(&self) -> Option<Step> {
-        let replaced = self.wanted().filter(|node| self.members.voters.contains(&node.id));
-        let mut replaced = replaced.filter_map(|node| node.replaces);
+        let has_taken_over = |node: &&Node| match node.role {
+            NodeRole::Voter => self.members.voters.contains(&node.id),
+            NodeRole::Learner | NodeRole::Worker => {
+                self.is_caught_up(node.id)
+                    && node.replaces.is_some_and(|old| !self.members.voters.contains(&old))
+            }
+        };
+        let mut replaced = self.wanted().filter(has_taken_over).filter_map(|node| node.replaces);
         let old = replaced
             .find(|old| self.row(*old).is_some_and(|row| row.state != NodeState::Removed))?;
         Some(Step::Retire(old))
@@ -360,6 +366,17 @@ mod tests {
         assert_eq!(step, Some(Step::ChangeVoters { add: ids(&[9]), remove: ids(&[3]) }));
         let step = Case::new(rows, &[1, 2, 9], &[3]).next();
         assert_eq!(step, Some(Step::Retire(NodeId(3))));
+    }
+
+    #[test]
+    fn a_worker_that_lost_its_log_is_retired_once_its_successor_follows() {
+        let worker = |id, state, replaces| node(id, NodeRole::Worker, state, replaces);
+        let (old, new) =
+            (worker(3, NodeState::Draining, None), worker(9, NodeState::Active, Some(3)));
+        let mut case = Case::new(vec![active(1), old, new], &[1], &[3, 9]);
+        assert_eq!(case.next(), Some(Step::Retire(NodeId(3))));
+        case.behind = vec![9];
+        assert_eq!(case.next(), None);
     }
 
     #[test]

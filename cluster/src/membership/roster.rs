@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use kedge_model::cluster::{Node, NodeRole, NodeState};
@@ -57,6 +58,7 @@ pub(crate) struct Roster {
     pulses: RwLock<BTreeMap<NodeId, LastPulse>>,
     // Peers that hear another process under our number, and since when.
     duplicates: RwLock<BTreeMap<NodeId, Instant>>,
+    is_removed: AtomicBool,
 }
 
 impl Roster {
@@ -66,6 +68,7 @@ impl Roster {
             rows: RwLock::default(),
             pulses: RwLock::default(),
             duplicates: RwLock::default(),
+            is_removed: AtomicBool::new(false),
         }
     }
 
@@ -131,6 +134,11 @@ impl Roster {
             return false;
         }
         duplicates.entry(peer).or_insert_with(Instant::now).elapsed() >= DUPLICATE_CERTAIN
+    }
+
+    /// Records that a peer reported this node's removal. Returns true if it was already known.
+    pub(crate) fn note_removed(&self) -> bool {
+        self.is_removed.swap(true, Ordering::Relaxed)
     }
 
     /// The last pulse of a node.

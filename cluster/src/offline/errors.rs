@@ -27,6 +27,17 @@ pub enum OfflineError {
         /// The folder.
         path: PathBuf,
     },
+    /// Recovering a removed node would create a second cluster beside the one that removed it.
+    #[error(
+        "{node} was removed from its cluster, so recovering it would create a second cluster; add the \
+         machine again with `kedge join`, or delete {record} if every other node is permanently lost"
+    )]
+    Removed {
+        /// The removed ID.
+        node: kedge_model::tokens::NodeId,
+        /// The file that records the removal.
+        record: PathBuf,
+    },
     /// A new data folder must begin empty.
     #[error("{path} is not empty; name a new folder")]
     NotEmpty {

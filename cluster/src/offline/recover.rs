@@ -23,6 +23,7 @@ use super::folder::StoppedFolder;
 use super::history::{NewHistory, Reason, Written};
 use super::restore::{NODE_KEY, review, sync};
 use crate::consensus::offline::{Line, Payload};
+use crate::membership::removal::{self, Removal};
 use crate::origin;
 
 /// The folder in which the new files are written.
@@ -101,6 +102,9 @@ pub struct Survey {
 }
 
 fn survey(folder: &StoppedFolder) -> Result<Survey, OfflineError> {
+    if let Some(Removal { node, .. }) = Removal::read(folder.data.root(), folder.identity) {
+        return Err(OfflineError::Removed { node, record: folder.root().join(removal::FILE) });
+    }
     let snapshot = folder.newest()?.and_then(|snapshot| snapshot.index());
     let state = folder.log.state();
     let purged = state.last_purged.map(|purged| purged.index);

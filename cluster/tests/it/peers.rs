@@ -117,8 +117,14 @@ impl Peers {
         let identity = Identity { cluster: ClusterId([7; 16]), node: id(place) };
         let end = End { own: id(place), wires: Arc::clone(&self.wires) };
         let members = (0..self.nodes.len()).map(id).collect();
+        let is_first_start = !self.dirs[place].path().join("FORMAT").exists();
         Options {
-            peering: Peering::Virtual { identity, transport: Arc::new(end), members },
+            peering: Peering::Virtual {
+                identity,
+                transport: Arc::new(end),
+                members,
+                is_first_start,
+            },
             snapshot_every_entries: self.snapshot_every_entries,
             log_disk: Arc::new(TestDisk { control: Arc::clone(&self.disks[place]) }),
             ..options(self.dirs[place].path(), self.engine)

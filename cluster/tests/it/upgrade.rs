@@ -1,43 +1,27 @@
 //! Nodes whose programs know several versions more than the cluster has.
 
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::Path;
-use std::time::Duration;
 
 use kedge_cluster::offline::inspect::Inspection;
 use kedge_cluster::options::{PeerOptions, Peering};
 use kedge_cluster::status::ClusterStatus;
-use kedge_cluster::{Engine, Handle, JoinOptions, Options};
-use kedge_model::cluster::{LEVEL_FIRST, NodeRole};
+use kedge_cluster::{Engine, Handle, Options};
+use kedge_model::cluster::LEVEL_FIRST;
 use kedge_model::command::Command;
 use kedge_model::command::entities::Change;
 use kedge_model::key;
-use kedge_peer::pki::JoinToken;
 use kedge_state::query::cluster;
 
-use crate::common::{bootstrap, options, propose, start, stop};
+use crate::common::{options, propose, start, stop};
+use crate::loopback::{found, free_address, join, peer_options, until};
 
 /// A version that no program has yet.
 const LATER: u32 = LEVEL_FIRST + 3;
-const SECRET: [u8; 16] = [7; 16];
-
-fn free_address() -> SocketAddr {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap()
-}
 
 async fn up(dir: &Path, listen: SocketAddr, level: u32) -> Handle {
-    let peers = PeerOptions {
-        listen,
-        advertise: String::new(),
-        name: String::new(),
-        seeds: Vec::new(),
-        version: format!("0.{level}"),
-        secret: None,
-        replace_after: Duration::ZERO,
-        cluster: None,
-    };
-    let peering = Peering::Listen(peers);
-    start(Options { peering, level, ..options(dir, Engine::Memory) }).await
+    let peers = PeerOptions { version: format!("0.{level}"), ..peer_options(listen) };
+    start(Options { peering: Peering::Listen(peers), level, ..options(dir, Engine::Memory) }).await
 }
 
 /// What a person does who finalizes an upgrade.
@@ -51,39 +35,13 @@ async fn finalize(node: &Handle) -> u32 {
     level
 }
 
-/// Waits for something that the nodes tell each other every second.
-async fn until(node: &Handle, is_met: impl Fn(&ClusterStatus) -> bool) {
-    let mut looks = tokio::time::interval(Duration::from_millis(20));
-    let met = async {
-        while !is_met(&node.cluster_status()) {
-            looks.tick().await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(60), met).await.unwrap();
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn an_upgrade_skips_releases_and_is_finalized_at_once() {
     let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
     let places = [free_address(), free_address()];
     let one = up(dirs[0].path(), places[0], LEVEL_FIRST).await;
-    one.wait_for(|metrics| metrics.is_leader).await.unwrap();
-    one.wait_founded().await.unwrap();
-    propose(&one, bootstrap()).await.unwrap();
-    let (hash, role) = (JoinToken::hash_of(&SECRET), NodeRole::Voter);
-    let token = Command::CreateJoinToken { hash, role, replaces: None, valid_ms: 60_000 };
-    propose(&one, token).await.unwrap();
-    let join = JoinOptions {
-        data_dir: dirs[1].path().to_owned(),
-        addresses: vec![places[0].to_string()],
-        token: String::from_utf8(one.join_token_text(SECRET).unwrap().expose().to_vec()).unwrap(),
-        name: "two".to_owned(),
-        advertise: places[1].to_string(),
-        version: "1".to_owned(),
-        disk_reserve_bytes: 0,
-        is_key_new: false,
-    };
-    kedge_cluster::join(join).await.unwrap();
+    found(&one).await;
+    join(&one, dirs[1].path(), places[1]).await;
 
     // One of the two is upgraded: it works, and the version stays.
     let two = up(dirs[1].path(), places[1], LATER).await;

@@ -273,15 +273,25 @@ impl App {
         Ok(level)
     }
 
-    /// Makes a new authority for the nodes' certificates; the one before stays trusted until no
-    /// certificate of it is in use.
+    /// Starts a rotation of the CA that signs node certificates. Returns a message for the operator.
     ///
     /// # Errors
     /// 403, or when the cluster takes no commands.
-    pub async fn rotate_authority(&self, identity: &Identity) -> Result<(), AppError> {
+    pub async fn rotate_authority(&self, identity: &Identity) -> Result<String, AppError> {
         self.allow_system(identity, Permission::ManageCluster)?;
-        self.handle().rotate_authority().await.map_err(admission)?;
-        Ok(())
+        let unreachable = self.handle().rotate_authority().await.map_err(admission)?;
+        Ok(match unreachable.join(", ").as_str() {
+            "" => {
+                "CA rotation started: the nodes renew their certificates within a minute, and the \
+                   old CA is then retired"
+                    .to_owned()
+            }
+            names => format!(
+                "CA rotation started, but it is waiting for unreachable nodes: {names}; the old CA \
+                 stays in use and trusted until you start them or remove them with `kedgectl \
+                 cluster remove`"
+            ),
+        })
     }
 
     /// Makes a snapshot of this node's state. Answers the node and the index it covers.

@@ -46,7 +46,7 @@ async fn a_token_admits_one_node_once() {
 }
 
 /// Waits until a running node has said something.
-async fn said(node: &mut Node, text: &str) -> String {
+pub(crate) async fn said(node: &mut Node, text: &str) -> String {
     let node = std::cell::RefCell::new(node);
     let look = || {
         let mut node = node.borrow_mut();

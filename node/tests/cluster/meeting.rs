@@ -7,6 +7,8 @@ use kedge_rig::cluster::{Between, Cluster};
 use kedge_rig::node::Node;
 use kedge_rig::wait;
 
+use crate::lost_log::wait_replaced;
+use crate::removal::exits_as_removed;
 use crate::{PATIENCE, program, read, write};
 
 /// So many nodes that know the secret and each other's addresses, none of them started.
@@ -31,16 +33,10 @@ async fn strangers(count: usize) -> Cluster {
 
 /// As in a container whose volume is gone: nothing is left, nor what the node wrote beside its data.
 fn lose_disk(node: &Node) {
-    fs::remove_dir_all(node.data_dir()).unwrap();
+    fs::rename(node.data_dir(), node.side()).unwrap();
     let _ = fs::remove_file(node.data_dir().with_extension("cluster"));
     fs::write(node.config(), "[store]\ndisk_reserve_mib = 1\n[work.feeds]\ninterval_hours = 0\n")
         .unwrap();
-}
-
-async fn members(cluster: &Cluster, at: usize) -> Option<Vec<String>> {
-    let status = cluster.nodes[at].client.status().await.ok()?;
-    let nodes = status["nodes"].as_array()?.iter();
-    Some(nodes.filter_map(|node| node["id"].as_str().map(str::to_owned)).collect())
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -70,13 +66,24 @@ async fn nodes_with_one_secret_become_one_cluster_and_stay_it() {
     cluster.nodes[lost].process().wait(PATIENCE).await.unwrap();
     lose_disk(&cluster.nodes[lost]);
     cluster.restart(lost).await.unwrap();
-    let replaced = || async {
-        let members = members(&cluster, moved).await?;
-        (members.len() == 3 && !members.contains(&before)).then_some(())
-    };
-    wait::until("the old member to be gone", PATIENCE, replaced).await.unwrap();
-    cluster.wait_voters(3).await.unwrap();
+    wait_replaced(&cluster, moved, &before).await;
     assert_eq!(read(&cluster.nodes[lost].client, "first").await.as_deref(), Some("kept"));
+
+    // The volume was only unmounted and returns with the replaced ID: the node joins once more.
+    let interim = cluster.nodes[lost].name().await.unwrap();
+    cluster.nodes[lost].stop().await.unwrap();
+    fs::remove_dir_all(cluster.nodes[lost].data_dir()).unwrap();
+    fs::rename(cluster.nodes[lost].side(), cluster.nodes[lost].data_dir()).unwrap();
+    cluster.restart(lost).await.unwrap();
+    wait_replaced(&cluster, moved, &interim).await;
+    assert_eq!(read(&cluster.nodes[lost].client, "first").await.as_deref(), Some("kept"));
+
+    // The secret does not undo an operator's removal of a running node.
+    let path = format!("/kedge/v1/cluster/members/{}", cluster.nodes[lost].name().await.unwrap());
+    cluster.nodes[moved].client.ok(reqwest::Method::DELETE, &path, None).await.unwrap();
+    exits_as_removed(&mut cluster.nodes[lost]).await;
+    cluster.spawn(lost).unwrap();
+    exits_as_removed(&mut cluster.nodes[lost]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

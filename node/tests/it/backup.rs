@@ -25,10 +25,15 @@ pub(crate) async fn download(node: &TestNode) -> reqwest::Response {
 }
 
 pub(crate) fn restore(file: &Path, data_dir: &Path) -> anyhow::Result<String> {
+    restore_as(file, data_dir, false)
+}
+
+fn restore_as(file: &Path, data_dir: &Path, drill: bool) -> anyhow::Result<String> {
     let verb = OfflineVerb::Restore {
         files: vec![file.to_owned()],
         data_dir: data_dir.to_owned(),
         passphrase_file: None,
+        drill,
     };
     let mut environment =
         Environment::from([("KEDGE_BACKUP_PASSPHRASE".to_owned(), PASSPHRASE.to_owned())]);
@@ -109,4 +114,52 @@ async fn a_backup_is_for_administrators_and_needs_a_passphrase() {
         assert!(answer.text.contains(expect), "{}", answer.text);
         assert!(!answer.text.contains(PASSPHRASE));
     }
+}
+
+/// Backs up and stops `node`, restores the backup and starts the result.
+async fn start_restored(node: &mut TestNode, drill: bool) -> Node {
+    let (file, data_dir) = (node.path("backup"), node.path("restored"));
+    std::fs::write(&file, download(node).await.bytes().await.unwrap()).unwrap();
+    node.stop().await;
+    restore_as(&file, &data_dir, drill).unwrap();
+    Node::start(&Config { data_dir, ..node.config().clone() }, None).await.unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_revoked_refresh_token_stays_revoked_after_a_restore() {
+    let mut node = TestNode::start().await;
+    let mut tokens = Vec::new();
+    for _ in 0..2 {
+        let login = [("grant_type", "password"), ("username", "admin"), ("password", PASSWORD)];
+        let issued = node.admin.anonymous().submit("/v2/oauth/token", &login).await.json();
+        tokens.push(issued["refresh_token"].as_str().unwrap().to_owned());
+    }
+    let revoke = [("token", tokens[0].as_str()), ("token_type_hint", "refresh_token")];
+    assert!(node.admin.submit("/v2/oauth/revoke", &revoke).await.status.is_success());
+
+    let restored = start_restored(&mut node, false).await;
+    let client = node.client_of(&restored).anonymous();
+    for (token, is_valid) in tokens.iter().zip([false, true]) {
+        let refresh = [("grant_type", "refresh_token"), ("refresh_token", token)];
+        let response = client.submit("/v2/oauth/token", &refresh).await;
+        assert_eq!(response.status.is_success(), is_valid, "{}", response.status);
+    }
+    restored.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_drill_serves_the_data_and_runs_only_local_tasks() {
+    let mut node = TestNode::start().await;
+    let registry = FakeRegistry::open().await;
+    node.admin.post("/v2/registries", &json!({"registry": registry.host()})).await;
+    node.sync_feeds().await;
+    let image = node.analyse(&registry.push("a", "1", &debian())).await;
+    let path = format!("/v2/images/{}/vuln/all", image["image_digest"].as_str().unwrap());
+    let before = node.admin.get(&path).await.json();
+
+    let drill = start_restored(&mut node, true).await;
+    assert_eq!(node.client_of(&drill).get(&path).await.json(), before);
+    let tasks: Vec<&str> = drill.system().tasks().status().iter().map(|task| task.name).collect();
+    assert_eq!(tasks, ["count_findings", "index_images"]);
+    drill.stop().await.unwrap();
 }

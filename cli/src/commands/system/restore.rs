@@ -15,6 +15,10 @@ pub(crate) struct RestoreArgs {
     /// New data folder: missing or empty
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
+    /// Restore for a drill: the node never syncs feeds, contacts registries or sends notifications
+    /// in the background
+    #[arg(long)]
+    drill: bool,
     #[command(flatten)]
     passphrase: PassphraseArgs,
 }
@@ -31,7 +35,8 @@ pub(super) async fn run(session: &Session, args: RestoreArgs) -> Result<(), Fail
     }
     let run = move || {
         let mut command = Command::new(&kedge);
-        command.arg("restore").arg("--data-dir").arg(&args.data_dir).arg("--").args(&args.files);
+        command.arg("restore").args(args.drill.then_some("--drill"));
+        command.arg("--data-dir").arg(&args.data_dir).arg("--").args(&args.files);
         // Its environment is seen by its owner alone; flags are seen by everybody.
         command.env(VARIABLE, text).status().map_err(|error| Failure::file(&kedge, &error))
     };

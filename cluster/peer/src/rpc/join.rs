@@ -29,7 +29,7 @@ use super::listen::Shared;
 use super::sources::Source;
 use super::tls::{JOIN_ALPN, join_client};
 use super::wire::{Bytes, Issued, PROTOCOL, PROTOCOL_MIN};
-use crate::identity::ClusterId;
+use crate::identity::Identity;
 use crate::limits::{CERTIFICATE_BYTES_MAX, HANDSHAKE_S};
 use crate::pki::names::Facts;
 use crate::pki::{JoinToken, names};
@@ -246,9 +246,9 @@ pub async fn join(
     }
 }
 
-/// Of which cluster a node is that listens at `address` (`host:port`), as it says itself; `None` when
-/// there is none. Nothing is told to it.
-pub async fn cluster_at(address: &str) -> Option<ClusterId> {
+/// Returns the unverified identity of the node that listens at `address` (`host:port`), or `None` if
+/// no node responds. Sends nothing but the TLS handshake.
+pub async fn identity_at(address: &str) -> Option<Identity> {
     let tcp = dial(address).await.ok()?;
     let config = join_client(None).ok()?;
     let name = ServerName::try_from("join.kedge").expect("it is a DNS name");
@@ -256,7 +256,8 @@ pub async fn cluster_at(address: &str) -> Option<ClusterId> {
     let tls = timeout(Duration::from_secs(HANDSHAKE_S), connecting).await.ok()?.ok()?;
     let (_, session) = tls.get_ref();
     let certificate = session.peer_certificates()?.first()?;
-    Some(Facts::read(certificate).ok()?.cluster)
+    let facts = Facts::read(certificate).ok()?;
+    Some(Identity { cluster: facts.cluster, node: facts.node })
 }
 
 fn is_certificate_error(error: &std::io::Error) -> bool {

@@ -78,7 +78,7 @@ impl Run {
     }
 
     fn open_jobs(&self) -> Option<usize> {
-        let handle = self.machines.first()?.handle()?;
+        let handle = self.machines.iter().find(|machine| !machine.is_retired())?.handle()?;
         let jobs = handle.read(kedge_state::query::job::list).ok()?;
         Some(jobs.iter().filter(|job| !job.state.is_final()).count())
     }
@@ -87,6 +87,7 @@ impl Run {
         let digests: Vec<_> = self
             .machines
             .iter()
+            .filter(|machine| !machine.is_retired())
             .map(|machine| machine.handle().and_then(kedge_cluster::Handle::state_digest))
             .collect();
         digests.iter().all(|digest| digest.is_some() && *digest == digests[0])

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "test code")]
 
+mod lost_files;
 mod repeat;
 mod sabotage;
 mod seeds;

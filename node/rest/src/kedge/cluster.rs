@@ -246,11 +246,7 @@ async fn rotate_authority(
     State(server): State<Server>,
     Caller(caller): Caller,
 ) -> Answer<api::Accepted> {
-    server.app.rotate_authority(&caller).await?;
-    let message = "a new authority signs from now on; the nodes renew their certificates by \
-                   themselves, and the authority before is trusted until none of its certificates \
-                   is in use";
-    Ok(Json(api::Accepted { message: message.to_owned() }))
+    Ok(Json(api::Accepted { message: server.app.rotate_authority(&caller).await? }))
 }
 
 async fn make_snapshot(

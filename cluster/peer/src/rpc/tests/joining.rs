@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use super::*;
 use crate::limits::JOIN_FAILURES_MAX;
 use crate::pki::JoinToken;
-use crate::rpc::join::{JoinAnswer, JoinError, JoinRefusal, JoinRequest, cluster_at, join};
+use crate::rpc::join::{JoinAnswer, JoinError, JoinRefusal, JoinRequest, identity_at, join};
 use crate::rpc::wire::{Bytes, Issued};
 
 /// Admits whoever knows the secret, as node 7.
@@ -78,10 +78,13 @@ async fn a_token_lets_a_node_in() {
 #[tokio::test]
 async fn anybody_may_ask_whose_node_is_there() {
     let (server, _, service) = server().await;
-    assert_eq!(in_time(cluster_at(&server.address())).await, Some(CLUSTER));
+    assert_eq!(
+        in_time(identity_at(&server.address())).await.map(|found| found.cluster),
+        Some(CLUSTER)
+    );
     assert_eq!(service.asked.load(Ordering::Relaxed), 0);
     let closed = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
-    assert_eq!(in_time(cluster_at(&closed.to_string())).await, None);
+    assert_eq!(in_time(identity_at(&closed.to_string())).await, None);
 }
 
 #[tokio::test]
