@@ -77,6 +77,8 @@ keyspaces! {
     ApiKeysByHash = 0x19, AccountExplicit;
     /// When API keys were last used, by (user, name).
     ApiKeyUses = 0x1a, AccountExplicit;
+    /// Markers of API keys that are valid only in their user's account, by the hash of the value.
+    AccountOnlyKeys = 0xd8, AccountExplicit;
     /// Sessions of a user: (user, hash).
     SessionsByUser = 0x1b, AccountExplicit;
     /// User groups by id.
@@ -85,6 +87,8 @@ keyspaces! {
     Memberships = 0x1d, AccountExplicit;
     /// Identity providers by name.
     Providers = 0x1e, Cluster;
+    /// Markers of the signatures that SAML providers must send, by (provider, signed element).
+    RequiredSignatures = 0xd9, Cluster;
     /// Users who come from identity providers, by name.
     ExternalUsers = 0x1f, AccountExplicit;
     /// Their names by (provider, subject).

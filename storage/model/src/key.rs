@@ -9,6 +9,9 @@ use serde::{Deserialize, Serialize};
 /// The cluster version that knows API keys.
 const LEVEL: u32 = 7;
 
+/// The cluster version that supports keys that are valid in one account only.
+pub const ACCOUNT_ONLY_LEVEL: u32 = 10;
+
 /// An API key. Its value is shown once, when it is made, and is nowhere after that.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ApiKey {
@@ -84,6 +87,21 @@ pub enum Change {
     },
     /// Keys that a node was shown: user, name, when. At most `KEYS_USED_MAX`.
     Used(Vec<(String, String, Timestamp)>),
+    /// Create a key that is valid only in its user's own account.
+    CreateAccountOnly {
+        /// Name of the user.
+        user: String,
+        /// Name of the key.
+        name: String,
+        /// Free text; may be empty.
+        description: String,
+        /// SHA-256 of the value.
+        hash: [u8; 32],
+        /// The role that limits the key.
+        scope: Role,
+        /// Expiry time.
+        expires_at: Timestamp,
+    },
 }
 
 /// What such a change answers.
@@ -100,6 +118,7 @@ impl Rules for Change {
         match self {
             // Everybody may deal with their own keys.
             Self::Create { .. }
+            | Self::CreateAccountOnly { .. }
             | Self::Update { .. }
             | Self::Revoke { .. }
             | Self::Delete { .. } => Needs::Row,
@@ -108,7 +127,7 @@ impl Rules for Change {
     }
 
     fn level(&self) -> u32 {
-        LEVEL
+        if matches!(self, Self::CreateAccountOnly { .. }) { ACCOUNT_ONLY_LEVEL } else { LEVEL }
     }
 
     fn is_relief(&self) -> bool {

@@ -11,6 +11,9 @@ use serde::{Deserialize, Serialize};
 /// The cluster version that knows identity providers.
 const LEVEL: u32 = 8;
 
+/// The cluster version that stores [`RequiredSignatures`].
+pub const SIGNATURES_LEVEL: u32 = 10;
+
 /// An identity provider as it is set up.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Provider {
@@ -123,6 +126,15 @@ pub struct Saml {
     pub groups_attribute: String,
 }
 
+/// The elements of a SAML login that must be signed. One of the two is always required.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RequiredSignatures {
+    /// The assertion needs its own signature.
+    pub assertion: bool,
+    /// The enclosing response needs its own signature.
+    pub response: bool,
+}
+
 /// Where a user comes from.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExternalUser {
@@ -226,6 +238,8 @@ pub enum Change {
     LogIn(Visitor),
     /// What providers said of users; at most `CHECKS_MAX`.
     Checked(Vec<Check>),
+    /// Like [`Change::Put`], which keeps the required signatures, but also replaces them.
+    PutWithSignatures(Box<Provider>, RequiredSignatures),
 }
 
 /// What such a change answers.
@@ -242,7 +256,9 @@ pub enum Answer {
 impl Rules for Change {
     fn needs(&self) -> Needs<'_> {
         match self {
-            Self::Put(_) | Self::Delete { .. } => Needs::System(Permission::UpdateSystemConfig),
+            Self::Put(_) | Self::PutWithSignatures(..) | Self::Delete { .. } => {
+                Needs::System(Permission::UpdateSystemConfig)
+            }
             Self::Invite { account, .. } => Needs::Account(account, Permission::CreateUser),
             // The node has seen the provider's signature or the server's answer.
             Self::LogIn(_) | Self::Checked(_) => Needs::Node,
@@ -250,7 +266,7 @@ impl Rules for Change {
     }
 
     fn level(&self) -> u32 {
-        LEVEL
+        if matches!(self, Self::PutWithSignatures(..)) { SIGNATURES_LEVEL } else { LEVEL }
     }
 
     fn is_relief(&self) -> bool {

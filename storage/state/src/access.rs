@@ -1,6 +1,7 @@
 //! Who may do what: the roles of the contract, checked in `app` for a good message and again when
 //! a command is applied, so that no face of the product can forget it.
 
+use crate::apply::{self, Work};
 use crate::row::{self, StateError, at};
 use crate::{provider, role};
 use kedge_artifact::time::Timestamp;
@@ -12,6 +13,19 @@ use kedge_model::tokens::{AccountName, Caller};
 use kedge_storage::keyspaces::Keyspace;
 use kedge_storage::kv::View;
 use std::cell::RefCell;
+
+/// The cluster version from which `apply` protects roles from temporary administrators, and settings
+/// that affect all accounts from guests of the account `admin`.
+pub(crate) const STRICT_LEVEL: u32 = 10;
+
+/// Refuses a change that affects all accounts unless the caller has a system permission. A role in
+/// the account `admin` is not enough.
+pub(crate) fn allow_global(work: &Work<'_, '_>) -> apply::Result<()> {
+    if !work.knows(STRICT_LEVEL) {
+        return Ok(());
+    }
+    work.allow(AccountName::admin(), Permission::UpdateSystemConfig)
+}
 
 /// Whether a row says who may do what: [`check`] looks at no others.
 #[must_use]

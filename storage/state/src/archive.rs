@@ -3,6 +3,7 @@
 //! An archived image has no row among the images: no list, search or feed looks at it. Its documents,
 //! its evaluations and the tags that its own row has no room for stay where they are.
 
+use crate::access;
 use crate::apply::{Draft, Result, Work, judge_again, record_event, reject, shelf};
 use crate::row::{self, StateError, at, rows, shelves};
 use kedge_artifact::digest::Digest;
@@ -102,8 +103,12 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
         }
         Change::AddRule { account, terms } => add_rule(work, account, terms),
         Change::DeleteRule { account, id } => {
-            if row::get::<Rule>(&work.txn, shelves::archive_rule(account, id))?.is_none() {
+            let Some(rule) = row::get::<Rule>(&work.txn, shelves::archive_rule(account, id))?
+            else {
                 return reject(RejectionCode::ArchiveRuleNotFound, "archive rule not found");
+            };
+            if rule.terms.is_global {
+                access::allow_global(work)?;
             }
             row::delete(&mut work.txn, shelves::archive_rule(account, id))?;
             Ok(Answer::Done)
@@ -207,6 +212,9 @@ fn add_rule(work: &mut Work<'_, '_>, account: &AccountName, terms: &Terms) -> Re
     if terms.is_global && account != AccountName::admin() {
         let text = "only the administrators' account has rules for all accounts";
         return reject(RejectionCode::Forbidden, text);
+    }
+    if terms.is_global {
+        access::allow_global(work)?;
     }
     if terms.images_max.is_some() && !terms.is_global {
         let text = "max_images_per_account is for rules with system_global only";

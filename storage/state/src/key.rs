@@ -2,10 +2,10 @@
 
 use crate::apply::{Result, Work, reject};
 use crate::row::{self, StateError, at, people, rows};
-use crate::{provider, role};
+use crate::{access, provider, role};
 use kedge_artifact::time::Timestamp;
 use kedge_model::account::User;
-use kedge_model::key::{Answer, ApiKey, Change, KeyUse};
+use kedge_model::key::{ACCOUNT_ONLY_LEVEL, Answer, ApiKey, Change, KeyUse};
 use kedge_model::limits::{
     KEY_MS_MAX, KEY_NAME_BYTES_MAX, KEYS_MAX, KEYS_USED_MAX, POLICY_TEXT_BYTES_MAX,
 };
@@ -75,10 +75,19 @@ pub fn by_hash(
     }
 }
 
+/// Returns true if the key is valid only in its user's own account.
+///
+/// # Errors
+/// When the store fails.
+pub fn is_account_only(view: &dyn View, key: &ApiKey) -> std::result::Result<bool, StateError> {
+    Ok(view.get(&people::account_only_key(&key.hash).build())?.is_some())
+}
+
 pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> {
     match change {
         Change::Create { user, name, description, hash, scope, expires_at } => {
             manage(work, user, Permission::CreateApiKey)?;
+            check_lifetime(work, user, *expires_at)?;
             let key = ApiKey {
                 user: user.clone(),
                 name: name.clone(),
@@ -91,6 +100,19 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
                 is_revoked: false,
             };
             create(work, key)
+        }
+        Change::CreateAccountOnly { user, name, description, hash, scope, expires_at } => {
+            let create = Change::Create {
+                user: user.clone(),
+                name: name.clone(),
+                description: description.clone(),
+                hash: *hash,
+                scope: Some(*scope),
+                expires_at: *expires_at,
+            };
+            let answer = apply(work, &create)?;
+            row::mark(&mut work.txn, people::account_only_key(hash))?;
+            Ok(answer)
         }
         Change::Update { user, name, new_name, description } => {
             manage(work, user, Permission::UpdateApiKey)?;
@@ -117,7 +139,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
         Change::Delete { user, name } => {
             manage(work, user, Permission::DeleteApiKey)?;
             let key = existing(work, user, name)?;
-            remove(work, &key)?;
+            delete(work, &key)?;
             Ok(Answer::Done)
         }
         Change::Used(used) => note_use(work, used),
@@ -144,6 +166,29 @@ fn manage(work: &Work<'_, '_>, name: &str, permission: Permission) -> Result<()>
         work.allow(AccountName::admin(), Permission::ManageRoles)?;
     }
     role::outranks(work, &user)
+}
+
+/// Refuses a key for another user that outlives the caller's own permission to create it. The caller
+/// knows the value, and the user may be granted more roles later.
+fn check_lifetime(work: &Work<'_, '_>, name: &str, expires_at: Timestamp) -> Result<()> {
+    let caller = &work.entry.caller;
+    let is_own = matches!(caller, Caller::User { user, .. } if user == name);
+    if is_own || !work.knows(access::STRICT_LEVEL) {
+        return Ok(());
+    }
+    let Some(user) = row::get::<User>(&work.txn, at::user(name))? else {
+        return reject(RejectionCode::UserNotFound, "User not found");
+    };
+    let account = &user.account;
+    let end = access::check(&work.txn, caller, account, Permission::CreateApiKey, work.at())??;
+    if expires_at <= end {
+        return Ok(());
+    }
+    let text = format!(
+        "Not authorized. An API key for {name} cannot outlive your role in {account}; set expires_at \
+         to {end} or earlier"
+    );
+    reject(RejectionCode::Forbidden, text)
 }
 
 fn existing(work: &Work<'_, '_>, user: &str, name: &str) -> Result<ApiKey> {
@@ -194,6 +239,14 @@ fn put(work: &mut Work<'_, '_>, mut key: ApiKey) -> Result<Answer> {
     Ok(Answer::Key(key))
 }
 
+fn delete(work: &mut Work<'_, '_>, key: &ApiKey) -> Result<()> {
+    if work.knows(ACCOUNT_ONLY_LEVEL) {
+        row::delete(&mut work.txn, people::account_only_key(&key.hash))?;
+    }
+    remove(work, key)
+}
+
+/// Removes the rows that depend on the key's name. The account limit must survive a rename.
 fn remove(work: &mut Work<'_, '_>, key: &ApiKey) -> Result<()> {
     row::delete(&mut work.txn, people::api_key(&key.user, &key.name))?;
     row::delete(&mut work.txn, people::api_key_use(&key.user, &key.name))?;
@@ -214,7 +267,7 @@ pub(crate) fn revoke_all(work: &mut Work<'_, '_>, user: &str) -> Result<()> {
 /// Removes all keys of a user, who is deleted.
 pub(crate) fn forget_user(work: &mut Work<'_, '_>, user: &str) -> Result<()> {
     for key in row::all::<ApiKey>(&work.txn, &people::api_keys(user))? {
-        remove(work, &key)?;
+        delete(work, &key)?;
     }
     Ok(())
 }

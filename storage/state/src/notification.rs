@@ -16,6 +16,7 @@ pub use hold::hold;
 pub use query::{deliveries, delivery, endpoint, endpoints, is_due, kinds, reminded, state};
 pub(crate) use send::{forget_account, prune};
 
+use crate::access;
 use crate::apply::{Draft, Result, Work, record_event, reject};
 use crate::row::{self, rows};
 use kedge_artifact::time::Timestamp;
@@ -42,8 +43,9 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
     match change {
         Change::Put { endpoint, before } => put(work, endpoint, *before),
         Change::Delete { account, id } => {
-            if endpoint(&work.txn, account, id)?.is_none() {
-                return not_found();
+            let Some(known) = endpoint(&work.txn, account, id)? else { return not_found() };
+            if is_global(&known) {
+                access::allow_global(work)?;
             }
             row::delete(&mut work.txn, key::endpoint(account, id))?;
             // What is on its way to it goes when its turn comes.
@@ -109,6 +111,12 @@ fn remind(
     Ok(Answer::Done)
 }
 
+/// Returns true if the endpoint receives events of all accounts.
+#[must_use]
+pub fn is_global(endpoint: &Endpoint) -> bool {
+    endpoint.selectors.iter().any(|selector| selector.is_global)
+}
+
 fn not_found<T>() -> Result<T> {
     reject(RejectionCode::EndpointNotFound, "notification endpoint not found")
 }
@@ -137,6 +145,9 @@ fn put(work: &mut Work<'_, '_>, wanted: &Endpoint, before: Option<Timestamp>) ->
         }
     }
     check(wanted)?;
+    if is_global(wanted) || known.as_ref().is_some_and(is_global) {
+        access::allow_global(work)?;
+    }
     let mut endpoint = wanted.clone();
     endpoint.created_at = known.as_ref().map_or(work.at(), |known| known.created_at);
     // Two changes of one millisecond must not look like one.
@@ -153,9 +164,7 @@ fn check(endpoint: &Endpoint) -> Result<()> {
         let text = format!("over {ENDPOINT_SELECTORS_MAX} selectors (ENDPOINT_SELECTORS_MAX)");
         return reject(RejectionCode::Limit, text);
     }
-    if endpoint.selectors.iter().any(|selector| selector.is_global)
-        && endpoint.account != *AccountName::admin()
-    {
+    if is_global(endpoint) && endpoint.account != *AccountName::admin() {
         let text = "only the account admin may select events of all accounts";
         return reject(RejectionCode::Forbidden, text);
     }

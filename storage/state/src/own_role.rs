@@ -3,6 +3,7 @@
 use crate::apply::{Result, Work, reject};
 use crate::row::{self, StateError, at, people, rows};
 use crate::{group, role};
+use kedge_artifact::time::Timestamp;
 use kedge_model::account::{Account, Role, User};
 use kedge_model::limits::{
     OWN_GRANTS_MAX, OWN_ROLE_NAME_BYTES_MAX, OWN_ROLES_MAX, POLICY_TEXT_BYTES_MAX,
@@ -177,6 +178,10 @@ fn give(work: &mut Work<'_, '_>, user: &str, grant: OwnGrant) -> Result<Answer> 
     let role = existing(work, &grant.role)?;
     role::covered(work, &grant.account, &role, end)?;
     let mut known = grants_of(&work.txn, user)?;
+    // A grant replaces the existing one, so an earlier expiry revokes the rest of it.
+    if let Some(end) = end_of(&known, &grant.account, &grant.role) {
+        role::may_revoke(work, &grant.account, &role, end)?;
+    }
     let now = work.at();
     known.grants.retain(|other| {
         let is_same = other.account == grant.account && other.role == grant.role;
@@ -199,16 +204,20 @@ fn revoke(
 ) -> Result<Answer> {
     let role = existing(work, name)?;
     let mut known = grants_of(&work.txn, user)?;
-    let before = known.grants.len();
-    known.grants.retain(|grant| grant.account != *account || grant.role != name);
-    if known.grants.len() == before {
+    let Some(end) = end_of(&known, account, name) else {
         let text = format!("{user} has not the role {name} in {account}");
         return reject(RejectionCode::RoleMemberNotFound, text);
-    }
-    // Whoever manages users must not keep an owner out.
-    role::covered(work, account, &role, work.at())?;
+    };
+    role::may_revoke(work, account, &role, end)?;
+    known.grants.retain(|grant| grant.account != *account || grant.role != name);
     store(work, &known)?;
     Ok(Answer::Done)
+}
+
+/// Returns the expiry of a grant, or `None` if there is no such grant.
+fn end_of(grants: &OwnGrants, account: &AccountName, role: &str) -> Option<Timestamp> {
+    let found = grants.grants.iter().find(|grant| grant.account == *account && grant.role == role);
+    found.map(|grant| grant.expires_at.unwrap_or(FOREVER))
 }
 
 fn store(work: &mut Work<'_, '_>, grants: &OwnGrants) -> Result<()> {

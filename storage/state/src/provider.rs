@@ -13,7 +13,8 @@ use kedge_model::limits::{
 };
 use kedge_model::permission::Permission;
 use kedge_model::provider::{
-    Answer, Answered, Change, Check, ExternalUser, Protocol, Provider, Verdict, Visitor, Watch,
+    Answer, Answered, Change, Check, ExternalUser, Protocol, Provider, RequiredSignatures,
+    SIGNATURES_LEVEL, Verdict, Visitor, Watch,
 };
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::AccountName;
@@ -24,6 +25,10 @@ rows! {
     ExternalUser => ExternalUsers, 1, "external user", [];
     Watch => ExternalWatches, 1, "external watch", [];
 }
+
+/// Stored parts of the keys of [`people::required_signature`].
+const ASSERTION: &str = "assertion";
+const RESPONSE: &str = "response";
 
 /// One provider.
 ///
@@ -39,6 +44,21 @@ pub fn get(view: &dyn View, name: &str) -> std::result::Result<Option<Provider>,
 /// When the store fails.
 pub fn list(view: &dyn View) -> std::result::Result<Vec<Provider>, StateError> {
     row::all(view, &people::providers())
+}
+
+/// Returns the signatures that a SAML provider must send.
+///
+/// # Errors
+/// When the store fails.
+pub fn required_signatures(
+    view: &dyn View,
+    name: &str,
+) -> std::result::Result<RequiredSignatures, StateError> {
+    let marker = |element| view.get(&people::required_signature(name, element).build());
+    Ok(RequiredSignatures {
+        assertion: marker(ASSERTION)?.is_some(),
+        response: marker(RESPONSE)?.is_some(),
+    })
 }
 
 /// Where a user comes from; `None` for those with a password here.
@@ -63,6 +83,10 @@ pub fn watches(view: &dyn View) -> std::result::Result<Vec<Watch>, StateError> {
 pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> {
     match change {
         Change::Put(provider) => put(work, provider),
+        Change::PutWithSignatures(provider, required) => {
+            require_signatures(work, &provider.name, *required)?;
+            put(work, provider)
+        }
         Change::Delete { name } => delete(work, name),
         Change::Invite { user, account, provider } => {
             // Names are the cluster's: an invitation takes whoever has this one there, with the roles
@@ -126,6 +150,21 @@ fn put(work: &mut Work<'_, '_>, provider: &Provider) -> Result<Answer> {
     row::put(&mut work.txn, people::provider(&provider.name), &provider)?;
     leave_unmapped(work, &provider)?;
     Ok(Answer::Provider(Box::new(provider)))
+}
+
+fn require_signatures(
+    work: &mut Work<'_, '_>,
+    name: &str,
+    required: RequiredSignatures,
+) -> Result<()> {
+    for (element, is_required) in [(ASSERTION, required.assertion), (RESPONSE, required.response)] {
+        let marker = people::required_signature(name, element);
+        match is_required {
+            true => row::mark(&mut work.txn, marker)?,
+            false => row::delete(&mut work.txn, marker)?,
+        }
+    }
+    Ok(())
 }
 
 /// Takes the users of a provider out of groups that it leads to no more. New ones count at the next
@@ -205,6 +244,9 @@ fn delete(work: &mut Work<'_, '_>, name: &str) -> Result<Answer> {
         }
     }
     row::delete(&mut work.txn, people::provider(name))?;
+    if work.knows(SIGNATURES_LEVEL) {
+        require_signatures(work, name, RequiredSignatures::default())?;
+    }
     Ok(Answer::Done)
 }
 

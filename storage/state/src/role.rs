@@ -10,7 +10,7 @@ use kedge_model::account::{Account, Grant, Role, User};
 use kedge_model::limits::ROLE_MEMBERS_MAX;
 use kedge_model::own_role::AnyRole;
 use kedge_model::rejection::RejectionCode;
-use kedge_model::role::{Answer, Change, Held, Profile, RoleMember};
+use kedge_model::role::{Answer, Change, FOREVER, Held, Profile, RoleMember};
 use kedge_model::tokens::{AccountName, Caller};
 use kedge_storage::keyspaces::{KeyReader, Keyspace};
 use kedge_storage::kv::View;
@@ -165,6 +165,10 @@ fn grant(work: &mut Work<'_, '_>, member: RoleMember) -> Result<Answer> {
         return reject(RejectionCode::Invalid, "the role would have ended already");
     }
     covered(work, account, &(*role).into(), member.end())?;
+    // A grant replaces the existing one, so an earlier expiry revokes the rest of it.
+    if let Some(end) = direct_end(work, &user, account, *role)? {
+        may_revoke(work, account, &(*role).into(), end)?;
+    }
     let known =
         row::page::<RoleMember>(&work.txn, at::role_members(account), None, ROLE_MEMBERS_MAX)?;
     if known.len() == ROLE_MEMBERS_MAX {
@@ -210,6 +214,32 @@ pub(crate) fn covered(
     Ok(())
 }
 
+/// Refuses to revoke a grant that lasts until `end` unless the caller could grant it again. Otherwise
+/// a temporary administrator could demote the owner and then pass [`outranks`].
+pub(crate) fn may_revoke(
+    work: &Work<'_, '_>,
+    account: &AccountName,
+    role: &AnyRole,
+    end: Timestamp,
+) -> Result<()> {
+    let until = if work.knows(access::STRICT_LEVEL) { end } else { work.at() };
+    covered(work, account, role, until)
+}
+
+/// Returns the expiry of a role that was granted to the user directly, not through a group.
+fn direct_end(
+    work: &Work<'_, '_>,
+    user: &User,
+    account: &AccountName,
+    role: Role,
+) -> Result<Option<Timestamp>> {
+    if user.roles.iter().any(|grant| grant.account == *account && grant.role == role) {
+        return Ok(Some(FOREVER));
+    }
+    let member = row::get::<RoleMember>(&work.txn, at::role_member(account, &user.name, role))?;
+    Ok(member.map(|member| member.end()))
+}
+
 /// Refuses a caller who has less than a user in that user's own account.
 pub(crate) fn outranks(work: &Work<'_, '_>, user: &User) -> Result<()> {
     for Held { member, .. } in of_user(&work.txn, user, Some(&user.account), work.at())? {
@@ -231,19 +261,15 @@ fn revoke(
     role: Role,
 ) -> Result<Answer> {
     let mut user = existing(work, name)?;
-    let was_first = take_first(&mut user, account, role);
-    if was_first {
+    let Some(end) = direct_end(work, &user, account, role)? else {
+        let text = format!("{name} has not the role {} in {account}", role.as_str());
+        return reject(RejectionCode::RoleMemberNotFound, text);
+    };
+    if take_first(&mut user, account, role) {
         user.last_updated = work.at();
         row::put(&mut work.txn, at::user(name), &user)?;
     }
-    let key = at::role_member(account, name, role);
-    let is_there = row::get::<RoleMember>(&work.txn, key)?.is_some();
-    if !was_first && !is_there {
-        let text = format!("{name} has not the role {} in {account}", role.as_str());
-        return reject(RejectionCode::RoleMemberNotFound, text);
-    }
-    // Whoever manages users must not keep an owner out.
-    covered(work, account, &role.into(), work.at())?;
+    may_revoke(work, account, &role.into(), end)?;
     remove(work, name, account, role)?;
     Ok(Answer::Revoked)
 }

@@ -62,6 +62,12 @@ pub fn provider(name: &str) -> Key {
     providers().text(name)
 }
 
+/// Marker: a SAML provider must sign this element, `assertion` or `response`.
+#[must_use]
+pub fn required_signature(provider: &str, element: &str) -> Key {
+    Key::new(Keyspace::RequiredSignatures).text(provider).text(element)
+}
+
 /// All users who come from identity providers.
 #[must_use]
 pub fn external_users() -> Key {
@@ -108,6 +114,12 @@ pub fn api_key(user: &str, name: &str) -> Key {
 #[must_use]
 pub fn api_key_by_hash(hash: &[u8; 32]) -> Key {
     Key::new(Keyspace::ApiKeysByHash).fixed(hash)
+}
+
+/// Marker: the API key with this hash is valid only in its user's account.
+#[must_use]
+pub fn account_only_key(hash: &[u8; 32]) -> Key {
+    Key::new(Keyspace::AccountOnlyKeys).fixed(hash)
 }
 
 /// When an API key was last used.

@@ -21,6 +21,7 @@ mod kinds;
 mod notifications;
 mod parameters;
 mod policies;
+mod privileges;
 mod queue;
 mod reach;
 mod registries;
