@@ -43,6 +43,10 @@ pub struct Settings {
     pub user_attribute: String,
     /// The attribute that holds the groups; may be empty.
     pub groups_attribute: String,
+    /// Whether the assertion needs its own signature, even inside a signed response.
+    pub requires_signed_assertion: bool,
+    /// Whether the response needs its own signature, even around a signed assertion.
+    pub requires_signed_response: bool,
 }
 
 /// A login that began: only an answer to its request ends it.
@@ -169,6 +173,8 @@ impl Saml {
             now_s,
             user_attribute: &self.settings.user_attribute,
             groups_attribute: &self.settings.groups_attribute,
+            requires_signed_assertion: self.settings.requires_signed_assertion,
+            requires_signed_response: self.settings.requires_signed_response,
         };
         response::read(&text, &keys, &expected)
     }

@@ -81,7 +81,11 @@ fn trusted(provider: &Provider) -> Result<Vec<Vec<u8>>, Fault> {
     found.map_err(|error| unusable(format!("certificates: {error}")))
 }
 
-fn saml_settings(stored: &model::Saml, provider: &str) -> Result<saml::Settings, Fault> {
+fn saml_settings(
+    stored: &model::Saml,
+    provider: &str,
+    required: model::RequiredSignatures,
+) -> Result<saml::Settings, Fault> {
     let url = |name: &str, text: &str| {
         openid::check_url(text).map_err(|what| unusable(format!("{name}: {what}")))
     };
@@ -104,6 +108,8 @@ fn saml_settings(stored: &model::Saml, provider: &str) -> Result<saml::Settings,
         redirect_url: redirect_url(&stored.console_url, provider),
         user_attribute: stored.user_attribute.clone(),
         groups_attribute: stored.groups_attribute.clone(),
+        requires_signed_assertion: required.assertion,
+        requires_signed_response: required.response,
     })
 }
 
@@ -206,7 +212,12 @@ impl Identities {
                 Ok(Source::Ldap(Arc::new(Directory::new(settings, self.rules())?)))
             }
             Protocol::Saml(settings) => {
-                let settings = saml_settings(settings, &provider.name)?;
+                let name = &provider.name;
+                let required = self
+                    .shared
+                    .handle
+                    .read(|view| kedge_state::provider::required_signatures(view, name))?;
+                let settings = saml_settings(settings, name, required)?;
                 Ok(Source::Saml(Arc::new(Saml::new(self.client(provider)?, settings))))
             }
         }

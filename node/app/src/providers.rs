@@ -12,7 +12,7 @@ use kedge_identity::{ldap, openid};
 use kedge_model::command::entities::{Answer, Change};
 use kedge_model::command::{Command, Response};
 use kedge_model::permission::Permission;
-use kedge_model::provider::{self, GroupMapping, Protocol, Provider};
+use kedge_model::provider::{self, GroupMapping, Protocol, Provider, RequiredSignatures};
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::role::Profile;
 use kedge_model::tokens::{AccountName, Caller};
@@ -34,6 +34,10 @@ pub struct ProviderInput {
     pub new_users: Option<String>,
     /// Our groups, each with one of the provider's whose members its members are.
     pub groups: Vec<(String, String)>,
+    /// Whether SAML assertions must be signed; `None` keeps the stored setting.
+    pub requires_signed_assertion: Option<bool>,
+    /// Whether SAML responses must be signed; `None` keeps the stored setting.
+    pub requires_signed_response: Option<bool>,
 }
 
 impl ProviderInput {
@@ -48,6 +52,8 @@ impl ProviderInput {
             secret: None,
             certificates: provider.certificates,
             new_users: provider.new_users.map(|account| account.0),
+            requires_signed_assertion: None,
+            requires_signed_response: None,
         }
     }
 }
@@ -132,7 +138,50 @@ fn check_protocol(protocol: &Protocol) -> Result<(), AppError> {
     Ok(())
 }
 
+/// Returns the stored secret for an update that has none. Refuses a change that would let another
+/// server receive it.
+fn kept_secret(
+    stored: Provider,
+    protocol: &Protocol,
+    certificates: &str,
+) -> Result<Vec<u8>, AppError> {
+    let changed = match (&stored.protocol, protocol) {
+        (Protocol::Ldap(old), Protocol::Ldap(new)) => (old.url != new.url).then_some("url"),
+        (Protocol::OpenId(old), Protocol::OpenId(new)) => {
+            (old.issuer != new.issuer).then_some("issuer")
+        }
+        (Protocol::Saml(_), Protocol::Saml(_)) => return Ok(stored.secret),
+        (Protocol::Ldap(_) | Protocol::OpenId(_) | Protocol::Saml(_), _) => Some("protocol"),
+    };
+    // Browsers change the line endings of a PEM text when they submit a form.
+    let is_same = certificates.split_whitespace().eq(stored.certificates.split_whitespace());
+    let trusts_more = !is_same && !certificates.trim().is_empty();
+    let is_unused = match protocol {
+        Protocol::Ldap(ldap) => ldap.bind_dn.is_empty(),
+        Protocol::OpenId(_) => false,
+        Protocol::Saml(_) => true,
+    };
+    match changed.or(trusts_more.then_some("certificates")) {
+        // Discarded, so that a later change cannot send it to the new server.
+        Some(_) if is_unused => Ok(Vec::new()),
+        Some(field) if !stored.secret.is_empty() => Err(AppError::invalid(format!(
+            "identity provider {}: this change of {field} can send the stored password or client \
+             secret to another server; provide it again (secret)",
+            stored.name
+        ))),
+        Some(_) | None => Ok(stored.secret),
+    }
+}
+
 impl App {
+    /// Returns the signatures that a SAML provider must send.
+    ///
+    /// # Errors
+    /// When the state cannot be read.
+    pub fn required_signatures(&self, provider: &str) -> Result<RequiredSignatures, AppError> {
+        Ok(self.handle().read(|view| state::required_signatures(view, provider))?)
+    }
+
     /// All providers, by name. Their secrets are sealed.
     ///
     /// # Errors
@@ -215,7 +264,16 @@ impl App {
                 return Err(AppError::invalid(text));
             }
             Some(secret) => self.system().identities().seal_secret(&input.name, secret)?,
-            None => known.map(|known| known.secret).unwrap_or_default(),
+            None => {
+                let kept =
+                    known.map(|known| kept_secret(known, &input.protocol, &input.certificates));
+                kept.transpose()?.unwrap_or_default()
+            }
+        };
+        let stored = self.required_signatures(&input.name)?;
+        let required = RequiredSignatures {
+            assertion: input.requires_signed_assertion.unwrap_or(stored.assertion),
+            response: input.requires_signed_response.unwrap_or(stored.response),
         };
         let label = if input.label.is_empty() { input.name.clone() } else { input.label };
         let mut provider = Provider {
@@ -233,7 +291,11 @@ impl App {
         if validate {
             self.try_provider(&provider).await?;
         }
-        let change = provider::Change::Put(Box::new(provider));
+        // The older command keeps working before the upgrade is finalized.
+        let change = match required == stored {
+            true => provider::Change::Put(Box::new(provider)),
+            false => provider::Change::PutWithSignatures(Box::new(provider), required),
+        };
         match self.change_provider(identity.caller(), change).await? {
             provider::Answer::Provider(provider) => Ok(*provider),
             provider::Answer::User(_) | provider::Answer::Done => {

@@ -125,8 +125,9 @@ impl App {
         input: ProviderInput,
     ) -> Result<Provider, AppError> {
         let known = ProviderInput::of(self.get_saml_provider(identity, &input.name).await?);
-        let ProviderInput { protocol, new_users, .. } = input;
-        self.put_provider(identity, ProviderInput { protocol, new_users, ..known }, true).await
+        let ProviderInput { groups, label, certificates, .. } = known;
+        let input = ProviderInput { groups, label, certificates, ..input };
+        self.put_provider(identity, input, true).await
     }
 
     /// Lets a provider name members of these user groups, by the groups' own names, and of those no more.

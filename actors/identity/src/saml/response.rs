@@ -24,6 +24,8 @@ pub(super) struct Expected<'a> {
     /// The attribute that holds the user name; the subject when empty.
     pub(super) user_attribute: &'a str,
     pub(super) groups_attribute: &'a str,
+    pub(super) requires_signed_assertion: bool,
+    pub(super) requires_signed_response: bool,
 }
 
 /// Who logged in.
@@ -36,7 +38,7 @@ pub(super) fn read(text: &str, keys: &[Vec<u8>], expected: &Expected<'_>) -> Res
     if let Some(reason) = refusal(response).map_err(Error::Assertion)? {
         return Err(Error::Refused(plain(&reason)));
     }
-    assertion(response, keys)
+    assertion(response, keys, expected)
         .and_then(|text| person(&text, expected))
         .map_err(|what| Error::Assertion(plain(&what)))
 }
@@ -59,7 +61,11 @@ fn refusal(response: Element<'_>) -> Result<Option<String>, String> {
 }
 
 /// The text that is signed: an assertion, or a response with one.
-fn assertion(response: Element<'_>, keys: &[Vec<u8>]) -> Result<String, String> {
+fn assertion(
+    response: Element<'_>,
+    keys: &[Vec<u8>],
+    expected: &Expected<'_>,
+) -> Result<String, String> {
     let count = |name: &str| response.document.get_elements_by_tag_name(name).len();
     if count("EncryptedAssertion") > 0 {
         return Err("it is encrypted; turn that off for kedge at the provider".to_owned());
@@ -72,6 +78,20 @@ fn assertion(response: Element<'_>, keys: &[Vec<u8>]) -> Result<String, String> 
     let is_signed =
         |it: Element<'_>| !it.children(super::document::SIGNATURE, "Signature").is_empty();
     match (is_signed(response), is_signed(assertion)) {
+        (false, true) if expected.requires_signed_response => Err(
+            "the response is not signed (require_signed_response); enable response signing at the \
+             provider"
+                .to_owned(),
+        ),
+        (true, false) if expected.requires_signed_assertion => Err(
+            "the assertion is not signed (require_signed_assertions); enable assertion signing at the \
+             provider"
+                .to_owned(),
+        ),
+        (true, true) if expected.requires_signed_assertion => {
+            signed(assertion, keys)?;
+            signed(response, keys)
+        }
         (true, _) => signed(response, keys),
         (false, true) => signed(assertion, keys),
         (false, false) => Err("it is not signed".to_owned()),

@@ -51,6 +51,10 @@ fn metadata(certificate: &[u8]) -> String {
 
 impl Idp {
     async fn new() -> Self {
+        Self::requiring(false, false).await
+    }
+
+    async fn requiring(requires_signed_assertion: bool, requires_signed_response: bool) -> Self {
         let pair = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).unwrap();
         let certificate = CertificateParams::new(Vec::new()).unwrap().self_signed(&pair).unwrap();
         let certificate = certificate.der().to_vec();
@@ -64,6 +68,8 @@ impl Idp {
             redirect_url: BACK.into(),
             user_attribute: "uid".into(),
             groups_attribute: "groups".into(),
+            requires_signed_assertion,
+            requires_signed_response,
         };
         let client = Saml::new(egress(), settings);
         let (url, begun) = client.begin(NOW).await.unwrap();
@@ -171,6 +177,15 @@ fn response(content: &str) -> String {
     )
 }
 
+fn canonical_response(assertion: &str) -> String {
+    format!(
+        "<p:Response xmlns:p=\"urn:oasis:names:tc:SAML:2.0:protocol\" ID=\"_r\" Version=\"2.0\">\
+         <a:Issuer xmlns:a=\"urn:oasis:names:tc:SAML:2.0:assertion\">{ISSUER}</a:Issuer><p:Status>\
+         <p:StatusCode Value=\"urn:oasis:names:tc:SAML:2.0:status:Success\"></p:StatusCode>\
+         </p:Status>{assertion}</p:Response>"
+    )
+}
+
 fn ann() -> Person {
     let groups = vec!["platform".to_owned(), "on-call".to_owned()];
     Person { subject: "4711".into(), name: "ann".into(), groups }
@@ -190,16 +205,7 @@ async fn a_signed_assertion_tells_who_it_is() {
 #[tokio::test]
 async fn a_signed_response_counts_for_what_is_in_it() {
     let idp = Idp::new().await;
-    let canonical = |user: &str| {
-        format!(
-            "<p:Response xmlns:p=\"urn:oasis:names:tc:SAML:2.0:protocol\" ID=\"_r\" Version=\"2.0\">\
-             <a:Issuer xmlns:a=\"urn:oasis:names:tc:SAML:2.0:assertion\">{ISSUER}</a:Issuer><p:Status>\
-             <p:StatusCode Value=\"urn:oasis:names:tc:SAML:2.0:status:Success\"></p:StatusCode>\
-             </p:Status>{}</p:Response>",
-            idp.assertion("_a", user)
-        )
-    };
-    let signed = idp.sign(&canonical("ann"), "_r");
+    let signed = idp.sign(&canonical_response(&idp.assertion("_a", "ann")), "_r");
     assert_eq!(idp.bring(&signed).await, Ok(ann()));
     let changed = signed.replace(">ann<", ">eve<");
     assert_eq!(idp.refused(&changed).await, "it was changed after it was signed");
@@ -208,6 +214,29 @@ async fn a_signed_response_counts_for_what_is_in_it() {
     let both = changed.replace(&idp.assertion("_a", "eve"), &inner);
     assert!(both.contains(&inner));
     assert_eq!(idp.refused(&both).await, "it was changed after it was signed");
+}
+
+#[tokio::test]
+async fn required_signatures_must_be_present_and_valid() {
+    for (assertion, response) in [(true, false), (false, true), (true, true)] {
+        let idp = Idp::requiring(assertion, response).await;
+        let plain = idp.assertion("_a", "ann");
+        let signed = idp.sign(&plain, "_a");
+        assert_eq!(idp.bring(&idp.sign(&canonical_response(&signed), "_r")).await, Ok(ann()));
+        for (text, is_refused, setting) in [
+            (canonical_response(&signed), response, "require_signed_response"),
+            (idp.sign(&canonical_response(&plain), "_r"), assertion, "require_signed_assertions"),
+        ] {
+            match is_refused {
+                true => assert!(idp.refused(&text).await.contains(setting), "{setting}"),
+                false => assert_eq!(idp.bring(&text).await, Ok(ann()), "{setting}"),
+            }
+        }
+        if assertion {
+            let forged = idp.sign(&canonical_response(&signed.replace(">ann<", ">eve<")), "_r");
+            assert_eq!(idp.refused(&forged).await, "it was changed after it was signed");
+        }
+    }
 }
 
 /// The known forms of signature wrapping (Somorovsky et al., "On Breaking SAML", 2012): the signature

@@ -57,10 +57,6 @@ routes!(
         .about("Not implemented: the console takes answers of SAML identity providers"),
 );
 
-const fn yes() -> bool {
-    true
-}
-
 /// A SAML identity provider.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SamlConfiguration {
@@ -96,12 +92,14 @@ pub struct SamlConfiguration {
     /// Not supported: roles come from user groups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub default_role: Option<String>,
-    /// Whatever it says: only what is signed is read.
-    #[serde(default = "yes")]
-    pub require_signed_assertions: bool,
-    /// Whatever it says: a signed response counts as much as a signed assertion.
-    #[serde(default = "yes")]
-    pub require_signed_response: bool,
+    /// Whether the assertion must have its own signature. Unchanged when absent; `false` for a new
+    /// provider. A login with neither signature is always refused.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub require_signed_assertions: Option<bool>,
+    /// Whether the response must have its own signature. Unchanged when absent; `false` for a new
+    /// provider.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub require_signed_response: Option<bool>,
     /// Whether only known users get in.
     #[serde(default)]
     pub require_existing_users: bool,

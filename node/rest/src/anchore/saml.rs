@@ -73,6 +73,8 @@ fn input(body: SamlConfiguration) -> Result<ProviderInput, Failure> {
         certificates: String::new(),
         new_users,
         groups: Vec::new(),
+        requires_signed_assertion: body.require_signed_assertions,
+        requires_signed_response: body.require_signed_response,
     })
 }
 
@@ -93,6 +95,7 @@ fn shown(server: &Server, provider: Provider) -> Answer<SamlConfiguration> {
     let groups = groups
         .map(|it| SamlUserGroup { user_group: it.user_group_name, added_on: it.mapped_on })
         .collect();
+    let required = server.app.required_signatures(&provider.name)?;
     let Protocol::Saml(saml) = provider.protocol else {
         return Err(Failure::App(AppError::no_such_provider()));
     };
@@ -107,7 +110,8 @@ fn shown(server: &Server, provider: Provider) -> Answer<SamlConfiguration> {
         idp_groups_attribute: given(Some(saml.groups_attribute)),
         require_existing_users: provider.new_users.is_none(),
         default_account: provider.new_users.map(|account| account.0),
-        require_signed_assertions: true,
+        require_signed_assertions: Some(required.assertion),
+        require_signed_response: Some(required.response),
         created_at: Some(provider.created_at.to_string()),
         last_updated: Some(provider.last_updated.to_string()),
         user_groups: groups,

@@ -174,6 +174,8 @@ async fn put_identity_provider(
         certificates: body.certificates,
         new_users: body.new_users.filter(|account| !account.is_empty()),
         groups: groups.collect(),
+        requires_signed_assertion: None,
+        requires_signed_response: None,
     };
     let validate = query.validate.unwrap_or(true);
     Ok(Json(shown(&server, server.app.put_provider(&caller, input, validate).await?)?))

@@ -2,6 +2,8 @@
 
 use crate::provider::{Provider, Signer};
 use crate::world::{ADMIN, ALICE, Answer, World};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use std::time::{SystemTime, UNIX_EPOCH};
 use url::Url;
@@ -116,4 +118,91 @@ async fn settings_are_checked_before_they_are_kept() {
     assert!(down.text.contains("does not answer"), "{}", down.text);
     world.send("DELETE", PLACE, ADMIN, &json!({})).await.expect(204);
     world.call("POST", "/kedge/v1/sign-on/corp").send().await.expect(404);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stored_secret_is_not_sent_to_another_server() {
+    let world = World::start().await;
+    let put = async |body: &Value| {
+        world.send("PUT", &format!("{PLACE}?validate=false"), ADMIN, body).await
+    };
+    let ldap = |port: u16| {
+        json!({"ldap": {"url": format!("ldaps://127.0.0.1:{port}"), "base": "https://127.0.0.1:1",
+            "bind_dn": "cn=kedge"}})
+    };
+    let with = |mut body: Value, field: &str, value: &str| {
+        body[field] = json!(value);
+        body
+    };
+    put(&with(ldap(1), "secret", "bind password")).await.expect(200);
+    assert_eq!(put(&with(ldap(1), "label", "New")).await.expect(200).json()["has_secret"], true);
+    let open_id = json!({"open_id": {"issuer": "https://127.0.0.1:1", "client_id": "kedge",
+        "console_url": "https://kedge.example"}});
+    let pem = format!("-----BEGIN CERTIFICATE-----\n{CERTIFICATE}\n-----END CERTIFICATE-----\n");
+    for (body, field) in [
+        (ldap(2), "url"),
+        (open_id, "protocol"),
+        (with(ldap(1), "certificates", &pem), "certificates"),
+    ] {
+        let refused = put(&body).await.expect(400);
+        assert!(refused.text.contains(&format!("change of {field}")), "{}", refused.text);
+    }
+    put(&with(ldap(2), "secret", "bind password")).await.expect(200);
+    let mut anonymous = ldap(3);
+    anonymous["ldap"]["bind_dn"] = json!("");
+    assert_eq!(put(&anonymous).await.expect(200).json()["has_secret"], false);
+}
+
+/// Self-signed for `id.example`; the private key was discarded.
+const CERTIFICATE: &str = "\
+    MIIBgTCCASegAwIBAgIUZl4ljFmW+B1wPsl7+NjsrXf+OgQwCgYIKoZIzj0EAwIwFTETMBEGA1UEAwwKaWQuZXhhbXBs\
+    ZTAgFw0yNjEyMjYwNzU1NTFaGA8yMTI2MTIwMjA3NTU1MVowFTETMBEGA1UEAwwKaWQuZXhhbXBsZTBZMBMGByqGSM49\
+    AgEGCCqGSM49AwEHA0IABL8KXWVEyNRYISZuRT3a09o/HLuiw44LSiYNCOkdjL4KC9Jl7olxplGiynP/6NMJAjmJVp+Z\
+    fomUGc8rCpYlxZmjUzBRMB0GA1UdDgQWBBSB14UYqBD/xLd9iIo64Tywzw0YYjAfBgNVHSMEGDAWgBSB14UYqBD/xLd9\
+    iIo64Tywzw0YYjAPBgNVHRMBAf8EBTADAQH/MAoGCCqGSM49BAMCA0gAMEUCIQDXzB3O04Clz3d9aCT0jnhXdzgLWtpJ\
+    BdqZDGGHzhxuJgIgVewSqborTAbe4Q1e79CeOOX1IdG7DiIrNR1y97qTEcY=";
+
+/// Returns why a SAML login is refused whose assertion has an invalid signature and whose response has
+/// none.
+async fn saml_refusal(world: &World) -> String {
+    let begun = world.call("POST", "/kedge/v1/sign-on/corp").send().await.expect(200).json();
+    let response = r#"<Response xmlns="urn:oasis:names:tc:SAML:2.0:protocol"><Status><StatusCode
+        Value="urn:oasis:names:tc:SAML:2.0:status:Success"/></Status><Assertion
+        xmlns="urn:oasis:names:tc:SAML:2.0:assertion"><Signature
+        xmlns="http://www.w3.org/2000/09/xmldsig#"/></Assertion></Response>"#;
+    let body = json!({"pending": begun["pending"], "saml_response": STANDARD.encode(response)});
+    world.call("POST", "/kedge/v1/sign-on/corp/session").json(&body).send().await.expect(403).text
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn required_saml_signatures_are_stored_and_enforced() {
+    let world = World::start().await;
+    let (all, one) = ("/v2/rbac-manager/saml/idps", "/v2/rbac-manager/saml/idps/corp");
+    let metadata = format!(
+        r#"<EntityDescriptor xmlns="urn:oasis:names:tc:SAML:2.0:metadata" entityID="id.example">
+        <IDPSSODescriptor><KeyDescriptor><KeyInfo xmlns="http://www.w3.org/2000/09/xmldsig#"><X509Data>
+        <X509Certificate>{CERTIFICATE}</X509Certificate></X509Data></KeyInfo></KeyDescriptor>
+        <SingleSignOnService Binding="urn:oasis:names:tc:SAML:2.0:bindings:HTTP-Redirect"
+        Location="https://id.example/login"/></IDPSSODescriptor></EntityDescriptor>"#
+    );
+    let plain = json!({"name": "corp", "enabled": true, "sp_entity_id": "kedge",
+        "acs_url": "https://kedge.example", "idp_metadata_xml": metadata});
+    let required = async |method, path, body: &Value| {
+        let stored = world.send(method, path, ADMIN, body).await.expect(200).json();
+        ["require_signed_assertions", "require_signed_response"].map(|field| stored[field] == true)
+    };
+    assert_eq!(required("POST", all, &plain).await, [false, false]);
+    assert!(!saml_refusal(&world).await.contains("require_signed_response"));
+
+    let mut strict = plain.clone();
+    strict["require_signed_response"] = json!(true);
+    assert_eq!(required("PUT", one, &strict).await, [false, true]);
+    assert!(saml_refusal(&world).await.contains("require_signed_response"));
+    assert_eq!(required("PUT", one, &plain).await, [false, true], "absent keeps the setting");
+    strict["require_signed_response"] = json!(false);
+    strict["require_signed_assertions"] = json!(true);
+    assert_eq!(required("PUT", one, &strict).await, [true, false]);
+
+    world.call("DELETE", one).by(ADMIN).send().await.expect(204);
+    assert_eq!(required("POST", all, &plain).await, [false, false]);
 }
