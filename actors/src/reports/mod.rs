@@ -45,6 +45,9 @@ const GENERATION_CHARS: usize = 12;
 const EXPLOITED_UNKNOWN: &str = "Nobody knows what is exploited: the feed kev has no data. Get it with \
                                  'kedgectl feed sync kev'.";
 
+/// Label of the filter list in a report's head. Stored results are authorized by it: do not reword.
+const FILTERS_FACT: &str = "Only";
+
 /// Makes reports. Cheap to share.
 pub struct Reports {
     shared: Arc<Shared>,
@@ -171,6 +174,14 @@ pub fn tells_running(definition: &Definition) -> bool {
     };
     let choice = Choice::read(template, &definition.filters);
     columns.contains(&"containers") || choice.is_ok_and(|choice| choice.running)
+}
+
+/// Like [`tells_running`] for a stored result, whose report may have been redefined since the run.
+#[must_use]
+pub fn result_has_runtime_data(head: &Head) -> bool {
+    let mut filters = head.facts.iter().filter(|(name, _)| name == FILTERS_FACT);
+    head.columns.iter().any(|column| column.name == "containers")
+        || filters.any(|(_, list)| list.split(", ").any(|filter| filter == "running=true"))
 }
 
 /// Reads the schedule of a report; none when there is no text.
@@ -318,7 +329,7 @@ fn facts(order: &Order, definition: &Definition, images: &Images) -> Vec<(String
     let chosen: Vec<String> =
         preset.chain(own).map(|(name, value)| format!("{name}={value}")).collect();
     if !chosen.is_empty() {
-        facts.push(("Only".to_owned(), chosen.join(", ")));
+        facts.push((FILTERS_FACT.to_owned(), chosen.join(", ")));
     }
     facts
 }

@@ -1,6 +1,7 @@
 //! `kedgectl integration`: everything that another program needs to talk to a node, in one step.
 
 use crate::Session;
+use crate::commands::user::ADMIN_ACCOUNT;
 use crate::exit::{Exit, Failure};
 use crate::limits::INTEGRATION_USERS_MAX;
 use crate::text;
@@ -148,17 +149,19 @@ pub(crate) async fn create(
     };
     delete_password(client, &account, &name).await?;
     set_role(client, &account, &name, args.kind.role()).await?;
+    // A user of any other account has no role elsewhere, and older nodes reject the field.
+    let account_only = account == ADMIN_ACCOUNT;
     let body = KeyRequest {
         name: "integration".to_owned(),
         expires_at,
         description: Some("made by kedgectl integration create".to_owned()),
-        // Also in the account admin, whose members may do everything.
         scope: Some(args.kind.role().to_owned()),
+        account_only,
         username: Some(name.clone()),
         account: Some(account.clone()),
     };
-    let place = ["kedge", "v1", "api-keys"];
-    let key: Key = client.send_json(Method::POST, &place, Query::new(), &body).await?;
+    let key =
+        create_key(session, client, &body, &["v2", "accounts", &account, "users", &name]).await?;
     session.ui.note(&format!(
         "user {name} has the role {} in {account}; the key ends at {} and cannot be shown again",
         args.kind.role(),
@@ -166,6 +169,35 @@ pub(crate) async fn create(
     ));
     let key = key.value.unwrap_or_else(|| Secret::new(String::new()));
     Ok(Made { account, key })
+}
+
+/// Creates the key. If the node refuses, deletes the new user at the path `user` again.
+async fn create_key(
+    session: &Session,
+    client: &Client,
+    body: &KeyRequest,
+    user: &[&str],
+) -> Result<Key, Failure> {
+    let place = ["kedge", "v1", "api-keys"];
+    let refusal = match client.send_json(Method::POST, &place, Query::new(), body).await {
+        Ok(key) => return Ok(key),
+        Err(Error::Refused(refusal)) => refusal,
+        Err(error) => return Err(error.into()),
+    };
+    if let Err(error) = client.delete(user, Query::new()).await {
+        session
+            .ui
+            .warn(&format!("failed to delete /{}, which has no key: {error}", user.join("/")));
+    }
+    let is_unsupported = ["account_only", "finalize"].iter().any(|it| refusal.message.contains(it));
+    let failure = Failure::from(Error::Refused(refusal));
+    if !is_unsupported {
+        return Err(failure);
+    }
+    Err(failure.hint(
+        "limiting a key to the account admin requires cluster version 10; finalize the upgrade, or \
+         choose another account with --in",
+    ))
 }
 
 async fn ensure_account(session: &Session, client: &Client, name: &str) -> Result<(), Failure> {

@@ -60,6 +60,9 @@ pub(crate) struct CreateArgs {
     /// Role that limits what the key may do, such as read-only (kedgectl role list)
     #[arg(long, value_name = "ROLE")]
     scope: Option<String>,
+    /// Make the key valid only in its user's own account, even for a member of admin
+    #[arg(long, requires = "scope")]
+    account_only: bool,
     /// What it is for
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
@@ -143,6 +146,7 @@ async fn create(session: &Session, client: &Client, args: CreateArgs) -> Result<
         expires_at: text::until(&args.until).map_err(Failure::usage)?,
         description: args.description,
         scope: args.scope,
+        account_only: args.account_only,
         account: account_of(session, &args.owner),
         username: args.owner.username,
     };
@@ -152,12 +156,17 @@ async fn create(session: &Session, client: &Client, args: CreateArgs) -> Result<
         ("key", value.into()),
         ("name", key.name.as_str().into()),
         ("user", key.username.as_str().into()),
-        ("scope", key.scope.clone().unwrap_or_default().into()),
+        ("scope", scope(&key).into()),
         ("until", key.expires_at.as_str().into()),
     ];
     args.output.object(session.out, "ApiKey", &key, facts)?;
     session.ui.note("keep the key now: it cannot be shown again");
     Ok(())
+}
+
+fn scope(key: &Key) -> String {
+    let role = key.scope.as_deref().unwrap_or_default();
+    if key.account_only { format!("{role} (own account only)") } else { role.to_owned() }
 }
 
 fn status(status: ApiKeyStatus) -> Cell {
@@ -172,7 +181,7 @@ fn columns() -> [Column<Key>; 8] {
     [
         column("NAME", |row| row.name.as_str().into()),
         column("STATUS", |row| status(row.status)),
-        column("SCOPE", |row| row.scope.clone().unwrap_or_default().into()),
+        column("SCOPE", |row| scope(row).into()),
         column("UNTIL", |row| row.expires_at.as_str().into()),
         column("LAST USED", |row| {
             row.last_used_at.as_deref().map(text::ago_text).unwrap_or_default().into()

@@ -251,6 +251,9 @@ impl App {
         terms: Terms,
     ) -> Result<Rule, AppError> {
         self.allow(identity, Permission::CreateArchiveRule)?;
+        if terms.is_global {
+            self.allow_system(identity, Permission::CreateArchiveRule)?;
+        }
         let change = Change::AddRule { account: identity.account.clone(), terms: Box::new(terms) };
         match self.change_archive(identity, change).await? {
             Answer::Rule(rule) => Ok(*rule),
@@ -266,6 +269,11 @@ impl App {
     /// 403, 404.
     pub async fn delete_archive_rule(&self, identity: &Identity, id: &str) -> Result<(), AppError> {
         self.allow(identity, Permission::DeleteArchiveRule)?;
+        let rules =
+            self.handle().read(|view| kedge_state::archive::rules(view, &identity.account))?;
+        if rules.iter().any(|rule| rule.id == id && rule.terms.is_global) {
+            self.allow_system(identity, Permission::DeleteArchiveRule)?;
+        }
         let change = Change::DeleteRule { account: identity.account.clone(), id: id.to_owned() };
         self.change_archive(identity, change).await.map(drop)
     }

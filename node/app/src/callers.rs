@@ -1,6 +1,7 @@
 //! Users and what they may do, as they were read, for as long as no user and no account changes. Each
 //! request asks for its caller several times.
 
+use crate::identity::Scope;
 use crate::limits::{CALLERS_CACHED_MAX, PERMISSIONS_CACHED_MAX};
 use kedge_artifact::time::Timestamp;
 use kedge_model::account::User;
@@ -26,6 +27,8 @@ pub(crate) struct Login {
 pub(crate) struct KeyLogin {
     /// The key's row.
     pub(crate) key: ApiKey,
+    /// What the key leaves of the user's permissions.
+    pub(crate) scope: Scope,
     /// The user.
     pub(crate) login: Arc<Login>,
 }

@@ -26,6 +26,8 @@ pub enum Scope {
     Key,
     /// Only what this role permits, too, and nothing that would give somebody access.
     Role(Role),
+    /// Only this role's permissions, only in the user's own account, and no user management.
+    AccountRole(Role),
 }
 
 impl Scope {
@@ -35,6 +37,7 @@ impl Scope {
         match self {
             Self::User | Self::Key => true,
             Self::Role(role) => role.permits(permission) && !permission.gives_access(),
+            Self::AccountRole(role) => role.permits(permission) && !permission.is_of_users(),
         }
     }
 }
@@ -57,6 +60,15 @@ impl Identity {
     pub(crate) fn of_user(user: &User) -> Self {
         let account = user.account.clone();
         Self { user: user.name.clone(), home: account.clone(), account, scope: Scope::User }
+    }
+
+    /// Returns true if the login is valid in every account.
+    pub(crate) fn reaches_all_accounts(&self) -> bool {
+        self.home.is_admin() && !self.is_account_only()
+    }
+
+    fn is_account_only(&self) -> bool {
+        matches!(self.scope, Scope::AccountRole(_))
     }
 
     pub(crate) fn caller(&self) -> Caller {
@@ -90,6 +102,9 @@ fn out_of_scope(scope: Scope, domain: &str, permission: Permission) -> AppError 
     let limit = match scope {
         Scope::User | Scope::Key => String::new(),
         Scope::Role(role) => format!("; this API key is limited to the role {}", role.as_str()),
+        Scope::AccountRole(role) => {
+            format!("; this API key is limited to the role {} in its own account", role.as_str())
+        }
     };
     let text = format!(
         "Not authorized. Requires permissions: domain={domain} action={permission} target=*{limit}"
@@ -205,6 +220,10 @@ impl App {
         if account == identity.home {
             return Ok(Identity { account, ..identity });
         }
+        if identity.is_account_only() {
+            let shown: String = account.0.chars().take(NAME_BYTES_MAX).collect();
+            return Err(out_of_scope(identity.scope, &shown, Permission::GetAccount));
+        }
         if identity.home.is_admin() {
             let exists = self.handle().read(|view| query::account::get(view, &account))?;
             if exists.is_none() {
@@ -243,7 +262,7 @@ impl App {
                 self.check_in(identity, AccountName::admin(), *permission)
             }
             Need::System(permission)
-                if identity.home.is_admin() && identity.scope.permits(*permission) =>
+                if identity.reaches_all_accounts() && identity.scope.permits(*permission) =>
             {
                 self.check_enabled(identity)
             }
@@ -274,7 +293,8 @@ impl App {
         account: &AccountName,
         permission: Permission,
     ) -> Result<(), AppError> {
-        if !identity.scope.permits(permission) {
+        let is_outside = identity.is_account_only() && *account != identity.home;
+        if is_outside || !identity.scope.permits(permission) {
             let domain = if permission.is_of_system() { "system" } else { account.0.as_str() };
             return Err(out_of_scope(identity.scope, domain, permission));
         }

@@ -1,5 +1,7 @@
 //! API keys: how programs log in. A key is 256 random bits, so checking one costs a single hash.
 
+mod reach;
+
 use crate::App;
 use crate::Inner;
 use crate::callers::KeyLogin;
@@ -47,6 +49,8 @@ pub struct NewKey {
     pub expires_at: Timestamp,
     /// Only what this role permits, too.
     pub scope: Option<Role>,
+    /// Whether the key is valid only in its user's own account. Requires `scope`.
+    pub is_account_only: bool,
 }
 
 /// What shall change in a key.
@@ -114,8 +118,7 @@ impl App {
         }
         let user = found.login.enabled_user()?;
         self.inner.key_uses.note(&found.key, now);
-        let scope = found.key.scope.map_or(Scope::Key, Scope::Role);
-        Ok(Identity { scope, ..Identity::of_user(user) })
+        Ok(Identity { scope: found.scope, ..Identity::of_user(user) })
     }
 
     fn key_login(&self, hash: &[u8; 32]) -> Result<Option<Arc<KeyLogin>>, AppError> {
@@ -123,11 +126,17 @@ impl App {
         if let Some(known) = callers.key_login(changes, hash) {
             return Ok(Some(known));
         }
-        let Some(key) = self.handle().read(|view| state::by_hash(view, hash))? else {
+        let Some((key, is_account_only)) = self.handle().read(|view| {
+            let Some(key) = state::by_hash(view, hash)? else { return Ok(None) };
+            state::is_account_only(view, &key).map(|is_account_only| Some((key, is_account_only)))
+        })?
+        else {
             return Ok(None);
         };
+        let limit = if is_account_only { Scope::AccountRole } else { Scope::Role };
+        let scope = key.scope.map_or(Scope::Key, limit);
         let Some(login) = self.login(&key.user)? else { return Ok(None) };
-        let found = Arc::new(KeyLogin { key, login });
+        let found = Arc::new(KeyLogin { key, scope, login });
         callers.insert_key_login(changes, &found);
         Ok(Some(found))
     }
@@ -138,6 +147,14 @@ impl App {
         status_at(key, self.now())
     }
 
+    /// Returns true if the key is valid only in its user's own account.
+    ///
+    /// # Errors
+    /// When the state cannot be read.
+    pub fn is_key_account_only(&self, key: &ApiKey) -> Result<bool, AppError> {
+        Ok(self.handle().read(|view| state::is_account_only(view, key))?)
+    }
+
     /// The user whose keys are meant, if the caller may deal with them so.
     async fn key_owner(
         &self,
@@ -145,17 +162,17 @@ impl App {
         owner: Owner<'_>,
         permission: Permission,
     ) -> Result<String, AppError> {
+        let is_read = permission.is_read();
         match owner {
             Owner::Own => {
-                let is_read = matches!(permission, Permission::ListApiKeys | Permission::GetApiKey);
                 self.authorize(identity, if is_read { &Need::Any } else { &Need::Own })?;
                 Ok(identity.user.clone())
             }
             Owner::Of(account, user) => {
                 let account = AccountName(account.to_owned());
                 self.authorize(identity, &Need::In(account.clone(), permission))?;
-                // A key must not make its user others that live longer, on no way.
-                if user == identity.user && permission == Permission::CreateApiKey {
+                // A leaked key must not extend its own access or lock its user out, on any route.
+                if user == identity.user && !is_read {
                     self.authorize(identity, &Need::Own)?;
                 }
                 Ok(self.user_in(&account, user).await?.name)
@@ -208,8 +225,16 @@ impl App {
         let user = self.key_owner(identity, owner, Permission::CreateApiKey).await?;
         let value = fresh_secret(KEY_PREFIX)?;
         let hash = hash(&value);
-        let NewKey { name, description, expires_at, scope } = new;
-        let change = key::Change::Create { user, name, description, hash, scope, expires_at };
+        let NewKey { name, description, expires_at, scope, is_account_only } = new;
+        let change = match (is_account_only, scope) {
+            (false, _) => key::Change::Create { user, name, description, hash, scope, expires_at },
+            (true, Some(scope)) => {
+                key::Change::CreateAccountOnly { user, name, description, hash, scope, expires_at }
+            }
+            (true, None) => {
+                return Err(AppError::invalid("account_only requires scope; set scope to a role"));
+            }
+        };
         let key = self.change_key(identity, change).await?;
         let key = key.ok_or_else(|| AppError::unexpected("an API key"))?;
         if key.hash != hash {

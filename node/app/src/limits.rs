@@ -6,6 +6,8 @@ use std::time::Duration;
 pub const PASSWORD_CHARS_MIN: usize = 6;
 /// Most characters of a password (contract, `UserCreationRequest`).
 pub const PASSWORD_CHARS_MAX: usize = 128;
+/// API keys that one `doctor` finding names; the rest are counted, so that the line stays readable.
+pub const KEYS_NAMED_MAX: usize = 10;
 /// Bytes of a password that are looked at when somebody logs in: longer ones are wrong without
 /// being hashed. 128 characters of four bytes fit.
 pub const PASSWORD_BYTES_MAX: usize = 1_024;

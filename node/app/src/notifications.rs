@@ -2,6 +2,8 @@
 
 mod deliveries;
 mod fields;
+mod global;
+mod selectors;
 
 pub use deliveries::{DeliveryFilter, DeliveryPage, DeliveryView};
 pub use fields::EndpointFields;
@@ -12,10 +14,8 @@ use crate::identity::Identity;
 use kedge_artifact::time::Timestamp;
 use kedge_model::command::entities::{self, Answer};
 use kedge_model::command::{Command, Response};
-use kedge_model::event::EventLevel;
 use kedge_model::notification::{
-    Answer as Told, Change, Condition, Endpoint, EndpointKind, EndpointState, KindState, Pace,
-    Selector, Sent,
+    Answer as Told, Change, Endpoint, EndpointKind, EndpointState, KindState, Pace, Selector, Sent,
 };
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
@@ -25,6 +25,7 @@ use kedge_notify::sender::{self, Preview};
 use kedge_notify::{Secrets, new_secret};
 use kedge_state::notification;
 use kedge_state::row::StateError;
+use selectors::{checked, usual_selectors};
 
 /// How often a change is tried that somebody else's came before.
 const CHANGES_TRIED: usize = 3;
@@ -82,49 +83,6 @@ fn random<const N: usize>() -> Result<[u8; N], AppError> {
     getrandom::fill(&mut bytes)
         .map_err(|error| AppError::internal(format!("no random bytes: {error}")))?;
     Ok(bytes)
-}
-
-/// Checks a selector, and gives it an id when it is new.
-///
-/// # Errors
-/// What is wrong with it.
-fn checked(mut selector: Selector) -> Result<Selector, AppError> {
-    let is_pattern = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-_.*".contains(c);
-    if selector.event.is_empty() || !selector.event.chars().all(is_pattern) {
-        let text = "event.type: it must be a type of event such as user.image.analysis.failed, with * for any text";
-        return Err(AppError::invalid(text));
-    }
-    if selector.resource_kind.is_empty() {
-        return Err(AppError::invalid("event.resource_type: it must not be empty; * is for all"));
-    }
-    if selector.condition.labels.iter().any(|label| !label.contains('=')) {
-        return Err(AppError::invalid(
-            "labels: each must be an annotation of images, as key=value",
-        ));
-    }
-    if selector.id.is_empty() {
-        selector.id = new_id()?;
-    }
-    Ok(selector)
-}
-
-/// What an endpoint is told of when nobody says otherwise: what failed, and what changed of images.
-fn usual_selectors() -> Vec<Selector> {
-    let selector = |event: &str, level| Selector {
-        id: String::new(),
-        is_global: false,
-        level,
-        resource_kind: "*".to_owned(),
-        event: event.to_owned(),
-        condition: Condition::default(),
-    };
-    vec![
-        selector("*", Some(EventLevel::Error)),
-        selector("user.checks.tag.policy_evaluation.update", None),
-        selector("user.checks.tag.vulnerabilities.update", None),
-        selector("user.alert.*", None),
-        selector("user.*.expiring", None),
-    ]
 }
 
 impl App {
@@ -296,6 +254,11 @@ impl App {
     ) -> Result<(Endpoint, Option<String>), AppError> {
         self.allow(identity, Permission::CreateNotificationEndpointConfiguration)?;
         let (endpoint, mut secrets) = self.drafted(identity, kind, None, input)?;
+        self.allow_global(
+            identity,
+            &endpoint,
+            Permission::CreateNotificationEndpointConfiguration,
+        )?;
         let mut made = None;
         if is_signed && kind == EndpointKind::Webhook && secrets.signing.is_empty() {
             secrets.signing = new_secret(random()?);
@@ -332,11 +295,14 @@ impl App {
         (kind, id): (Option<EndpointKind>, &str),
         change: impl Fn(&Endpoint) -> Result<EndpointInput, AppError> + Send + Sync,
     ) -> Result<Endpoint, AppError> {
-        self.allow(identity, Permission::UpdateNotificationEndpointConfiguration)?;
+        let permission = Permission::UpdateNotificationEndpointConfiguration;
+        self.allow(identity, permission)?;
         for tried in 1.. {
             let known = self.find_endpoint(identity, kind, id)?.endpoint;
+            self.allow_global(identity, &known, permission)?;
             let input = change(&known)?;
             let drafted = self.drafted(identity, known.target.kind(), Some(&known), &input)?;
+            self.allow_global(identity, &drafted.0, permission)?;
             match self.store(identity, drafted, Some(known.last_updated)).await {
                 Err(AppError::Rejected(rejection))
                     if rejection.code == RejectionCode::EndpointChanged
@@ -378,6 +344,7 @@ impl App {
     ) -> Result<(), AppError> {
         self.allow(identity, Permission::DeleteNotificationEndpointConfiguration)?;
         let known = self.find_endpoint(identity, kind, id)?.endpoint;
+        self.allow_global(identity, &known, Permission::DeleteNotificationEndpointConfiguration)?;
         let change = Change::Delete { account: known.account, id: known.id };
         self.notify(identity, change).await.map(drop)
     }
@@ -464,6 +431,13 @@ impl App {
     ) -> Result<(Endpoint, Secrets), AppError> {
         let known = id.map(|id| self.find_endpoint(identity, kind, id)).transpose()?;
         let known = known.map(|known| known.endpoint);
+        if let Some(known) = &known {
+            self.allow_global(
+                identity,
+                known,
+                Permission::CreateNotificationEndpointConfiguration,
+            )?;
+        }
         let kind = known.as_ref().map(|known| known.target.kind()).or(kind);
         let kind = kind.ok_or_else(|| AppError::invalid("kind: which kind of endpoint it is"))?;
         self.drafted(identity, kind, known.as_ref(), input)

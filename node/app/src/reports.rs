@@ -262,10 +262,6 @@ impl App {
         run: Option<Run>,
     ) -> Result<(Run, Table), AppError> {
         let run = run.ok_or_else(not_found)?;
-        let report = self.handle().read(|view| state::get(view, &run.account, &run.report))?;
-        if report.is_some_and(|report| reports::tells_running(&report.definition)) {
-            self.allow(identity, Permission::ListRuntimeInventories)?;
-        }
         let document = match &run.outcome {
             Outcome::Done { document, .. } => *document,
             Outcome::Running => {
@@ -277,7 +273,11 @@ impl App {
                 return Err(AppError::not_found("report_not_found", text));
             }
         };
-        Ok((run, self.system().reports().kept(document).await?))
+        let table = self.system().reports().kept(document).await?;
+        if reports::result_has_runtime_data(&table.head) {
+            self.allow(identity, Permission::ListRuntimeInventories)?;
+        }
+        Ok((run, table))
     }
 
     /// A page of a result, from 1. With `is_global` of any account, for administrators.

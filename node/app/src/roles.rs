@@ -352,13 +352,22 @@ impl App {
             may_know.as_ref().map_err(|_| user_not_found())?;
         }
         let now = self.now();
+        let row = self.handle().read(|view| query::account::user(view, user))?;
+        let row = row.ok_or_else(user_not_found)?;
+        let may_get = Need::In(row.account.clone(), Permission::GetUser);
+        let is_visible = user == identity.user
+            || row.account == account
+            || self.authorize(identity, &may_get).is_ok();
         let mut roles = self.roles()?;
         roles.retain(|role| role.permits(permission));
         self.handle().read(|view| {
-            let row = query::account::user(view, user)?.ok_or_else(user_not_found)?;
             let caller = Identity::of_user(&row).caller();
             let answer = access::check(view, &caller, &account, permission, now)?;
             let held = state::of_user(view, &row, Some(&account), now)?;
+            // A user of another account without a role here must look like a missing user.
+            if held.is_empty() && !is_visible {
+                return Err(user_not_found());
+            }
             let members = match may_know {
                 Ok(()) => Some(state::of_account(view, &account, now)?),
                 Err(_) => None,

@@ -1,9 +1,10 @@
-//! How much there is of everything, in all accounts.
+//! Object counts, for one account or for all.
 
 use crate::App;
 use crate::error::AppError;
 use crate::identity::{Identity, Need};
 use kedge_artifact::time::Timestamp;
+use kedge_model::image::AnalysisState;
 use kedge_model::permission::Permission;
 use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
@@ -40,28 +41,32 @@ pub struct Installed {
 }
 
 impl App {
-    /// Counts over all accounts, for everybody.
+    /// Counts all accounts for members of `admin`, and the account of the request for other callers.
     ///
     /// # Errors
     /// 403 when the account is not enabled.
     pub async fn usage(&self, identity: &Identity) -> Result<Usage, AppError> {
         self.authorize(identity, &Need::Any)?;
-        self.read_blocking(|handle| {
+        let only = (!identity.reaches_all_accounts()).then(|| identity.account.clone());
+        self.read_blocking(move |handle| {
             handle.read(|view| {
+                let accounts = match &only {
+                    Some(account) => vec![account.clone()],
+                    None => query::account::list(view)?.into_iter().map(|it| it.name).collect(),
+                };
                 let mut usage = Usage::default();
-                for (state, count) in query::image::counts(view)? {
-                    usage.images += count;
-                    if state == kedge_model::image::AnalysisState::Analyzed {
-                        usage.analyzed_images = count;
-                    }
-                }
-                usage.users = query::account::all_users(view)?.len() as u64;
-                for account in query::account::list(view)? {
+                for account in &accounts {
                     usage.accounts += 1;
-                    usage.policies += query::policy::list(view, &account.name)?.len() as u64;
-                    usage.sources += source::list(view, &account.name)?.len() as u64;
-                    usage.reports += report::list(view, &account.name)?.len() as u64;
-                    let running = inventory::list(view, &account.name)?;
+                    usage.users += query::account::users(view, account)?.len() as u64;
+                    for image in query::image::list(view, account)? {
+                        usage.images += 1;
+                        usage.analyzed_images +=
+                            u64::from(image.analysis == AnalysisState::Analyzed);
+                    }
+                    usage.policies += query::policy::list(view, account)?.len() as u64;
+                    usage.sources += source::list(view, account)?.len() as u64;
+                    usage.reports += report::list(view, account)?.len() as u64;
+                    let running = inventory::list(view, account)?;
                     usage.containers +=
                         running.iter().map(|it| u64::from(it.container_count)).sum::<u64>();
                 }

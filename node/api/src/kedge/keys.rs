@@ -50,6 +50,9 @@ pub struct Key {
     /// The role to which it is limited; absent when it may do all that its user may.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scope: Option<String>,
+    /// Whether the key is valid only in its user's own account.
+    #[serde(default)]
+    pub account_only: bool,
     /// RFC 3339.
     #[schema(format = DateTime)]
     pub created_at: String,
@@ -90,6 +93,10 @@ pub struct KeyRequest {
     /// A role: the key may do what both its user and this role may.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scope: Option<String>,
+    /// Makes the key valid only in its user's own account, even for a member of `admin`. Requires
+    /// `scope` and cluster version 10.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub account_only: bool,
     /// Whose; the caller's own when absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub username: Option<String>,

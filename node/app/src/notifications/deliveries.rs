@@ -1,5 +1,6 @@
 //! What was sent, what waits, and what was given up.
 
+use super::global::is_visible;
 use crate::App;
 use crate::error::AppError;
 use crate::identity::Identity;
@@ -137,7 +138,7 @@ impl App {
         let after = filter.after.as_deref().map(number).transpose()?;
         let limit = filter.limit.map_or(EVENTS_PAGE_MAX, |limit| limit as usize);
         let limit = limit.clamp(1, EVENTS_PAGE_MAX);
-        let account = identity.account.clone();
+        let (account, caller) = (identity.account.clone(), identity.clone());
         let read = move |handle: &kedge_cluster::Handle| {
             handle.read(|view| {
                 let endpoints = notification::endpoints(view, &account)?;
@@ -147,7 +148,9 @@ impl App {
                     let is_last = page.len() < PAGE_ROWS_MAX;
                     after = page.last().map(|delivery| delivery.number);
                     let is_wanted = |it: &Delivery| {
-                        filter.state.is_none_or(|state| it.state == state)
+                        let endpoint = endpoints.iter().find(|known| known.id == it.endpoint);
+                        is_visible(&caller, it, endpoint)
+                            && filter.state.is_none_or(|state| it.state == state)
                             && filter.endpoint.as_ref().is_none_or(|id| it.endpoint == *id)
                     };
                     found.extend(page.into_iter().filter(is_wanted));
@@ -174,7 +177,18 @@ impl App {
     /// 403, 404.
     pub fn get_delivery(&self, identity: &Identity, key: &str) -> Result<DeliveryView, AppError> {
         self.allow(identity, Permission::ListNotificationEndpointConfigurations)?;
-        let (account, number) = (&identity.account, number(key)?);
+        let found = self.find_delivery(identity, number(key)?)?;
+        let found = found.filter(|(it, endpoint)| is_visible(identity, it, endpoint.as_ref()));
+        let (delivery, endpoint) = found.ok_or_else(not_found)?;
+        Ok(shown(delivery, endpoint))
+    }
+
+    fn find_delivery(
+        &self,
+        identity: &Identity,
+        number: u64,
+    ) -> Result<Option<(Delivery, Option<Endpoint>)>, AppError> {
+        let account = &identity.account;
         let found = self.handle().read(|view| {
             let Some(found) = notification::delivery(view, account, number)? else {
                 return Ok(None);
@@ -182,8 +196,7 @@ impl App {
             let endpoint = notification::endpoint(view, account, &found.endpoint)?;
             Ok::<_, StateError>(Some((found, endpoint)))
         })?;
-        let (delivery, endpoint) = found.ok_or_else(not_found)?;
-        Ok(shown(delivery, endpoint))
+        Ok(found)
     }
 
     /// Sends messages again that were given up, or were sent: these, or all that an endpoint did not take.
@@ -209,6 +222,15 @@ impl App {
                     && it.endpoint == endpoint
             };
             numbers.extend(all.into_iter().filter(is_undelivered).map(|delivery| delivery.number));
+        }
+        if identity.account.is_admin() && !identity.reaches_all_accounts() {
+            for number in &numbers {
+                let found = self.find_delivery(identity, *number)?;
+                if found.is_some_and(|(it, endpoint)| !is_visible(identity, &it, endpoint.as_ref()))
+                {
+                    return Err(not_found());
+                }
+            }
         }
         let mut sum = 0;
         for numbers in numbers.chunks(PAGE_ROWS_MAX) {

@@ -70,6 +70,7 @@ async fn create(
         description: body.description.unwrap_or_default(),
         expires_at: time("expires_at", &body.expires_at)?,
         scope: None,
+        is_account_only: false,
     };
     let (row, value) = server.app.create_key(&caller, owner, new).await?;
     Ok((StatusCode::CREATED, Json(key(&server, row, Some(value)))))

@@ -19,8 +19,9 @@ pub(crate) fn handlers() -> Handlers<Handler> {
     Handlers { list_keys: handler(list_keys), create_key: handler(create_key) }
 }
 
-fn key(server: &Server, (row, used): KeyView, value: Option<String>) -> Key {
-    Key {
+fn key(server: &Server, (row, used): KeyView, value: Option<String>) -> Result<Key, Failure> {
+    Ok(Key {
+        account_only: server.app.is_key_account_only(&row)?,
         status: status(server.app.key_status(&row)),
         name: row.name,
         description: Some(row.description).filter(|text| !text.is_empty()),
@@ -30,7 +31,7 @@ fn key(server: &Server, (row, used): KeyView, value: Option<String>) -> Key {
         expires_at: row.expires_at.to_string(),
         last_used_at: used.map(|time| time.to_string()),
         value: value.map(Secret::new),
-    }
+    })
 }
 
 /// Whose keys a request means: those of a user that it names, or the caller's own.
@@ -54,7 +55,7 @@ async fn list_keys(
 ) -> Answer<KeyList> {
     let owner = owner(&caller, query.username.as_ref(), query.account.as_ref());
     let keys = server.app.list_keys(&caller, owner).await?;
-    let keys = keys.into_iter().map(|view| key(&server, view, None)).collect();
+    let keys = keys.into_iter().map(|view| key(&server, view, None)).collect::<Result<_, _>>()?;
     Ok(Json(KeyList { keys }))
 }
 
@@ -68,8 +69,9 @@ async fn create_key(
         description: body.description.unwrap_or_default(),
         expires_at: time("expires_at", &body.expires_at)?,
         scope: body.scope.as_deref().map(role_named).transpose()?,
+        is_account_only: body.account_only,
     };
     let owner = owner(&caller, body.username.as_ref(), body.account.as_ref());
     let (row, value) = server.app.create_key(&caller, owner, new).await?;
-    Ok((StatusCode::CREATED, Json(key(&server, (row, None), Some(value)))))
+    Ok((StatusCode::CREATED, Json(key(&server, (row, None), Some(value))?)))
 }

@@ -92,7 +92,7 @@ async fn tags_are_listed_and_counted() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_system_tells_how_much_there_is() {
     let world = World::start().await;
-    let statistics = world.get("/v2/system/statistics", ALICE).await.expect(200).json();
+    let statistics = world.get("/v2/system/statistics", ADMIN).await.expect(200).json();
     let value = |name: &str| {
         let items = statistics["items"].as_array().unwrap();
         items.iter().find(|item| item["name"] == name).unwrap()["value"].clone()

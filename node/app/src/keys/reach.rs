@@ -1,0 +1,55 @@
+//! The `doctor` check for integration keys that are valid in every account.
+
+use crate::App;
+use crate::diagnosis::{Finding, Level};
+use crate::error::AppError;
+use crate::keys::KeyStatus;
+use crate::limits::KEYS_NAMED_MAX;
+use kedge_model::key::ApiKey;
+use kedge_model::tokens::AccountName;
+use kedge_state::row::StateError;
+use kedge_state::{key, query};
+
+const CHECK: &str = "integration-keys";
+
+/// Returns true if the key has the name or the description that `kedgectl integration create` sets.
+/// A user may have edited one of the two.
+fn is_integration_key(key: &ApiKey) -> bool {
+    key.name == "integration" || key.description == "made by kedgectl integration create"
+}
+
+impl App {
+    /// Warns about active integration keys of users in the account `admin` that are not limited to it.
+    pub(crate) fn check_integration_keys(&self) -> Result<Finding, AppError> {
+        let mut names = Vec::new();
+        self.handle().read(|view| {
+            for user in query::account::users(view, AccountName::admin())? {
+                for (key, _) in key::of_user(view, &user.name)? {
+                    let is_active = self.key_status(&key) == KeyStatus::Active;
+                    if is_active && is_integration_key(&key) && !key::is_account_only(view, &key)? {
+                        names.push(format!("{}/{}", key.user, key.name));
+                    }
+                }
+            }
+            Ok::<_, StateError>(())
+        })?;
+        if names.is_empty() {
+            return Ok(Finding::new(
+                Level::Ok,
+                CHECK,
+                "no integration key is valid in every account",
+                "",
+            ));
+        }
+        let more = match names.len().saturating_sub(KEYS_NAMED_MAX) {
+            0 => String::new(),
+            count => format!(" and {count} more"),
+        };
+        names.truncate(KEYS_NAMED_MAX);
+        let names = names.join(", ");
+        let message = format!("integration keys are valid in every account: {names}{more}");
+        let advice = "create a replacement with 'kedgectl integration create KIND --in admin', deploy \
+                      it, then run 'kedgectl user delete USER --in admin' for the old user";
+        Ok(Finding::new(Level::Warn, CHECK, message, advice))
+    }
+}

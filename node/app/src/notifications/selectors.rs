@@ -1,0 +1,49 @@
+//! Validation and defaults of the selectors of an endpoint.
+
+use super::new_id;
+use crate::error::AppError;
+use kedge_model::event::EventLevel;
+use kedge_model::notification::{Condition, Selector};
+
+/// Checks a selector, and gives it an id when it is new.
+///
+/// # Errors
+/// What is wrong with it.
+pub(super) fn checked(mut selector: Selector) -> Result<Selector, AppError> {
+    let is_pattern = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-_.*".contains(c);
+    if selector.event.is_empty() || !selector.event.chars().all(is_pattern) {
+        let text = "event.type: it must be a type of event such as user.image.analysis.failed, with * for any text";
+        return Err(AppError::invalid(text));
+    }
+    if selector.resource_kind.is_empty() {
+        return Err(AppError::invalid("event.resource_type: it must not be empty; * is for all"));
+    }
+    if selector.condition.labels.iter().any(|label| !label.contains('=')) {
+        return Err(AppError::invalid(
+            "labels: each must be an annotation of images, as key=value",
+        ));
+    }
+    if selector.id.is_empty() {
+        selector.id = new_id()?;
+    }
+    Ok(selector)
+}
+
+/// The default selectors: failures, and changes of images.
+pub(super) fn usual_selectors() -> Vec<Selector> {
+    let selector = |event: &str, level| Selector {
+        id: String::new(),
+        is_global: false,
+        level,
+        resource_kind: "*".to_owned(),
+        event: event.to_owned(),
+        condition: Condition::default(),
+    };
+    vec![
+        selector("*", Some(EventLevel::Error)),
+        selector("user.checks.tag.policy_evaluation.update", None),
+        selector("user.checks.tag.vulnerabilities.update", None),
+        selector("user.alert.*", None),
+        selector("user.*.expiring", None),
+    ]
+}
