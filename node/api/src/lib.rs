@@ -19,8 +19,12 @@ pub mod contract;
 pub mod error;
 pub mod openapi;
 pub mod query;
+#[cfg(test)]
+mod released;
 pub mod routes;
 mod table;
+
+pub use kedge_model::password;
 
 /// The literal that stands for "no value" in the items of vulnerability reports, where clients
 /// index into every key.

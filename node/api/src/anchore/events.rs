@@ -1,6 +1,6 @@
 //! Events.
 
-use crate::query::{limit, page};
+use crate::query::limit;
 use crate::routes::Access::InAccount;
 use crate::routes::{Body, Face, Route, query, schema};
 use crate::table::routes;
@@ -55,9 +55,7 @@ pub struct ListEventsQuery {
     pub since: Option<String>,
     /// Only before this RFC 3339 time.
     pub before: Option<String>,
-    /// Page, from 1.
-    #[serde(default, deserialize_with = "page")]
-    #[param(minimum = 1)]
+    /// Page, from 1; 0 also selects the first page.
     pub page: Option<u32>,
     /// Events on a page; 100 when 0 or absent, and at most.
     #[serde(default, deserialize_with = "limit")]

@@ -22,7 +22,7 @@ routes!(
     ping = Route::get("/v2", Open).gives(Body::JsonString).about("API version"),
     health_check_root = Route::get("/health", Open).about("The server answers"),
     health_ready = Route::get("/health/ready", Open)
-        .gives(Body::Bytes("application/openmetrics-text"))
+        .gives(Body::Bytes("text/plain"))
         .probe(Probe::Readiness)
         .limit(ConcurrencyLimit::Monitoring)
         .about("Ready for requests, as /readyz"),

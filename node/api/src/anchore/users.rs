@@ -17,7 +17,7 @@ routes!(
         .about("Credentials of the calling user, masked"),
     add_credential = Route::post("/v2/user/credentials", AnyUser)
         .takes(Body::Json(schema::<CredentialRequest>))
-        .gives(Body::Json(schema::<AccessCredential>))
+        .gives(Body::Json(schema::<CredentialResponse>))
         .about("Change the own password"),
     list_all_system_users = Route::get("/v2/accounts/users", InSystem(Permission::ListAllUsers))
         .gives(Body::Json(schema::<Users>))
@@ -60,7 +60,7 @@ routes!(
         InPathAccount(Permission::UpdateUser)
     )
     .takes(Body::Json(schema::<CredentialRequest>))
-    .gives(Body::Json(schema::<AccessCredential>))
+    .gives(Body::Json(schema::<CredentialResponse>))
     .about("Set a user's password"),
     delete_user_credential = Route::delete(
         "/v2/accounts/{account_name}/users/{username}/credentials",
@@ -219,6 +219,32 @@ pub struct AccessCredential {
     pub value: String,
     /// RFC 3339.
     pub created_at: String,
+}
+
+/// Response of `POST …/credentials`: the credential, as the contract specifies it, and the fields of its
+/// user, which the first release returned.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct CredentialResponse {
+    /// The kind of the credential, not of the user.
+    #[serde(rename = "type")]
+    pub kind: CredentialKind,
+    /// Always masked.
+    pub value: String,
+    /// When the password was set, RFC 3339.
+    #[schema(format = DateTime)]
+    pub created_at: String,
+    /// Name of the user.
+    pub username: String,
+    /// The account that the user belongs to.
+    pub account_name: String,
+    /// When the user last changed, RFC 3339.
+    #[schema(format = DateTime)]
+    pub last_updated: String,
+    /// When the password was set, RFC 3339.
+    #[schema(format = DateTime)]
+    pub password_last_updated: String,
+    /// Roles of the user.
+    pub unified_roles: Vec<UnifiedRole>,
 }
 
 /// What stands in place of a secret.

@@ -38,7 +38,7 @@ mod summaries;
 mod system;
 mod tokens;
 mod usage;
-mod users;
+pub(crate) mod users;
 pub(crate) mod vulnerabilities;
 
 use crate::frame::table::Handler;

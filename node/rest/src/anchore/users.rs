@@ -9,8 +9,8 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use kedge_api::anchore::users::{
-    AccessCredential, CredentialKind, CredentialRequest, DeleteCredentialQuery, GrantType,
-    Handlers, MASKED, Secret, UnifiedRole, User, UserCreationRequest, UserKind, Users,
+    AccessCredential, CredentialKind, CredentialRequest, CredentialResponse, DeleteCredentialQuery,
+    GrantType, Handlers, MASKED, Secret, UnifiedRole, User, UserCreationRequest, UserKind, Users,
 };
 use kedge_app::users::{NewUser, has_password};
 use kedge_model::role::{Held, Profile, Through};
@@ -52,7 +52,7 @@ fn role(held: Held) -> UnifiedRole {
     }
 }
 
-fn user(Profile { user: row, held, provider }: Profile) -> User {
+pub(crate) fn user(Profile { user: row, held, provider }: Profile) -> User {
     let with_password = has_password(&row);
     User {
         username: row.name,
@@ -81,6 +81,21 @@ fn credential(Profile { user: row, .. }: &Profile) -> AccessCredential {
     }
 }
 
+fn credential_response(profile: Profile) -> CredentialResponse {
+    let AccessCredential { kind, value, created_at } = credential(&profile);
+    let User { username, account_name, last_updated, unified_roles, .. } = user(profile);
+    CredentialResponse {
+        kind,
+        value,
+        password_last_updated: created_at.clone(),
+        created_at,
+        username,
+        account_name,
+        last_updated,
+        unified_roles,
+    }
+}
+
 fn credentials(profile: &Profile) -> Vec<AccessCredential> {
     has_password(&profile.user).then(|| credential(profile)).into_iter().collect()
 }
@@ -100,8 +115,10 @@ async fn add_credential(
     State(server): State<Server>,
     Caller(caller): Caller,
     JsonBody(body): JsonBody<CredentialRequest>,
-) -> Answer<AccessCredential> {
-    Ok(Json(credential(&server.app.set_own_password(&caller, body.value.into_text()).await?)))
+) -> Answer<CredentialResponse> {
+    Ok(Json(credential_response(
+        server.app.set_own_password(&caller, body.value.into_text()).await?,
+    )))
 }
 
 async fn list_all_system_users(
@@ -179,9 +196,11 @@ async fn create_user_credential(
     Caller(caller): Caller,
     PathParams((account, name)): PathParams<OfAccount>,
     JsonBody(body): JsonBody<CredentialRequest>,
-) -> Answer<AccessCredential> {
+) -> Answer<CredentialResponse> {
     let password = body.value.into_text();
-    Ok(Json(credential(&server.app.set_password(&caller, &account, &name, password).await?)))
+    Ok(Json(credential_response(
+        server.app.set_password(&caller, &account, &name, password).await?,
+    )))
 }
 
 async fn delete_user_credential(

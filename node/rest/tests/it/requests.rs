@@ -376,3 +376,10 @@ async fn a_failed_sync_that_waits_makes_way_for_a_new_one() {
     let repeated = sync(key).await.expect(200).json();
     assert_eq!(job(&repeated), second, "the same request is about the same job");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn page_0_of_events_is_the_first_page() {
+    let world = World::start().await;
+    assert_eq!(world.get("/v2/events?page=0", ALICE).await.expect(200).json()["page"], 1);
+    world.get("/v2/events?page=-1", ALICE).await.expect(400);
+}
