@@ -3,23 +3,29 @@
 use crate::Session;
 use crate::commands::role::account;
 use crate::exit::{Exit, Failure};
-use crate::input;
 use crate::output::list::{ListOutput, column, wide};
 use crate::text;
+use crate::{environment, input};
 use clap::{Args, Subcommand};
 use kedge_api::anchore::users::{
-    AccessCredential, CredentialKind, CredentialRequest, User, UserCreationRequest, UserKind, Users,
+    AccessCredential, CredentialKind, CredentialRequest, Secret, User, UserCreationRequest,
+    UserKind, Users,
 };
+use kedge_api::kedge::users::NewUserRequest;
+use kedge_api::password::weakness;
 use kedge_client::{Client, Method};
 
 const EXAMPLES: &str = "\
 Examples:
-  kedgectl user add bob --in team-a                                   asks for the password
+  kedgectl user add bob --in team-a --role read-only                  asks for the password
   kedgectl user set-password bob --in team-a --password-stdin < password.txt
   kedgectl user set-password                                          the own password";
 
 /// The new password of another user: not the one this program logs in with.
 const PASSWORDS: [&str; 1] = ["KEDGE_USER_PASSWORD"];
+
+/// The account whose users have full access to every account, whatever their roles.
+pub(crate) const ADMIN_ACCOUNT: &str = "admin";
 
 /// Manage users
 #[derive(Debug, Subcommand)]
@@ -52,6 +58,9 @@ pub(crate) struct PasswordArgs {
     /// Account; the own one when absent
     #[arg(long = "in", value_name = "ACCOUNT")]
     account: Option<String>,
+    /// Grant only this role (default: full-control if you have it; none with --sso)
+    #[arg(long, value_name = "ROLE")]
+    role: Option<String>,
     /// Read the password from standard input
     #[arg(long)]
     password_stdin: bool,
@@ -88,24 +97,7 @@ pub(crate) async fn run(session: &Session, command: UserCommand) -> Result<Exit,
     let client = session.client()?;
     match command {
         UserCommand::List(args) => list(session, &client, &args).await?,
-        UserCommand::Add(args) => {
-            let question = format!("password of the new user {}", args.username);
-            let stdin = args.password_stdin;
-            let password = match args.sso {
-                Some(_) => None,
-                None => Some(input::required_password(session.ui, stdin, &PASSWORDS, &question)?),
-            };
-            let account = account(session, &client, args.account).await?;
-            let body = UserCreationRequest {
-                username: args.username,
-                password,
-                user_type: args.sso.as_ref().map(|_| UserKind::Saml),
-                idp_name: args.sso,
-            };
-            let place = ["v2", "accounts", &account, "users"];
-            let user: User = client.send_json(Method::POST, &place, Vec::new(), &body).await?;
-            show(session, &args.output, &user)?;
-        }
+        UserCommand::Add(args) => add(session, &client, args).await?,
         UserCommand::Delete(args) => {
             session.confirm(&format!("delete user {}?", args.username))?;
             let account = account(session, &client, args.account).await?;
@@ -118,10 +110,68 @@ pub(crate) async fn run(session: &Session, command: UserCommand) -> Result<Exit,
     Ok(Exit::Ok)
 }
 
+/// Reads a new password. A weak one is refused, except from a script that uses a released command
+/// line: that gets a warning.
+fn new_password(
+    session: &Session,
+    from_stdin: bool,
+    user: &str,
+    question: &str,
+    is_strict: bool,
+) -> Result<Secret, Failure> {
+    let password = input::required_password(session.ui, from_stdin, &PASSWORDS, question)?;
+    if let Some(reason) = weakness(password.expose(), user) {
+        let is_scripted = from_stdin || environment::first(&PASSWORDS).is_some();
+        if is_strict || !is_scripted {
+            return Err(Failure::usage(reason));
+        }
+        session.ui.warn(&reason);
+    }
+    Ok(password)
+}
+
+async fn add(session: &Session, client: &Client, args: PasswordArgs) -> Result<(), Failure> {
+    let PasswordArgs { username, account: named, role, password_stdin, sso, output } = args;
+    let question = format!("password of the new user {username}");
+    let has_role = role.is_some();
+    let read = || new_password(session, password_stdin, &username, &question, has_role);
+    let password = sso.is_none().then(read).transpose()?;
+    let account = account(session, client, named).await?;
+    // Not a field of the v2 route: an older node would ignore it and grant full control.
+    let user: User = if has_role {
+        let body = NewUserRequest { username, password, idp_name: sso, role };
+        let place = ["kedge", "v1", "accounts", &account, "users"];
+        client.send_json(Method::POST, &place, Vec::new(), &body).await?
+    } else {
+        let user_type = sso.as_ref().map(|_| UserKind::Saml);
+        let body = UserCreationRequest { username, password, user_type, idp_name: sso };
+        let place = ["v2", "accounts", &account, "users"];
+        client.send_json(Method::POST, &place, Vec::new(), &body).await?
+    };
+    show(session, &output, &user)?;
+    session.ui.note(&granted(&user, has_role));
+    Ok(())
+}
+
+fn granted(user: &User, was_chosen: bool) -> String {
+    let User { username, account_name, unified_roles, .. } = user;
+    if account_name == ADMIN_ACCOUNT {
+        return format!("granted {username} full access to every account, as a member of admin");
+    }
+    let Some(role) = unified_roles.first().map(|role| &role.role_name) else {
+        return format!(
+            "granted {username} no role; run 'kedgectl role grant {username} ROLE --in {account_name}'"
+        );
+    };
+    let default = if was_chosen { "" } else { " (the default; choose another role with --role)" };
+    format!("granted {username} {role} in {account_name}{default}")
+}
+
 async fn set_password(session: &Session, client: &Client, args: SetArgs) -> Result<(), Failure> {
     let whose = args.username.as_deref().unwrap_or("the user who is logged in");
     let question = format!("new password of {whose}");
-    let value = input::required_password(session.ui, args.password_stdin, &PASSWORDS, &question)?;
+    let user = args.username.as_deref().unwrap_or_default();
+    let value = new_password(session, args.password_stdin, user, &question, false)?;
     let body = CredentialRequest { kind: CredentialKind::Password, value, created_at: None };
     let account_name;
     let place: Vec<&str> = match &args.username {

@@ -127,6 +127,72 @@ fn a_name_that_another_account_has_is_passed_over() {
     assert_eq!(names, ["ecs-a", "ecs-a-2", "mine"], "and no role or key for any of them");
 }
 
+fn created_user(route: &'static str, account: &str, role: &str) -> Answer {
+    let time = "2026-01-01T00:00:00Z";
+    let role = json!({"role_name": role, "domain_name": account, "grant_type": "direct", "granted_at": time});
+    let user = json!({"username": "bob", "account_name": account, "type": "native",
+        "created_at": time, "last_updated": time, "unified_roles": [role]});
+    (route, 200, user.to_string())
+}
+
+#[test]
+fn an_integration_key_in_admin_is_limited_or_not_created() {
+    let time = "2026-01-01T00:00:00Z";
+    let account = json!({"name": "admin", "type": "admin", "state": "enabled",
+        "created_at": time, "last_updated": time});
+    let node = |key: Answer| {
+        Stub::new(vec![
+            ("GET /v2/accounts/admin", 200, account.to_string()),
+            created_user("POST /v2/accounts/admin/users", "admin", "full-control"),
+            ("DELETE /v2/", 204, String::new()),
+            ("POST /v2/rbac-manager", 200, json!({"username": "bob"}).to_string()),
+            key,
+        ])
+    };
+    let create = ["integration", "create", "ci", "--in", "admin", "--name", "bob"];
+    let stub = node(key());
+    home(&stub).ok(&create);
+    let sent: Value = serde_json::from_str(&stub.requests().last().unwrap().body).unwrap();
+    assert_eq!((&sent["account_only"], &sent["scope"]), (&json!(true), &json!("image-analyzer")));
+
+    let text = "the cluster has version 9 and this needs version 10; finalize the upgrade first";
+    let error = json!({"message": text, "httpcode": 409, "code": 409, "error_type": "Conflict",
+        "detail": {"error_codes": []}});
+    let stub = node(("POST /kedge/v1/api-keys", 409, error.to_string()));
+    let refused = home(&stub).run(&create);
+    assert!(refused.code != 0 && refused.stderr.contains("another account"), "{}", refused.stderr);
+    assert_eq!(stub.requests().last().unwrap().line, "DELETE /v2/accounts/admin/users/bob");
+}
+
+#[test]
+fn a_new_user_gets_the_chosen_role_and_the_grant_is_printed() {
+    let stub = Stub::new(vec![
+        created_user("POST /kedge/v1/accounts/a/users", "a", "read-only"),
+        created_user("POST /v2/accounts/a/users", "a", "full-control"),
+        created_user("POST /v2/accounts/admin/users", "admin", "full-control"),
+    ]);
+    let add = |arguments: &[&str], password: &str| {
+        let command = [&["user", "add", "bob", "--password-stdin"], arguments].concat();
+        home(&stub).run_with(&command, password.as_bytes())
+    };
+    let with_role = ["--in", "a", "--role", "read-only"];
+    assert_eq!(add(&with_role, "123456").code, 64);
+    assert!(stub.requests().is_empty());
+    let chosen = add(&with_role, "x7#Kq9!vTz2m");
+    assert!(chosen.stderr.contains("granted bob read-only in a\n"), "{}", chosen.stderr);
+    let sent: Value = serde_json::from_str(&stub.requests()[0].body).unwrap();
+    assert_eq!(sent["role"], "read-only");
+
+    // Existing scripts keep working.
+    let script = add(&["--in", "a"], "123456");
+    assert_eq!(script.code, 0, "{}", script.stderr);
+    for text in ["too short", "granted bob full-control in a (the default"] {
+        assert!(script.stderr.contains(text), "{}", script.stderr);
+    }
+    let member = add(&["--in", "admin"], "x7#Kq9!vTz2m");
+    assert!(member.stderr.contains("full access to every account"), "{}", member.stderr);
+}
+
 fn provider() -> Value {
     json!({"name": "corp", "label": "Corp", "has_secret": true, "certificates": "",
         "open_id": {"issuer": "https://id.example", "client_id": "kedge",

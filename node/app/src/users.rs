@@ -1,5 +1,7 @@
 //! Users and their passwords.
 
+mod with_role;
+
 use crate::App;
 use crate::error::AppError;
 use crate::identity::{Identity, Need};

@@ -184,6 +184,48 @@ async fn forms_do_what_the_api_does() {
 }
 
 #[tokio::test]
+async fn a_new_user_is_read_only_unless_another_role_is_chosen() {
+    let node = TestNode::start().await;
+    let page = node.admin.get("/console/access").await.text;
+    assert!(
+        page.contains("full access to every account") && !page.contains("<select name=\"role\"")
+    );
+    node.admin.post("/v2/accounts", &json!({"name": "team"})).await;
+    let owner = json!({"username": "owner", "password": "owner's password"});
+    node.admin.post("/v2/accounts/team/users", &owner).await;
+    let owner = node.client("owner", "owner's password");
+    let page = owner.get("/console/access").await.text;
+    assert!(page.contains("<option value=\"read-only\" selected>"), "{page}");
+
+    let add = async |password: &str| {
+        let user = [("username", "carol"), ("password", password), ("role", "policy-editor")];
+        let fields = [[("action", "add-user"), ("account", "team")].as_slice(), &user].concat();
+        owner.submit("/console/access", &fields).await
+    };
+    let weak = add("123456").await;
+    assert_eq!(weak.status, StatusCode::BAD_REQUEST);
+    assert!(weak.text.contains("<option value=\"policy-editor\" selected>"), "{}", weak.text);
+    let added = add("x7#Kq9!vTz2m").await;
+    assert_eq!(added.headers["location"], "/console/access?done=saved", "{}", added.text);
+    let roles = &owner.get("/v2/accounts/team/users/carol").await.json()["unified_roles"];
+    assert_eq!((&roles[0]["role_name"], roles.get(1)), (&json!("policy-editor"), None));
+}
+
+#[tokio::test]
+async fn the_own_password_cannot_be_changed_to_a_weak_one() {
+    let node = TestNode::start().await;
+    let change = async |password: &str| {
+        let fields = [("action", "own-password"), ("password", password)];
+        node.admin.submit("/console/sign-in", &fields).await
+    };
+    let weak = change("password1234").await;
+    assert_eq!(weak.status, StatusCode::BAD_REQUEST);
+    assert!(weak.text.contains("too easy to guess"), "{}", weak.text);
+    assert!(change("x7#Kq9!vTz2m").await.status.is_redirection());
+    assert_eq!(node.client("admin", "x7#Kq9!vTz2m").get("/v2/user").await.status, StatusCode::OK);
+}
+
+#[tokio::test]
 async fn a_browser_signs_in_and_out() {
     let node = TestNode::start().await;
     let browser = node.admin.anonymous().sending("accept", "text/html");

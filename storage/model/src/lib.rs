@@ -32,6 +32,7 @@ pub mod lifecycle;
 pub mod limits;
 pub mod notification;
 pub mod own_role;
+pub mod password;
 pub mod permission;
 pub mod policy;
 pub mod provider;

@@ -123,6 +123,10 @@ pub const CHANGES_NAMED_MAX: usize = 20;
 pub const ROLE_MEMBERS_MAX: usize = 10_000;
 /// API keys of one user, ended ones too.
 pub const KEYS_MAX: usize = 100;
+/// Fewest characters of a password where no released route or script allows fewer.
+pub const STRONG_PASSWORD_CHARS_MIN: usize = 12;
+/// Fewest estimated bits of such a password: more than two common words with a short suffix.
+pub const STRONG_PASSWORD_BITS_MIN: usize = 36;
 /// Bytes of an API key's name.
 pub const KEY_NAME_BYTES_MAX: usize = 128;
 /// Longest life of an API key: a year and a day, so that one made each year has no gap.

@@ -32,6 +32,7 @@ pub mod sessions;
 pub mod stream;
 pub mod summary;
 pub mod support;
+pub mod users;
 pub mod vex;
 
 crate::table::join_routes!(
@@ -55,6 +56,7 @@ crate::table::join_routes!(
     backup,
     support,
     parameters,
+    users,
     roles,
     keys,
     sessions,

@@ -32,6 +32,7 @@ mod sessions;
 mod stream;
 mod summary;
 mod support;
+mod users;
 mod vex;
 
 use crate::frame::table::Handler;
@@ -60,6 +61,7 @@ pub(crate) fn handlers() -> Handlers<Handler> {
         backup: backup::handlers(),
         support: support::handlers(),
         parameters: parameters::handlers(),
+        users: users::handlers(),
         roles: roles::handlers(),
         keys: keys::handlers(),
         sessions: sessions::handlers(),

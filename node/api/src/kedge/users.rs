@@ -1,0 +1,39 @@
+//! Users with a chosen role and a strong password.
+
+use crate::anchore::users::{Secret, User};
+use crate::routes::Access::InPathAccount;
+use crate::routes::{Body, Face, Route, schema};
+use crate::table::routes;
+use kedge_model::permission::Permission;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+routes!(
+    Face::Kedge,
+    create_user_with_role = Route::post(
+        "/kedge/v1/accounts/{account_name}/users",
+        InPathAccount(Permission::CreateUser)
+    )
+    .takes(Body::Json(schema::<NewUserRequest>))
+    .gives(Body::Json(schema::<User>))
+    .status(201)
+    .about("Create a user with one role; short and common passwords are refused"),
+);
+
+/// Body of `POST /kedge/v1/accounts/{account_name}/users`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewUserRequest {
+    /// Name of the new user.
+    pub username: String,
+    /// 12 to 128 characters. Required unless `idp_name` is set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, format = Password, min_length = 12, max_length = 128)]
+    pub password: Option<Secret>,
+    /// The identity provider that the user logs in through.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub idp_name: Option<String>,
+    /// The user's only role in the account; no role when absent. Must be `full-control` in `admin`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub role: Option<String>,
+}
