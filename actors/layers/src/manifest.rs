@@ -43,6 +43,11 @@ const OLD_CONFIGS: [&str; 3] = ["application/octet-stream", "application/json", 
 const SCHEMA_1: &str = "application/vnd.docker.distribution.manifest.v1";
 /// Annotation by which BuildKit marks attestations in an index.
 const REFERENCE_TYPE: &str = "vnd.docker.reference.type";
+/// The operating system that BuildKit declares for attestations, so that no runtime picks them.
+pub const UNKNOWN_OS: &str = "unknown";
+/// Prefixes of the layer types that containerd unpacks (`images.IsLayerType`).
+const FILESYSTEM_LAYERS: [&str; 2] =
+    ["application/vnd.oci.image.layer.", "application/vnd.docker.image.rootfs."];
 /// Most platforms named in a message.
 const PLATFORMS_NAMED_MAX: usize = 20;
 
@@ -290,6 +295,16 @@ pub fn parse(bytes: &[u8], stated: Option<&str>) -> Result<Document, ManifestErr
     }
 }
 
+/// Returns false only if the manifest is readable and has no layer that a runtime would unpack.
+#[must_use]
+pub fn has_filesystem_layers(bytes: &[u8]) -> bool {
+    let Ok(mut raw) = lenient::read(bytes, &DOCUMENT) else { return true };
+    elements(&mut raw, "layers").iter().any(|layer| {
+        let media_type = layer["mediaType"].as_str().unwrap_or_default();
+        FILESYSTEM_LAYERS.iter().any(|prefix| media_type.starts_with(prefix))
+    })
+}
+
 fn elements<'a>(document: &'a mut Value, name: &str) -> &'a mut [Value] {
     document.get_mut(name).and_then(Value::as_array_mut).map_or(&mut [], Vec::as_mut_slice)
 }
@@ -315,12 +330,12 @@ fn index(media_type: oci::MediaType, mut raw: Value) -> Result<ImageIndex, Manif
     let child = |(read, platform): (&oci::Descriptor, Option<Value>)| {
         let marked = |them: &HashMap<String, String>| them.contains_key(REFERENCE_TYPE);
         let platform = platform.map(|raw| platform_of(&raw));
-        let unknown = platform.as_ref().is_some_and(|platform| platform.os == "unknown");
-        Ok(IndexChild {
-            attestation: unknown || read.annotations().as_ref().is_some_and(marked),
-            descriptor: descriptor(read, "index")?,
-            platform,
-        })
+        // Runtimes pick by platform and ignore the annotation.
+        let attestation = match &platform {
+            Some(platform) => platform.os == UNKNOWN_OS,
+            None => read.annotations().as_ref().is_some_and(marked),
+        };
+        Ok(IndexChild { attestation, descriptor: descriptor(read, "index")?, platform })
     };
     let children = read.manifests().iter().zip(platforms).map(child).collect::<Result<_, _>>()?;
     Ok(ImageIndex { media_type: media_type.to_string(), children })

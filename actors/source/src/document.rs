@@ -129,7 +129,7 @@ fn choose<'a>(
     })
 }
 
-fn assemble(
+pub(crate) fn assemble(
     manifest: &ImageManifest,
     document: RawDocument,
     config: Bytes,

@@ -6,6 +6,9 @@ pub const INDEX_DEPTH_MAX: usize = 4;
 /// Images of one index that are analysed together. The official images have up to twelve.
 pub const INDEX_IMAGES_MAX: usize = 64;
 
+/// Children of one index that are fetched to list its images: each image may have several attestations.
+pub const INDEX_DOCUMENTS_MAX: usize = 4 * INDEX_IMAGES_MAX;
+
 /// Members of an archive. `docker save` writes three per layer, plus one per image.
 pub const ARCHIVE_MEMBERS_MAX: usize = 100_000;
 

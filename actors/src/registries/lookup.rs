@@ -14,7 +14,7 @@ use kedge_model::registry::{Registry, RegistryKind};
 use kedge_model::tokens::AccountName;
 use kedge_registry::login::Pass;
 use kedge_registry::{Budget, Credential, Endpoint, Password};
-use kedge_source::{ImageSource, RegistrySource};
+use kedge_source::{ImageSource, ListedImage, RegistrySource};
 use kedge_state::query;
 use std::sync::Arc;
 
@@ -33,6 +33,13 @@ pub struct ResolvedImage {
     pub size_bytes: u64,
     /// Its platform.
     pub platform: Platform,
+}
+
+impl From<ListedImage> for ResolvedImage {
+    fn from(image: ListedImage) -> Self {
+        let ListedImage { digest, root, image_id, created_at, size_bytes, platform, .. } = image;
+        Self { digest, parent_digest: root, image_id, created_at, size_bytes, platform }
+    }
 }
 
 /// Which of the images behind a name are meant.
@@ -165,17 +172,35 @@ impl Registries {
     ) -> Result<Vec<ResolvedImage>, Fault> {
         let source = self.source(account, reference).await?;
         let wanted = match platforms {
-            Platforms::All => source.platforms().await?,
-            Platforms::Chosen(platforms) => platforms.clone(),
+            Platforms::All => {
+                return Ok(source.images().await?.into_iter().map(ResolvedImage::from).collect());
+            }
+            Platforms::Chosen(platforms) => platforms,
         };
         let mut found: Vec<ResolvedImage> = Vec::with_capacity(wanted.len());
-        for platform in &wanted {
+        for platform in wanted {
             let image = of_platform(&source, reference, platform).await?;
             if found.iter().all(|known| known.digest != image.digest) {
                 found.push(image);
             }
         }
         Ok(found)
+    }
+
+    /// Finds the images of a reference that a Linux host could start, or all if there are none.
+    ///
+    /// # Errors
+    /// When the registry fails, or one of the images cannot be read.
+    pub async fn resolve_for_linux(
+        &self,
+        account: &AccountName,
+        reference: &Reference,
+    ) -> Result<Vec<ResolvedImage>, Fault> {
+        let mut images = self.source(account, reference).await?.images().await?;
+        if images.iter().any(|image| image.may_run_on_linux) {
+            images.retain(|image| image.may_run_on_linux);
+        }
+        Ok(images.into_iter().map(ResolvedImage::from).collect())
     }
 
     async fn source(
@@ -190,7 +215,7 @@ impl Registries {
     }
 }
 
-pub(super) async fn of_platform(
+async fn of_platform(
     source: &RegistrySource,
     reference: &Reference,
     platform: &Platform,

@@ -1,7 +1,7 @@
 //! Images that are pulled with a login of their own, which came with the request to scan them.
 
 use crate::registries::credentials::{CredentialError, for_repository};
-use crate::registries::lookup::{Registries, ResolvedImage, of_platform};
+use crate::registries::lookup::{Registries, ResolvedImage};
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::Shared;
 use kedge_artifact::digest::Digest;
@@ -9,7 +9,7 @@ use kedge_artifact::reference::Reference;
 use kedge_model::scan::Scan;
 use kedge_model::tokens::AccountName;
 use kedge_registry::{Credential, EgressRule, Endpoint, Password};
-use kedge_source::{ImageSource, RegistrySource};
+use kedge_source::RegistrySource;
 use kedge_state::{query, scan};
 
 /// The login of a scan: `basic USER:PASSWORD` or `bearer TOKEN`, in clear.
@@ -113,15 +113,8 @@ impl Registries {
     /// What the registry says.
     pub async fn resolve_scan(&self, scan: &Scan) -> Result<Vec<ResolvedImage>, Fault> {
         let (endpoint, reference) = (endpoint(&self.shared, scan).await?, reference(scan));
-        let source = RegistrySource::new(self.shared.registry.clone(), endpoint, reference.clone());
-        let mut found: Vec<ResolvedImage> = Vec::new();
-        for platform in source.platforms().await? {
-            let image = of_platform(&source, &reference, &platform).await?;
-            if found.iter().all(|known| known.digest != image.digest) {
-                found.push(image);
-            }
-        }
-        Ok(found)
+        let source = RegistrySource::new(self.shared.registry.clone(), endpoint, reference);
+        Ok(source.images().await?.into_iter().map(ResolvedImage::from).collect())
     }
 }
 

@@ -3,6 +3,9 @@
 //! A scan needs no record of its own. Its id says what it is about, so any node answers for it, as often
 //! as it is asked. Only the login is kept, sealed, until the image is analysed; and while nobody knows
 //! yet what the digest means, whoever asks for the report goes on where the node before was stopped.
+//!
+//! Only the registry knows the children of an index: an image row names one parent, the newest. So the
+//! login of an index stays until it is pruned, and each node asks the registry once before it reports.
 
 mod lookups;
 mod place;
@@ -16,6 +19,7 @@ use crate::App;
 use crate::checks::{CheckInput, MemoryBudget};
 use crate::error::AppError;
 use crate::identity::Identity;
+use crate::images::is_single_manifest;
 use crate::limits::{SCAN_ASKED_AGAIN_S, SCAN_LIFE_MS, SCAN_REPORT_WAIT, SCAN_WAIT};
 use kedge_actors::registries::lookup::ResolvedImage;
 use kedge_artifact::advisory::SeverityRank;
@@ -29,7 +33,6 @@ use kedge_model::permission::Permission;
 use kedge_model::scan::{Change, Scan};
 use kedge_model::tokens::AccountName;
 use kedge_state::query;
-use kedge_state::row::StateError;
 use std::sync::Arc;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::{Instant, timeout_at};
@@ -70,6 +73,11 @@ fn change(change: Change) -> Command {
     Command::Entity(Box::new(entities::Change::Scan(change)))
 }
 
+/// A scan gets its time when it is stored, so the one built from Harbor's request has none.
+fn is_new(scan: &Scan) -> bool {
+    scan.created_at == Timestamp(0)
+}
+
 fn unknown() -> AppError {
     AppError::not_found("scan_not_found", "there is no such scan")
 }
@@ -100,8 +108,7 @@ impl App {
         let asked = place::read(&self.options().harbor, request)?;
         let id = ScanId::of(&asked);
         // Which images an index has, only the registry can say.
-        let known =
-            self.handle().read(|view| query::image::get(view, &identity.account, &asked.digest))?;
+        let known = self.single_image(&identity.account, &asked.digest)?;
         if let Some(image) = known.filter(|image| image.result.is_some()) {
             self.record_scanned(identity, &id, &image).await?;
             return Ok(id);
@@ -111,6 +118,7 @@ impl App {
         scan.sealed_login = self.system().registries().seal_login(&scan, &login)?;
         self.propose(identity.caller(), change(Change::Begin(scan.clone()))).await?;
         self.inner.scan_lookups.forget(&scan);
+        self.inner.scan_lookups.members.remove(&(self.account_key(&scan.account)?, scan.digest));
         self.go_on(identity, &scan, until).await?;
         Ok(id)
     }
@@ -126,9 +134,7 @@ impl App {
         let submitted = timeout_at(until, self.submit_scan(identity, scan)).await;
         let Ok(Err(error)) = submitted else { return Ok(()) };
         let may_pass = error.status() >= 500 && error.status() != 501;
-        // One that has just been asked for has no time yet.
-        let is_young =
-            scan.created_at == Timestamp(0) || self.now() < scan.created_at.plus_ms(SCAN_LIFE_MS);
+        let is_young = is_new(scan) || self.now() < scan.created_at.plus_ms(SCAN_LIFE_MS);
         if may_pass && is_young {
             tracing::warn!(%error, image = %scan.digest, "a scan does not get to its image yet");
             return Ok(());
@@ -144,19 +150,35 @@ impl App {
         if found.is_empty() {
             return Err(AppError::invalid("the index has no images"));
         }
+        let id = ScanId::of(scan);
+        let members: Arc<[Digest]> = found.iter().map(|image| image.digest).collect();
         for image in found {
             self.check_size(&image)?;
+            // A report must not move the tag back from an index that was scanned since.
+            if !is_new(scan) && self.is_scanned_as(&scan.account, &image.digest, &id)? {
+                continue;
+            }
             if is_index {
                 let of_image = Scan { digest: image.digest, ..scan.clone() };
                 self.propose(identity.caller(), change(Change::Begin(of_image))).await?;
             }
-            self.add_scanned(identity, &ScanId::of(scan), image).await?;
+            self.add_scanned(identity, &id, image).await?;
         }
-        if is_index {
-            let (account, digest) = (scan.account.clone(), scan.digest);
-            self.propose(identity.caller(), change(Change::End { account, digest })).await?;
-        }
+        let key = (self.account_key(&scan.account)?, scan.digest);
+        self.inner.scan_lookups.members.insert(key, members);
         Ok(())
+    }
+
+    /// Returns true if the image has the scan's tag and is analyzed or queued.
+    fn is_scanned_as(
+        &self,
+        account: &AccountName,
+        digest: &Digest,
+        id: &ScanId,
+    ) -> Result<bool, AppError> {
+        let known = self.handle().read(|view| query::image::get(view, account, digest))?;
+        let has_tag = |image: &Image| image.tags.iter().any(|tag| tag.full_tag() == id.full_tag());
+        Ok(known.is_some_and(|image| failure(&image).is_none() && has_tag(&image)))
     }
 
     async fn add_scanned(
@@ -180,10 +202,11 @@ impl App {
             created_at: None,
         };
         let answer = self.propose(identity.caller(), Command::AddImage(Box::new(command))).await?;
-        // No job needs the login of an image that is analysed.
+        // No job needs the login of an analyzed image. Other nodes need it to verify an import.
         if let Response::Image(image) = answer
             && image.result.is_some()
             && image.analysis == AnalysisState::Analyzed
+            && (image.digest != id.digest || is_single_manifest(&image))
         {
             let (account, digest) = (image.account, image.digest);
             self.propose(identity.caller(), change(Change::End { account, digest })).await?;
@@ -213,25 +236,35 @@ impl App {
         self.add_scanned(identity, id, resolved).await
     }
 
-    /// The image with this digest, or those of the index.
-    async fn scanned_images(
+    /// The stored image with this digest, unless the digest may be that of an index.
+    fn single_image(
         &self,
-        identity: &Identity,
+        account: &AccountName,
         digest: &Digest,
-    ) -> Result<Vec<Image>, AppError> {
-        let (account, digest) = (identity.account.clone(), *digest);
-        let known = self.handle().read(|view| query::image::get(view, &account, &digest))?;
-        if let Some(image) = known {
-            return Ok(vec![image]);
+    ) -> Result<Option<Image>, AppError> {
+        let known = self.handle().read(|view| query::image::get(view, account, digest))?;
+        Ok(known.filter(is_single_manifest))
+    }
+
+    /// The image with this digest, or all children of the index. `None` if any is unknown or missing.
+    fn scanned_images(
+        &self,
+        account: &AccountName,
+        digest: &Digest,
+    ) -> Result<Option<Vec<Image>>, AppError> {
+        if let Some(image) = self.single_image(account, digest)? {
+            return Ok(Some(vec![image]));
         }
-        let of_index = self.read_blocking(move |handle| {
-            handle.read(|view| {
-                let mut images = query::image::list(view, &account)?;
-                images.retain(|image| image.parent_digest == digest);
-                Ok::<_, StateError>(images)
-            })
-        });
-        of_index.await
+        let key = (self.account_key(account)?, *digest);
+        let Some(members) = self.inner.scan_lookups.members.get(&key) else { return Ok(None) };
+        let mut images = Vec::with_capacity(members.len());
+        for member in members.iter() {
+            match self.handle().read(|view| query::image::get(view, account, member))? {
+                Some(image) => images.push(image),
+                None => return Ok(None),
+            }
+        }
+        Ok(Some(images))
     }
 
     /// Waits a moment for an analysis that is under way: Harbor asks in whole seconds, and one of its few
@@ -264,17 +297,11 @@ impl App {
         let account = &identity.account;
         self.await_analysis(account, &id.digest).await?;
         let open = self.handle().read(|view| kedge_state::scan::get(view, account, &id.digest))?;
-        let images = self.scanned_images(identity, &id.digest).await?;
-        let is_found = images.iter().any(|image| image.digest == id.digest);
-        if let (Some(scan), false) = (&open, is_found) {
-            // The node that took it on was stopped, or its time was over, before it knew all that is
-            // to be analysed.
-            self.go_on(identity, scan, Instant::now() + SCAN_WAIT).await?;
+        let Some(images) = self.scanned_images(account, &id.digest)? else {
+            // Another node accepted the scan, or the lookup did not finish within the request.
+            self.go_on(identity, &open.ok_or_else(unknown)?, Instant::now() + SCAN_WAIT).await?;
             return Ok(Scanned::Waiting(*SCAN_ASKED_AGAIN_S.start()));
-        }
-        if images.is_empty() {
-            return Err(unknown());
-        }
+        };
         if let Some(failure) = images.iter().find_map(failure) {
             return Err(AppError::refused(500, "analysis_failed", failure));
         }

@@ -132,6 +132,14 @@ fn reference(name: &str, text: &str) -> Result<Reference, AppError> {
     text.parse().map_err(|error| AppError::invalid(format!("{name}: {error}")))
 }
 
+/// Returns true if the image's digest is known to name one manifest, not an index.
+///
+/// An import may use any digest, so it counts only if it came with the manifest that has this digest.
+/// An image without a result was resolved at its registry.
+pub(crate) fn is_single_manifest(image: &Image) -> bool {
+    image.result.as_ref().is_none_or(|result| result.manifest == image.digest)
+}
+
 pub(crate) fn image_not_found() -> AppError {
     Rejection::new(RejectionCode::ImageNotFound, "image not found in DB").into()
 }

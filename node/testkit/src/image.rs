@@ -196,3 +196,36 @@ pub fn base64(bytes: &[u8]) -> String {
     use base64::Engine as _;
     base64::engine::general_purpose::STANDARD.encode(bytes)
 }
+
+/// An attestation manifest for `subject` and the fields of its descriptor, as BuildKit's "Image
+/// attestation storage" describes them. With `is_artifact` it has the form of `oci-artifact=true`.
+#[must_use]
+pub fn attestation(subject: &Image, is_artifact: bool) -> (Image, Value) {
+    let blob = |value: &Value| Blob::new(value.to_string().into_bytes());
+    let descriptor = |blob: &Blob, media_type: &str| json!({"mediaType": media_type, "digest": blob.digest, "size": blob.bytes.len()});
+    let statement = blob(&json!({"_type": "https://in-toto.io/Statement/v0.1"}));
+    let (config, config_type) = if is_artifact {
+        (blob(&json!({})), "application/vnd.oci.empty.v1+json")
+    } else {
+        let rootfs = json!({"type": "layers", "diff_ids": [statement.digest]});
+        let config =
+            json!({"architecture": "unknown", "os": "unknown", "config": {}, "rootfs": rootfs});
+        (blob(&config), "application/vnd.oci.image.config.v1+json")
+    };
+    let mut manifest = json!({
+        "schemaVersion": 2,
+        "mediaType": "application/vnd.oci.image.manifest.v1+json",
+        "config": descriptor(&config, config_type),
+        "layers": [descriptor(&statement, "application/vnd.in-toto+json")],
+    });
+    if is_artifact {
+        manifest["artifactType"] = "application/vnd.docker.attestation.manifest.v1+json".into();
+    }
+    let fields = json!({
+        "platform": {"os": "unknown", "architecture": "unknown"},
+        "annotations": {"vnd.docker.reference.type": "attestation-manifest",
+            "vnd.docker.reference.digest": subject.manifest.digest},
+    });
+    let blobs = vec![statement, config];
+    (Image { manifest: blob(&manifest), blobs, architecture: "unknown" }, fields)
+}

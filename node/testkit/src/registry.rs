@@ -8,7 +8,7 @@ use axum::http::{HeaderMap, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -87,18 +87,31 @@ impl FakeRegistry {
 
     /// Serves an index of images that are there already; answers its name and its digest.
     pub fn push_index(&self, repository: &str, tag: &str, images: &[&Image]) -> (String, String) {
-        let child = |image: &&Image| {
-            json!({
-                "mediaType": "application/vnd.oci.image.manifest.v1+json",
-                "digest": image.manifest.digest,
-                "size": image.manifest.bytes.len(),
-                "platform": {"os": "linux", "architecture": image.architecture},
-            })
+        let platform = |image: &Image| json!({"os": "linux", "architecture": image.architecture});
+        let children: Vec<(&Image, Value)> =
+            images.iter().map(|image| (*image, json!({"platform": platform(image)}))).collect();
+        self.push_children(repository, tag, &children)
+    }
+
+    /// Like [`FakeRegistry::push_index`], with the fields of each descriptor given: `platform`,
+    /// `annotations`.
+    pub fn push_children(
+        &self,
+        repository: &str,
+        tag: &str,
+        children: &[(&Image, Value)],
+    ) -> (String, String) {
+        let child = |(image, fields): &(&Image, Value)| {
+            let mut descriptor = fields.clone();
+            descriptor["mediaType"] = "application/vnd.oci.image.manifest.v1+json".into();
+            descriptor["digest"] = image.manifest.digest.as_str().into();
+            descriptor["size"] = image.manifest.bytes.len().into();
+            descriptor
         };
         let index = json!({
             "schemaVersion": 2,
             "mediaType": INDEX,
-            "manifests": images.iter().map(child).collect::<Vec<_>>(),
+            "manifests": children.iter().map(child).collect::<Vec<_>>(),
         });
         let index = Blob::new(serde_json::to_vec(&index).unwrap());
         let mut content = self.shared.content.lock().unwrap();

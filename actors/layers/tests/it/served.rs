@@ -330,3 +330,13 @@ fn what_oci_spec_alone_refuses() {
     let big_endian: oci::Arch = serde_json::from_str("\"armbe\"").unwrap();
     assert_eq!(big_endian.to_string(), "arm64be", "read wrongly, so platforms are read by us");
 }
+
+#[test]
+fn an_annotation_does_not_hide_a_child_that_has_a_platform() {
+    let child = format!(
+        r#"{{"digest":"{DIGEST}","size":1,"platform":{{"os":"linux","architecture":"amd64"}},
+            "annotations":{{"vnd.docker.reference.type":"attestation-manifest"}}}}"#
+    );
+    let index = index_of(&format!(r#"{{"mediaType":"{OCI_INDEX}","manifests":[{child}]}}"#));
+    assert!(pick_platform(&index, &"linux/amd64".parse().unwrap()).is_ok());
+}

@@ -2,6 +2,7 @@
 
 use crate::document::{Documents, follow, platforms};
 use crate::error::TargetError;
+use crate::index::{self, ListedImage};
 use crate::ranges::{Ranges, Tables};
 use crate::source::{Image, ImageSource, LayerInput, LayerSource, LayerStream, RawDocument};
 use bytes::Bytes;
@@ -53,6 +54,17 @@ impl RegistrySource {
     #[must_use]
     pub fn in_part(self) -> Self {
         Self { tables: Some(OnceLock::new()), ..self }
+    }
+
+    /// Lists every image behind the reference that a runtime could start, in index order.
+    ///
+    /// # Errors
+    /// When the registry fails, or such an image cannot be read.
+    pub async fn images(&self) -> Result<Vec<ListedImage>, TargetError> {
+        let found = self.client.resolve(&self.endpoint, &self.reference).await?;
+        let root = RawDocument { digest: found.digest, bytes: found.bytes };
+        let place = self.reference.to_string();
+        index::images(self, &place, root, found.media_type.as_str()).await
     }
 }
 

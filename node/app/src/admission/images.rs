@@ -3,11 +3,11 @@
 use super::change;
 use crate::App;
 use crate::error::AppError;
+use crate::images::is_single_manifest;
 use crate::limits::{ADMISSION_NAMES_MAX, ADMISSION_WAIT, JOB_LOOK_INTERVAL};
 use crate::text::untagged;
-use kedge_actors::registries::lookup::{Platforms, ResolvedImage};
+use kedge_actors::registries::lookup::ResolvedImage;
 use kedge_artifact::digest::Digest;
-use kedge_artifact::image::Platform;
 use kedge_artifact::reference::Reference;
 use kedge_model::admission::Change;
 use kedge_model::command::AddImage;
@@ -45,14 +45,8 @@ impl Members {
     }
 }
 
-/// Those for Linux, or all when there are none; that of the `own` platform first.
-fn chosen(mut images: Vec<ResolvedImage>, own: &Platform) -> Vec<ResolvedImage> {
-    let is_linux = |image: &ResolvedImage| image.platform.os == "linux";
-    if images.iter().any(is_linux) {
-        images.retain(is_linux);
-    }
-    images.sort_by_key(|image| image.platform.architecture != own.architecture);
-    images
+fn is_submitted(image: &Image) -> bool {
+    image.result.is_some() || image.analysis != AnalysisState::Failed
 }
 
 impl App {
@@ -64,7 +58,8 @@ impl App {
         (written, now): (&Reference, Digest),
         is_dry_run: bool,
     ) -> Result<Members, AppError> {
-        if self.is_submitted(account, &now)? {
+        let known = self.handle().read(|view| query::image::brief(view, account, &now))?;
+        if known.as_ref().is_some_and(|image| is_submitted(image) && is_single_manifest(image)) {
             return Ok(Members::one(now));
         }
         let reference = Reference { digest: Some(now), ..written.clone() };
@@ -104,6 +99,13 @@ impl App {
         index: Digest,
         error: AppError,
     ) -> Result<Members, AppError> {
+        if self.is_submitted(account, &index)? {
+            let missing = Some(format!(
+                "its SBOM was imported without the manifest, and the registry cannot confirm that it \
+                 covers all platforms: {error}"
+            ));
+            return Ok(Members { missing, ..Members::one(index) });
+        }
         let known = self.image_of_index(account, index).await.ok();
         let Some(known) = known.filter(|known| known.result.is_some()) else { return Err(error) };
         let missing = Some(format!("its other platforms cannot be looked up: {error}"));
@@ -113,7 +115,7 @@ impl App {
     /// Whether an image is analysed, or will be.
     fn is_submitted(&self, account: &AccountName, digest: &Digest) -> Result<bool, AppError> {
         let known = self.handle().read(|view| query::image::brief(view, account, digest))?;
-        Ok(known.is_some_and(|it| it.result.is_some() || it.analysis != AnalysisState::Failed))
+        Ok(known.as_ref().is_some_and(is_submitted))
     }
 
     /// The tag that is written, if it means this digest now: `app:1@sha256:OLD` must not move it back.
@@ -163,12 +165,12 @@ impl App {
         account: &AccountName,
         reference: &Reference,
     ) -> Result<Arc<Vec<ResolvedImage>>, AppError> {
-        let all = Platforms::All;
-        let found = self.system().registries().resolve_several(account, reference, &all).await?;
+        let mut found = self.system().registries().resolve_for_linux(account, reference).await?;
         if found.is_empty() {
             return Err(AppError::invalid("the index has no images"));
         }
-        Ok(Arc::new(chosen(found, &self.inner.platform)))
+        found.sort_by_key(|image| image.platform.architecture != self.inner.platform.architecture);
+        Ok(Arc::new(found))
     }
 
     async fn submit_admitted(

@@ -8,6 +8,7 @@ use kedge_actors::registries::lookup::ResolvedImage;
 use kedge_artifact::digest::Digest;
 use kedge_model::scan::Scan;
 use kedge_model::tokens::AccountName;
+use kedge_state::query::account::AccountKey;
 use quick_cache::sync::Cache;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -40,13 +41,19 @@ struct Asking {
 /// The lookups of this node whose answer no request has taken yet.
 pub(crate) struct Lookups {
     open: Cache<Key, Lookup>,
+    /// The images behind a scanned digest, once all of them are submitted.
+    pub(super) members: Cache<(AccountKey, Digest), Arc<[Digest]>>,
     /// Each task has a receiver.
     stop: watch::Sender<bool>,
 }
 
 impl Default for Lookups {
     fn default() -> Self {
-        Self { open: Cache::new(SCAN_LOOKUPS_MAX), stop: watch::Sender::new(false) }
+        Self {
+            open: Cache::new(SCAN_LOOKUPS_MAX),
+            members: Cache::new(SCAN_LOOKUPS_MAX),
+            stop: watch::Sender::new(false),
+        }
     }
 }
 

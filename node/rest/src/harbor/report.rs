@@ -13,7 +13,7 @@ use kedge_artifact::advisory::{FixState, SeverityRank};
 use kedge_artifact::finding::Finding;
 use kedge_artifact::not_checked::NotChecked;
 use kedge_artifact::time::Timestamp;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
 
 /// When a report is made, and of which scan.
 pub(super) struct Made {
@@ -38,14 +38,15 @@ fn text(text: &str, chars_max: usize) -> String {
 /// The report on a scan: of one image, or of all images of an index.
 pub(super) fn vulnerability_report(made: &Made, reports: &[ScanReport]) -> VulnerabilityReport {
     let mut found: Vec<(SeverityRank, VulnerabilityItem)> = Vec::new();
-    let mut seen = HashSet::new();
-    for report in reports {
-        for item in items(report) {
-            // Harbor keeps one of these, and images of an index have most in common.
-            let VulnerabilityItem { id, package, version, .. } = &item.1;
-            if seen.insert((id.clone(), package.clone(), version.clone())) {
-                found.push(item);
-            }
+    let mut positions = HashMap::new();
+    for (rank, item) in reports.iter().flat_map(items) {
+        // Harbor keeps one of these. Images of an index may rate it differently: the worst counts.
+        let key = (item.id.clone(), item.package.clone(), item.version.clone());
+        let position = *positions.entry(key).or_insert(found.len());
+        match found.get_mut(position) {
+            Some(known) if known.0 < rank => *known = (rank, item),
+            Some(_) => {}
+            None => found.push((rank, item)),
         }
     }
     found.sort_by_key(|(rank, _)| std::cmp::Reverse(*rank));
