@@ -6,11 +6,13 @@
 mod decisions;
 mod images;
 mod judge;
+mod memory;
 mod review;
 mod told;
 mod workload;
 
 pub(crate) use decisions::run;
+pub use memory::ReviewBudget;
 pub use review::{Review, Reviewed};
 
 use crate::App;
@@ -28,12 +30,13 @@ use kedge_state::{admission as state, query};
 
 pub use kedge_model::admission::{Mode, Outcome, Pin};
 
-/// How the key in an address begins; such a part of a path is never logged.
-pub const WEBHOOK_KEY_PREFIX: &str = "kwh_";
+/// Common to the key and to its encoding for Services. A path segment that contains it is never logged.
+pub const WEBHOOK_KEY_PREFIX: &str = "kwh";
 
 /// What a node remembers for its answers.
 #[derive(Default)]
 pub(crate) struct Memory {
+    budgets: memory::ReviewBudgets,
     decisions: decisions::Decisions,
     indexes: images::Indexes,
     names: judge::Names,
@@ -51,7 +54,9 @@ fn change(change: Change) -> Command {
     Command::Entity(Box::new(entities::Change::Admission(change)))
 }
 
-pub(crate) fn missing() -> AppError {
+/// The error for an unknown webhook or a wrong key.
+#[must_use]
+pub fn missing() -> AppError {
     Rejection::new(RejectionCode::WebhookNotFound, "there is no such admission webhook").into()
 }
 
@@ -90,7 +95,7 @@ impl App {
         self.allow(identity, Permission::UpdatePolicy)?;
         let known = self.handle().read(|view| state::get(view, &identity.account, name))?;
         let is_due = renew || known.is_none() || repeat::is_repeated();
-        let key = is_due.then(|| fresh_secret(WEBHOOK_KEY_PREFIX)).transpose()?;
+        let key = is_due.then(|| fresh_secret(&format!("{WEBHOOK_KEY_PREFIX}_"))).transpose()?;
         let put = Change::Put {
             account: identity.account.clone(),
             name: name.to_owned(),
@@ -122,6 +127,20 @@ impl App {
         let (account, name) = (identity.account.clone(), name.to_owned());
         self.propose(identity.caller(), change(Change::Delete { account, name })).await?;
         Ok(())
+    }
+
+    /// Checks the key of a webhook before a review is read, and returns the memory budget for reading it.
+    ///
+    /// # Errors
+    /// 404 when there is no webhook with this key.
+    pub fn authorize_review(
+        &self,
+        account: &str,
+        name: &str,
+        key: &str,
+    ) -> Result<ReviewBudget, AppError> {
+        let webhook = self.webhook_at(account, name, key)?;
+        Ok(self.inner.admission.budgets.of(&webhook.account))
     }
 
     /// The webhook at an address.

@@ -202,6 +202,8 @@ pub const OBJECT_DEPTH_MAX: usize = 32;
 pub const TAG_TRUSTED: Duration = Duration::from_secs(10);
 /// Names of images that are remembered for admission.
 pub const ADMISSION_NAMES_MAX: usize = 10_000;
+/// Memory for one account's admission reviews in progress: 1,000 usual ones, or five of the largest.
+pub const ADMISSION_ACCOUNT_BYTES_MAX: usize = 64 << 20;
 /// Locks for finding out what a policy says; two images may share one.
 pub const ADMISSION_TURNS: usize = 64;
 /// Characters of one reason that Kubernetes shows to people.

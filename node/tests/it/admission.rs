@@ -1,11 +1,12 @@
 //! Admission: what a Kubernetes API server asks, and what it is told.
 
 use crate::stream::Stream;
-use kedge_testkit::image::{Image, ImageBuilder, debian, debian_layers};
+use kedge_testkit::image::{Image, ImageBuilder, attestation, debian, debian_layers};
 use kedge_testkit::node::{Answer, TestNode};
 use kedge_testkit::registry::FakeRegistry;
 use reqwest::StatusCode;
 use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 /// Makes a webhook; answers the path of its address.
 async fn webhook(node: &TestNode, rules: Value, unmatched: &str) -> String {
@@ -64,13 +65,40 @@ async fn stop_high(node: &TestNode, id: &str, tags: &str) {
 }
 
 /// An image without findings.
-fn harmless() -> Image {
+pub(crate) fn harmless() -> Image {
     let status = kedge_testkit::image::dpkg_status(&[("base-files", "12.4", "")]);
     let layers = ImageBuilder::new().layer(&[
         ("etc/os-release", kedge_testkit::image::DEBIAN_12.as_bytes()),
         ("var/lib/dpkg/status", status.as_bytes()),
     ]);
     layers.build()
+}
+
+/// Imports an SBOM without findings and without a manifest under any digest.
+pub(crate) async fn import_harmless(node: &TestNode, tag: &str, digest: &str) {
+    let package = json!({"type": "library", "name": "base-files", "version": "12.4",
+        "purl": "pkg:deb/debian/base-files@12.4?distro=debian-12"});
+    let sbom = json!({"bomFormat": "CycloneDX", "specVersion": "1.6", "components": [package]});
+    let part = |name: &str, value: Value| {
+        format!("--x\r\nContent-Disposition: form-data; name=\"{name}\"\r\n\r\n{value}\r\n")
+    };
+    let request = json!({"tags": [tag], "digest": digest});
+    let form = format!("{}{}--x--\r\n", part("request", request), part("sbom", sbom));
+    let media_type = "multipart/form-data; boundary=x";
+    let imported = node.admin.send_text("/kedge/v1/imports/images", media_type, form).await;
+    assert_eq!(imported.status, StatusCode::OK, "{}", imported.text);
+}
+
+/// Descriptor fields with which a second image for amd64 was overlooked.
+pub(crate) fn hiding_places() -> [Value; 4] {
+    let amd64 = json!({"os": "linux", "architecture": "amd64"});
+    let annotations = json!({"vnd.docker.reference.type": "attestation-manifest"});
+    [
+        json!({"platform": amd64}),
+        json!({}),
+        json!({"platform": amd64, "annotations": annotations}),
+        json!({"platform": {"os": "unknown", "architecture": "unknown"}, "annotations": annotations}),
+    ]
 }
 
 /// A node with data and the policy `strict`, and a registry that it reaches.
@@ -352,4 +380,119 @@ async fn a_new_account_gets_nothing_of_a_deleted_one_with_its_name() {
         kind == "image"
     };
     stream.until(is_own).await;
+}
+
+#[tokio::test]
+async fn every_runnable_child_of_an_index_is_evaluated() {
+    let (node, registry) = strict().await;
+    let (good, bad) = (harmless(), debian());
+    registry.push("shop/web", "good", &good);
+    registry.push("shop/web", "bad", &bad);
+    let path = webhook(&node, json!([{"name": "all", "policy_id": "strict"}]), "block").await;
+    let [amd64, ..] = hiding_places();
+    for (number, fields) in hiding_places().into_iter().enumerate() {
+        let children = [(&good, amd64.clone()), (&bad, fields)];
+        let (name, _) = registry.push_children("shop/web", &number.to_string(), &children);
+        let blocked = answer(&node, &path, &pod(&name)).await;
+        assert!(
+            blocked["status"]["message"].to_string().contains("CVE-2030"),
+            "{number}: {blocked}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn attestations_do_not_block_unless_a_runtime_would_pick_them() {
+    let (node, registry) = strict().await;
+    let good = harmless();
+    let [(classic, classic_fields), (artifact, artifact_fields)] =
+        [false, true].map(|is_artifact| attestation(&good, is_artifact));
+    for image in [&good, &classic, &artifact] {
+        registry.push("shop/web", "child", image);
+    }
+    let path = webhook(&node, json!([{"name": "all", "policy_id": "strict"}]), "block").await;
+    let ([amd64, ..], not_mirrored) = (hiding_places(), debian());
+    for (tag, child, is_allowed) in [
+        ("classic", (&classic, classic_fields.clone()), true),
+        ("artifact", (&artifact, artifact_fields), true),
+        ("not-mirrored", (&not_mirrored, classic_fields), true),
+        ("artifact-with-platform", (&artifact, amd64.clone()), true),
+        ("unreadable-image", (&classic, amd64.clone()), false),
+    ] {
+        let (name, _) = registry.push_children("shop/web", tag, &[(&good, amd64.clone()), child]);
+        let answered = answer(&node, &path, &pod(&name)).await;
+        assert_eq!(answered["allowed"], is_allowed, "{tag}: {answered}");
+    }
+}
+
+#[tokio::test]
+async fn an_sbom_imported_under_an_index_digest_does_not_stand_for_the_index() {
+    let (node, registry) = strict().await;
+    let (amd, arm) = (harmless(), debian_layers().architecture("arm64").build());
+    let single = registry.push("shop/web", "amd", &amd);
+    registry.push("shop/web", "arm", &arm);
+    let (name, index) = registry.push_index("shop/web", "1", &[&amd, &arm]);
+    import_harmless(&node, &name, &index).await;
+    let rules = json!([{"name": "test", "namespaces": ["test"], "mode": "analysis"},
+        {"name": "all", "policy_id": "strict"}]);
+    let path = webhook(&node, rules, "block").await;
+    let blocked = answer(&node, &path, &pod(&name)).await;
+    let message = blocked["status"]["message"].to_string();
+    assert!(message.contains("linux/arm64: policy strict"), "{blocked}");
+
+    // An import counts if the registry confirms that its digest is a manifest, and only then.
+    let other = debian();
+    let confirmed = registry.push("shop/web", "imported", &other);
+    import_harmless(&node, &confirmed, &other.manifest.digest).await;
+    let absent = kedge_testkit::image::digest(b"not in the registry");
+    import_harmless(&node, &single, &absent).await;
+    for (image, is_allowed) in [(confirmed, true), (format!("{single}@{absent}"), false)] {
+        let mut pod = pod(&image);
+        pod["metadata"]["namespace"] = "test".into();
+        let answered = answer(&node, &path, &pod).await;
+        assert_eq!(answered["allowed"], is_allowed, "{answered}");
+        assert!(is_allowed || answered.to_string().contains("without the manifest"), "{answered}");
+    }
+}
+
+#[tokio::test]
+async fn the_key_is_checked_before_the_body_is_read() {
+    let node = TestNode::start().await;
+    webhook(&node, json!([]), "allow").await;
+    let address = node.admin.base().trim_start_matches("http://");
+    let mut stream = tokio::net::TcpStream::connect(address).await.unwrap();
+    // A server that reads the body first sends "100 Continue".
+    let head = "POST /kedge/v1/admission/admin/prod/kwh_wrong HTTP/1.1\r\nhost: node\r\n\
+                content-type: application/json\r\ncontent-length: 4000000\r\nexpect: 100-continue\r\n\r\n";
+    stream.write_all(head.as_bytes()).await.unwrap();
+    let mut status = [0; 12];
+    stream.read_exact(&mut status).await.unwrap();
+    assert_eq!(String::from_utf8_lossy(&status), "HTTP/1.1 404");
+}
+
+#[tokio::test]
+async fn an_object_that_needs_too_much_memory_is_denied() {
+    let node = TestNode::start().await;
+    let path = webhook(&node, json!([]), "allow").await;
+    let mut large = pod("a");
+    large["spec"]["padding"] = vec![json!({"": 0}); 400_000].into();
+    assert_eq!(answer(&node, &path, &large).await["allowed"], true, "unread parts cost nothing");
+    large["spec"]["padding"] = vec![json!({"image": 0}); 20_000].into();
+    let denied = answer(&node, &path, &large).await;
+    assert!(denied["status"]["message"].to_string().contains("REVIEW_TREE_BYTES_MAX"), "{denied}");
+}
+
+#[tokio::test]
+async fn the_key_may_be_encoded_for_a_service_or_sent_as_a_bearer_token() {
+    let node = TestNode::start().await;
+    let path = webhook(&node, json!([]), "allow").await;
+    let (place, key) = path.rsplit_once('/').unwrap();
+    let hex: String = key.bytes().skip("kwh_".len()).map(|byte| format!("{byte:02x}")).collect();
+    let encoded = format!("/kedge/v1/admission/x-61646d696e/prod/kwh-{hex}");
+    assert_eq!(answer(&node, &encoded, &pod("a")).await["allowed"], true);
+    let body = review(&pod("a"), &Value::Null, false);
+    for (token, status) in [(key, StatusCode::OK), ("kwh_wrong", StatusCode::NOT_FOUND)] {
+        let client = node.admin.anonymous().sending("authorization", &format!("Bearer {token}"));
+        assert_eq!(client.post(&format!("{place}/bearer"), &body).await.status, status);
+    }
 }

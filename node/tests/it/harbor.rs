@@ -1,8 +1,9 @@
 //! A node as a scanner of Harbor. Harbor's side is played by a client that does what its specification
 //! and its job service do: five seconds for each request, no redirects, a scan only by 202.
 
+use crate::admission::{harmless, hiding_places, import_harmless};
 use kedge_artifact::time::Timestamp;
-use kedge_testkit::image::{ImageBuilder, base64, debian, debian_layers, dpkg_status};
+use kedge_testkit::image::{ImageBuilder, attestation, base64, debian, debian_layers, dpkg_status};
 use kedge_testkit::node::{PASSWORD, TestNode};
 use kedge_testkit::registry::FakeRegistry;
 use reqwest::header::{ACCEPT, CONTENT_TYPE};
@@ -385,4 +386,108 @@ async fn an_index_is_reported_with_all_its_platforms() {
         let found = node.admin.get(&format!("/v2/images/{}", image.manifest.digest)).await;
         assert_eq!(found.json()["analysis_status"], "analyzed");
     }
+}
+
+/// Starts a scan in `library/app` and returns its ID.
+async fn begin(harbor: &Harbor, registry: &FakeRegistry, tag: &str, digest: &str) -> String {
+    let (status, body) =
+        harbor.scan(&registry.host(), "", artifact("library/app", tag, digest)).await;
+    assert_eq!(status, StatusCode::ACCEPTED, "{body}");
+    body["id"].as_str().unwrap().to_owned()
+}
+
+async fn severity_of(harbor: &Harbor, id: &str, vulnerability: &str) -> Option<String> {
+    let report = harbor.report(id, VULNERABILITIES, "").await;
+    found(&report).into_iter().find(|(id, _)| id == vulnerability).map(|(_, severity)| severity)
+}
+
+#[tokio::test]
+async fn every_runnable_child_of_an_index_is_reported() {
+    let (node, registry) = (TestNode::start().await, FakeRegistry::open().await);
+    node.sync_feeds().await;
+    let (good, bad, harbor) = (harmless(), debian(), admin(&node));
+    let (attested, attested_fields) = attestation(&good, false);
+    for image in [&good, &bad, &attested] {
+        registry.push("library/app", "child", image);
+    }
+    let [amd64, ..] = hiding_places();
+    for fields in hiding_places() {
+        let children =
+            [(&good, amd64.clone()), (&attested, attested_fields.clone()), (&bad, fields)];
+        let (_, index) = registry.push_children("library/app", "1", &children);
+        let id = begin(&harbor, &registry, "1", &index).await;
+        assert!(severity_of(&harbor, &id, "CVE-2030-0001").await.is_some(), "{}", children[2].1);
+    }
+}
+
+#[tokio::test]
+async fn an_imported_sbom_stands_for_a_manifest_but_not_for_an_index() {
+    let (mut node, registry) = (TestNode::start().await, FakeRegistry::open().await);
+    node.sync_feeds().await;
+    let (amd, arm) = (harmless(), debian_layers().architecture("arm64").build());
+    let imported = debian();
+    for image in [&amd, &arm, &imported] {
+        registry.push("library/app", "child", image);
+    }
+    let (name, index) = registry.push_index("library/app", "1", &[&amd, &arm]);
+    for (digest, is_vulnerable) in [(&index, true), (&imported.manifest.digest, false)] {
+        import_harmless(&node, &name, digest).await;
+        let id = begin(&admin(&node), &registry, "1", digest).await;
+        // Like another node, it has not seen the lookup.
+        node.restart().await;
+        assert_eq!(severity_of(&admin(&node), &id, "CVE-2030-0001").await.is_some(), is_vulnerable);
+    }
+}
+
+#[tokio::test]
+async fn a_report_keeps_a_child_that_a_newer_index_shares() {
+    let (mut node, registry) = (TestNode::start().await, FakeRegistry::open().await);
+    node.sync_feeds().await;
+    let (amd, shared) = (harmless(), debian_layers().architecture("arm64").build());
+    let rebuilt = debian_layers().label("build", "2").build();
+    for image in [&amd, &shared, &rebuilt] {
+        registry.push("library/app", "child", image);
+    }
+    let (_, older) = registry.push_index("library/app", "1", &[&shared, &amd]);
+    let (name, newer) = registry.push_index("library/app", "1", &[&shared, &rebuilt]);
+    let harbor = admin(&node);
+    let id = begin(&harbor, &registry, "1", &older).await;
+    harbor.report(&id, VULNERABILITIES, "").await;
+    harbor.report(&begin(&harbor, &registry, "1", &newer).await, VULNERABILITIES, "").await;
+    assert!(severity_of(&harbor, &id, "CVE-2030-0001").await.is_some());
+    node.restart().await;
+    assert!(severity_of(&admin(&node), &id, "CVE-2030-0001").await.is_some());
+    let tagged = node.admin.get(&format!("/v2/images?full_tag={name}")).await.json();
+    assert_eq!(tagged["items"][0]["parent_digest"], newer, "a report does not move the tag");
+}
+
+#[tokio::test]
+async fn a_finding_that_the_policy_stops_in_one_child_is_critical_for_the_index() {
+    let severities = kedge_app::harbor::Severities::Policy;
+    let node = TestNode::start_with(|config| config.app.harbor.severities = severities).await;
+    node.sync_feeds().await;
+    let (lenient, strict) = (debian(), debian_layers().architecture("arm64").build());
+    let mapping = |id: &str, kind: &str, value: &str| {
+        json!({"id": id, "name": id, "registry": "*", "repository": "*",
+        "image": {"type": kind, "value": value}, "rule_set_ids": [id], "allowlist_ids": []})
+    };
+    let rule_set = |id: &str, action: &str| {
+        json!({"id": id, "name": id, "version": "2", "artifact_type": "image",
+        "rules": [{"id": id, "gate": "vulnerabilities", "trigger": "package", "action": action,
+            "params": [{"name": "package_type", "value": "all"}]}]})
+    };
+    let document = json!({"id": "p", "name": "p", "version": "2",
+        "mappings": [mapping("stop", "digest", &strict.manifest.digest), mapping("warn", "tag", "*")],
+        "rule_sets": [rule_set("stop", "STOP"), rule_set("warn", "WARN")],
+        "allowlists": [], "allowlisted_images": [], "denylisted_images": []});
+    let made = node.admin.post("/v2/policies", &document).await;
+    assert_eq!(made.status, StatusCode::OK, "{}", made.text);
+    node.admin.put("/v2/policies/p?active=true", &json!({"policy_id": "p", "active": true})).await;
+    let (registry, harbor) = (FakeRegistry::open().await, admin(&node));
+    for image in [&lenient, &strict] {
+        registry.push("library/app", "child", image);
+    }
+    let (_, index) = registry.push_index("library/app", "1", &[&lenient, &strict]);
+    let id = begin(&harbor, &registry, "1", &index).await;
+    assert_eq!(severity_of(&harbor, &id, "CVE-2030-0002").await.as_deref(), Some("Critical"));
 }

@@ -1,5 +1,11 @@
 //! Admission webhooks: which images Kubernetes may run.
 
+mod address;
+mod review;
+
+pub use address::{KEY_IN_HEADER, ROOT, WebhookAddress};
+pub use review::{ParsedReview, REVIEW_TREE_BYTES_MAX, parse_review};
+
 use crate::anchore::users::Secret;
 use crate::routes::Access::{InAccount, Open};
 use crate::routes::{Body, ConcurrencyLimit, Face, Repeat, Route, query, schema};

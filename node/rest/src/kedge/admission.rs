@@ -3,20 +3,21 @@
 use crate::frame::Server;
 use crate::frame::answer::Answer;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody, PathParams, QueryParams, parse_json, read_body};
+use crate::frame::extract::{Caller, JsonBody, PathParams, QueryParams, read_body};
 use crate::frame::table::{Handler, handler};
 use crate::limits::{ADMISSION_BODY_BYTES_MAX, WARNING_CHARS_MAX, WARNINGS_MAX};
 use axum::Json;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
+use axum::http::header::{AUTHORIZATION, CONTENT_LENGTH};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kedge_api::anchore::users::Secret;
 use kedge_api::kedge::admission::{
-    AdmissionRule, AdmissionRules, AdmissionWebhook, AdmissionWebhookList, Handlers,
-    PutWebhookQuery, ReviewQuery,
+    AdmissionRule, AdmissionRules, AdmissionWebhook, AdmissionWebhookList, Handlers, ParsedReview,
+    PutWebhookQuery, ReviewQuery, WebhookAddress, parse_review,
 };
-use kedge_app::admission::{Mode, Outcome, Pin, Review, Reviewed, WebhookView};
+use kedge_app::admission::{Mode, Outcome, Pin, Review, Reviewed, WebhookView, missing};
 use kedge_model::admission::{Rule, Webhook};
 use serde_json::{Map, Value, json};
 use std::time::Duration;
@@ -199,8 +200,26 @@ async fn review(
     query: &ReviewQuery,
     (request, is_pinning): (Request, bool),
 ) -> Answer<Value> {
-    let bytes = read_body(request, ADMISSION_BODY_BYTES_MAX, "ADMISSION_BODY_BYTES_MAX").await?;
-    let mut asked: Value = parse_json(&bytes)?;
+    let headers = request.headers();
+    let [authorization, length] =
+        [AUTHORIZATION, CONTENT_LENGTH].map(|name| headers.get(name)?.to_str().ok());
+    let address = WebhookAddress::read([&account, &name, &key], authorization);
+    let WebhookAddress { account, name, key } = address.ok_or_else(missing)?;
+    let budget = server.app.authorize_review(&account, &name, &key)?;
+    let reserve = |bytes| {
+        let limit = "ADMISSION_ACCOUNT_BYTES_MAX";
+        budget.reserve(bytes).ok_or(Failure::AccountOverloaded { limit })
+    };
+    let limit = ADMISSION_BODY_BYTES_MAX;
+    let length = length.and_then(|text| text.parse::<usize>().ok()).unwrap_or(limit);
+    // Once for the body, and once for the strings that are copied from it.
+    let _body_memory = reserve(2 * length.min(limit))?;
+    let parsed = parse_review(&read_body(request, limit, "ADMISSION_BODY_BYTES_MAX").await?);
+    let malformed = |error| Failure::Malformed(format!("the body is not valid JSON: {error}"));
+    let (mut asked, _tree_memory) = match parsed.map_err(malformed)? {
+        ParsedReview::Complete { review, tree_bytes } => (review, reserve(tree_bytes)?),
+        ParsedReview::Denied(denial) => return Ok(Json(denial)),
+    };
     let patience = query.timeout.as_deref().and_then(duration);
     let place = (account.as_str(), name.as_str(), key.as_str());
     let kind = asked["kind"].as_str().unwrap_or_default().to_owned();
