@@ -127,11 +127,17 @@ KEDGE_ADMIN_PASSWORD=$password start_node "$work/bin/kedge" "$work/data" "$work/
 running+=("$node_pid")
 admin() { KEDGE_URL=$node_url KEDGE_USERNAME=admin KEDGE_PASSWORD=$password "$kedgectl" "$@" 2>>"$work/admin.log"; }
 openssl req -x509 -newkey ed25519 -noenc -subj /CN=trial -keyout /dev/null -out "$work/ca.pem" 2>/dev/null
-admin install agent --cluster one --in one >"$work/agent.yaml"
+admin install agent --cluster one --in one --image registry.example.com/kedge:1 >"$work/agent.yaml"
 takes "$work/agent.yaml"
-admin install agent --cluster two --in two --ca "$work/ca.pem" --certificate tls >"$work/agent.yaml"
+admin install agent --cluster two --in two --image registry.example.com/kedge:1 --ca "$work/ca.pem" --certificate tls \
+  >"$work/agent.yaml"
 takes "$work/agent.yaml"
 admin admission create trial --node https://kedge-agent.kedge.svc --ca "$work/ca.pem" >"$work/webhook.yaml"
+try "$work/webhook.yaml"
+# API servers do not resolve *.svc in a URL, and they show the path in errors.
+objects <"$work/webhook.yaml" | jq -e '.[].webhooks[].clientConfig | .service.path | contains("kwh") | not' >/dev/null ||
+  die "the webhook does not call the agent as a Service, or has the key in its path"
+admin admission renew trial --node https://kedge.kedge.svc:8228 --ca "$work/ca.pem" >"$work/webhook.yaml"
 try "$work/webhook.yaml"
 echo "ok: it takes the agent and the admission webhook"
 

@@ -1,34 +1,47 @@
-//! Questions of an API server, handed on to the nodes. While these are away the agent answers as they last
-//! did: Kubernetes asks the same again for each replica and after each restart.
+//! Forwards admission reviews to the nodes. During an outage the agent repeats their last answer:
+//! Kubernetes sends the same review for each replica and after each restart.
 //!
-//! It needs no login and knows no rules: the address that Kubernetes asks at has all that the nodes want.
+//! The agent needs no login for this and knows no rules: the webhook's key is all that the nodes require.
 
 mod likeness;
 mod serve;
+mod target;
 #[cfg(test)]
 mod tests;
 
 pub use serve::{Server, ServerError};
 
 use crate::Voice;
-use crate::limits::{ANSWERS_KEPT_MAX, AWAY, PATIENCE, PATIENCE_MARGIN};
+use crate::kubernetes::Webhooks;
+use crate::limits::{
+    ANSWERS_KEPT_MAX, AWAY, KEYS_KEPT_MAX, PATIENCE_MARGIN, REVIEWS_BYTES_MAX,
+    UNVERIFIED_REVIEWS_BYTES_MAX,
+};
 use crate::nodes::Trouble;
 use http::StatusCode;
+use kedge_api::kedge::admission::{ParsedReview, ROOT, WebhookAddress, parse_review};
 use kedge_client::{Client, Error, Method, Query, Request, put};
 use likeness::likeness;
 use parking_lot::Mutex;
-use percent_encoding::percent_decode_str;
 use quick_cache::sync::Cache;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
+use target::Target;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::{Instant, timeout_at};
 
-/// The paths that are handed on.
-const PLACE: [&str; 3] = ["kedge", "v1", "admission"];
-
-/// Whether images may run in a namespace that nobody can judge now.
+/// Returns true if a namespace may run images that cannot be evaluated now.
 pub type IsOpen = Arc<dyn Fn(&str) -> bool + Send + Sync>;
+
+/// How the agent answers while the nodes are unavailable.
+#[derive(Clone)]
+pub struct OutageOptions {
+    /// The open namespaces; `None` if there are none.
+    pub is_open: Option<IsOpen>,
+    /// How long after the nodes allowed a review the agent may repeat that. Denials do not expire.
+    pub cache_ttl: Duration,
+}
 
 /// Answers API servers. Cheap to clone.
 #[derive(Clone)]
@@ -37,134 +50,178 @@ pub struct Desk(Arc<Inner>);
 struct Inner {
     /// Without a login.
     client: Client,
-    is_open: IsOpen,
-    /// Answers by what was asked.
-    known: Cache<String, Arc<str>>,
+    webhooks: Webhooks,
+    options: OutageOptions,
+    /// Addresses that the nodes accepted, and have not rejected since.
+    accepted: Cache<WebhookAddress, ()>,
+    /// Answers by the [`likeness`] of their review, and when the nodes gave them.
+    answers: Cache<String, (Arc<str>, Instant)>,
+    /// Bytes left for reviews in progress.
+    memory: Semaphore,
+    /// The same for callers whose key could not be checked, so that they cannot displace others.
+    unverified_memory: Semaphore,
     /// Until when the nodes are not asked.
     away: Mutex<Option<Instant>>,
     trouble: Mutex<Trouble>,
 }
 
-/// What the API server gets.
+/// Status and body for the API server.
 type Reply = (StatusCode, String);
 
-/// What the nodes said.
-enum Said {
+enum NodeReply {
     Answer(String),
-    /// They do not know the address, or do not understand the question.
-    No(Reply),
-    /// Nobody was there.
-    Nothing(String),
+    /// The address is unknown, or the review is malformed.
+    Rejected(Reply),
+    /// No answer, 429 or 5xx.
+    Unavailable(String),
 }
 
 impl Desk {
-    /// One that asks these nodes. The client must have no login: strangers ask through it.
+    /// Creates a desk that asks these nodes. The client must have no login: callers bring their own key.
     #[must_use]
-    pub fn new(client: Client, is_open: IsOpen, voice: &Voice) -> Self {
+    pub fn new(client: Client, webhooks: Webhooks, options: OutageOptions, voice: &Voice) -> Self {
         Self(Arc::new(Inner {
             client: client.without_retries(),
-            is_open,
-            known: Cache::new(ANSWERS_KEPT_MAX),
+            webhooks,
+            options,
+            accepted: Cache::new(KEYS_KEPT_MAX),
+            answers: Cache::new(ANSWERS_KEPT_MAX),
+            memory: Semaphore::new(REVIEWS_BYTES_MAX),
+            unverified_memory: Semaphore::new(UNVERIFIED_REVIEWS_BYTES_MAX),
             away: Mutex::default(),
             trouble: Mutex::new(Trouble::new(voice, "admission is answered from memory")),
         }))
     }
 
-    /// Answers a question that came to this path.
-    pub async fn answer(&self, path: &str, timeout: Option<&str>, body: &[u8]) -> Reply {
-        let segments: Vec<String> = path
-            .trim_start_matches('/')
-            .split('/')
-            .map(|segment| percent_decode_str(segment).decode_utf8_lossy().into_owned())
-            .collect();
-        // Behind them are account, name and key, and a word when names may be changed.
-        let rest = segments.len().saturating_sub(PLACE.len());
-        if !(3..=4).contains(&rest) || segments[..PLACE.len()] != PLACE {
-            return (StatusCode::NOT_FOUND, "no admission webhook has this address".to_owned());
-        }
-        let Ok(asked) = serde_json::from_slice::<Value>(body) else {
-            return (StatusCode::BAD_REQUEST, "the body is no JSON".to_owned());
+    /// Reserves memory for a review until the permit is dropped.
+    fn reserve(&self, target: &Target, bytes: usize) -> Result<SemaphorePermit<'_>, Reply> {
+        let (memory, limit) = match target.unverified {
+            None => (&self.0.memory, "REVIEWS_BYTES_MAX"),
+            Some(_) => (&self.0.unverified_memory, "UNVERIFIED_REVIEWS_BYTES_MAX"),
         };
-        let like = likeness(path, &asked);
-        // An answer that is remembered is no reason to wait less: the tag may have moved to an image that
-        // is being analysed.
-        let patience = timeout.and_then(seconds).unwrap_or(PATIENCE);
-        match self.ask(&segments, body, patience).await {
-            Said::Answer(text) => {
-                self.0.known.insert(like, text.as_str().into());
+        let permit =
+            u32::try_from(bytes).ok().and_then(|bytes| memory.try_acquire_many(bytes).ok());
+        permit.ok_or_else(|| {
+            let text = format!("the kedge agent has too many reviews in progress ({limit}); retry");
+            (StatusCode::SERVICE_UNAVAILABLE, text)
+        })
+    }
+
+    /// Answers an authorized request.
+    async fn review(&self, target: &Target, body: &[u8], deadline: Instant) -> Reply {
+        let (review, tree_bytes) = match parse_review(body) {
+            Ok(ParsedReview::Complete { review, tree_bytes }) => (review, tree_bytes),
+            Ok(ParsedReview::Denied(denial)) => return (StatusCode::OK, denial.to_string()),
+            Err(error) => {
+                return (StatusCode::BAD_REQUEST, format!("the body is not valid JSON: {error}"));
+            }
+        };
+        let _memory = match self.reserve(target, tree_bytes) {
+            Ok(permit) => permit,
+            Err(reply) => return reply,
+        };
+        if let Some(why) = &target.unverified {
+            return self.without_verdict(&review, why);
+        }
+        let scope = format!("{} {}", target.address.service_path(), target.is_pinning);
+        let like = likeness(&scope, &review);
+        // A cached answer is no reason to wait less: the tag may have moved to an image that is being
+        // analyzed.
+        match self.ask(target, body, deadline).await {
+            NodeReply::Answer(text) => {
+                self.0.answers.insert(like, (text.as_str().into(), Instant::now()));
                 (StatusCode::OK, text)
             }
-            Said::No(reply) => reply,
-            Said::Nothing(why) => match self.0.known.get(&like) {
-                Some(known) => (StatusCode::OK, repeated(&known, &asked)),
-                None => self.unjudged(&asked, &why),
+            NodeReply::Rejected(reply) => reply,
+            NodeReply::Unavailable(why) => match self.cached(target, &like) {
+                Some(answer) => (StatusCode::OK, repeated(answer, &review)),
+                None => self.without_verdict(&review, &why),
             },
         }
     }
 
-    async fn ask(&self, path: &[String], body: &[u8], patience: Duration) -> Said {
+    /// The last answer to a similar review, if it may still be repeated.
+    fn cached(&self, target: &Target, like: &str) -> Option<Value> {
+        self.0.accepted.get(&target.address)?;
+        let (text, received_at) = self.0.answers.get(like)?;
+        let answer = serde_json::from_str::<Value>(&text).ok().filter(Value::is_object)?;
+        let is_denial =
+            answer["response"]["allowed"] == false || answer["status"]["allowed"] == false;
+        (is_denial || received_at.elapsed() < self.0.options.cache_ttl).then_some(answer)
+    }
+
+    async fn ask(&self, target: &Target, body: &[u8], deadline: Instant) -> NodeReply {
         let is_away = self.0.away.lock().is_some_and(|until| Instant::now() < until);
         if is_away {
-            return Said::Nothing("the nodes are away".to_owned());
+            return NodeReply::Unavailable("the last request to the nodes failed".to_owned());
         }
-        let path: Vec<&str> = path.iter().map(String::as_str).collect();
+        let WebhookAddress { account, name, key } = &target.address;
+        let mut path = ROOT.to_vec();
+        path.extend([account.as_str(), name.as_str(), key.as_str()]);
+        path.extend(target.is_pinning.then_some("pin"));
         let mut query = Query::new();
         // Also when Kubernetes names none: the nodes must answer before the agent gives up.
-        put(&mut query, "timeout", Some(format!("{}s", patience.as_secs())));
-        let patience = patience.saturating_sub(PATIENCE_MARGIN);
+        let patience = deadline.saturating_duration_since(Instant::now()) + PATIENCE_MARGIN;
+        put(&mut query, "timeout", Some(format!("{}ms", patience.as_millis())));
         let body = Some(("application/json", body.to_vec()));
         let request = Request { body, ..Request::new(Method::POST, &path, query) };
-        let why = match tokio::time::timeout(patience, self.0.client.fetch_without_key(request))
-            .await
-        {
+        // A proxy's error may quote the path, and the user of kubectl sees these texts.
+        let redacted = |text: &str| text.replace(key.as_str(), "[key]");
+        let why = match timeout_at(deadline, self.0.client.fetch_without_key(request)).await {
             Ok(Ok(answer)) => {
                 self.0.trouble.lock().ends();
+                self.0.accepted.insert(target.address.clone(), ());
                 return match String::from_utf8(answer.bytes) {
-                    Ok(text) => Said::Answer(text),
-                    Err(_) => Said::Nothing("the answer is no text".to_owned()),
+                    Ok(text) => NodeReply::Answer(text),
+                    Err(_) => NodeReply::Unavailable("the response is not UTF-8".to_owned()),
                 };
             }
             Ok(Err(Error::Refused(refusal))) if refusal.status < 500 && refusal.status != 429 => {
-                let status = StatusCode::from_u16(refusal.status);
-                return Said::No((status.unwrap_or(StatusCode::BAD_GATEWAY), refusal.message));
+                let status =
+                    StatusCode::from_u16(refusal.status).unwrap_or(StatusCode::BAD_GATEWAY);
+                if status == StatusCode::NOT_FOUND {
+                    self.0.accepted.remove(&target.address);
+                }
+                return NodeReply::Rejected((status, redacted(&refusal.message)));
             }
-            Ok(Err(error)) => error.to_string(),
-            // They are away for this question only: whoever asks chooses how long that is.
-            Err(_) => return Said::Nothing("the nodes take too long".to_owned()),
+            Ok(Err(error)) => redacted(&error.to_string()),
+            // This affects only this request, because the caller chooses the timeout.
+            Err(_) => return NodeReply::Unavailable("the request timed out".to_owned()),
         };
         *self.0.away.lock() = Some(Instant::now() + AWAY);
         self.0.trouble.lock().begins(&why);
-        Said::Nothing(why)
+        NodeReply::Unavailable(why)
     }
 
-    /// Nobody has judged this, or anything like it.
-    fn unjudged(&self, asked: &Value, why: &str) -> Reply {
-        let request = &asked["request"];
+    /// The reply when neither the nodes nor the cache have an answer.
+    fn without_verdict(&self, review: &Value, why: &str) -> Reply {
+        let request = &review["request"];
         let namespace = request["namespace"].as_str().unwrap_or_default();
-        if !request["uid"].is_string() || !(self.0.is_open)(namespace) {
-            // The webhook's failurePolicy says what that means.
-            let text = format!("kedge cannot be asked, and was not asked this before: {why}");
-            return (StatusCode::SERVICE_UNAVAILABLE, text);
+        let is_open = self.0.options.is_open.as_ref().is_some_and(|is_open| is_open(namespace));
+        if !request["uid"].is_string() || !is_open {
+            return unavailable(why);
         }
-        let warning = "kedge cannot be asked: this was not judged, and the namespace is open";
+        let warning =
+            "kedge is unavailable: the images were not evaluated, and the namespace is open";
         let response = json!({"uid": request["uid"], "allowed": true, "warnings": [warning]});
-        let answer =
-            json!({"apiVersion": asked["apiVersion"], "kind": asked["kind"], "response": response});
+        let answer = json!({"apiVersion": review["apiVersion"], "kind": review["kind"],
+            "response": response});
         (StatusCode::OK, answer.to_string())
     }
 }
 
-/// An earlier answer, for another question.
-fn repeated(known: &str, asked: &Value) -> String {
-    let mut answer: Value = serde_json::from_str(known).unwrap_or_default();
-    if let Some(uid) = asked["request"].get("uid") {
+/// The webhook's `failurePolicy` decides what this means.
+fn unavailable(why: &str) -> Reply {
+    let text =
+        format!("kedge is unavailable, and the agent has no recent answer for this object: {why}");
+    (StatusCode::SERVICE_UNAVAILABLE, text)
+}
+
+/// A cached answer, addressed to another review.
+fn repeated(mut answer: Value, review: &Value) -> String {
+    if let Some(uid) = review["request"].get("uid") {
         answer["response"]["uid"] = uid.clone();
         answer["response"]["auditAnnotations"]["remembered"] = "true".into();
     }
     answer.to_string()
-}
-
-/// How long Kubernetes waits: `10s`.
-fn seconds(text: &str) -> Option<Duration> {
-    text.strip_suffix('s')?.parse().ok().map(Duration::from_secs)
 }

@@ -9,8 +9,11 @@ mod cluster;
 mod follow;
 mod objects;
 mod report;
+mod webhooks;
 
 pub use api::{Access, Error, Token};
+pub(crate) use webhooks::AGENT_ROOT;
+pub use webhooks::{PATH_ANNOTATION, Webhooks, agent_path};
 
 use crate::health::{self, About};
 use crate::{Nodes, Voice};

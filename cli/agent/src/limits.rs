@@ -41,7 +41,18 @@ pub const PROBLEMS_MAX: usize = 10;
 
 /// Bytes of a question of Kubernetes: objects of 1.5 MiB, twice, and what is around them.
 pub const REVIEW_BYTES_MAX: usize = 8 << 20;
-/// Bytes of an answer to it.
+/// Memory for reviews in progress: 1,000 usual ones, or two of the largest. The pod has 256 MiB.
+pub const REVIEWS_BYTES_MAX: usize = 64 << 20;
+/// The same for callers whose key cannot be checked during an outage, if there are open namespaces.
+pub const UNVERIFIED_REVIEWS_BYTES_MAX: usize = 16 << 20;
+/// Webhook keys that are remembered as valid: a cluster has a few.
+pub const KEYS_KEPT_MAX: usize = 1_000;
+/// Shortest time between two listings of webhook configurations, which any caller can trigger.
+pub const WEBHOOK_LIST_INTERVAL: Duration = Duration::from_millis(500);
+/// Default for how long a cached "allowed" is repeated, in seconds. It covers an upgrade or a failover,
+/// and bounds how long a changed policy or a moved tag is ignored.
+pub const CACHE_TTL_S: u64 = 3_600;
+/// Bytes of an answer to a review.
 pub const ANSWER_BYTES_MAX: usize = 1 << 20;
 /// Answers that are remembered, about a kilobyte each.
 pub const ANSWERS_KEPT_MAX: usize = 20_000;
@@ -51,6 +62,8 @@ pub const CONNECTIONS_MAX: usize = 500;
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long Kubernetes waits when it does not say: its own default.
 pub const PATIENCE: Duration = Duration::from_secs(10);
+/// The longest timeout that Kubernetes allows for a webhook.
+pub const PATIENCE_MAX: Duration = Duration::from_secs(30);
 /// How much earlier it is answered.
 pub const PATIENCE_MARGIN: Duration = Duration::from_millis(500);
 /// After the nodes were away they are asked again this much later; until then memory answers.

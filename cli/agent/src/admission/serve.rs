@@ -1,12 +1,14 @@
 //! The port that an API server asks at: HTTPS only, as Kubernetes wants it.
 
-use super::Desk;
+use super::{Desk, Reply};
 use crate::Voice;
-use crate::limits::{CONNECTIONS_MAX, HANDSHAKE_TIMEOUT, REVIEW_BYTES_MAX};
-use http::header::CONTENT_TYPE;
+use crate::limits::{
+    CONNECTIONS_MAX, HANDSHAKE_TIMEOUT, PATIENCE, PATIENCE_MARGIN, PATIENCE_MAX, REVIEW_BYTES_MAX,
+};
+use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE};
 use http::{Method, Request, Response, StatusCode};
-use http_body_util::{BodyExt as _, Full, Limited};
-use hyper::body::{Bytes, Incoming};
+use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
+use hyper::body::{Body, Bytes, Incoming};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
@@ -21,6 +23,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsAcceptor;
 
 /// How often it is looked at whether there is another certificate.
@@ -144,23 +147,60 @@ async fn converse(stream: TcpStream, tls: TlsAcceptor, desk: Desk) {
 }
 
 async fn answer(desk: &Desk, request: Request<Incoming>) -> Response<Full<Bytes>> {
-    let (head, body) = request.into_parts();
-    let (status, text) = match (&head.method, head.uri.path()) {
+    let (status, text) = match (request.method(), request.uri().path()) {
         (&Method::GET, "/health") => (StatusCode::OK, String::new()),
-        (&Method::POST, path) => match Limited::new(body, REVIEW_BYTES_MAX).collect().await {
-            Ok(body) => {
-                let query = head.uri.query().unwrap_or_default();
-                let timeout = query.split('&').find_map(|pair| pair.strip_prefix("timeout="));
-                desk.answer(path, timeout, &body.to_bytes()).await
-            }
-            Err(_) => {
-                let text = format!("over {REVIEW_BYTES_MAX} bytes (REVIEW_BYTES_MAX)");
-                (StatusCode::PAYLOAD_TOO_LARGE, text)
-            }
-        },
+        (&Method::POST, _) => desk.answer(request).await,
         (_, _) => (StatusCode::METHOD_NOT_ALLOWED, "Kubernetes asks with POST".to_owned()),
     };
     response(status, text)
+}
+
+/// When the agent must answer, by the `timeout=10s` that Kubernetes sends.
+fn deadline(query: &str) -> Instant {
+    let timeout = query.split('&').find_map(|pair| pair.strip_prefix("timeout="));
+    let seconds = timeout.and_then(|text| text.strip_suffix('s')?.parse::<u64>().ok());
+    let patience = seconds.map_or(PATIENCE, Duration::from_secs).min(PATIENCE_MAX);
+    Instant::now() + patience.saturating_sub(PATIENCE_MARGIN)
+}
+
+fn too_large() -> Reply {
+    let text = format!("the review has over {REVIEW_BYTES_MAX} bytes (REVIEW_BYTES_MAX)");
+    (StatusCode::PAYLOAD_TOO_LARGE, text)
+}
+
+impl Desk {
+    /// Authorizes a request, then reads and answers its review.
+    pub(super) async fn answer<B>(&self, request: Request<B>) -> Reply
+    where
+        B: Body<Data = Bytes>,
+        B::Error: std::error::Error + Send + Sync + 'static,
+    {
+        let (head, body) = request.into_parts();
+        let deadline = deadline(head.uri.query().unwrap_or_default());
+        let [authorization, length] =
+            [AUTHORIZATION, CONTENT_LENGTH].map(|name| head.headers.get(name)?.to_str().ok());
+        let target = match self.authorize(head.uri.path(), authorization, deadline).await {
+            Ok(target) => target,
+            Err(reply) => return reply,
+        };
+        let length = length.and_then(|text| text.parse().ok()).unwrap_or(REVIEW_BYTES_MAX);
+        if length > REVIEW_BYTES_MAX {
+            return too_large();
+        }
+        // For the body, the strings that are copied from it, and the request to the nodes.
+        let _memory = match self.reserve(&target, 3 * length) {
+            Ok(permit) => permit,
+            Err(reply) => return reply,
+        };
+        let body = match timeout_at(deadline, Limited::new(body, length).collect()).await {
+            Ok(Ok(body)) => body.to_bytes(),
+            Ok(Err(error)) if error.is::<LengthLimitError>() => return too_large(),
+            Ok(Err(_)) | Err(_) => {
+                return (StatusCode::BAD_REQUEST, "the body could not be read in time".to_owned());
+            }
+        };
+        self.review(&target, &body, deadline).await
+    }
 }
 
 /// The API server shows the words of a failure only when they come as its own `Status`.

@@ -1,81 +1,231 @@
-//! The desk beside a node that comes and goes.
+//! The desk between a mock API server and a mock node.
 
 use super::*;
-use crate::Tone;
-use std::collections::VecDeque;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use crate::kubernetes::{Access, PATH_ANNOTATION, Token, agent_path};
+use crate::limits::REVIEW_BYTES_MAX;
+use http_body_util::{BodyExt as _, Full, StreamBody};
+use hyper::body::{Bytes, Frame, Incoming};
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::server::conn::auto::Builder;
+use std::convert::Infallible;
+use std::task::Poll;
 use tokio::net::TcpListener;
 
-const PATH: &str = "/kedge/v1/admission/admin/prod/kwh_x";
+const KEY: &str = "kwh_Secret";
+const PATH: &str = "/kedge/v1/admission/admin/prod/kwh_Secret";
+const TTL: Duration = Duration::from_secs(600);
 
-/// A node that gives these answers, one a connection, and is gone then. The clock is moved by `takes`
-/// before each.
-async fn node(answers: Vec<(u16, Value)>, takes: Duration) -> Client {
+/// A server whose response the test sets.
+#[derive(Default)]
+struct Mock {
+    status: u16,
+    body: Value,
+    /// How far the clock moves before each response.
+    delay: Duration,
+    paths: Vec<String>,
+}
+
+async fn advance(duration: Duration) {
+    tokio::time::pause();
+    tokio::time::advance(duration).await;
+    tokio::time::resume();
+}
+
+async fn respond(
+    mock: Arc<Mutex<Mock>>,
+    request: http::Request<Incoming>,
+) -> Result<http::Response<Full<Bytes>>, Infallible> {
+    mock.lock().paths.push(request.uri().path().to_owned());
+    request.into_body().collect().await.unwrap();
+    let delay = mock.lock().delay;
+    if !delay.is_zero() {
+        advance(delay).await;
+    }
+    let mock = mock.lock();
+    let response = http::Response::builder().status(mock.status).header("connection", "close");
+    Ok(response.body(Full::from(mock.body.to_string())).unwrap())
+}
+
+async fn listen() -> (Arc<Mutex<Mock>>, url::Url) {
     let port = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", port.local_addr().unwrap()).parse().unwrap();
-    let mut answers = VecDeque::from(answers);
+    let mock = Arc::new(Mutex::new(Mock::default()));
+    let served = Arc::clone(&mock);
     tokio::spawn(async move {
-        while let Some((status, answer)) = answers.pop_front() {
-            let (mut stream, _) = port.accept().await.unwrap();
-            let mut head = Vec::new();
-            while !head.ends_with(b"\"}}") {
-                head.push(stream.read_u8().await.unwrap());
-            }
-            tokio::time::pause();
-            tokio::time::advance(takes).await;
-            tokio::time::resume();
-            let text = answer.to_string();
-            let head = format!(
-                "HTTP/1.1 {status} x\r\nconnection: close\r\ncontent-length: {}\r\n\r\n",
-                text.len()
-            );
-            stream.write_all(format!("{head}{text}").as_bytes()).await.unwrap();
+        while let Ok((stream, _)) = port.accept().await {
+            let mock = Arc::clone(&served);
+            let service = service_fn(move |request| respond(Arc::clone(&mock), request));
+            let builder = Builder::new(TokioExecutor::new());
+            let _ = builder.serve_connection(TokioIo::new(stream), service).await;
         }
     });
-    Client::new(kedge_client::Options::new("test", vec![url])).unwrap()
+    (mock, url)
 }
 
-fn asked(uid: &str, image: &str, namespace: &str) -> Vec<u8> {
-    let object = json!({"kind": "Pod", "metadata": {"name": uid}, "spec": {"containers": [{"image": image}]}});
-    let request = json!({"uid": uid, "namespace": namespace, "object": object});
-    json!({"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "request": request})
-        .to_string()
-        .into_bytes()
+fn set(mock: &Mutex<Mock>, status: u16, body: Value) {
+    let mut mock = mock.lock();
+    (mock.status, mock.body) = (status, body);
 }
 
-#[tokio::test]
-async fn while_the_nodes_are_away_memory_answers_and_nothing_new_passes() {
-    let denied = json!({"response": {"uid": "1", "allowed": false}});
-    let unknown = json!({"message": "there is no such admission webhook"});
-    let client = node(vec![(200, denied), (404, unknown)], Duration::ZERO).await;
-    let voice = Voice::new(|tone, _| assert_eq!(tone, Tone::Warning));
-    let desk = Desk::new(client, Arc::new(|namespace: &str| namespace == "test"), &voice);
-    let ask = |uid: &'static str, image: &'static str, namespace: &'static str| {
-        let desk = desk.clone();
-        async move { desk.answer(PATH, Some("5s"), &asked(uid, image, namespace)).await }
-    };
-    assert!(ask("1", "a:1", "shop").await.1.contains("false"));
-    assert_eq!(ask("2", "b:1", "shop").await.0, StatusCode::NOT_FOUND, "the nodes' own word");
-
-    let (status, text) = ask("3", "a:1", "shop").await;
-    let answer: Value = serde_json::from_str(&text).unwrap();
-    assert_eq!((status, &answer["response"]["uid"]), (StatusCode::OK, &json!("3")), "{text}");
-    assert_eq!(answer["response"]["allowed"], false, "as it was");
-    assert_eq!(ask("4", "a:2", "shop").await.0, StatusCode::SERVICE_UNAVAILABLE);
-    let open = ask("5", "a:2", "test").await.1;
-    assert!(open.contains("true") && open.contains("not judged"), "{open}");
-    assert_eq!(desk.answer("/else", None, b"{}").await.0, StatusCode::NOT_FOUND);
+struct Rig {
+    desk: Desk,
+    node: Arc<Mutex<Mock>>,
+    api: Arc<Mutex<Mock>>,
 }
 
-#[tokio::test]
-async fn a_node_that_takes_long_is_waited_for_whatever_is_remembered() {
-    let said = |is_allowed: bool| (200, json!({"response": {"uid": "1", "allowed": is_allowed}}));
-    let client = node(vec![said(true), said(false)], Duration::from_secs(5)).await;
-    let voice = Voice::new(|tone, _| assert_eq!(tone, Tone::Warning));
-    let desk = Desk::new(client, Arc::new(|_: &str| false), &voice);
-    for is_allowed in [true, false] {
-        let (_, text) = desk.answer(PATH, Some("30s"), &asked("1", "a:1", "shop")).await;
-        let answer: Value = serde_json::from_str(&text).unwrap();
-        assert_eq!(answer["response"]["allowed"], is_allowed, "{text}");
+impl Rig {
+    async fn new(is_open: Option<IsOpen>) -> Self {
+        let ((node, node_url), (api, server)) = (listen().await, listen().await);
+        let client = Client::new(kedge_client::Options::new("test", vec![node_url])).unwrap();
+        let access =
+            Access { server, token: Token::None, certificates: Vec::new(), insecure: false };
+        let options = OutageOptions { is_open, cache_ttl: TTL };
+        let voice = Voice::new(|_, text| assert!(!text.contains(KEY), "{text}"));
+        Self { desk: Desk::new(client, Webhooks::new(access).unwrap(), options, &voice), node, api }
     }
+
+    fn node_answers(&self, is_allowed: bool) {
+        set(&self.node, 200, json!({"response": {"uid": "1", "allowed": is_allowed}}));
+    }
+
+    /// Like a proxy, it quotes the path.
+    fn node_fails(&self, status: u16) {
+        set(&self.node, status, json!({"message": format!("no backend for {PATH}")}));
+    }
+
+    async fn post(&self, path: &str, body: String) -> Reply {
+        let request =
+            http::Request::post(format!("{path}?timeout=30s")).header("content-length", body.len());
+        let reply = self.desk.answer(request.body(Full::<Bytes>::from(body)).unwrap()).await;
+        assert!(!reply.1.contains(KEY), "{}", reply.1);
+        reply
+    }
+
+    /// Whether the pod is allowed, or the status of the failure.
+    async fn ask(&self, path: &str, image: &str, namespace: &str) -> Result<bool, u16> {
+        let object = json!({"kind": "Pod", "spec": {"containers": [{"image": image}]}});
+        let request = json!({"uid": "2", "namespace": namespace, "object": object});
+        let review = json!({"kind": "AdmissionReview", "request": request});
+        let (status, text) = self.post(path, review.to_string()).await;
+        if status != StatusCode::OK {
+            return Err(status.as_u16());
+        }
+        let response = serde_json::from_str::<Value>(&text).unwrap()["response"].take();
+        assert!(response["auditAnnotations"].is_null() || response["uid"] == "2", "{text}");
+        Ok(response["allowed"].as_bool().unwrap())
+    }
+
+    /// Sends a body that must not be read.
+    async fn post_unread(&self, path: &str, length: usize) -> StatusCode {
+        let unread =
+            futures::stream::poll_fn(|_| -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+                panic!("the body was read")
+            });
+        let request = http::Request::post(path).header("content-length", length);
+        self.desk.answer(request.body(StreamBody::new(unread)).unwrap()).await.0
+    }
+}
+
+fn open_for_tests() -> Option<IsOpen> {
+    Some(Arc::new(|namespace: &str| namespace == "test"))
+}
+
+#[tokio::test]
+async fn during_an_outage_the_cache_answers_and_nothing_new_passes() {
+    let rig = Rig::new(open_for_tests()).await;
+    rig.node_answers(false);
+    assert_eq!(rig.ask(PATH, "a:1", "shop").await, Ok(false));
+    rig.node_fails(502);
+    assert_eq!(rig.ask(PATH, "a:1", "shop").await, Ok(false));
+    assert_eq!(rig.ask(PATH, "a:2", "shop").await, Err(503));
+    assert_eq!(rig.ask(PATH, "a:2", "test").await, Ok(true));
+    assert_eq!(rig.ask("/else", "a:2", "test").await, Err(404));
+}
+
+#[tokio::test]
+async fn an_agent_that_starts_during_an_outage_serves_open_namespaces_only() {
+    let rig = Rig::new(open_for_tests()).await;
+    rig.node_fails(503);
+    assert_eq!(rig.ask(PATH, "a:1", "shop").await, Err(503));
+    assert_eq!(rig.ask(PATH, "a:1", "test").await, Ok(true));
+}
+
+#[tokio::test]
+async fn a_cached_allow_expires_and_a_denial_does_not() {
+    for status in [429, 500, 503] {
+        let rig = Rig::new(None).await;
+        for (image, is_allowed) in [("good:1", true), ("bad:1", false)] {
+            rig.node_answers(is_allowed);
+            assert_eq!(rig.ask(PATH, image, "shop").await, Ok(is_allowed));
+        }
+        rig.node_fails(status);
+        advance(TTL / 2).await;
+        assert_eq!(rig.ask(PATH, "good:1", "shop").await, Ok(true), "{status}");
+        advance(TTL / 2).await;
+        assert_eq!(rig.ask(PATH, "good:1", "shop").await, Err(503), "{status}");
+        assert_eq!(rig.ask(PATH, "bad:1", "shop").await, Ok(false), "{status}");
+    }
+}
+
+#[tokio::test]
+async fn a_slow_node_is_waited_for_despite_a_cached_answer() {
+    let rig = Rig::new(None).await;
+    rig.node.lock().delay = Duration::from_secs(5);
+    for is_allowed in [true, false] {
+        rig.node_answers(is_allowed);
+        assert_eq!(rig.ask(PATH, "a:1", "shop").await, Ok(is_allowed));
+    }
+}
+
+#[tokio::test]
+async fn the_body_is_not_read_before_the_key_is_checked() {
+    let rig = Rig::new(None).await;
+    rig.node_fails(404);
+    assert_eq!(rig.post_unread(PATH, 100).await, StatusCode::NOT_FOUND);
+    rig.node_fails(503);
+    assert_eq!(rig.post_unread(PATH, 100).await, StatusCode::SERVICE_UNAVAILABLE);
+    set(&rig.api, 200, json!({"metadata": {}, "items": []}));
+    assert_eq!(rig.post_unread(&agent_path(PATH), 100).await, StatusCode::NOT_FOUND);
+}
+
+#[tokio::test]
+async fn memory_for_reviews_is_bounded() {
+    let rig = Rig::new(None).await;
+    rig.node_answers(true);
+    assert_eq!(rig.post_unread(PATH, REVIEW_BYTES_MAX + 1).await, StatusCode::PAYLOAD_TOO_LARGE);
+    let request = json!({"uid": "2", "object": vec![json!({"image": 0}); 20_000]});
+    let (_, text) = rig.post(PATH, json!({"request": request}).to_string()).await;
+    assert!(text.contains("REVIEW_TREE_BYTES_MAX"), "{text}");
+    let all =
+        rig.desk.0.memory.try_acquire_many(u32::try_from(REVIEWS_BYTES_MAX).unwrap()).unwrap();
+    assert_eq!(rig.post_unread(PATH, 100).await, StatusCode::SERVICE_UNAVAILABLE);
+    drop(all);
+    assert_eq!(rig.ask(PATH, "a:1", "shop").await, Ok(true));
+}
+
+#[tokio::test]
+async fn a_token_is_exchanged_for_the_key_until_the_nodes_reject_it() {
+    let (rig, path) = (Rig::new(None).await, agent_path(PATH));
+    set(&rig.api, 403, json!({"code": 403, "message": "forbidden"}));
+    let (status, text) = rig.post(&path, "{}".to_owned()).await;
+    assert!(status == StatusCode::SERVICE_UNAVAILABLE && text.contains("ClusterRole"), "{text}");
+
+    advance(Duration::from_secs(1)).await;
+    let ours = json!({"metadata": {"annotations": {PATH_ANNOTATION: PATH}}});
+    set(&rig.api, 200, json!({"metadata": {}, "items": [{"metadata": {}}, ours]}));
+    rig.node_answers(true);
+    assert_eq!(rig.ask(&path, "a:1", "shop").await, Ok(true));
+    assert_eq!(rig.ask(&format!("{path}/pin"), "a:1", "shop").await, Ok(true));
+    assert_eq!(rig.node.lock().paths, [PATH.to_owned(), format!("{PATH}/pin")]);
+    assert_eq!(rig.api.lock().paths.len(), 2, "a known token needs no listing");
+
+    rig.node_fails(404);
+    assert_eq!(rig.ask(&path, "a:1", "shop").await, Err(404));
+    rig.node_fails(503);
+    assert_eq!(
+        rig.ask(&path, "a:1", "shop").await,
+        Err(503),
+        "a revoked key has no cached answers"
+    );
 }

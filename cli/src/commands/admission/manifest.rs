@@ -7,14 +7,18 @@ use crate::input;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
+use kedge_agent::kubernetes::{PATH_ANNOTATION, agent_path};
 use kedge_api::anchore::users::Secret;
-use kedge_api::kedge::admission::AdmissionWebhook;
+use kedge_api::kedge::admission::{AdmissionWebhook, KEY_IN_HEADER, WebhookAddress};
 use kedge_client::Client;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 /// Longest that Kubernetes waits for a webhook, in seconds.
 const TIMEOUT_S_MAX: u32 = 30;
+/// The Service that `install agent` creates by default.
+const AGENT_SERVICE: &str = "kedge-agent";
+const HTTPS_PORT: u16 = 443;
 
 #[derive(Debug, Args)]
 pub(crate) struct ManifestArgs {
@@ -22,6 +26,9 @@ pub(crate) struct ManifestArgs {
     /// when absent
     #[arg(long, value_name = "URL")]
     node: Option<String>,
+    /// Treat --node as an agent, which keeps the key out of the URL (default for the Service kedge-agent)
+    #[arg(long)]
+    agent: bool,
     /// PEM file of the authority that signed the node's certificate; public ones when absent
     #[arg(long, value_name = "FILE")]
     ca: Option<PathBuf>,
@@ -53,17 +60,90 @@ impl ManifestArgs {
         Ok(())
     }
 
-    /// The namespaces that must start while nobody answers at `url`, as a list in YAML.
-    fn exempted(&self, url: &str) -> String {
+    /// The namespaces that must start while the webhook is down, as a list in YAML.
+    fn exempted(&self, base: &str) -> String {
         let mut names = BTreeSet::from(["kube-system"]);
         names.extend(self.exempt.iter().map(String::as_str));
         // A service in the cluster is called NAME.NAMESPACE.svc.
-        let host = url.split('/').nth(2).unwrap_or_default();
+        let host = base.split('/').nth(2).unwrap_or_default();
         let labels: Vec<&str> = host.split(['.', ':']).collect();
         if let [_, namespace, "svc", ..] = labels[..] {
             names.insert(namespace);
         }
         names.into_iter().collect::<serde_json::Value>().to_string()
+    }
+}
+
+/// A Service in the cluster. API servers do not resolve its DNS name, so it cannot be used in a URL.
+struct Service<'a> {
+    name: &'a str,
+    namespace: &'a str,
+    port: u16,
+}
+
+impl<'a> Service<'a> {
+    /// Reads `https://NAME.NAMESPACE.svc[.cluster.local][:PORT]`.
+    fn parse(base: &'a str) -> Option<Self> {
+        let authority = base.strip_prefix("https://").filter(|rest| !rest.contains('/'))?;
+        let (host, port) = match authority.split_once(':') {
+            Some((host, port)) => (host, port.parse().ok()?),
+            None => (authority, HTTPS_PORT),
+        };
+        match host.split('.').collect::<Vec<_>>()[..] {
+            [name, namespace, "svc"] | [name, namespace, "svc", .., "local"] => {
+                Some(Self { name, namespace, port })
+            }
+            _ => None,
+        }
+    }
+}
+
+/// Where the API server calls a webhook.
+struct Endpoint<'a> {
+    base: &'a str,
+    service: Option<Service<'a>>,
+    /// The path that the nodes returned, with the key.
+    node_path: &'a str,
+    is_agent: bool,
+    /// Base64 of the CA certificate; empty for public CAs.
+    ca: &'a str,
+}
+
+impl<'a> Endpoint<'a> {
+    fn new(base: &'a str, node_path: &'a str, ca: &'a str, args: &ManifestArgs) -> Self {
+        let service = Service::parse(base);
+        let is_agent = args.agent || service.as_ref().is_some_and(|it| it.name == AGENT_SERVICE);
+        Self { base, service, node_path, is_agent, ca }
+    }
+
+    /// The path before the key, and the key.
+    fn split_key(&self) -> (&str, &str) {
+        self.node_path.rsplit_once('/').unwrap_or_default()
+    }
+
+    fn path(&self, webhook: &AdmissionWebhook) -> String {
+        if self.is_agent {
+            return agent_path(self.node_path);
+        }
+        if self.service.is_none() {
+            return self.node_path.to_owned();
+        }
+        let (account, name) = (webhook.account_name.clone(), webhook.name.clone());
+        WebhookAddress { account, name, key: self.split_key().1.to_owned() }.service_path()
+    }
+
+    /// The content of `clientConfig`.
+    fn client_config(&self, path: &str) -> String {
+        let target = match &self.service {
+            Some(Service { name, namespace, port }) => {
+                let (name, namespace, path) = (quoted(name), quoted(namespace), quoted(path));
+                format!(
+                    "service: {{name: {name}, namespace: {namespace}, port: {port}, path: {path}}}"
+                )
+            }
+            None => format!("url: {}", quoted(&format!("{}{path}", self.base))),
+        };
+        if self.ca.is_empty() { target } else { format!("{target}\n      caBundle: {}", self.ca) }
     }
 }
 
@@ -81,20 +161,31 @@ pub(super) fn print(
     args.check()?;
     let path = webhook.path.as_ref().map(Secret::expose).unwrap_or_default();
     let base = args.node.as_deref().unwrap_or(client.node()).trim_end_matches('/');
-    let url = format!("{base}{path}");
     let ca = match &args.ca {
         Some(path) => STANDARD.encode(input::document(path)?),
         None => String::new(),
     };
+    let endpoint = Endpoint::new(base, path, &ca, args);
     let text = match args.image_policy {
-        true => kubeconfig(&url, &ca),
-        false => manifest(webhook, &url, &ca, args),
+        true => kubeconfig(&endpoint),
+        false => manifest(webhook, &endpoint, args),
     };
     session.out.print(text.as_bytes())?;
     if !base.starts_with("https://") {
         session.ui.warn("Kubernetes asks over HTTPS only: give the node a certificate, and --node");
     }
-    session.ui.note("the address holds a key that is shown once; 'admission renew' makes another");
+    if args.image_policy && endpoint.service.is_some() {
+        session.ui.warn(
+            "ImagePolicyWebhook cannot call a Service: pass a --node that the API server resolves",
+        );
+    }
+    if !args.image_policy && !endpoint.is_agent {
+        session.ui.note(
+            "Kubernetes shows the URL with its key to kubectl users when it cannot reach the nodes; \
+             use an agent (--agent) to prevent that",
+        );
+    }
+    session.ui.note("the output holds a key that is shown once; 'admission renew' makes another");
     Ok(())
 }
 
@@ -120,36 +211,42 @@ const PODS: &str = r#"
         apiVersions: ["*"]
         resources: [pods, pods/ephemeralcontainers]"#;
 
-fn manifest(webhook: &AdmissionWebhook, url: &str, ca: &str, args: &ManifestArgs) -> String {
-    let validating = configuration("Validating", (&webhook.name, url, ca), WORKLOADS, args);
+fn manifest(webhook: &AdmissionWebhook, endpoint: &Endpoint<'_>, args: &ManifestArgs) -> String {
+    let validating = configuration(webhook, endpoint, false, args);
     if !webhook.rules.iter().any(pins) {
         return validating;
     }
-    let url = format!("{url}/pin");
-    let mutating = configuration("Mutating", (&webhook.name, &url, ca), PODS, args);
+    let mutating = configuration(webhook, endpoint, true, args);
     // A webhook that comes later may add containers.
     format!("{validating}---\n{mutating}    reinvocationPolicy: IfNeeded\n")
 }
 
 fn configuration(
-    kind: &str,
-    (name, url, ca): (&str, &str, &str),
-    asked: &str,
+    webhook: &AdmissionWebhook,
+    endpoint: &Endpoint<'_>,
+    is_mutating: bool,
     args: &ManifestArgs,
 ) -> String {
-    let ca = if ca.is_empty() { String::new() } else { format!("\n      caBundle: {ca}") };
+    let (kind, asked, suffix) =
+        if is_mutating { ("Mutating", PODS, "/pin") } else { ("Validating", WORKLOADS, "") };
+    let client_config = endpoint.client_config(&format!("{}{suffix}", endpoint.path(webhook)));
+    let annotations = if endpoint.is_agent && !is_mutating {
+        format!("\n  annotations:\n    {PATH_ANNOTATION}: {}", quoted(endpoint.node_path))
+    } else {
+        String::new()
+    };
     let (policy, timeout) = (if args.fail_open { "Ignore" } else { "Fail" }, args.timeout);
-    let exempted = args.exempted(url);
-    let (object, url) = (quoted(&format!("kedge-{name}")), quoted(url));
+    let exempted = args.exempted(endpoint.base);
+    let object = quoted(&format!("kedge-{}", webhook.name));
     format!(
         r#"apiVersion: admissionregistration.k8s.io/v1
 kind: {kind}WebhookConfiguration
 metadata:
-  name: {object}
+  name: {object}{annotations}
 webhooks:
   - name: images.admission.kedge
     clientConfig:
-      url: {url}{ca}
+      {client_config}
     rules:{asked}
     # The cluster must be able to start itself, and what answers here.
     namespaceSelector:
@@ -163,13 +260,15 @@ webhooks:
     )
 }
 
-fn kubeconfig(url: &str, ca: &str) -> String {
-    let ca = if ca.is_empty() {
+/// The key is a bearer token here, so errors of the API server do not show it.
+fn kubeconfig(endpoint: &Endpoint<'_>) -> String {
+    let ca = if endpoint.ca.is_empty() {
         String::new()
     } else {
-        format!("\n      certificate-authority-data: {ca}")
+        format!("\n      certificate-authority-data: {}", endpoint.ca)
     };
-    let url = quoted(url);
+    let (path, key) = endpoint.split_key();
+    let (url, key) = (quoted(&format!("{}{path}/{KEY_IN_HEADER}", endpoint.base)), quoted(key));
     format!(
         r#"apiVersion: v1
 kind: Config
@@ -179,6 +278,7 @@ clusters:
       server: {url}{ca}
 users:
   - name: api-server
+    user: {{token: {key}}}
 contexts:
   - name: kedge
     context: {{cluster: kedge, user: api-server}}
@@ -191,23 +291,73 @@ current-context: kedge
 mod tests {
     use super::*;
 
-    #[test]
-    fn what_answers_can_start_while_nobody_answers() {
-        let args = |exempt: &str| ManifestArgs {
+    const PATH: &str = "/kedge/v1/admission/Team_A/prod/kwh_Secret";
+
+    fn args(exempt: &str) -> ManifestArgs {
+        ManifestArgs {
             node: None,
+            agent: false,
             ca: None,
             timeout: 10,
             fail_open: false,
             exempt: vec![exempt.to_owned()],
             image_policy: false,
-        };
+        }
+    }
+
+    fn printed(base: &str, agent: bool) -> String {
+        let webhook = serde_json::json!({"name": "prod", "account_name": "Team_A", "unmatched": "allow",
+            "rules": [{"name": "all", "pin": "on"}], "created_at": "", "last_updated": ""});
+        let args = ManifestArgs { agent, ..args("kedge") };
+        let endpoint = Endpoint::new(base, PATH, "", &args);
+        manifest(&serde_json::from_value(webhook).unwrap(), &endpoint, &args)
+    }
+
+    #[test]
+    fn what_answers_can_start_while_nobody_answers() {
         for (url, names) in [
             ("https://kedge.example.com/a", r#"["kedge","kube-system"]"#),
             ("https://agent.security.svc:443/a", r#"["kedge","kube-system","security"]"#),
         ] {
-            let text = configuration("Validating", ("prod", url, ""), PODS, &args("kedge"));
+            let text = printed(url, false);
             assert!(text.contains(&format!("NotIn, values: {names}}}\n")), "{text}");
         }
         assert!(args("kedge").check().is_ok() && args("team-*").check().is_err());
+    }
+
+    #[test]
+    fn an_agent_is_called_as_a_service_without_the_key() {
+        for (base, agent, service) in [
+            (
+                "https://kedge-agent.kedge.svc",
+                false,
+                r#""kedge-agent", namespace: "kedge", port: 443"#,
+            ),
+            ("https://a.b.svc.cluster.local:8443", true, r#""a", namespace: "b", port: 8443"#),
+        ] {
+            let (text, path) = (printed(base, agent), agent_path(PATH));
+            for suffix in ["", "/pin"] {
+                let line = format!("service: {{name: {service}, path: \"{path}{suffix}\"}}\n");
+                assert!(text.contains(&line), "{text}");
+            }
+            let with_key: Vec<&str> = text.lines().filter(|line| line.contains("kwh")).collect();
+            assert_eq!(with_key, [format!("    admission.kedge/path: \"{PATH}\"")]);
+        }
+    }
+
+    #[test]
+    fn nodes_are_called_by_url_or_as_a_service_with_an_encoded_path() {
+        let text = printed("https://a.b.svc.example.com", false);
+        assert!(text.contains(&format!("url: \"https://a.b.svc.example.com{PATH}\"\n")), "{text}");
+        let text = printed("https://kedge.kedge.svc:8228", false);
+        let path = "/kedge/v1/admission/x-5465616d5f41/prod/kwh-536563726574";
+        assert!(text.contains(&format!("port: 8228, path: \"{path}\"}}")), "{text}");
+    }
+
+    #[test]
+    fn the_kubeconfig_has_the_key_as_a_token() {
+        let text = kubeconfig(&Endpoint::new("https://node", PATH, "", &args("kedge")));
+        assert!(text.contains(r#"server: "https://node/kedge/v1/admission/Team_A/prod/bearer""#));
+        assert!(text.contains(r#"user: {token: "kwh_Secret"}"#), "{text}");
     }
 }

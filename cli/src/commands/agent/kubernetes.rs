@@ -5,12 +5,14 @@ use crate::Session;
 use crate::context::Connection;
 use crate::exit::Failure;
 use clap::Args;
-use kedge_agent::admission::{Desk, Server};
-use kedge_agent::kubernetes::Options;
+use kedge_agent::admission::{Desk, IsOpen, OutageOptions, Server};
+use kedge_agent::kubernetes::{Options, Webhooks};
+use kedge_agent::limits::CACHE_TTL_S;
 use kedge_policy::pattern::wildcard;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 #[derive(Debug, Args)]
 pub(crate) struct KubernetesArgs {
@@ -40,28 +42,35 @@ pub(crate) struct KubernetesArgs {
     /// Namespaces in which anything may run that nobody can judge while the nodes are away. Repeatable
     #[arg(long = "open", value_name = "PATTERN", requires = "admission")]
     open: Vec<String>,
+    /// Seconds for which an "allowed" from the nodes is repeated during an outage; 0 never repeats it
+    #[arg(long, value_name = "SECONDS", default_value_t = CACHE_TTL_S)]
+    cache_ttl: u64,
 }
 
 /// Runs until it is stopped.
 pub(super) async fn run(session: &Session, args: KubernetesArgs) -> Result<(), Failure> {
     let voice = voice(session.ui);
+    let (access, namespace) = match &args.kubeconfig {
+        Some(path) => (access::of_file(path, args.kube_context.as_deref())?, String::new()),
+        None => access::of_pod()?,
+    };
     let served = match (args.admission, args.certificate, args.key) {
         (Some(address), Some(certificate), Some(key)) => {
             let server = Server::open(address, certificate, key).await.map_err(Failure::error)?;
             // Whoever asks brings a key of their own.
             let nobody = Connection { login: None, account: None, ..connection(session)? };
-            let open = args.open;
-            let is_open = move |name: &str| open.iter().any(|pattern| wildcard(pattern, name));
-            let desk = Desk::new(client(session, nobody)?, Arc::new(is_open), &voice);
+            let (has_open, open) = (!args.open.is_empty(), args.open);
+            let is_open: IsOpen =
+                Arc::new(move |name: &str| open.iter().any(|pattern| wildcard(pattern, name)));
+            let cache_ttl = Duration::from_secs(args.cache_ttl);
+            let outage = OutageOptions { is_open: has_open.then_some(is_open), cache_ttl };
+            let webhooks = Webhooks::new(access.clone()).map_err(Failure::error)?;
+            let desk = Desk::new(client(session, nobody)?, webhooks, outage, &voice);
             let address = server.address().map_err(Failure::error)?;
             session.ui.note(&format!("answering admission at https://{address}"));
             Some(server.run(desk, voice.clone()))
         }
         (_, _, _) => None,
-    };
-    let (access, namespace) = match &args.kubeconfig {
-        Some(path) => (access::of_file(path, args.kube_context.as_deref())?, String::new()),
-        None => access::of_pod()?,
     };
     let options = Options {
         access,

@@ -1,7 +1,7 @@
 //! What runs an agent in Kubernetes: manifests with the rights that it needs and a key for the nodes.
 
 use super::certificate::{self, Issued};
-use super::{Facts, facts, fill, is_label, own_image, quoted};
+use super::{Facts, facts, fill, is_label, quoted};
 use crate::Session;
 use crate::commands::integration::{self, CreateArgs, Kind};
 use crate::exit::Failure;
@@ -15,9 +15,9 @@ const MANIFESTS: &str = include_str!("agent.yaml");
 
 const EXAMPLES: &str = "\
 Examples:
-  kedgectl install agent --cluster prod --in team-a --node https://kedge.example.com | kubectl apply -f -
-  kedgectl install agent --cluster prod --new-certificate ca.pem | kubectl apply -f -
-  kedgectl install agent --cluster prod --certificate kedge-agent-tls > agent.yaml
+  kedgectl install agent --cluster prod --image registry.example.com/kedge:1 --in team-a | kubectl apply -f -
+  kedgectl install agent --cluster prod --image registry.example.com/kedge:1 --new-certificate ca.pem | kubectl apply -f -
+  kedgectl install agent --cluster prod --image registry.example.com/kedge:1 --certificate kedge-agent-tls > agent.yaml
 
 With a certificate the agent also answers admission webhooks, from memory while the nodes are away:
   kedgectl admission create prod --node https://kedge-agent.kedge.svc --ca ca.pem | kubectl apply -f -";
@@ -50,9 +50,24 @@ pub(crate) struct AgentArgs {
     /// Their namespace, which must exist
     #[arg(long, value_name = "NAME", default_value = "kedge")]
     namespace: String,
-    /// Image with kedgectl; that of this version when absent
+    /// Image with kedgectl, in a registry that you control (required)
     #[arg(long, value_name = "IMAGE")]
     image: Option<String>,
+    /// Seconds for which the agent repeats an "allowed" during an outage (default: 3600)
+    #[arg(long, value_name = "SECONDS")]
+    cache_ttl: Option<u64>,
+}
+
+/// The value of `--image`. It has no default, because no registry publishes the image.
+pub(super) fn required_image(image: Option<&str>) -> Result<&str, Failure> {
+    image.filter(|image| !image.is_empty()).ok_or_else(|| {
+        let version = env!("CARGO_PKG_VERSION");
+        Failure::usage("--image is required: kedge has no public image").hint(format!(
+            "build it in a clone with 'node/package/build.py --out DIR', push it with 'skopeo copy \
+             oci-archive:DIR/kedge-{version}-image-amd64.tar docker://REGISTRY/kedge:{version}', and pass \
+             --image REGISTRY/kedge:{version}"
+        ))
+    })
 }
 
 /// Prints them. The key is made last: it cannot be shown again.
@@ -63,6 +78,7 @@ pub(super) async fn print(session: &Session, args: AgentArgs) -> Result<(), Fail
             return Err(Failure::usage(format!("'{name}' is no name in Kubernetes")));
         }
     }
+    required_image(args.image.as_deref())?;
     let authority = args.ca.as_ref().map(|path| input::document(path)).transpose()?;
     let authority = authority.map(|pem| String::from_utf8_lossy(&pem).into_owned());
     let client = session.client_at_home()?;
@@ -86,7 +102,7 @@ pub(super) async fn print(session: &Session, args: AgentArgs) -> Result<(), Fail
     if let Some(path) = &args.new_certificate {
         let (name, namespace, path) = (&args.name, &args.namespace, path.display());
         session.ui.note(&format!(
-            "next: kedgectl admission create NAME --node https://{name}.{namespace}.svc --ca {path}"
+            "next: kedgectl admission create NAME --agent --node https://{name}.{namespace}.svc --ca {path}"
         ));
     }
     Ok(())
@@ -117,13 +133,14 @@ fn values(
     issued: Option<&Issued>,
 ) -> Facts {
     let secret = issued.map(|_| format!("{}-tls", args.name)).or_else(|| args.certificate.clone());
+    let cache_ttl = args.cache_ttl.map(|seconds| seconds.to_string());
     let mut arguments = vec!["agent", "kubernetes", "--cluster", &args.cluster];
     if secret.is_some() {
         let admission = ["--admission", "0.0.0.0:8443", "--certificate", "/certificate/tls.crt"];
         arguments.extend(admission.into_iter().chain(["--key", "/certificate/tls.key"]));
+        arguments.extend(cache_ttl.iter().flat_map(|seconds| ["--cache-ttl", seconds.as_str()]));
     }
     let mut values = facts(&args.name, &args.namespace);
-    let image = args.image.clone().unwrap_or_else(own_image);
     // Two that report the same do no harm, and one of them answers while the other is moved.
     let replicas = if secret.is_some() { "2" } else { "1" };
     let authority = if authority.is_empty() { String::new() } else { quoted(authority) };
@@ -133,7 +150,7 @@ fn values(
         ("key", quoted(key)),
         ("authority", authority),
         ("replicas", replicas.to_owned()),
-        ("image", quoted(&image)),
+        ("image", quoted(args.image.as_deref().unwrap_or_default())),
         ("arguments", serde_json::Value::from(arguments).to_string()),
         ("url", quoted(node)),
         ("certificate", secret.unwrap_or_default()),
@@ -160,7 +177,8 @@ mod tests {
             new_certificate: None,
             name: "kedge-agent".into(),
             namespace: "kedge".into(),
-            image: None,
+            image: Some("registry.example.com/kedge:1".into()),
+            cache_ttl: Some(60),
         }
     }
 
@@ -200,7 +218,10 @@ mod tests {
                 assert!(read.field("kind").is_some(), "{document}");
             }
             assert!(text.contains(r#""it's \"prod\"""#), "{text}");
-            assert_eq!(text.contains("0.0.0.0:8443"), certificate.is_some());
+            for part in ["0.0.0.0:8443", r#""--cache-ttl","60""#, "validatingwebhookconfigurations"]
+            {
+                assert_eq!(text.contains(part), certificate.is_some(), "{part}");
+            }
             assert_eq!(text.contains("KEDGE_CACERT"), !authority.is_empty());
         }
     }

@@ -2,7 +2,8 @@
 //!
 //! The key is not in it: whoever may look at a stack reads its template.
 
-use super::{Facts, fill, own_image, quoted};
+use super::agent::required_image;
+use super::{Facts, fill, quoted};
 use crate::exit::Failure;
 use clap::Args;
 use serde_json::{Value, json};
@@ -21,7 +22,7 @@ const ACTIONS: [&str; 5] = [
 const EXAMPLES: &str = "\
 Examples:
   kedgectl integration create ecs --in team-a            prints a key: store it in Secrets Manager
-  kedgectl install ecs --node https://kedge.example.com --secret arn:aws:secretsmanager:eu-central-1:111111111111:secret:kedge-AbCdEf > agent.yaml";
+  kedgectl install ecs --node https://kedge.example.com --image registry.example.com/kedge:1 --secret arn:aws:secretsmanager:eu-central-1:111111111111:secret:kedge-AbCdEf > agent.yaml";
 
 /// Print a CloudFormation template of an agent that reports what runs in Amazon ECS: roles, task, service
 #[derive(Debug, Args)]
@@ -39,7 +40,7 @@ pub(crate) struct EcsArgs {
     /// Role to take, with an external id after a semicolon; the agent's own when absent. Repeatable
     #[arg(long = "role", value_name = "ARN")]
     roles: Vec<String>,
-    /// Image with kedgectl; that of this version when absent
+    /// Image with kedgectl, in a registry that you control (required)
     #[arg(long, value_name = "IMAGE")]
     image: Option<String>,
 }
@@ -62,13 +63,13 @@ pub(super) fn stack(args: &EcsArgs) -> Result<String, Failure> {
     }
     let trust = json!({"Effect": "Allow", "Action": "sts:AssumeRole",
         "Principal": {"Service": "ecs-tasks.amazonaws.com"}});
-    let image = args.image.clone().unwrap_or_else(own_image);
+    let image = required_image(args.image.as_deref())?;
     let values = [
         ("trust", policy(&trust)),
         ("policy", policy(&rights(&args.roles))),
         ("secret", quoted(&args.secret)),
-        ("repository", repository(&image).map(|arn| quoted(&arn)).unwrap_or_default()),
-        ("image", quoted(&image)),
+        ("repository", repository(image).map(|arn| quoted(&arn)).unwrap_or_default()),
+        ("image", quoted(image)),
         ("arguments", Value::from(arguments).to_string()),
         ("url", quoted(&args.node)),
     ];
@@ -118,7 +119,7 @@ mod tests {
 
     #[test]
     fn the_agent_gets_the_rights_that_it_uses_and_no_others() {
-        let own = printed(&[], None).unwrap();
+        let own = printed(&[], Some("registry.example.com/kedge:1")).unwrap();
         assert!(own.contains("ecs:DescribeTasks") && !own.contains("ecr:"), "{own}");
         let image = Some("1.dkr.ecr.eu-central-1.amazonaws.com/tools/kedge:1");
         let other = printed(&["arn:aws:iam::2:role/inventory;id"], image).unwrap();
@@ -126,6 +127,12 @@ mod tests {
         assert!(other.contains(r#""--role","arn:aws:iam::2:role/inventory;id""#), "{other}");
         assert!(other.contains(r#":ecr:eu-central-1:1:repository/tools/kedge""#), "{other}");
         assert!(!other.contains("ecs:DescribeTasks"), "{other}");
-        assert!(printed(&["arn:aws:iam::2:role/*"], None).is_err());
+        assert!(printed(&["arn:aws:iam::2:role/*"], image).is_err());
+    }
+
+    #[test]
+    fn the_image_has_no_default() {
+        let failure = printed(&[], None).unwrap_err();
+        assert!(failure.message.contains("--image is required"), "{}", failure.message);
     }
 }

@@ -1,0 +1,107 @@
+//! Reads the addresses of kedge's webhooks from their `ValidatingWebhookConfiguration`.
+//!
+//! The API server shows the URL of a failed webhook call to the user of `kubectl`. So a webhook that
+//! calls the agent has only a token in its path, which no node accepts, and its key in an annotation.
+
+use super::api::{Access, Api, Error};
+use crate::limits::WEBHOOK_LIST_INTERVAL;
+use kedge_egress::signature::body_digest;
+use serde::Deserialize;
+use std::collections::HashMap;
+use tokio::time::{Instant, sleep_until};
+
+/// The annotation that holds a webhook's path at the nodes, with its key.
+pub const PATH_ANNOTATION: &str = "admission.kedge/path";
+/// The segments before the token in a path at the agent.
+pub(crate) const AGENT_ROOT: [&str; 3] = ["kedge", "v1", "agent"];
+
+const RESOURCE: &str = "apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations";
+/// Hex digits of a token: 160 bits, within the 63 characters of a DNS label.
+const TOKEN_CHARS: usize = 40;
+
+fn token(node_path: &str) -> String {
+    let mut token = body_digest(format!("kedge agent token\0{node_path}").as_bytes());
+    token.truncate(TOKEN_CHARS);
+    token
+}
+
+/// The path at the agent for a webhook that has `node_path` in its [`PATH_ANNOTATION`].
+#[must_use]
+pub fn agent_path(node_path: &str) -> String {
+    format!("/{}/{}", AGENT_ROOT.join("/"), token(node_path))
+}
+
+#[derive(Deserialize)]
+struct Configuration {
+    metadata: Metadata,
+}
+
+#[derive(Deserialize)]
+struct Metadata {
+    annotations: Option<HashMap<String, String>>,
+}
+
+struct Listing {
+    started_at: Instant,
+    /// `None` if the request that ran it was canceled.
+    result: Option<Result<(), Error>>,
+}
+
+/// The webhooks that are registered in the cluster.
+pub struct Webhooks {
+    api: Api,
+    /// Paths at the nodes, by token.
+    paths: parking_lot::Mutex<HashMap<String, String>>,
+    /// Held while listing, so that waiting requests share one result.
+    last_listing: tokio::sync::Mutex<Option<Listing>>,
+}
+
+impl Webhooks {
+    /// Sets up the client; nothing is listed until a token is looked up.
+    ///
+    /// # Errors
+    /// When TLS cannot be set up.
+    pub fn new(access: Access) -> Result<Self, Error> {
+        let api = Api::new(access)?;
+        Ok(Self { api, paths: Default::default(), last_listing: Default::default() })
+    }
+
+    fn known(&self, token: &str) -> Option<String> {
+        self.paths.lock().get(token).cloned()
+    }
+
+    /// The path at the nodes for a token. An unknown token triggers a rate-limited listing.
+    pub(crate) async fn find(&self, token: &str) -> Result<Option<String>, Error> {
+        let asked_at = Instant::now();
+        if let Some(path) = self.known(token) {
+            return Ok(Some(path));
+        }
+        let mut last = self.last_listing.lock().await;
+        if let Some(path) = self.known(token) {
+            return Ok(Some(path));
+        }
+        match &*last {
+            Some(Listing { started_at, result: Some(result) }) if *started_at > asked_at => {
+                return result.clone().map(|()| None);
+            }
+            Some(listing) => sleep_until(listing.started_at + WEBHOOK_LIST_INTERVAL).await,
+            None => {}
+        }
+        let listing = last.insert(Listing { started_at: Instant::now(), result: None });
+        let result = self.list().await;
+        listing.result = Some(result.clone());
+        result.map(|()| self.known(token))
+    }
+
+    async fn list(&self) -> Result<(), Error> {
+        let mut paths = HashMap::new();
+        let take = |page: Vec<Configuration>| {
+            let annotated =
+                page.into_iter().filter_map(|it| it.metadata.annotations?.remove(PATH_ANNOTATION));
+            paths.extend(annotated.map(|path| (token(&path), path)));
+        };
+        self.api.list(RESOURCE, take).await?;
+        *self.paths.lock() = paths;
+        Ok(())
+    }
+}
