@@ -3,13 +3,14 @@
 soon the inventory follows, what many pods cost, and what Anchore's own programs do. No kubelet runs: pods
 run because their status says so.
 
-usage: kubernetes.py KEDGE KEDGECTL KUBE_APISERVER [admission] [inventory] [anchore] [large]   all when none is named
+usage: kubernetes.py KEDGE KEDGECTL KUBE_APISERVER [guide] [admission] [inventory] [anchore] [large]   default: all
 env:   PODS=100000                 running pods of the part large; the API server needs 4 GiB for these
        KUBECTL=kubectl
        K8S_INVENTORY, ADMISSION_CONTROLLER, ECS_INVENTORY   Anchore's programs; each is left out when not given
        PORT=22200                  first of ten ports on loopback
        KEEP=FOLDER                 an empty folder for data and logs, which stay there
-needs: python3, openssl 3, etcd, kubectl, unshare with user namespaces; nothing leaves the machine
+needs: python3, openssl 3, etcd, kubectl, ip, unshare with user namespaces; it runs in a network namespace of
+       its own
 makes: Markdown on standard output, and results/kubernetes.md when all parts ran; exit code 1 when a row is
        not as expected
 """
@@ -30,6 +31,7 @@ import urllib.parse
 
 import kubernetes_admission
 import kubernetes_anchore
+import kubernetes_guide
 from admission import memory, until
 from kubernetes_rig import ACCOUNT, AGENT, ETCD, GOOD, HOST, STOPPED, URL, Json, Rig
 
@@ -40,8 +42,7 @@ AWAY_S, GOAL_S, GOAL_MIB = 20, 5, 128
 
 def install(rig: Rig) -> None:
     """The manifests must do in a namespace with the strictest standard for pods."""
-    for name in ("kedge", "shop", "test-1"):
-        rig.kubectl(f"create namespace {name}")
+    rig.kubectl("apply -f -", {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "kedge"}})
     rig.kubectl("label namespace kedge pod-security.kubernetes.io/warn=restricted")
     rig.api_json("POST", "/api/v1/nodes", {"metadata": {"name": "node-0000"}})
     flags = f"--node {URL} --ca ca.pem --certificate kedge-agent-tls --image {HOST}/kedge:1"
@@ -132,7 +133,8 @@ def inventory(rig: Rig) -> None:
     rig.row("the first is killed, and a pod starts", f"{shows(rig, before + 1):.1f} s")
     rig.stop(second)
     asked = sorted({f"{it['verb']} {it['objectRef']['resource']}" for it in requests(rig)})
-    rig.row("all that they asked, by the audit log", ", ".join(asked), len(asked) == 6)
+    is_right = len(set(asked) - {"list validatingwebhookconfigurations"}) == 6
+    rig.row("all that they asked, by the audit log", ", ".join(asked), is_right)
 
 
 def store(objects: list[tuple[str, str]]) -> None:
@@ -227,8 +229,8 @@ def heading(rig: Rig) -> None:
     rig.say("# Beside a real Kubernetes API server", "")
     rig.say(f"kube-apiserver {server}, etcd {etcd}, kubectl {client}, one node and its agents, all on one machine:")
     rig.say(f"{os.cpu_count()} cores, {model[1] if model else os.uname().machine}.")
-    rig.say("No kubelet runs: pods run because their status says so. Webhooks are registered by URL, not by a")
-    rig.say("Service. The images have one package each.")
+    rig.say("No kubelet runs: pods run because their status says so. The guide's webhooks call Services;")
+    rig.say("the others are registered by URL. The images have one package each.")
 
 
 def main(kedge: str, kedgectl: str, server: str, *parts: str) -> None:
@@ -238,6 +240,11 @@ def main(kedge: str, kedgectl: str, server: str, *parts: str) -> None:
         try:
             rig.open()
             heading(rig)
+            for name in ("shop", "test-1"):
+                rig.kubectl(f"create namespace {name}")
+            # Before `install`: the guide starts from a cluster without kedge.
+            if "guide" in parts or not parts:
+                kubernetes_guide.measure(rig)
             install(rig)
             for name, part in PARTS.items():
                 if name in parts or not parts:
@@ -252,7 +259,12 @@ def main(kedge: str, kedgectl: str, server: str, *parts: str) -> None:
 
 
 if __name__ == "__main__":
-    if len(sys.argv) < 4 or not set(sys.argv[4:]) <= set(PARTS):
+    if len(sys.argv) < 4 or not set(sys.argv[4:]) <= {"guide", *PARTS}:
         sys.exit(__doc__)
+    if "KEDGE_BENCHMARK_NETNS" not in os.environ:
+        # The cluster IPs of Services are added to its loopback interface.
+        os.environ["KEDGE_BENCHMARK_NETNS"] = "1"
+        script = 'ip link set lo up && exec "$@"'
+        os.execvp("unshare", ["unshare", "-rn", "sh", "-c", script, "sh", sys.executable, *sys.argv])
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("ended"))
     main(*sys.argv[1:])

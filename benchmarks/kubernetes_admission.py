@@ -162,7 +162,7 @@ def through_agent(rig: Rig) -> None:
     rig.stop(rig.node)
     ask("the node killed", 2)
     new = rig.registry.push(f"{HOST}/shop/new:1")
-    rig.expect("one that was never asked about", "refused, not judged", replica("d", new), naming="was not asked")
+    rig.expect("one that was never asked about", "refused, not judged", replica("d", new), naming="no recent answer")
     rig.start_node()
     seconds = until(lambda: rig.kubectl(replica("d", new), check=False).returncode == 0, "the node", 60)
     rig.row("that one when the node is back", f"allowed after {seconds:.1f} s")
@@ -181,6 +181,11 @@ def image_policy(rig: Rig) -> None:
     rig.start_api("--enable-admission-plugins=ImagePolicyWebhook", f"--admission-control-config-file={path}")
     rig.expect("`ImagePolicyWebhook`: an image that passes", "allowed", run("plugin-1", GOOD))
     rig.expect("a stopped one", "blocked", run("plugin-2", STOPPED), naming="CVE-2030-2000")
+    rig.stop(rig.node)
+    error = rig.kubectl(run("plugin-3", WARNED), check=False).stderr
+    is_hidden = "/prod/bearer" in error and "kwh" not in error
+    rig.row("the node killed: the key in the error", "no" if is_hidden else error, is_hidden)
+    rig.start_node()
     rig.stop(rig.api)
     rig.start_api()
 

@@ -156,7 +156,8 @@ class Rig:
         """One certificate for all that listens here."""
         new = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2"
         self.run(f"{new} -subj /CN=authority -keyout ca.key -out ca.pem".split())
-        leaf = "-addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE -CA ca.pem -CAkey ca.key"
+        names = "IP:127.0.0.1,DNS:kedge.kedge.svc"
+        leaf = f"-addext subjectAltName={names} -addext basicConstraints=CA:FALSE -CA ca.pem -CAkey ca.key"
         self.run(f"{new} -subj /CN=loopback {leaf} -keyout tls.key -out tls.crt".split())
         self.run("openssl genrsa -out accounts.key 2048".split())
         self.write("tokens", f"{self.token},admin,admin,system:masters\n")
@@ -209,7 +210,7 @@ class Rig:
             --authorization-mode RBAC --service-cluster-ip-range 10.0.0.0/24 --endpoint-reconciler-type none
             --service-account-issuer https://kubernetes.default.svc --service-account-key-file accounts.key
             --service-account-signing-key-file accounts.key --disable-admission-plugins ServiceAccount
-            --audit-policy-file audit.json --audit-log-path audit.log"""
+            --feature-gates ImageVolume=true --audit-policy-file audit.json --audit-log-path audit.log"""
         self.api = self.start("api", [self.server, *flags.split(), *more])
         self.await_ready("api", self.api, lambda: self.ask_api("GET", "/readyz")[0] == 200)
 
@@ -264,9 +265,12 @@ class Rig:
         text = text if isinstance(text, str) else json.dumps(text)
         return self.run([KUBECTL, *shlex.split(words)], text, check, KUBECONFIG=str(self.folder / "kubeconfig"))
 
+    def login(self) -> dict[str, str]:
+        user = {"KEDGE_USERNAME": "admin", "KEDGE_PASSWORD": large.PASSWORD, "KEDGE_ACCOUNT": ACCOUNT}
+        return user | {"KEDGE_URL": URL, "KEDGE_CACERT": self.ca}
+
     def ctl(self, words: str) -> str:
-        login = {"KEDGE_USERNAME": "admin", "KEDGE_PASSWORD": large.PASSWORD, "KEDGE_ACCOUNT": ACCOUNT}
-        return self.run([self.kedgectl, *shlex.split(words)], KEDGE_URL=URL, KEDGE_CACERT=self.ca, **login).stdout
+        return self.run([self.kedgectl, *shlex.split(words)], "", True, **self.login()).stdout
 
     def start_agent(self, name: str, port: int) -> subprocess.Popen[bytes]:
         """As the kubelet would, by the Deployment and the Secret in the API server; only paths and address differ."""
@@ -276,6 +280,9 @@ class Rig:
         secret = {key: base64.b64decode(value).decode() for key, value in data.items()}
         here = {f"/kedge/{key}": self.write(f"secret/{key}", value) for key, value in secret.items()}
         here |= {"/certificate/tls.crt": self.certificate, "/certificate/tls.key": self.key}
+        status, issued = self.ask_api("GET", "/api/v1/namespaces/kedge/secrets/kedge-agent-tls")
+        for key, value in (json.loads(issued)["data"] if status == 200 else {}).items():
+            here[f"/certificate/{key}"] = self.write(f"certificate/{key}", base64.b64decode(value).decode())
         here |= {"0.0.0.0:8443": f"127.0.0.1:{port}"}
         settings = {}
         for variable in spec["containers"][0]["env"]:
@@ -286,7 +293,7 @@ class Rig:
         arguments = [here.get(word, word) for word in spec["containers"][0]["args"]]
         assert f"127.0.0.1:{port}" in arguments, arguments
         agent = self.start_in_pod(name, [self.kedgectl, *arguments], spec["serviceAccountName"], **settings)
-        self.await_ready(name, agent, lambda: self.ask(port, "GET", "/health")[0] == 200)
+        self.await_ready(name, agent, lambda: "answering admission" in self.log(name))
         return agent
 
     def run_pod(self, namespace: str, name: str, image: str) -> Json:
