@@ -36,6 +36,7 @@ use tempfile::TempDir;
 
 pub(crate) const PASSWORD: &str = "correct horse 7";
 pub(crate) const TAG: &str = "q.io/team/app:1";
+const MANIFEST: &[u8] = br#"{"schemaVersion":2}"#;
 const NODE: Caller = Caller::Node(NodeId(1));
 
 /// A login.
@@ -262,7 +263,7 @@ fn result(handle: &Handle) -> AnalysisResult {
         sbom: put_packed(handle, &native),
         sbom_content: Digest::of(&native),
         files: put_packed(handle, &codec::encode(&Files(vec![link])).unwrap()),
-        manifest: put(handle, br#"{"schemaVersion":2}"#),
+        manifest: put(handle, MANIFEST),
         config: put(handle, config),
         image_id: Digest::of(config),
         catalogers: "1".into(),
@@ -278,7 +279,7 @@ fn result(handle: &Handle) -> AnalysisResult {
 
 /// Before the actors run, so that none of them takes the job.
 async fn analyse_image(handle: &Handle) -> Digest {
-    let digest = Digest::of(b"manifest of the image");
+    let digest = Digest::of(MANIFEST);
     let add = AddImage {
         account: "team-a".into(),
         digest,
