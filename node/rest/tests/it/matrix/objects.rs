@@ -168,32 +168,34 @@ impl Maker<'_> {
         self.keep("/kedge/v1/notifications/messages/{id}", &messages["messages"][0]["id"]);
     }
 
-    /// An image that is only an SBOM.
-    async fn import(&self, digest: &str, tag: &str) {
+    /// Imports an SBOM with a manifest that differs by `variant`, and returns the image's digest.
+    async fn import(&self, variant: &str, tag: &str) -> String {
         let part = |name: &str, value: &Value| {
             format!("--x\r\nContent-Disposition: form-data; name=\"{name}\"\r\n\r\n{value}\r\n")
         };
         let sbom = json!({"bomFormat": "CycloneDX", "specVersion": "1.6", "components": [
             {"type": "library", "name": "x", "version": "1", "purl": "pkg:npm/x@1"}]});
-        let about = part("request", &json!({"tags": [tag], "digest": digest}));
-        let form = format!("{about}{}--x--\r\n", part("sbom", &sbom));
+        let config = json!({"mediaType": "application/vnd.oci.image.config.v1+json",
+            "digest": format!("sha256:{}", variant.repeat(64)), "size": 2});
+        let manifest = json!({"schemaVersion": 2, "config": config, "layers": []});
+        let about = part("request", &json!({"tags": [tag]}));
+        let form =
+            format!("{about}{}{}--x--\r\n", part("sbom", &sbom), part("manifest", &manifest));
         let call = self.world.call("POST", "/kedge/v1/imports/images").by(self.user);
-        call.text("multipart/form-data; boundary=x", &form).send().await.expect(200);
+        let image = call.text("multipart/form-data; boundary=x", &form).send().await.expect(200);
+        image.json()["image_digest"].as_str().unwrap().to_owned()
     }
 
     async fn images(&mut self) {
         // Another one than the other account's: its archive is looked for by it.
         let digit = if self.user.0 == ALICE.0 { "5" } else { "6" };
-        let archived = format!("sha256:{}", digit.repeat(64));
-        self.import(&archived, "q.io/old:1").await;
+        let archived = self.import(digit, "q.io/old:1").await;
         self.send("POST", "/v2/archives/images", &json!([archived])).await;
         self.keep("/v2/archives/images/{image_digest}", &json!(archived));
         let image = if self.user.0 == ALICE.0 {
             self.world.image.to_string()
         } else {
-            let image = format!("sha256:{}", "7".repeat(64));
-            self.import(&image, TAG).await;
-            image
+            self.import("7", TAG).await
         };
         self.keep("/v2/images/{image_digest}", &json!(image));
         self.keep("/kedge/v1/images/{image_digest}", &json!(image));
