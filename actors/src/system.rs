@@ -197,6 +197,14 @@ impl System {
         self.shared().now()
     }
 
+    /// See [`Shared::guarded_now`].
+    ///
+    /// # Errors
+    /// When the state cannot be read.
+    pub fn guarded_now(&self) -> Result<Timestamp, kedge_state::row::StateError> {
+        self.shared().guarded_now()
+    }
+
     /// This node.
     #[must_use]
     pub fn node(&self) -> NodeId {

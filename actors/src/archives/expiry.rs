@@ -81,7 +81,7 @@ impl Archives {
         }
         let (running, owner) = (self.running(account).await?, account.clone());
         let images = self.read(move |view| images(view, &owner)).await?;
-        let now = self.shared.now();
+        let now = self.shared.guarded_now()?;
         let mut found = Vec::new();
         let mut bases = None;
         for image in &images {

@@ -94,7 +94,7 @@ impl Archives {
         if rules.is_empty() {
             return Ok(Vec::new());
         }
-        let (account, now) = (account.clone(), self.shared.now());
+        let (account, now) = (account.clone(), self.shared.guarded_now()?);
         let images = self.read(move |view| candidates(view, &account, &running)).await?;
         Ok(plan(&rules, &images, now))
     }

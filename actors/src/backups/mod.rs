@@ -93,6 +93,11 @@ impl Newest {
         Self { made, restored: kept.iter().filter_map(|backup| backup.restored_at).max() }
     }
 
+    /// Returns false if the clock was set back since the listing.
+    fn is_before(self, now: Timestamp) -> bool {
+        self.made.max(self.restored).is_none_or(|at| at <= now)
+    }
+
     fn due(self, options: &BackupOptions, tried: Option<Trial>, now: Timestamp) -> Due {
         let Some(made) = self.made else { return Due::Backup };
         if now.0 - made.0 >= i64::from(options.interval_minutes) * MINUTE_MS {
@@ -276,9 +281,11 @@ impl Backups {
     }
 
     async fn due(&self) -> Result<Due, Fault> {
+        // The plain clock: an extra backup is harmless, a backup that is late after an outage is not.
+        let now = self.shared.now();
         let known = self.memory.lock().newest;
         let newest = match known {
-            Some((at, newest)) if at.elapsed() < LISTING_KEPT => newest,
+            Some((at, newest)) if at.elapsed() < LISTING_KEPT && newest.is_before(now) => newest,
             Some(_) | None => {
                 Newest::of(&self.list(&self.store().await?).await?, self.shared.now())
             }
@@ -342,7 +349,8 @@ impl Backups {
         let files = store.list().await.map_err(failed)?;
         let now = self.shared.now();
         let kept = names::kept(&self.cluster(), &files, now);
-        for old in old(past(&kept, now), self.options().keep(), made) {
+        // Backups dated by a clock that jumped must not take the daily, weekly and monthly slots.
+        for old in old(past(&kept, self.shared.guarded_now()?), self.options().keep(), made) {
             for name in names::files_of(&old.name, &files) {
                 store.delete(name).await.map_err(failed)?;
             }
@@ -469,5 +477,13 @@ mod tests {
         };
         assert_eq!(names("3"), ["1", "2"]);
         assert_eq!(names("2"), ["1"], "what was just made stays");
+    }
+
+    #[test]
+    fn a_listing_from_before_a_clock_correction_is_not_reused() {
+        let at = |ms| Some(Timestamp(ms));
+        assert!(Newest { made: at(5), restored: None }.is_before(Timestamp(5)));
+        assert!(!Newest { made: at(6), restored: None }.is_before(Timestamp(5)));
+        assert!(!Newest { made: at(1), restored: at(6) }.is_before(Timestamp(5)));
     }
 }

@@ -192,13 +192,13 @@ pub(crate) async fn keep(shared: &Shared, entry: &Registry, data_key: &[u8], pas
 fn is_half_over(now: Timestamp, pass: Option<&Pass>) -> bool {
     pass.is_none_or(|pass| {
         let life = pass.expires_at.0.saturating_sub(pass.made_at.0);
-        now >= pass.made_at.plus_ms(life / 2)
+        now >= pass.made_at.plus_ms(life / 2) || query::clock::is_future(pass.made_at, now)
     })
 }
 
 /// Whether a login is good long enough to pull an image with it.
 fn is_good(now: Timestamp, pass: &Pass) -> bool {
-    pass.expires_at > now.plus_ms(PASS_LEEWAY_MS)
+    pass.expires_at > now.plus_ms(PASS_LEEWAY_MS) && !query::clock::is_future(pass.made_at, now)
 }
 
 /// Whether a login is in the first half of its life.
@@ -266,5 +266,18 @@ mod tests {
             assert!(is_good(now, &current), "minute {minute}");
         }
         assert!(made <= 30 * 4, "{made}");
+    }
+
+    #[test]
+    fn a_token_dated_in_the_future_is_renewed() {
+        let made_at = Timestamp(3_650 * 86_400_000);
+        let pass = Pass {
+            of: Timestamp(0),
+            user: "AWS".into(),
+            sealed_password: Vec::new(),
+            made_at,
+            expires_at: made_at.plus_ms(12 * 3_600_000),
+        };
+        assert!(is_half_over(Timestamp(0), Some(&pass)) && !is_good(Timestamp(0), &pass));
     }
 }

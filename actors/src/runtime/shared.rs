@@ -83,6 +83,16 @@ impl Shared {
         Timestamp(self.handle.now_ms())
     }
 
+    /// The time for deletions and schedules, which does not follow a clock that jumps ahead; see
+    /// [`kedge_state::query::clock`].
+    ///
+    /// # Errors
+    /// When the state cannot be read.
+    pub fn guarded_now(&self) -> Result<Timestamp, kedge_state::row::StateError> {
+        let now = self.now();
+        self.handle.read(|view| kedge_state::query::clock::guarded(view, now))
+    }
+
     /// Proposes in this node's own name.
     ///
     /// # Errors

@@ -24,7 +24,8 @@ async fn end(services: Arc<Services>) -> Result<u64, Fault> {
     let (shared, mut count) = (&services.shared, 0);
     for account in shared.handle.read(query::account::list)? {
         let all = shared.handle.read(|view| kedge_state::exception::list(view, &account.name))?;
-        let now = shared.now();
+        // An exception is marked as ended once, so a wrong clock would use up its re-evaluation.
+        let now = shared.guarded_now()?;
         for exception in all.into_iter().filter(|it| !it.is_ended && !it.counts_at(now)) {
             let Outdated { first: images, rest } =
                 services.estate.concerned_by(&account.name, &exception.subject).await?;

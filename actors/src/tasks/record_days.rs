@@ -26,7 +26,12 @@ pub(super) const TASK: Task<Services> = Task {
 async fn record(services: Arc<Services>) -> Result<u64, Fault> {
     let shared = &services.shared;
     let accounts = shared.handle.read(query::account::list)?;
-    let today = u32::try_from(shared.now().0 / DAY_MS).unwrap_or_default();
+    let now = shared.now();
+    // A row for a wrong date would stay for ever and displace a real one.
+    if now > shared.guarded_now()?.plus_ms(DAY_MS) {
+        return Ok(0);
+    }
+    let today = u32::try_from(now.0 / DAY_MS).unwrap_or_default();
     let mut days = Vec::new();
     for account in accounts.into_iter().filter(|it| it.state != AccountState::Deleting) {
         let day = services.estate.summary(&account.name).await?.day(today);

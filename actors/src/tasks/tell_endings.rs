@@ -37,6 +37,14 @@ fn is_news(before: Reminded, now: Timestamp, (made_at, ends_at): (Timestamp, Tim
     is_near && !is_short && made_at <= now && (ends_at > before.until || made_at > told_at)
 }
 
+/// Discards a mark that was written by a clock that was ahead: it would suppress every reminder.
+fn plausible(before: Reminded, now: Timestamp) -> Reminded {
+    match query::clock::is_future(before.until, now.plus_ms(ENDINGS_TOLD_MS)) {
+        true => Reminded::default(),
+        false => before,
+    }
+}
+
 /// What is to be told of now, the first to end first.
 fn endings(view: &dyn View, before: Reminded, now: Timestamp) -> Result<Vec<Ending>, StateError> {
     let is_news = |made_at, ends_at| is_news(before, now, (made_at, ends_at));
@@ -67,10 +75,10 @@ fn endings(view: &dyn View, before: Reminded, now: Timestamp) -> Result<Vec<Endi
 /// Answers how many there were.
 async fn tell(services: Arc<Services>) -> Result<u64, Fault> {
     let shared = &services.shared;
-    let now = shared.now().plus_ms(-WRITTEN_MS);
+    let now = shared.guarded_now()?.plus_ms(-WRITTEN_MS);
     let (before, found, level) = shared.handle.read(|view| {
         let before = notification::reminded(view)?;
-        let found = endings(view, before, now)?;
+        let found = endings(view, plausible(before, shared.now()), now)?;
         Ok::<_, StateError>((before, found, query::cluster::level(view)?))
     })?;
     if found.is_empty() || level < LEVEL {
@@ -111,5 +119,14 @@ mod tests {
         assert_eq!(told(day(10).plus_ms(1), day(13)), [11], "made for less than a week");
         assert!(told(day(10).plus_ms(-1), day(10).plus_ms(DAY_MS / 2)).is_empty());
         assert!(is_news(Reminded::default(), day(5), (day(1), day(6))), "nothing was ever told");
+    }
+
+    #[test]
+    fn reminders_resume_after_a_clock_correction() {
+        let day = |day: i64| Timestamp(day * DAY_MS);
+        let is_due =
+            |until| is_news(plausible(Reminded { until }, day(5)), day(5), (day(1), day(6)));
+        assert!(is_due(day(3_650)));
+        assert!(!is_due(day(12)), "the reminder was sent already");
     }
 }

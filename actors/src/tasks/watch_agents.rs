@@ -45,8 +45,8 @@ fn is_successor(new: &Integration, old: &Integration) -> bool {
         && (one.registration_id == other.registration_id || is_alike)
 }
 
-/// Sorts the late ones among the agents of one account.
-fn late(known: &[Integration], now: Timestamp) -> Late {
+/// Sorts the late ones among the agents of one account. Deletion by age uses the `guarded` time.
+fn late(known: &[Integration], now: Timestamp, guarded: Timestamp) -> Late {
     let (mut found, mut kept) = (Late::default(), Vec::new());
     for old in known.iter().filter(|it| is_late(it, now)) {
         let successors = || known.iter().filter(move |new| is_successor(new, old));
@@ -55,7 +55,7 @@ fn late(known: &[Integration], now: Timestamp) -> Late {
             successors().any(|new| new.health.is_some() && is_late(old, new.last_seen));
         let is_awaited = !is_late(old, now.plus_ms(-AGENT_HANDOVER_MS))
             && successors().any(|new| !is_late(new, now));
-        if is_replaced || (old.is_silent && now > old.last_seen.plus_ms(AGENT_KEPT_MS)) {
+        if is_replaced || (old.is_silent && guarded > old.last_seen.plus_ms(AGENT_KEPT_MS)) {
             found.gone.push(old.clone());
         } else if old.is_silent {
             kept.push(old);
@@ -76,11 +76,11 @@ fn command(change: Change) -> Command {
 /// Answers how many have fallen silent or were deleted.
 async fn watch(services: Arc<Services>) -> Result<u64, Fault> {
     let shared = &services.shared;
-    let now = shared.now();
+    let (now, guarded) = (shared.now(), shared.guarded_now()?);
     let (mut silent, mut gone) = (Vec::new(), Vec::new());
     for account in shared.handle.read(query::account::list)? {
         let known = shared.handle.read(|view| integration::list(view, &account.name))?;
-        let found = late(&known, now);
+        let found = late(&known, now, guarded);
         silent.extend(found.silent.into_iter().map(|it| (it.account, it.uuid, it.last_seen)));
         gone.extend(found.gone.into_iter().map(|it| (it.account, it.uuid)));
     }
@@ -140,7 +140,8 @@ mod tests {
 
     /// Who is called silent at that minute, and who is deleted.
     fn at(minute: i64, known: &[Integration]) -> [String; 2] {
-        let Late { silent, gone } = late(known, Timestamp(minute * MINUTE_MS));
+        let now = Timestamp(minute * MINUTE_MS);
+        let Late { silent, gone } = late(known, now, now);
         [silent, gone].map(|all| all.into_iter().map(|it| it.uuid).collect::<Vec<_>>().join(" "))
     }
 
@@ -183,5 +184,13 @@ mod tests {
         let mut known = vec![pod("well", 0, 200); AGENTS_KEPT_MAX - 1];
         known.extend([told("later", 101), told("earlier", 100)]);
         assert_eq!(at(200, &known), ["", "earlier"]);
+    }
+
+    #[test]
+    fn a_clock_jump_deletes_no_agent() {
+        let known = [Integration { is_silent: true, ..pod("old", 0, 100) }];
+        let (guarded, jumped) = (Timestamp(200 * MINUTE_MS), Timestamp(10 * AGENT_KEPT_MS));
+        assert!(late(&known, jumped, guarded).gone.is_empty());
+        assert_eq!(late(&known, jumped, jumped).gone.len(), 1);
     }
 }

@@ -10,6 +10,9 @@ use kedge_model::tokens::AccountName;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 
+/// A smaller step back of the clock only delays checks by that much.
+const CLOCK_STEP_BACK_MS: i64 = 600_000;
+
 /// Something that is looked at: a tag, or the list of tags of a repository.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Item {
@@ -60,6 +63,8 @@ struct Host {
     finds_allowed: Allowance,
     /// By account: each has its own login, proxy and mirrors, so its faults say nothing of the others.
     rests: HashMap<AccountName, Rest>,
+    /// The latest time that was used for scheduling.
+    latest: i64,
 }
 
 impl Host {
@@ -72,7 +77,23 @@ impl Host {
             looks_allowed: Allowance::new(WATCH_LOOKS_MINUTE, WATCH_LOOKS_BURST, now),
             finds_allowed: Allowance::new(WATCH_FINDS_MINUTE, WATCH_FINDS_BURST, now),
             rests: HashMap::new(),
+            latest: now,
         }
+    }
+
+    /// Makes everything due if the clock was set back, so that no check waits for the old time.
+    /// The allowances keep the registry from being flooded.
+    fn follow_clock(&mut self, now: i64) {
+        if now >= self.latest.saturating_sub(CLOCK_STEP_BACK_MS) {
+            self.latest = self.latest.max(now);
+            return;
+        }
+        self.latest = now;
+        self.rests.clear();
+        for due in self.at.values_mut() {
+            *due = now.min(*due);
+        }
+        self.order = self.at.iter().map(|(item, due)| (*due, Arc::clone(item))).collect();
     }
 
     fn put(&mut self, item: Arc<Item>, due: i64) {
@@ -83,6 +104,7 @@ impl Host {
     }
 
     fn take(&mut self, now: i64) -> Vec<Due> {
+        self.follow_clock(now);
         let resting = self.rests.iter().filter(|(_, rest)| now < rest.until);
         let resting: HashSet<AccountName> = resting.map(|(account, _)| account.clone()).collect();
         let is_awake = |item: &Item| !resting.contains(&item.account);
@@ -117,7 +139,9 @@ pub(super) struct Agenda(BTreeMap<String, Host>);
 
 impl Agenda {
     fn host(&mut self, item: &Item, now: i64) -> &mut Host {
-        self.0.entry(item.place.registry.clone()).or_insert_with(|| Host::new(now))
+        let host = self.0.entry(item.place.registry.clone()).or_insert_with(|| Host::new(now));
+        host.latest = host.latest.max(now);
+        host
     }
 
     /// Looks at something at that time.
@@ -278,5 +302,16 @@ mod tests {
         let expected =
             [Due::Find(item("q.io", "new"), false), Due::Find(item("q.io", "old"), true)];
         assert_eq!(agenda.due(0), [expected]);
+    }
+
+    #[test]
+    fn checks_resume_after_a_clock_correction() {
+        let (mut agenda, tag) = (Agenda::default(), item("q.io", "1"));
+        let jumped = 3_650 * 86_400_000;
+        agenda.put(Arc::clone(&tag), jumped + 60_000, jumped);
+        agenda.rest(&tag, 0, jumped);
+        assert!(agenda.due(jumped).is_empty());
+        assert_eq!(agenda.due(1_000), [[Due::Look(tag)]]);
+        assert!(agenda.due(1_001).is_empty());
     }
 }

@@ -132,7 +132,7 @@ impl Memory {
     /// How many images an account may still add in this hour.
     fn room(&mut self, account: &AccountName, images_an_hour: u32, now: i64) -> usize {
         let spent = self.spent.entry(account.clone()).or_default();
-        if now - spent.since >= HOUR_MS {
+        if (now - spent.since).abs() >= HOUR_MS {
             *spent = Spent { since: now, count: 0 };
         }
         images_an_hour.saturating_sub(spent.count) as usize
@@ -140,7 +140,8 @@ impl Memory {
 
     fn is_due(&self, account: &AccountName, name: &Name, now: i64) -> bool {
         let known = self.failed.get(&(account.clone(), name.clone()));
-        known.is_none_or(|retry| retry.at <= now)
+        // A retry beyond the longest backoff was scheduled by a clock that was ahead.
+        known.is_none_or(|retry| retry.at <= now || retry.at > now + RUNNING_RETRY_MAX_MS)
     }
 
     /// Notes a failure, and answers whether people should hear of it: once, when it is there to stay.
@@ -488,5 +489,19 @@ mod tests {
         assert!(memory.is_due(&account, &one, RUNNING_RETRY_MAX_MS + 2));
         let told = (0..6).filter(|now| memory.fail(&account, &other, &passing, *now)).count();
         assert_eq!(told, 1, "a registry that restarts is none");
+    }
+
+    #[test]
+    fn budget_and_retries_recover_after_a_clock_correction() {
+        let (mut memory, account) = (Memory::default(), AccountName::from("a"));
+        let (image_tag, image_digest) = ("q.io/app:1".to_owned(), String::new());
+        let name = Name { image_tag, image_digest, platform: None };
+        let jumped = 100_000 * HOUR_MS;
+        memory.spent.insert(account.clone(), Spent { since: jumped, count: 5 });
+        memory.fail(&account, &name, &Fault::transient("timeout", 504, "timeout"), jumped);
+        assert_eq!(memory.room(&account, 5, jumped), 0);
+        assert!(!memory.is_due(&account, &name, jumped));
+        assert_eq!(memory.room(&account, 5, 0), 5);
+        assert!(memory.is_due(&account, &name, 0));
     }
 }

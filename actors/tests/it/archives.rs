@@ -8,6 +8,7 @@ use kedge_model::archive::{Change, Exclude, Selector, Terms, Transition};
 use kedge_model::command::{Command, Response, entities};
 use kedge_model::image::AnalysisResult;
 use kedge_model::job::JobKind;
+use kedge_model::lifecycle::{self, Conditions, Settings};
 use kedge_state::{archive, query};
 use std::sync::Arc;
 
@@ -40,6 +41,20 @@ async fn analyse(world: &World, content: &str) {
     shared.propose(finish).await.unwrap();
 }
 
+/// Runs the cluster for so many rounds of pruning, ten minutes apart.
+async fn run_rounds(world: &World, count: i64) {
+    for _ in 0..count {
+        world.forward(600_000);
+        world.shared.propose(Command::Prune).await.unwrap();
+    }
+}
+
+/// Lets time pass. The cluster runs for the last two days, after which it accepts the clock.
+async fn pass(world: &World, ms: i64) {
+    world.forward(ms - 2 * DAY_MS);
+    run_rounds(world, 2 * 144).await;
+}
+
 fn rule(transition: Transition, age_days: u32) -> Command {
     let any = || "*".to_owned();
     let terms = Terms {
@@ -70,11 +85,35 @@ async fn images_are_archived_when_they_are_old_and_deleted_when_that_is_long_ago
         })
     };
     analyse(&world, "old").await;
-    world.forward(31 * DAY_MS);
+    pass(&world, 31 * DAY_MS).await;
     analyse(&world, "new").await;
     assert_eq!((archives.round().await.unwrap(), left()), (1, (1, 1)));
-    world.forward(30 * DAY_MS);
+    pass(&world, 30 * DAY_MS).await;
     assert_eq!((archives.round().await.unwrap(), left()), (0, (1, 1)), "not a day too soon");
-    world.forward(31 * DAY_MS);
+    pass(&world, 31 * DAY_MS).await;
     assert_eq!((archives.round().await.unwrap(), left()), (2, (0, 1)), "one each way");
+}
+
+#[tokio::test]
+async fn a_clock_ten_years_ahead_archives_and_deletes_nothing() {
+    let conditions = Conditions { days: 400, includes_bases: true, ..Conditions::default() };
+    let settings = Settings { name: "old".into(), is_enabled: true, ..Settings::default() };
+    let put = lifecycle::Change::Put { id: None, settings, conditions };
+    let policy = Command::Entity(Box::new(entities::Change::Lifecycle(put)));
+    for command in [policy, rule(Transition::Archive, 400)] {
+        let world = World::new().await;
+        let results = Arc::new(Results::new(Arc::clone(&world.shared)));
+        let archives = Archives::new(Arc::clone(&world.shared), results);
+        world.shared.propose(command).await.unwrap();
+        analyse(&world, "image").await;
+        world.forward(3_650 * DAY_MS);
+        assert_eq!(archives.round().await.unwrap(), 0, "before the first round of pruning");
+        run_rounds(&world, 8).await;
+        assert_eq!(archives.round().await.unwrap(), 0, "after 80 minutes");
+        world.forward(-3_650 * DAY_MS);
+        run_rounds(&world, 1).await;
+        assert_eq!(archives.round().await.unwrap(), 0, "after the correction");
+        pass(&world, 401 * DAY_MS).await;
+        assert_eq!(archives.round().await.unwrap(), 1, "when the image is really old");
+    }
 }

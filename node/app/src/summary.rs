@@ -8,6 +8,8 @@ use kedge_model::permission::Permission;
 
 pub use kedge_actors::estate::{Summary as Counts, Tally};
 
+const DAY_MS: i64 = 86_400_000;
+
 impl App {
     /// Images by state and verdict, findings by severity.
     ///
@@ -24,6 +26,10 @@ impl App {
     /// 403.
     pub fn days(&self, identity: &Identity) -> Result<Vec<Day>, AppError> {
         self.allow(identity, Permission::ListImages)?;
-        Ok(self.handle().read(|view| kedge_state::day::list(view, &identity.account))?)
+        let mut days =
+            self.handle().read(|view| kedge_state::day::list(view, &identity.account))?;
+        // Later days were recorded by a clock that was ahead.
+        days.retain(|day| i64::from(day.day) <= self.now().0 / DAY_MS);
+        Ok(days)
     }
 }

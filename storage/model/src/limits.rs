@@ -45,6 +45,9 @@ pub const ANSWER_KEPT_MS: i64 = 600_000;
 pub const PRUNE_STEP_MS: i64 = 11 * 60_000;
 /// Entries of one round of pruning are closer together than this.
 pub const PRUNE_ROUND_MS: i64 = 60_000;
+/// How far the clock may run ahead of the last round of pruning before deletions and schedules stop
+/// following it. Covers restarts and elections, and is small against retention periods of days.
+pub const CLOCK_TOLERANCE_MS: i64 = 3_600_000;
 /// Evaluations kept for one (image, tag, policy): `history=true` shows them.
 pub const EVALUATIONS_KEPT_MAX: usize = 32;
 /// Bytes of an error message kept with a job or image.

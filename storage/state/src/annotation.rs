@@ -265,10 +265,10 @@ fn carry(
 /// Has the images of the first annotations judged anew that are over. The annotations stay, for people
 /// to see.
 fn end(work: &mut Work<'_, '_>) -> Result<Answer> {
-    let mut count = 0;
+    let (now, mut count) = (work.guarded_at()?, 0);
     for key in row::keys(&work.txn, &at::annotation_ends(), VULN_ANNOTATIONS_ENDED_MAX)? {
         let Some((end, account, digest)) = ending(&key) else { break };
-        if end > work.at() {
+        if end > now {
             break;
         }
         work.txn.delete(key).map_err(StateError::from)?;

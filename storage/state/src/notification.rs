@@ -8,12 +8,14 @@ mod hold;
 mod key;
 mod pace;
 mod query;
+mod reschedule;
 mod send;
 mod topic;
 
 pub(crate) use hear::{Found, hear, release};
 pub use hold::hold;
 pub use query::{deliveries, delivery, endpoint, endpoints, is_due, kinds, reminded, state};
+pub(crate) use reschedule::reschedule;
 pub(crate) use send::{forget_account, prune};
 
 use crate::apply::{Draft, Result, Work, record_event, reject};

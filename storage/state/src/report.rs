@@ -113,7 +113,7 @@ fn put(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> {
         keep_days: *keep_days,
         changed_at: work.at(),
         changed_by,
-        begun_at: work.at(),
+        begun_at: work.guarded_at()?,
     };
     row::put(&mut work.txn, reports(account).text(name), &report)?;
     Ok(Answer::Report(Box::new(report)))
@@ -196,7 +196,7 @@ fn begin(
     };
     row::put(&mut work.txn, runs_of(account).newest_first(number), &run)?;
     if is_scheduled {
-        report.begun_at = now;
+        report.begun_at = work.guarded_at()?;
         row::put(&mut work.txn, reports(account).text(name), &report)?;
     }
     if run.outcome != Outcome::Running {

@@ -78,7 +78,8 @@ impl App {
             match self.images_before(known.document).await {
                 Ok(before) => {
                     let before = (before, known.last_seen);
-                    document.ended = ended(before, &document.containers, self.now());
+                    let now = self.system().guarded_now()?;
+                    document.ended = ended(before, &document.containers, now);
                 }
                 // Refusing the report would keep the damaged one for ever.
                 Err(error) => tracing::warn!(%account, %error, "cannot tell which images ran"),

@@ -7,6 +7,7 @@ use kedge_actors::reports;
 use kedge_model::account::AccountState;
 use kedge_model::report::{Answer, Change, Outcome, Run};
 use kedge_model::tokens::{AccountName, Caller};
+use kedge_state::query::clock::is_future;
 use kedge_state::{query, report as state};
 use std::collections::HashSet;
 use std::sync::{Arc, Weak};
@@ -46,9 +47,11 @@ impl App {
             if !leads {
                 continue;
             }
-            let now = self.now();
+            let (now, guarded) = (self.now(), self.system().guarded_now()?);
             for report in reports {
-                if reports::next_run(&report).is_some_and(|at| at <= now) {
+                // A run moves a schedule back that a wrong clock has left in the future.
+                let is_stranded = is_future(report.begun_at, now);
+                if reports::next_run(&report).is_some_and(|at| at <= guarded || is_stranded) {
                     let (account, name) = (report.account, report.name);
                     let begin = Change::Begin { account, name, is_scheduled: true };
                     self.begin_run(Caller::Node(self.system().node()), begin).await?;
@@ -63,10 +66,12 @@ impl App {
     async fn end_broken_runs(&self, account: &AccountName, leads: bool) -> Result<(), AppError> {
         let (own, node) = (self.inner.report_runs.lock().await, self.system().node());
         let runs = self.handle().read(|view| state::runs(view, account))?;
-        let latest = self.now().plus_ms(-i64::try_from(REPORT_RUN_MAX.as_millis()).unwrap_or(0));
+        let (now, guarded) = (self.now(), self.system().guarded_now()?);
+        let latest = guarded.plus_ms(-i64::try_from(REPORT_RUN_MAX.as_millis()).unwrap_or(0));
         let is_broken = |run: &Run| {
             let is_lost = run.node == node && !own.contains(&run.id);
-            run.outcome == Outcome::Running && (is_lost || (leads && run.begun_at < latest))
+            let is_overdue = run.begun_at < latest || is_future(run.begun_at, now);
+            run.outcome == Outcome::Running && (is_lost || (leads && is_overdue))
         };
         for run in runs.iter().filter(|run| is_broken(run)) {
             let why = "the node that made it stopped; start it again, or wait for its next time";

@@ -1,6 +1,7 @@
 //! Housekeeping, a bounded amount in each entry.
 
 use super::{Result, Work, account, answer, event};
+use crate::query::clock::{self, GUARDED_SINCE, PRUNE_TIME_SINCE};
 use crate::row::{self, StateError, at};
 use crate::{audit, import, inventory, notification, query, report, revocation, scan};
 use kedge_artifact::time::Timestamp;
@@ -21,6 +22,9 @@ pub(super) fn prune(work: &mut Work<'_, '_>) -> Result<Response> {
     let mut count = requests(work, now)? + answers + jobs(work, now)? + audit::prune(work)?;
     count += scan::prune(work, now)?;
     count += revocation::prune(work, now)?;
+    if work.knows(GUARDED_SINCE) {
+        count += notification::reschedule(work)?;
+    }
     for known in query::account::list(&work.txn)? {
         count += events(work, &known.name)?;
         count += inventory::prune(work, &known.name, now)?;
@@ -37,16 +41,27 @@ pub(super) fn prune(work: &mut Work<'_, '_>) -> Result<Response> {
     Ok(Response::Count(count))
 }
 
-/// The first version that does not believe a clock that jumps.
-const STEADY_SINCE: u32 = 6;
+impl Work<'_, '_> {
+    /// The entry's time for deletions and schedules; see [`clock`].
+    pub(crate) fn guarded_at(&self) -> Result<Timestamp> {
+        match self.knows(GUARDED_SINCE) {
+            true => Ok(clock::guarded(&self.txn, self.at())?),
+            false => Ok(self.at()),
+        }
+    }
+}
 
 /// The time by which rows are old.
 fn time(work: &mut Work<'_, '_>) -> Result<Timestamp> {
     let at = work.at();
-    if work.level < STEADY_SINCE {
+    if !work.knows(PRUNE_TIME_SINCE) {
         return Ok(at);
     }
-    let known: Option<PruneTime> = row::get(&work.txn, at::prune_time())?;
+    // Older versions accept any time in the first round.
+    let known: Option<PruneTime> = match work.knows(GUARDED_SINCE) {
+        true => clock::prune_time(&work.txn)?,
+        false => row::get(&work.txn, at::prune_time())?,
+    };
     let next = match known {
         Some(known) if at > known.now => {
             if at.0.abs_diff(known.moved_at.0) < PRUNE_ROUND_MS.unsigned_abs() {

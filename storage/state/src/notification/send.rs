@@ -171,7 +171,7 @@ fn wait_for_switch(
     let now = work.at();
     // A digest may be older than that when it is due for the first time.
     let since = *delivery.tried_at.get_or_insert(now);
-    if now <= since.plus_ms(TRIED_MS) {
+    if work.guarded_at()? <= since.plus_ms(TRIED_MS) {
         return hold_back(work, &mut delivery, now.plus_ms(OFF_MS));
     }
     delivery.last = Some(Attempt { at: now, answer: "the endpoint is switched off".to_owned() });
@@ -216,7 +216,7 @@ fn told(work: &mut Work<'_, '_>, mut delivery: Delivery, outcome: &Outcome) -> R
     let mut state = state.unwrap_or_default();
     let (rested_until, is_taken) = (state.rests_until, outcome.result == Sent::Delivered);
     let turn = fares(&mut state, (now, delivery.due_at), outcome.result);
-    match again(&delivery, &state, now, outcome.result) {
+    match again(&delivery, &state, (now, work.guarded_at()?), outcome.result) {
         Some(due) => {
             delivery.state = DeliveryState::Waiting;
             move_to(work, &mut delivery, due)?;
@@ -290,7 +290,7 @@ fn fares(
 fn again(
     delivery: &Delivery,
     state: &EndpointState,
-    now: Timestamp,
+    (now, guarded): (Timestamp, Timestamp),
     result: Sent,
 ) -> Option<Timestamp> {
     if matches!(result, Sent::Delivered | Sent::Refused) {
@@ -300,7 +300,9 @@ fn again(
     // What is wrong with its endpoint says nothing about the message: it waits as long as the others.
     let due = if is_broken(state) { state.rests_until } else { now.plus_ms(pause) };
     let tried = delivery.tried_at.unwrap_or(now);
-    (due <= tried.plus_ms(TRIED_MS)).then_some(due)
+    // A clock jump does not count as time spent retrying.
+    let deadline = tried.plus_ms(TRIED_MS).plus_ms(now.0.saturating_sub(guarded.0));
+    (due <= deadline).then_some(due)
 }
 
 /// Sends now what waited for the end of an endpoint's rest. What there is no room for in one command goes when

@@ -2,6 +2,7 @@
 
 pub mod account;
 pub mod blobs;
+pub mod clock;
 pub mod cluster;
 pub mod evaluation;
 pub mod event;

@@ -462,3 +462,37 @@ fn what_ends_soon_is_told_once() {
     let told: Vec<String> = all(&world).into_iter().map(|it| it.topics[0].event.clone()).collect();
     assert_eq!(told, ["user.key.expiring"]);
 }
+
+const TEN_YEARS_MS: i64 = 3_650 * 86_400_000;
+
+#[test]
+fn a_clock_jump_neither_dead_letters_nor_strands_a_message() {
+    let mut world = world();
+    world.raise_to(10);
+    world.ok(ann(), put(target("a", Rhythm::Event, selector("user.image*"))));
+    event(&mut world, "one");
+    let (start, failed) = (world.now, Sent::Failed { pause_ms: 1_000 });
+    let taken = take(&mut world);
+    assert_eq!(report(&mut world, &taken[0], failed).state, DeliveryState::Waiting);
+
+    world.now = start.plus_ms(TEN_YEARS_MS);
+    assert_eq!(take(&mut world), taken);
+    assert_eq!(report(&mut world, &taken[0], failed).state, DeliveryState::Waiting);
+
+    world.now = start.plus_ms(600_000);
+    assert!(take(&mut world).is_empty());
+    while world.ok(node(), Command::Prune) != Response::Count(0) {}
+    assert_eq!(take(&mut world), taken);
+}
+
+#[test]
+fn pruning_leaves_a_weekly_digest_at_its_time() {
+    let mut world = world();
+    world.raise_to(10);
+    world.ok(ann(), put(target("a", Rhythm::Week, selector("user.image*"))));
+    event(&mut world, "one");
+    let before = all(&world);
+    assert!(before[0].due_at > world.now.plus_ms(86_400_000));
+    world.ok(node(), Command::Prune);
+    assert_eq!(all(&world), before);
+}

@@ -118,3 +118,17 @@ fn what_is_wrong_is_refused() {
     assert_eq!(world.code(ann(), begin("a", true)), RejectionCode::Forbidden);
     assert_eq!(world.code(ann(), end("0", done())), RejectionCode::Forbidden);
 }
+
+#[test]
+fn from_version_10_a_run_under_a_wrong_clock_does_not_move_the_schedule_ahead() {
+    for (level, is_guarded) in [(9, false), (10, true)] {
+        let mut world = world();
+        world.raise_to(level);
+        world.ok(user("ann", "acme"), put("weekly", 30));
+        let tomorrow = world.now.plus_ms(86_400_000);
+        world.now = world.now.plus_ms(3_650 * 86_400_000);
+        run(&mut world, node(), "weekly", true);
+        let stored = report::get(&world.kv, &"acme".into(), "weekly").unwrap().unwrap();
+        assert_eq!(stored.begun_at < tomorrow, is_guarded, "version {level}");
+    }
+}
