@@ -164,3 +164,39 @@ tests:
     promql_expr_test:
       - {expr: *firing, eval_time: 80m, exp_samples: []}
       - {expr: *firing, eval_time: 99m, exp_samples: [{labels: '{alertname="KedgeActorRestarts"}', value: 1}]}
+  - name: a notification is dead-lettered
+    interval: 1m
+    input_series:
+      - {series: 'kedge_notifications_dead', values: 0x29 1x30}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 29m, exp_samples: []}
+      - {expr: *firing, eval_time: 50m, exp_samples: [{labels: '{alertname="KedgeNotificationsDead"}', value: 1}]}
+  - name: an API key gets close to its expiry
+    interval: 1m
+    input_series:
+      - {series: 'kedge_api_keys_expiring', values: 0x89 1x90}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 89m, exp_samples: []}
+      - {expr: *firing, eval_time: 160m, exp_samples: [{labels: '{alertname="KedgeApiKeysExpiring"}', value: 1}]}
+  - name: a TLS certificate has 30 days left after 90 minutes, a peer certificate has 14
+    interval: 1m
+    input_series:
+      - {series: 'kedge_certificate_expiry_timestamp_seconds{kind="api"}', values: 2597400x180}
+      - {series: 'kedge_certificate_expiry_timestamp_seconds{kind="peer"}', values: 1209600x180}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 89m, exp_samples: []}
+      - {expr: *firing, eval_time: 160m, exp_samples: [{labels: '{alertname="KedgeCertificateExpiring"}', value: 1}]}
+  - name: a peer certificate is not renewed
+    interval: 1m
+    input_series:
+      - {series: 'kedge_certificate_expiry_timestamp_seconds{kind="peer"}', values: 437400x180}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 89m, exp_samples: []}
+      - {expr: *firing, eval_time: 160m, exp_samples: [{labels: '{alertname="KedgeCertificateExpiring"}', value: 1}]}
+  - name: the cluster was stopped for a night, and later its clock jumps
+    interval: 1m
+    input_series:
+      - {series: 'kedge_clock_ahead_seconds', values: 43200x29 315360000x30}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 29m, exp_samples: []}
+      - {expr: *firing, eval_time: 45m, exp_samples: [{labels: '{alertname="KedgeClockJumped"}', value: 1}]}

@@ -172,8 +172,10 @@ impl Node {
 async fn listen(config: &Config) -> Result<Listener> {
     let own = config.tls.self_signed.then(|| OwnCertificate::open(config)).transpose()?;
     let tls = match &own {
-        Some(own) => Some(tls::acceptor_of(&config.tls, &own.files)?),
-        None if config.tls.is_on() => Some(tls::acceptor(&config.tls)?),
+        Some(own) => Some(tls::acceptor_of(&config.tls, &own.files, &config.app.api_certificate)?),
+        None if config.tls.is_on() => {
+            Some(tls::acceptor(&config.tls, &config.app.api_certificate)?)
+        }
         None => None,
     };
     let port = TcpListener::bind(config.listen_address()?).await.with_context(|| {

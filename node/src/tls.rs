@@ -2,6 +2,7 @@
 //! renewed certificate needs no restart, and no connection breaks for it.
 
 use anyhow::{Context as _, Result, bail};
+use kedge_app::warnings::ServedCertificate;
 use parking_lot::RwLock;
 use rustls::ServerConfig;
 use rustls::crypto::CryptoProvider;
@@ -23,7 +24,7 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(5);
 /// Bytes of a file: a chain has some 5 KiB.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 /// From so many days before the end of a certificate on the log says so.
-const WARN_DAYS: i64 = 14;
+const WARN_DAYS: i64 = 30;
 
 /// Where certificate and key are. Both empty: plain HTTP.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -145,7 +146,14 @@ fn warn_of_end(config: &TlsConfig, not_after: i64) {
 
 /// Gives each new connection the certificate in force.
 #[derive(Debug)]
-struct InForce(RwLock<Arc<CertifiedKey>>);
+struct InForce(RwLock<Arc<CertifiedKey>>, ServedCertificate);
+
+impl InForce {
+    fn new(loaded: Loaded, served: &ServedCertificate) -> Self {
+        served.set(loaded.not_after.saturating_mul(1_000));
+        Self(RwLock::new(loaded.key), served.clone())
+    }
+}
 
 impl ResolvesServerCert for InForce {
     fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
@@ -157,11 +165,11 @@ impl ResolvesServerCert for InForce {
 ///
 /// # Errors
 /// The files cannot be used.
-pub(crate) fn acceptor(config: &TlsConfig) -> Result<TlsAcceptor> {
+pub(crate) fn acceptor(config: &TlsConfig, served: &ServedCertificate) -> Result<TlsAcceptor> {
     let files = Files::read(config)?;
     let loaded = load(config, &files)?;
     warn_of_end(config, loaded.not_after);
-    let in_force = Arc::new(InForce(RwLock::new(loaded.key)));
+    let in_force = Arc::new(InForce::new(loaded, served));
     let acceptor = serve_with(&in_force)?;
     tokio::spawn(follow(config.clone(), files, Arc::downgrade(&in_force)));
     Ok(acceptor)
@@ -171,8 +179,12 @@ pub(crate) fn acceptor(config: &TlsConfig) -> Result<TlsAcceptor> {
 ///
 /// # Errors
 /// It cannot be used.
-pub(crate) fn acceptor_of(config: &TlsConfig, files: &Files) -> Result<TlsAcceptor> {
-    serve_with(&Arc::new(InForce(RwLock::new(load(config, files)?.key))))
+pub(crate) fn acceptor_of(
+    config: &TlsConfig,
+    files: &Files,
+    served: &ServedCertificate,
+) -> Result<TlsAcceptor> {
+    serve_with(&Arc::new(InForce::new(load(config, files)?, served)))
 }
 
 fn serve_with(in_force: &Arc<InForce>) -> Result<TlsAcceptor> {
@@ -211,6 +223,7 @@ fn look(config: &TlsConfig, known: &mut Files, in_force: &InForce) {
     match load(config, &files) {
         Ok(loaded) => {
             *in_force.0.write() = loaded.key;
+            in_force.1.set(loaded.not_after.saturating_mul(1_000));
             tracing::info!(certificate = %config.certificate_file.display(), "certificate reloaded");
             warn_of_end(config, loaded.not_after);
         }
@@ -269,12 +282,16 @@ mod tests {
         let config = config(dir.path());
         let first = write(&config, "a.example.com");
         let mut known = Files::read(&config).unwrap();
-        let in_force = InForce(RwLock::new(load(&config, &known).unwrap().key));
+        let served = ServedCertificate::default();
+        let in_force = InForce::new(load(&config, &known).unwrap(), &served);
+        let expires_ms = served.expires_ms();
+        served.set(0);
         let current = || in_force.0.read().cert[0].to_vec();
         assert_eq!(current(), first);
         let second = write(&config, "b.example.com");
         look(&config, &mut known, &in_force);
         assert_eq!(current(), second);
+        assert_eq!(served.expires_ms(), expires_ms, "a reload updates the expiry");
         std::fs::write(&config.key_file, KeyPair::generate().unwrap().serialize_pem()).unwrap();
         look(&config, &mut known, &in_force);
         assert_eq!(current(), second, "half of a change");

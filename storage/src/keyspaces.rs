@@ -195,6 +195,8 @@ keyspaces! {
     EndpointKinds = 0x67, Cluster;
     /// Messages that wait: (when they are due, number, account).
     DeliveriesDue = 0x68, AccountExplicit;
+    /// Admission decisions that outlived the event list: (account, tier, newest first).
+    Decisions = 0x6e, Account;
     /// Saved reports by (account, name).
     Reports = 0xb0, Account;
     /// Runs of saved reports by (account, newest first).

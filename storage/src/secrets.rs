@@ -323,6 +323,17 @@ impl AccountKey {
     pub fn id(&self) -> KeyId {
         self.0.id
     }
+
+    /// Derives 32 secret bytes for `purpose`. They reveal nothing about this key or other purposes.
+    #[must_use]
+    pub fn derive(&self, purpose: &str) -> Zeroizing<[u8; KEY_BYTES]> {
+        let mut hasher = Sha256::new();
+        hasher.update(b"kedge derived key 1\0");
+        hasher.update(purpose.as_bytes());
+        hasher.update(b"\0");
+        hasher.update(&self.0.bytes[..]);
+        Zeroizing::new(hasher.finalize())
+    }
 }
 
 impl fmt::Debug for AccountKey {

@@ -8,6 +8,7 @@
 
 pub mod limits;
 
+pub mod certificates;
 pub mod jwt;
 pub mod keys;
 pub mod ldap;

@@ -1,11 +1,14 @@
 //! Secrets of accounts: sealed on the way into the state, opened only where they are used.
 
+use kedge_fetch::bundle::KeyError;
 use kedge_model::tokens::AccountName;
 use kedge_storage::codec::{self, CodecError, Stored};
 use kedge_storage::secrets::{self, AccountKey, NodeKey, Sealed, Secret, SecretError, WrappedKey};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 use std::sync::Arc;
+
+pub use kedge_fetch::bundle::SigningKey;
 
 /// Why a secret could not be sealed or opened. Never carries the secret.
 #[derive(Debug, thiserror::Error)]
@@ -16,6 +19,9 @@ pub enum VaultError {
     /// The stored form cannot be read.
     #[error(transparent)]
     Codec(#[from] CodecError),
+    /// A signing key cannot be derived.
+    #[error(transparent)]
+    Signing(#[from] KeyError),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -79,6 +85,19 @@ impl Vault {
     fn account_key(&self, account: &AccountName, wrapped: &[u8]) -> Result<AccountKey, VaultError> {
         let stored = codec::decode::<StoredKey>(wrapped)?;
         Ok(self.key.unwrap(&key_place(account), &stored.0)?)
+    }
+
+    /// Derives a signing key from an account's key. It is the same on all nodes and after a restore.
+    ///
+    /// # Errors
+    /// When the wrapped key is not ours.
+    pub fn signing_key(
+        &self,
+        account: &AccountName,
+        wrapped: &[u8],
+        purpose: &str,
+    ) -> Result<SigningKey, VaultError> {
+        Ok(SigningKey::from_seed(&self.account_key(account, wrapped)?.derive(purpose))?)
     }
 
     /// Seals a secret for one place (`registry\0h.io/team`): it opens nowhere else.

@@ -1,21 +1,29 @@
 //! `kedgectl audit`.
 
+mod verify;
+
 use crate::Session;
 use crate::exit::{Exit, Failure};
 use crate::input;
 use crate::output::list::{Column, ListOutput, column, wide};
 use crate::text;
 use clap::{Args, Subcommand};
-use kedge_api::kedge::audit::{AuditPage, AuditRecord};
-use kedge_client::{Client, Query, put};
+use kedge_api::kedge::audit::{
+    AuditExportPage, AuditKey, AuditPage, AuditRecord, Retention, RetentionUpdate,
+};
+use kedge_client::{Client, Method, Query, put};
+use kedge_fetch::bundle::PublicKey;
 use std::path::{Path, PathBuf};
+use verify::{Line, Verifier};
 
 const EXAMPLES: &str = "\
 Examples:
   kedgectl audit list --limit 200
+  kedgectl audit key > audit.pub
   kedgectl audit export > audit.jsonl
   kedgectl audit verify                    the log of the node
-  kedgectl audit verify audit.jsonl        an exported one";
+  kedgectl audit verify audit.jsonl --key audit.pub
+  kedgectl audit retention --audit-records 500000";
 
 /// See who changed what and who was refused
 #[derive(Debug, Subcommand)]
@@ -23,10 +31,14 @@ Examples:
 pub(crate) enum AuditCommand {
     /// List the newest records
     List(ListArgs),
-    /// Write all records, one JSON object a line
+    /// Write all records and their signed checkpoints, one JSON object per line
     Export,
-    /// Check that no record was changed or left out
+    /// Check the signatures, and that no record was changed or left out
     Verify(VerifyArgs),
+    /// Print the public key that verifies exports
+    Key,
+    /// Show or change how many audit records, events and admission decisions are kept
+    Retention(RetentionArgs),
 }
 
 #[derive(Debug, Args)]
@@ -42,9 +54,36 @@ pub(crate) struct ListArgs {
 pub(crate) struct VerifyArgs {
     /// Exported records; those of the node when absent, - for standard input
     file: Option<PathBuf>,
+    /// Public key from 'kedgectl audit key' (default: request it from the node)
+    #[arg(long, value_name = "FILE")]
+    key: Option<PathBuf>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct RetentionArgs {
+    /// Keep this many of the newest audit records
+    #[arg(long, value_name = "COUNT")]
+    audit_records: Option<u64>,
+    /// Also keep this many older changes to accounts, users, roles, keys and the cluster
+    #[arg(long, value_name = "COUNT")]
+    access_changes: Option<u64>,
+    /// Keep this many of the newest events per account
+    #[arg(long, value_name = "COUNT")]
+    events: Option<u64>,
+    /// Also keep this many older admission decisions per account
+    #[arg(long, value_name = "COUNT")]
+    admission_decisions: Option<u64>,
+    /// Also keep this many still older breakglass decisions per account
+    #[arg(long, value_name = "COUNT")]
+    breakglass_decisions: Option<u64>,
+    #[command(flatten)]
+    output: ListOutput,
 }
 
 const AUDIT: [&str; 3] = ["kedge", "v1", "audit"];
+const EXPORT: [&str; 4] = ["kedge", "v1", "audit", "export"];
+const KEY: [&str; 4] = ["kedge", "v1", "audit", "key"];
+const RETENTION: [&str; 4] = ["kedge", "v1", "audit", "retention"];
 /// Records asked for at a time.
 const PAGE: u32 = 1_000;
 
@@ -58,36 +97,123 @@ pub(crate) async fn run(session: &Session, command: AuditCommand) -> Result<Exit
             page.records.reverse();
             args.output.list(session.out, "AuditRecordList", &page.records, &columns())?;
         }
-        AuditCommand::Export => {
-            let client = session.client()?;
-            each(&client, |record| {
-                let mut line = serde_json::to_vec(&record).map_err(|error| {
-                    Failure::error(format!("a record cannot be written: {error}"))
-                })?;
-                line.push(b'\n');
-                session.out.print(&line)
-            })
-            .await?;
-        }
-        AuditCommand::Verify(args) => {
-            let mut chain = Chain::default();
-            match args.file {
-                Some(file) => read(&file, &mut chain)?,
-                None => each(&session.client()?, |record| chain.add(record)).await?,
-            }
-            session.ui.note(&match chain.last {
-                Some(last) => format!("{} records up to {} are intact", chain.count, last.number),
-                None => "there are no records".to_owned(),
-            });
-        }
+        AuditCommand::Export => export(session).await?,
+        AuditCommand::Verify(args) => verify(session, args).await?,
+        AuditCommand::Key => session.out.print(node_key(session).await?.as_bytes())?,
+        AuditCommand::Retention(args) => retention(session, args).await?,
     }
     Ok(Exit::Ok)
 }
 
-/// Calls `take` with every record of the node, the oldest first.
-async fn each(
+async fn export(session: &Session) -> Result<(), Failure> {
+    let (client, mut is_started) = (session.client()?, false);
+    let print = |line: Line| session.out.print(&line.encode()?);
+    let signed = each_signed(&client, |line| {
+        is_started = true;
+        print(line)
+    });
+    match signed.await {
+        Err(failure) if failure.exit == Exit::NotFound && !is_started => {
+            session.ui.warn("this export is unsigned and cannot be verified: upgrade the node");
+            each_unsigned(&client, print).await
+        }
+        result => result,
+    }
+}
+
+async fn verify(session: &Session, args: VerifyArgs) -> Result<(), Failure> {
+    // Never from the export: a forger would supply both.
+    let (pem, source) = match &args.key {
+        Some(file) => (input::document(file)?, file.display().to_string()),
+        None => {
+            let hint =
+                "pass the public key with --key, or log in to an upgraded node of the cluster";
+            let key = node_key(session).await.map_err(|failure| failure.hint(hint))?;
+            (key.into_bytes(), "the node".to_owned())
+        }
+    };
+    let keys = PublicKey::all_from_pem(&pem)
+        .map_err(|error| Failure::error(format!("public key from {source}: {error}")))?;
+    let mut verifier = Verifier::new(keys);
+    match &args.file {
+        Some(file) => read(file, &mut verifier)?,
+        None => each_signed(&session.client()?, |line| verifier.add(line)).await?,
+    }
+    session.ui.note(&match verifier.finish()? {
+        (0, _) if args.file.is_some() => return Err(verify::empty()),
+        (0, _) => "there are no records".to_owned(),
+        (count, end) => format!(
+            "{count} records up to {} are intact; cluster {} signed them at {} with key {} from {source}",
+            end.last, end.cluster, end.at, end.key_id
+        ),
+    });
+    Ok(())
+}
+
+async fn node_key(session: &Session) -> Result<String, Failure> {
+    let key: AuditKey = session.client()?.get(&KEY, Query::new()).await?;
+    Ok(key.public_key)
+}
+
+async fn retention(session: &Session, args: RetentionArgs) -> Result<(), Failure> {
+    let RetentionArgs {
+        audit_records,
+        access_changes,
+        events,
+        admission_decisions,
+        breakglass_decisions,
+        output,
+    } = args;
+    let update = RetentionUpdate {
+        audit_records,
+        access_changes,
+        events,
+        admission_decisions,
+        breakglass_decisions,
+    };
+    let client = session.client()?;
+    let kept: Retention = match update == RetentionUpdate::default() {
+        true => client.get(&RETENTION, Query::new()).await?,
+        false => client.send_json(Method::PUT, &RETENTION, Query::new(), &update).await?,
+    };
+    let facts = [
+        ("Audit records", kept.audit_records),
+        ("Access changes", kept.access_changes),
+        ("Events", kept.events),
+        ("Admission decisions", kept.admission_decisions),
+        ("Breakglass decisions", kept.breakglass_decisions),
+    ];
+    let facts = facts.map(|(name, count)| (name, count.to_string().into()));
+    output.object(session.out, "Retention", &kept, facts.into())
+}
+
+/// Calls `take` with every record of the node, oldest first, and with the checkpoint of each page.
+async fn each_signed(
     client: &Client,
-    mut take: impl FnMut(AuditRecord) -> Result<(), Failure>,
+    mut take: impl FnMut(Line) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let mut after = 0;
+    loop {
+        let mut query = Query::new();
+        put(&mut query, "after", Some(after));
+        let AuditExportPage { records, checkpoint } = client.get(&EXPORT, query).await?;
+        let (last, is_end) = (checkpoint.last, checkpoint.is_end);
+        records.into_iter().map(Line::Record).try_for_each(&mut take)?;
+        take(Line::Checkpoint { checkpoint })?;
+        if is_end {
+            return Ok(());
+        }
+        if last <= after {
+            return Err(Failure::error(format!("the node returned no records after {after}")));
+        }
+        after = last;
+    }
+}
+
+/// Calls `take` with every record of a node that is too old to sign checkpoints.
+async fn each_unsigned(
+    client: &Client,
+    mut take: impl FnMut(Line) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let mut after = 0;
     loop {
@@ -97,49 +223,23 @@ async fn each(
         let page: AuditPage = client.get(&AUDIT, query).await?;
         let Some(last) = page.records.last() else { return Ok(()) };
         after = last.number;
-        for record in page.records {
-            take(record)?;
-        }
+        page.records.into_iter().map(Line::Record).try_for_each(&mut take)?;
     }
 }
 
-fn read(file: &Path, chain: &mut Chain) -> Result<(), Failure> {
+fn read(file: &Path, verifier: &mut Verifier) -> Result<(), Failure> {
     let bytes = input::document(file)?;
     for (index, line) in bytes.split(|byte| *byte == b'\n').enumerate() {
-        if line.is_empty() {
+        if line.trim_ascii().is_empty() {
             continue;
         }
-        let record = serde_json::from_slice(line).map_err(|error| {
-            Failure::error(format!("{}, line {}: {error}", file.display(), index + 1))
+        let line = serde_json::from_slice(line).map_err(|_| {
+            let place = format!("{}, line {}", file.display(), index + 1);
+            verify::broken(format!("{place} is neither an audit record nor a checkpoint"))
         })?;
-        chain.add(record)?;
+        verifier.add(line)?;
     }
     Ok(())
-}
-
-/// Records that were found intact.
-#[derive(Default)]
-struct Chain {
-    count: usize,
-    last: Option<AuditRecord>,
-}
-
-impl Chain {
-    fn add(&mut self, record: AuditRecord) -> Result<(), Failure> {
-        let broken = |what: &str| {
-            Err(Failure::error(format!("record {} {what}", record.number)).code("audit_broken"))
-        };
-        if !record.is_intact() {
-            return broken("was changed: its hash is not that of its fields");
-        }
-        // The first may be any: older ones are removed in time.
-        if self.last.as_ref().is_some_and(|last| !record.follows(last)) {
-            return broken("does not follow the one before: records are missing or were exchanged");
-        }
-        self.count += 1;
-        self.last = Some(record);
-        Ok(())
-    }
 }
 
 fn columns() -> [Column<AuditRecord>; 9] {
@@ -154,60 +254,4 @@ fn columns() -> [Column<AuditRecord>; 9] {
         wide("REQUEST", |row| row.request_id.as_str().into()),
         wide("PATH", |row| row.path.as_str().into()),
     ]
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use kedge_api::kedge::audit::AuditRecord;
-
-    fn record(number: u64, previous: &str) -> AuditRecord {
-        let text = |text: &str| text.to_owned();
-        let mut record = AuditRecord {
-            number,
-            at: text("2026-01-01T00:00:00Z"),
-            user: text("ann"),
-            account: text("acme"),
-            address: text("192.0.2.1"),
-            request_id: text("r"),
-            operation: text("create_user"),
-            path: text("/v2/accounts/acme/users"),
-            subject: text("bob"),
-            outcome: text("done"),
-            previous: text(previous),
-            hash: String::new(),
-        };
-        let number = number.to_string();
-        let fields = [
-            previous,
-            &number,
-            &record.at,
-            "ann",
-            "acme",
-            "192.0.2.1",
-            "r",
-            "create_user",
-            "/v2/accounts/acme/users",
-            "bob",
-            "done",
-        ];
-        let text: String = fields.iter().map(|it| format!("{}:{it},", it.len())).collect();
-        record.hash = kedge_artifact::digest::Digest::of(text.as_bytes()).to_string();
-        record
-    }
-
-    #[test]
-    fn a_changed_or_missing_record_is_found() {
-        let first = record(7, "any");
-        let second = record(8, &first.hash);
-        let third = record(9, &second.hash);
-        let check = |records: &[&AuditRecord]| {
-            let mut chain = Chain::default();
-            records.iter().try_for_each(|record| chain.add((*record).clone()))
-        };
-        assert!(check(&[&first, &second, &third]).is_ok());
-        assert!(check(&[&first, &third]).unwrap_err().message.contains("record 9 does not follow"));
-        let forged = AuditRecord { user: "eve".into(), ..second.clone() };
-        assert!(check(&[&first, &forged]).unwrap_err().message.contains("record 8 was changed"));
-    }
 }

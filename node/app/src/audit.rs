@@ -1,20 +1,33 @@
 //! The audit log: every change with the request behind it, and every refused request.
 
+mod export;
+
+pub use export::SignedPage;
+
 use crate::App;
 use crate::error::AppError;
 use crate::identity::Identity;
-use crate::limits::{AUDIT_PAGE_DEFAULT, AUDIT_PAGE_MAX, REFUSALS_AN_HOUR_MAX, REFUSALS_MERGED_MS};
+use crate::limits::{
+    AUDIT_PAGE_DEFAULT, AUDIT_PAGE_MAX, AUDIT_WAITING_MAX, AUDIT_WRITE_WAIT, REFUSALS_AN_HOUR_MAX,
+    REFUSALS_MERGED_MS,
+};
+use crate::logins::KEY_USER;
 use kedge_artifact::time::Timestamp;
-use kedge_model::audit::{self, Attempt, AuditRecord, Audited, Origin};
-use kedge_model::command::Command;
-use kedge_model::command::entities::Change;
-use kedge_model::limits::ATTEMPTS_MAX;
+use kedge_model::audit::{
+    self, Attempt, AuditRecord, Audited, Origin, RETENTION_SINCE, Retention, RetentionUpdate,
+};
+use kedge_model::command::entities::{Answer, Change};
+use kedge_model::command::{Command, Response};
+use kedge_model::limits::{ATTEMPTS_MAX, AUDIT_TEXT_BYTES_MAX};
 use kedge_model::permission::Permission;
 use kedge_model::tokens::{AccountName, Caller};
 use kedge_state::{audit as state, query};
 use parking_lot::Mutex;
 use std::collections::{HashSet, VecDeque};
 use std::future::Future;
+
+/// Recorded for a login name that no user has: it may be a password in the wrong field.
+const UNKNOWN_USER: &str = "(unknown user)";
 
 tokio::task_local! {
     static ORIGIN: Origin;
@@ -34,22 +47,55 @@ struct Hour {
     began: Timestamp,
     /// Who was refused what, from where.
     known: HashSet<String>,
-    waiting: VecDeque<Attempt>,
+    /// Whether refusals beyond the hourly limit were dropped.
+    has_overflowed: bool,
+    /// Records that are not written yet, each with its subject.
+    waiting: VecDeque<(Attempt, String)>,
 }
 
 impl Hour {
-    /// Takes note of an attempt, if it is none like those before and there are not too many.
+    /// Queues a refusal, unless an equal one was queued in this hour or the hourly limit is reached.
     fn note(&mut self, attempt: Attempt) {
         if attempt.at.0.abs_diff(self.began.0) > REFUSALS_MERGED_MS {
-            (self.began, self.known) = (attempt.at, HashSet::new());
+            (self.began, self.known, self.has_overflowed) = (attempt.at, HashSet::new(), false);
         }
-        let Attempt { user, outcome, origin, .. } = &attempt;
-        // A stranger's attempts are all the same, whatever they ask for.
-        let operation = if user.is_empty() { "" } else { origin.operation.as_str() };
+        let Attempt { user, account, outcome, origin, at } = &attempt;
+        // Failed logins are equal whatever they request.
+        let operation = if account.0.is_empty() { "" } else { origin.operation.as_str() };
         let like = format!("{user}\0{}\0{operation}\0{outcome}", origin.address);
-        if self.known.len() < REFUSALS_AN_HOUR_MAX && self.known.insert(like) {
-            self.waiting.push_back(attempt);
+        if self.known.contains(&like) {
+            return;
         }
+        if self.known.len() < REFUSALS_AN_HOUR_MAX {
+            self.known.insert(like);
+            self.queue(attempt, "");
+        } else if !std::mem::replace(&mut self.has_overflowed, true) {
+            let notice = Attempt {
+                at: *at,
+                user: String::new(),
+                account: AccountName(String::new()),
+                origin: Origin { operation: "drop_refusals".to_owned(), ..Origin::default() },
+                outcome: "dropped".to_owned(),
+            };
+            let subject = format!(
+                "over {REFUSALS_AN_HOUR_MAX} different refusals in an hour; the rest of the hour is \
+                 not recorded"
+            );
+            self.queue(notice, &subject);
+        }
+    }
+
+    fn queue(&mut self, mut attempt: Attempt, subject: &str) {
+        if self.waiting.len() >= AUDIT_WAITING_MAX {
+            let Attempt { user, origin, .. } = attempt;
+            let operation = origin.operation;
+            tracing::error!(user, operation, "audit record dropped (AUDIT_WAITING_MAX)");
+            return;
+        }
+        // The state keeps no more, and a command that is too large would block the queue.
+        let short = |text: &str| text[..text.floor_char_boundary(AUDIT_TEXT_BYTES_MAX)].to_owned();
+        attempt.origin.path = short(&attempt.origin.path);
+        self.waiting.push_back((attempt, short(subject)));
     }
 }
 
@@ -71,30 +117,84 @@ impl App {
         self.inner.attempts.0.lock().note(attempt);
     }
 
+    /// Like [`App::note_refusal`], for a failed login with this user name.
+    pub fn note_failed_login(&self, name: &str, origin: Origin, code: &str) {
+        let is_known = name == KEY_USER || self.login(name).is_ok_and(|login| login.is_some());
+        let user = if is_known { name } else { UNKNOWN_USER };
+        self.note_refusal(Some((user.to_owned(), AccountName(String::new()))), origin, code);
+    }
+
+    /// Records a request that changes no replicated state, such as a backup. Without a quorum the
+    /// request goes on, and its record is written when the cluster accepts writes again.
+    pub(crate) async fn record_action(&self, identity: &Identity, subject: &str) {
+        let Ok(origin) = ORIGIN.try_with(Origin::clone) else { return };
+        let (user, account) = (identity.user.clone(), identity.account.clone());
+        let action = Attempt { at: self.now(), user, account, origin, outcome: "done".to_owned() };
+        self.inner.attempts.0.lock().queue(action, subject);
+        // A task of its own, so that the timeout cannot cancel a write and lose its records.
+        let app = self.clone();
+        let write = tokio::spawn(async move { app.tell_refusals().await });
+        if tokio::time::timeout(AUDIT_WRITE_WAIT, write).await.is_err() {
+            tracing::warn!(user = identity.user, subject, "audit record is delayed");
+        }
+    }
+
+    /// Writes a batch of the queued records.
     pub(crate) async fn tell_refusals(&self) {
-        let attempts: Vec<Attempt> = {
+        let Ok(level) = self.handle().read(query::cluster::level) else { return };
+        let batch: Vec<(Attempt, String)> = {
             let mut hour = self.inner.attempts.0.lock();
             let count = hour.waiting.len().min(ATTEMPTS_MAX);
             hour.waiting.drain(..count).collect()
         };
-        let knows = self.handle().read(query::cluster::level);
-        if attempts.is_empty() || knows.is_ok_and(|level| level < audit::LEVEL) {
+        if batch.is_empty() || level < audit::LEVEL {
             return;
         }
-        let kept = attempts.clone();
-        let change = Change::Audit(audit::Change::Refused(attempts));
-        let command = Command::Entity(Box::new(change));
+        let change = match level >= RETENTION_SINCE {
+            true => audit::Change::Record(batch.clone()),
+            false => audit::Change::Refused(batch.iter().map(|(it, _)| it.clone()).collect()),
+        };
+        let command = Command::Entity(Box::new(Change::Audit(change)));
         if let Err(error) = self.handle().propose(Caller::Node(self.system().node()), command).await
         {
-            tracing::debug!(%error, "refused requests not written down yet");
+            tracing::debug!(%error, "failed to write audit records, retrying");
             let mut hour = self.inner.attempts.0.lock();
-            for attempt in kept.into_iter().rev() {
-                hour.waiting.push_front(attempt);
+            for record in batch.into_iter().rev() {
+                hour.waiting.push_front(record);
             }
         }
     }
 
-    /// Records of the audit log, the oldest first: those after a number, or the newest.
+    /// The retention settings of the audit log and of events.
+    ///
+    /// # Errors
+    /// 403 without the permission.
+    pub fn retention(&self, identity: &Identity) -> Result<Retention, AppError> {
+        self.allow_system(identity, Permission::GetSystemConfig)?;
+        Ok(self.handle().read(state::retention)?)
+    }
+
+    /// Changes retention settings and returns all of them.
+    ///
+    /// # Errors
+    /// 400 for a value out of range, 403, 409 before cluster version 10.
+    pub async fn set_retention(
+        &self,
+        identity: &Identity,
+        update: RetentionUpdate,
+    ) -> Result<Retention, AppError> {
+        self.allow_system(identity, Permission::UpdateSystemConfig)?;
+        let command = Command::Entity(Box::new(Change::Audit(audit::Change::SetRetention(update))));
+        if let Response::Entity(answer) = self.propose(identity.caller(), command).await?
+            && let Answer::Audit(audit::Answer::Retention(retention)) = *answer
+        {
+            return Ok(retention);
+        }
+        Err(AppError::unexpected("the retention settings"))
+    }
+
+    /// Records of the audit log, the oldest first: those after a number, or the newest. The result
+    /// has no gaps, so it leaves out the older access changes that [`App::export_audit`] includes.
     ///
     /// # Errors
     /// 403 without the permission.
@@ -109,7 +209,9 @@ impl App {
         let limit = limit.clamp(1, AUDIT_PAGE_MAX);
         self.read_blocking(move |handle| {
             handle.read(|view| match after {
-                Some(number) => state::after(view, number, limit),
+                Some(number) => {
+                    state::after(view, number.max(state::dropped_through(view)?), limit)
+                }
                 None => state::latest(view, limit),
             })
         })
@@ -127,7 +229,7 @@ mod tests {
         let attempt = |minute: i64, user: &str, address: usize, operation: &str| Attempt {
             at: Timestamp(minute * 60_000),
             user: user.to_owned(),
-            account: "acme".into(),
+            account: if user.is_empty() { "" } else { "acme" }.into(),
             origin: Origin {
                 address: address.to_string(),
                 operation: operation.to_owned(),
@@ -143,8 +245,9 @@ mod tests {
         for address in 0..2 * REFUSALS_AN_HOUR_MAX {
             hour.note(attempt(2, "", address, "get_user"));
         }
-        assert_eq!(hour.waiting.len(), REFUSALS_AN_HOUR_MAX);
-        hour.note(attempt(90, "", 1, "get_user"));
         assert_eq!(hour.waiting.len(), REFUSALS_AN_HOUR_MAX + 1);
+        assert_eq!(hour.waiting.back().unwrap().0.origin.operation, "drop_refusals");
+        hour.note(attempt(90, "", 1, "get_user"));
+        assert_eq!(hour.waiting.len(), REFUSALS_AN_HOUR_MAX + 2);
     }
 }

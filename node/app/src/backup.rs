@@ -91,7 +91,8 @@ impl App {
     pub async fn run_scheduled_backup(&self, identity: &Identity) -> Result<Standing, AppError> {
         self.allow_system(identity, Permission::ManageCluster)?;
         tracing::info!(user = identity.user, "scheduled backup asked for");
-        self.system().backups().make().await?;
+        let name = self.system().backups().make().await?;
+        self.record_action(identity, &name).await;
         self.scheduled_backups(identity).await
     }
 
@@ -102,6 +103,7 @@ impl App {
     pub async fn test_scheduled_backup(&self, identity: &Identity) -> Result<Standing, AppError> {
         self.allow_system(identity, Permission::ManageCluster)?;
         self.system().backups().restore_newest().await?;
+        self.record_action(identity, "test restore of the newest backup").await;
         self.scheduled_backups(identity).await
     }
 
@@ -121,6 +123,7 @@ impl App {
         let what = Backup { passphrase, base: base_of(order.base)? };
         let place = self.system().backups().begin()?;
         tracing::info!(user = identity.user, base = what.base.is_some(), "backup asked for");
+        let kind = if what.base.is_some() { "incremental" } else { "full" };
         let (writer, mut pieces) = pieces(PIECES_WAITING);
         let handle = self.handle().clone();
         let task = tokio::spawn(async move { write_backup(&handle, what, writer).await });
@@ -133,6 +136,8 @@ impl App {
             let text = "this node cannot make a backup; its log says why";
             return Err(AppError::refused(500, "backup_failed", text));
         };
+        // Before the first byte leaves: an aborted download has disclosed data too.
+        self.record_action(identity, &format!("download of a backup ({kind})")).await;
         Ok(BackupStream { first: Some(first), pieces, task: Some(task), _place: place })
     }
 }

@@ -3,9 +3,13 @@
 //! Each check looks at one thing and says one sentence and one way out. The checks are functions of `Facts`,
 //! which are read once.
 
+mod early;
+
 use crate::App;
 use crate::error::AppError;
 use crate::identity::Identity;
+use crate::support::Answered;
+use crate::warnings::Warnings;
 use kedge_actors::backups::Standing;
 use kedge_actors::feeds::driver::FeedDriver;
 use kedge_actors::runtime::periodic::TaskStatus;
@@ -15,6 +19,7 @@ use kedge_model::feed::DriverReport;
 use kedge_model::job::JobState;
 use kedge_model::permission::Permission;
 use kedge_state::query;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Feeds that are named with their failures; `kedgectl feed list` has them all.
@@ -88,12 +93,15 @@ struct Facts {
     parked_count: u64,
     tasks: Vec<TaskStatus>,
     backups: Result<Standing, String>,
+    warnings: Arc<Warnings>,
+    /// Expiry of the REST API certificate of each reachable node, in milliseconds since 1970.
+    api_certificates: Vec<Answered<Option<i64>>>,
 }
 
 type Check = (&'static str, fn(&Facts, &mut dyn FnMut(Level, String, &str)));
 
 /// Every check, in the order in which they are told when they are equally bad.
-const CHECKS: [Check; 9] = [
+const CHECKS: [Check; 13] = [
     ("quorum", quorum),
     ("nodes", nodes),
     ("disk", disk),
@@ -103,6 +111,10 @@ const CHECKS: [Check; 9] = [
     ("jobs", jobs),
     ("backups", backups),
     ("tasks", tasks),
+    ("clock", early::clock),
+    ("certificates", early::certificates),
+    ("keys", early::keys),
+    ("notifications", early::notifications),
 ];
 
 fn run(facts: &Facts) -> Vec<Finding> {
@@ -306,6 +318,8 @@ impl App {
             parked_count: parked.map(|(_, _, count)| count).sum(),
             tasks: self.system().tasks().status(),
             backups,
+            warnings: self.warnings(false).await?,
+            api_certificates: self.api_certificates().await,
         };
         Ok(run(&facts))
     }
@@ -351,10 +365,12 @@ mod tests {
             parked_count: 0,
             tasks: Vec::new(),
             backups: Ok(backups),
+            warnings: Arc::default(),
+            api_certificates: Vec::new(),
         }
     }
 
-    fn worst(change: impl FnOnce(&mut Facts)) -> Finding {
+    pub(super) fn worst(change: impl FnOnce(&mut Facts)) -> Finding {
         let mut facts = healthy();
         change(&mut facts);
         run(&facts).remove(0)

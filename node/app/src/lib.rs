@@ -84,6 +84,7 @@ pub mod usage;
 pub mod users;
 pub mod vex;
 pub mod vulnerabilities;
+pub mod warnings;
 
 mod text;
 
@@ -142,6 +143,7 @@ struct Inner {
     documents: Arc<Semaphore>,
     lists: Arc<Semaphore>,
     journal: Journal,
+    warnings: warnings::Cache,
     metrics: OnceLock<support::MetricsText>,
 }
 
@@ -175,6 +177,7 @@ impl App {
             documents: Arc::new(Semaphore::new(1)),
             lists: Arc::new(Semaphore::new(LISTS_READ_MAX)),
             journal: Journal::default(),
+            warnings: warnings::Cache::default(),
             metrics: OnceLock::new(),
         };
         let app = Self { inner: Arc::new(inner) };

@@ -64,6 +64,16 @@ pub const SESSION_USE_TOLD: Duration = Duration::from_secs(300);
 pub const REFUSALS_MERGED_MS: u64 = 3_600_000;
 /// Refused requests that a node writes to the audit log in that time: three nodes fill it in two weeks.
 pub const REFUSALS_AN_HOUR_MAX: usize = 100;
+/// Audit records that a node buffers while the cluster accepts no writes: days of refusals.
+pub const AUDIT_WAITING_MAX: usize = 10_000;
+/// How long a backup or a log level change waits for its audit record. Both must work without a quorum.
+pub const AUDIT_WRITE_WAIT: Duration = Duration::from_secs(2);
+/// Keys and certificates are reported this many days before they expire.
+pub const EXPIRY_WARNING_DAYS: i64 = 30;
+/// A dead-lettered notification is reported for this many days, unless it is sent again.
+pub const DEAD_LETTER_WARNING_DAYS: i64 = 7;
+/// Metrics reuse the early warnings for this long: collecting them reads every key and message.
+pub const WARNINGS_REUSED: Duration = Duration::from_secs(60);
 /// Records of the audit log on a page when the request does not say.
 pub const AUDIT_PAGE_DEFAULT: usize = 100;
 /// Records of the audit log on a page.

@@ -8,6 +8,7 @@ use crate::error::AppError;
 use crate::identity::Identity;
 use crate::support::{Answered, Question};
 use kedge_model::permission::Permission;
+use kedge_model::tokens::NodeId;
 use serde::{Deserialize, Serialize};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -58,6 +59,18 @@ pub struct LogChange {
     pub filter: Option<String>,
     /// After so many minutes the one of the settings is back; 0 for the next start.
     pub minutes: u32,
+}
+
+impl LogChange {
+    /// The subject of the audit record.
+    fn describe(&self, node: Option<NodeId>) -> String {
+        let nodes = node.map_or("all nodes".to_owned(), |node| node.to_string());
+        match (&self.filter, self.minutes) {
+            (None, _) => format!("{nodes}: log filter reset"),
+            (Some(filter), 0) => format!("{nodes}: log filter {filter}"),
+            (Some(filter), minutes) => format!("{nodes}, {minutes} min: log filter {filter}"),
+        }
+    }
 }
 
 /// The filter in force here.
@@ -145,6 +158,7 @@ impl App {
             return Err(AppError::invalid(text));
         }
         let node = node.map(|name| self.existing_node(name)).transpose()?.map(|node| node.id);
+        let subject = wanted.describe(node);
         let answers = self.ask(&Question::SetLogFilter(wanted), node).await;
         // A filter that is wrong is wrong everywhere.
         match answers.iter().all(|answer| answer.result.is_err()) {
@@ -152,7 +166,10 @@ impl App {
                 let first = answers.into_iter().find_map(|answer| answer.result.err());
                 Err(AppError::invalid(first.unwrap_or_else(|| "no node answered".to_owned())))
             }
-            false => Ok(answers),
+            false => {
+                self.record_action(identity, &subject).await;
+                Ok(answers)
+            }
         }
     }
 }

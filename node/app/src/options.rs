@@ -2,6 +2,7 @@
 
 use crate::error::AppError;
 use crate::harbor::Severities;
+use crate::warnings::ServedCertificate;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::image::Platform;
 use serde::{Deserialize, Serialize};
@@ -26,6 +27,9 @@ pub struct Options {
     /// All settings of the node as text, for support bundles.
     #[serde(skip)]
     pub settings: String,
+    /// When the certificate that the REST API serves expires; the listener keeps it current.
+    #[serde(skip)]
+    pub api_certificate: ServedCertificate,
 }
 
 /// How scans of Harbor are dealt with.
@@ -83,6 +87,7 @@ impl Default for Options {
             harbor: HarborOptions::default(),
             notice: String::new(),
             settings: String::new(),
+            api_certificate: ServedCertificate::default(),
         }
     }
 }

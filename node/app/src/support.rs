@@ -33,6 +33,8 @@ pub(crate) enum Question {
     SetLogFilter(LogChange),
     /// Everything for a support bundle.
     Report,
+    /// When does the certificate of its REST API expire?
+    ApiCertificate,
 }
 
 /// What one node answered, or why it did not.
@@ -86,6 +88,7 @@ impl App {
         match question {
             Question::LogFilter => encoded(&logging::current()),
             Question::SetLogFilter(change) => encoded(&logging::change(change)?),
+            Question::ApiCertificate => encoded(&self.options().api_certificate.expires_ms()),
             Question::Report => encoded(&self.own_files().await),
         }
     }

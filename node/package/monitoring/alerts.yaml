@@ -109,3 +109,34 @@ groups:
         annotations:
           summary: "A part of {{ $labels.instance }} fails again and again."
           description: Its log names {{ $labels.actor }}. kedgectl system support-bundle collects what helps.
+      - alert: KedgeNotificationsDead
+        expr: max by (namespace, job) (kedge_notifications_dead) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Notifications were dead-lettered in the last 7 days.
+          description: kedgectl doctor names the accounts. Fix the endpoint and send the messages again.
+      - alert: KedgeApiKeysExpiring
+        expr: max by (namespace, job) (kedge_api_keys_expiring) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: API keys expire within 30 days.
+          description: kedgectl doctor names the keys. Replace them, then revoke the old ones.
+      # Peer certificates are valid for less than 30 days and are renewed at half of that.
+      - alert: KedgeCertificateExpiring
+        expr: >-
+          min by (namespace, job, kind) (kedge_certificate_expiry_timestamp_seconds{kind!="peer"}) - time() < 30 * 86400
+          or min by (namespace, job, kind) (kedge_certificate_expiry_timestamp_seconds{kind="peer"}) - time() < 5 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "A certificate of the kind {{ $labels.kind }} expires soon or has expired."
+          description: kedgectl doctor names the certificate and how to replace it.
+      - alert: KedgeClockJumped
+        expr: max by (namespace, job) (kedge_clock_ahead_seconds) > 86400
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: The clock jumped ahead by more than a day, or the cluster was stopped for that long.
+          description: If the leader's clock is wrong, correct it within a day. See docs/operate/clock.md.

@@ -1,6 +1,8 @@
 //! What watches a node is about things that it tells, and what it says of itself has a way out.
 
-use kedge_testkit::node::TestNode;
+use kedge_app::logging::{LogControl, set_control};
+use kedge_testkit::node::{PASSWORD, TestNode};
+use serde_json::json;
 use std::collections::BTreeSet;
 
 /// The metrics that a file of rules or panels names, as a node declares them.
@@ -71,4 +73,70 @@ async fn a_new_node_is_told_what_it_lacks() {
     for finding in findings.iter().filter(|finding| finding["level"] != "ok") {
         assert!(!finding["advice"].as_str().unwrap().is_empty(), "{finding}");
     }
+}
+
+#[tokio::test]
+async fn an_expired_tls_certificate_is_reported() {
+    let dir = tempfile::tempdir().unwrap();
+    let key = rcgen::KeyPair::generate().unwrap();
+    let mut params = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
+    params.not_after = rcgen::date_time_ymd(2020, 1, 1);
+    std::fs::write(dir.path().join("tls.crt"), params.self_signed(&key).unwrap().pem()).unwrap();
+    std::fs::write(dir.path().join("tls.key"), key.serialize_pem()).unwrap();
+    let node = TestNode::start_with(|config| {
+        config.tls.certificate_file = dir.path().join("tls.crt");
+        config.tls.key_file = dir.path().join("tls.key");
+    })
+    .await;
+    let client = reqwest::Client::builder().tls_danger_accept_invalid_certs(true).build().unwrap();
+    let get = async |path: &str| {
+        let url = format!("https://{}{path}", node.node().address());
+        let response = client.get(url).basic_auth("admin", Some(PASSWORD)).send().await.unwrap();
+        response.text().await.unwrap()
+    };
+    let doctor = get("/kedge/v1/system/doctor").await;
+    assert!(doctor.contains("expired at 2020-01-01T00:00:00Z"), "{doctor}");
+    let metrics = get("/metrics").await;
+    let series = "kedge_certificate_expiry_timestamp_seconds";
+    for line in ["{kind=\"api\"} 1577836800", "{kind=\"cluster_ca\"}", "{kind=\"peer\"}"] {
+        assert!(metrics.contains(&format!("{series}{line}")), "{line}: {metrics}");
+    }
+}
+
+#[tokio::test]
+async fn a_backup_download_is_audited() {
+    let node = TestNode::start().await;
+    let order = json!({"passphrase": "a long example passphrase"});
+    assert!(node.admin.post("/kedge/v1/backup", &order).await.status.is_success());
+    let log = node.admin.until("/kedge/v1/audit", |log| log["records"][0].is_object()).await;
+    let record = &log["records"][0];
+    assert_eq!([&record["user"], &record["operation"]], ["admin", "create_backup"]);
+    assert!(!log.to_string().contains("passphrase"), "{log}");
+}
+
+/// Accepts every filter; tests share a process, whose log must stay as it is.
+struct AnyFilter;
+
+impl LogControl for AnyFilter {
+    fn filter(&self) -> String {
+        String::new()
+    }
+
+    fn set(&self, _: Option<&str>) -> Result<(), String> {
+        Ok(())
+    }
+
+    fn newest(&self) -> String {
+        String::new()
+    }
+}
+
+#[tokio::test]
+async fn a_log_level_change_is_audited() {
+    set_control(Box::new(AnyFilter));
+    let node = TestNode::start().await;
+    let changed = node.admin.put("/kedge/v1/system/logging", &json!({"filter": "error"})).await;
+    assert!(changed.status.is_success(), "{}", changed.text);
+    let log = node.admin.until("/kedge/v1/audit", |log| log["records"][0].is_object()).await;
+    assert_eq!(log["records"][0]["subject"], "all nodes: log filter error");
 }

@@ -83,8 +83,14 @@ async fn an_event_reaches_a_webhook_and_what_it_refused_is_sent_again() {
     let dead = "/kedge/v1/notifications/messages?state=dead";
     let dead = node.admin.until(dead, |list| !list["messages"][0].is_null()).await;
     assert_eq!(dead["messages"][0]["id"], first["webhook-id"].as_str());
+    let doctor = node.admin.get("/kedge/v1/system/doctor").await.text;
+    assert!(doctor.contains("dead-lettered in the last 7 days: 1 in admin"), "{doctor}");
+    let metrics = node.admin.get("/metrics").await.text;
+    assert!(metrics.contains("\nkedge_notifications_dead 1\n"), "{metrics}");
     let again = json!({"endpoint": id});
     node.admin.post("/kedge/v1/notifications/messages/send", &again).await;
+    let doctor = node.admin.get("/kedge/v1/system/doctor").await.text;
+    assert!(!doctor.contains("dead-lettered"), "{doctor}");
     let (second, _) = received.recv().await.unwrap();
     assert_eq!(second["webhook-id"], first["webhook-id"], "a repeat has the key of the first");
     let page = node.admin.get("/console/notifications").await.text;

@@ -3,6 +3,10 @@
 
 use crate::command::entities::Rules;
 use crate::command::{Command, Needs};
+use crate::limits::{
+    AUDIT_ACCESS_KEPT, AUDIT_KEPT_MAX, BREAKGLASS_KEPT, DECISIONS_KEPT, EVENTS_KEPT_MAX,
+};
+use crate::permission::Permission;
 use crate::tokens::AccountName;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
@@ -11,6 +15,9 @@ use std::fmt::Write as _;
 
 /// The cluster version that knows the audit log.
 pub const LEVEL: u32 = 7;
+
+/// The cluster version that knows [`Retention`], actions with a subject, and details of group changes.
+pub const RETENTION_SINCE: u32 = 10;
 
 /// The request behind a change.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,7 +44,7 @@ pub struct Audited {
 /// A record of the log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditRecord {
-    /// Its number; there are no gaps.
+    /// Its number; a gap means that retention has dropped records.
     pub number: u64,
     /// When.
     pub at: Timestamp,
@@ -101,11 +108,90 @@ pub struct Attempt {
     pub outcome: String,
 }
 
-/// What nodes add to the log besides changes.
+/// How many audit records and events are kept. The numbers add up: an access change that leaves the
+/// newest `audit_records` counts against `access_changes` from then on, and likewise for events.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Retention {
+    /// The newest audit records of any kind.
+    pub audit_records: u64,
+    /// Older audit records of changes to accounts, users, roles, keys and the cluster.
+    pub access_changes: u64,
+    /// The newest events of each account.
+    pub events: u64,
+    /// Older admission decisions of each account.
+    pub admission_decisions: u64,
+    /// Still older decisions of each account in which a breakglass rule applied.
+    pub breakglass_decisions: u64,
+}
+
+impl Default for Retention {
+    fn default() -> Self {
+        Self {
+            audit_records: AUDIT_KEPT_MAX,
+            access_changes: AUDIT_ACCESS_KEPT,
+            events: EVENTS_KEPT_MAX as u64,
+            admission_decisions: DECISIONS_KEPT,
+            breakglass_decisions: BREAKGLASS_KEPT,
+        }
+    }
+}
+
+/// New values for [`Retention`]; `None` keeps the current one.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RetentionUpdate {
+    /// See [`Retention::audit_records`].
+    pub audit_records: Option<u64>,
+    /// See [`Retention::access_changes`].
+    pub access_changes: Option<u64>,
+    /// See [`Retention::events`].
+    pub events: Option<u64>,
+    /// See [`Retention::admission_decisions`].
+    pub admission_decisions: Option<u64>,
+    /// See [`Retention::breakglass_decisions`].
+    pub breakglass_decisions: Option<u64>,
+}
+
+/// A node's statement about a range of the log: at time `at`, the records with numbers above `after`
+/// and up to `last` were exactly those that `digest` covers.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Checkpoint {
+    /// Cluster ID.
+    pub cluster: String,
+    /// Time of signing, RFC 3339.
+    pub at: String,
+    /// The range starts after this record number.
+    pub after: u64,
+    /// Number of the last record in the range; `after` if the range is empty.
+    pub last: u64,
+    /// [`hash`] of the hashes of the records in the range.
+    pub digest: String,
+    /// Retention has dropped records up to this number; later records have no gaps.
+    pub dropped_through: u64,
+    /// True if the log had no record after `last`.
+    pub is_end: bool,
+}
+
+impl Checkpoint {
+    /// The text that is signed.
+    #[must_use]
+    pub fn signed_text(&self) -> String {
+        let Self { cluster, at, after, last, digest, dropped_through, is_end } = self;
+        format!(
+            "kedge audit checkpoint 1\n{cluster}\n{at}\n{after}\n{last}\n{digest}\n\
+             {dropped_through}\n{is_end}\n"
+        )
+    }
+}
+
+/// Commands of the audit log itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {
     /// Refused requests; at most `ATTEMPTS_MAX`.
     Refused(Vec<Attempt>),
+    /// Requests that change no replicated state, each with its subject; at most `ATTEMPTS_MAX`.
+    Record(Vec<(Attempt, String)>),
+    /// Change the retention settings.
+    SetRetention(RetentionUpdate),
 }
 
 /// What such a change answers.
@@ -113,18 +199,27 @@ pub enum Change {
 pub enum Answer {
     /// Done.
     Done,
+    /// The retention settings after the change.
+    Retention(Retention),
 }
 
 impl Rules for Change {
     fn needs(&self) -> Needs<'_> {
-        Needs::Node
+        match self {
+            Self::Refused(_) | Self::Record(_) => Needs::Node,
+            Self::SetRetention(_) => Needs::System(Permission::UpdateSystemConfig),
+        }
     }
 
     fn level(&self) -> u32 {
-        LEVEL
+        match self {
+            Self::Refused(_) => LEVEL,
+            Self::Record(_) | Self::SetRetention(_) => RETENTION_SINCE,
+        }
     }
 
     fn is_relief(&self) -> bool {
-        false
+        // Lower retention frees space.
+        matches!(self, Self::SetRetention(_))
     }
 }

@@ -144,6 +144,18 @@ pub const SESSION_TEXT_BYTES_MAX: usize = 256;
 pub const SESSIONS_USED_MAX: usize = 100;
 /// Records of the audit log that are kept, the newest: some 30 MB. Older ones are exported in time.
 pub const AUDIT_KEPT_MAX: u64 = 100_000;
+/// Default number of access changes that are kept after they left the newest audit records.
+pub const AUDIT_ACCESS_KEPT: u64 = 100_000;
+/// Default number of admission decisions that an account keeps after they left its event list.
+pub const DECISIONS_KEPT: u64 = 50_000;
+/// Default number of breakglass decisions that an account keeps beyond those.
+pub const BREAKGLASS_KEPT: u64 = 10_000;
+/// Lowest retention setting: lowering one must not erase the recent past.
+pub const RETENTION_MIN: u64 = 1_000;
+/// Highest retention setting for audit records: about 300 MB.
+pub const AUDIT_RETENTION_MAX: u64 = 1_000_000;
+/// Highest retention setting for events and decisions: a filtered list reads all of them.
+pub const EVENT_RETENTION_MAX: u64 = 200_000;
 /// Bytes of a text in an audit record.
 pub const AUDIT_TEXT_BYTES_MAX: usize = 256;
 /// Refused requests that one command tells.

@@ -1,9 +1,11 @@
 //! Webhooks that Kubernetes asks which images it may run.
 
 use crate::apply::{Draft, Result, Work, add_image, cut, record_event, reject};
+use crate::query::event::Borrowed;
 use crate::row::{self, StateError, at, rows};
 use kedge_model::account::Account;
-use kedge_model::admission::{Answer, Change, Decision, Outcome, Rule, Webhook};
+use kedge_model::admission::{Answer, Change, Decision, Mode, Outcome, Rule, Webhook};
+use kedge_model::audit::RETENTION_SINCE;
 use kedge_model::event::EventLevel;
 use kedge_model::job::Priority;
 use kedge_model::limits::{
@@ -13,6 +15,13 @@ use kedge_model::limits::{
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::AccountName;
 use kedge_storage::kv::View;
+
+/// The service of decision events.
+const SERVICE: &str = "admission";
+/// The detail that marks a decision in which a breakglass rule applied.
+const BREAKGLASS: &str = "breakglass";
+/// How the message of such a decision ended before there was a detail for it.
+const BREAKGLASS_REASON_BEFORE_10: &str = " lets everything pass";
 
 rows! {
     Webhook => Webhooks, 1, "webhook", [];
@@ -137,6 +146,9 @@ fn record(work: &mut Work<'_, '_>, decisions: &[Decision]) -> Result<Answer> {
         let mut details: Vec<_> =
             details.iter().map(|(key, value)| (key.clone(), cut(value, ERROR_BYTES_MAX))).collect();
         details.push(("webhook".to_owned(), webhook.clone()));
+        if work.knows(RETENTION_SINCE) && has_breakglass_rule(&work.txn, decision)? {
+            details.push((BREAKGLASS.to_owned(), "true".to_owned()));
+        }
         details.sort();
         let draft = Draft {
             kind,
@@ -144,9 +156,30 @@ fn record(work: &mut Work<'_, '_>, decisions: &[Decision]) -> Result<Answer> {
             resource: ("workload", subject),
             message: reason,
             details,
-            service: "admission",
+            service: SERVICE,
         };
         record_event(work, account, draft)?;
     }
     Ok(Answer::Done)
+}
+
+/// Returns true if one of the rules that a decision names is in breakglass mode.
+fn has_breakglass_rule(view: &dyn View, decision: &Decision) -> Result<bool> {
+    let Some((_, names)) = decision.details.iter().find(|(key, _)| key == "rule") else {
+        return Ok(false);
+    };
+    // The names are joined by spaces, and may contain spaces.
+    let names = format!(" {names} ");
+    let is_named = |rule: &Rule| names.contains(&format!(" {} ", rule.name));
+    let rules = get(view, &decision.account, &decision.webhook)?.map(|webhook| webhook.rules);
+    Ok(rules.iter().flatten().any(|rule| rule.mode == Mode::Breakglass && is_named(rule)))
+}
+
+pub(crate) fn is_decision(event: &Borrowed<'_>) -> bool {
+    event.service == SERVICE
+}
+
+pub(crate) fn is_breakglass(decision: &Borrowed<'_>) -> bool {
+    decision.details.iter().any(|(key, _)| *key == BREAKGLASS)
+        || decision.message.contains(BREAKGLASS_REASON_BEFORE_10)
 }

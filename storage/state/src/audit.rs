@@ -1,12 +1,20 @@
 //! The audit log.
 
-use crate::apply::{Refusal, Result, Work, cut, reject};
+mod groups;
+mod retention;
+
+pub(crate) use retention::prune;
+pub use retention::{dropped_through, retention};
+
+use crate::apply::{Result, Work, cut, reject};
 use crate::row::{self, StateError, at, rows};
 use kedge_artifact::time::Timestamp;
 use kedge_model::admission;
 use kedge_model::application;
 use kedge_model::archive;
-use kedge_model::audit::{Answer, Attempt, AuditRecord, Change, Origin};
+use kedge_model::audit::{
+    Answer, Attempt, AuditRecord, Change, Origin, RETENTION_SINCE, Retention,
+};
 use kedge_model::command::entities::Change as Entity;
 use kedge_model::command::{Command, Entry, Outcome, Response};
 use kedge_model::exception;
@@ -15,7 +23,7 @@ use kedge_model::import;
 use kedge_model::inventory;
 use kedge_model::key;
 use kedge_model::lifecycle;
-use kedge_model::limits::{ATTEMPTS_MAX, AUDIT_KEPT_MAX, AUDIT_TEXT_BYTES_MAX, PAGE_ROWS_MAX};
+use kedge_model::limits::{ATTEMPTS_MAX, AUDIT_TEXT_BYTES_MAX};
 use kedge_model::notification;
 use kedge_model::own_role;
 use kedge_model::provider;
@@ -29,6 +37,7 @@ use kedge_storage::kv::{Txn, View, prefix_end};
 
 rows! {
     AuditRecord => Audit, 1, "audit record", [];
+    Retention => System, 1, "retention", [];
 }
 
 /// The newest record.
@@ -96,7 +105,7 @@ fn append(txn: &mut Txn<'_>, fact: Fact<'_>) -> std::result::Result<(), StateErr
 pub(crate) fn record(
     txn: &mut Txn<'_>,
     entry: &Entry,
-    (origin, command): (&Origin, &Command),
+    (origin, subject): (&Origin, String),
     outcome: &Outcome,
 ) -> std::result::Result<(), StateError> {
     let nobody = AccountName(String::new());
@@ -104,7 +113,6 @@ pub(crate) fn record(
         Caller::User { user, account } => (user.as_str(), account),
         Caller::Node(_) => ("", &nobody),
     };
-    let subject = subject(command, outcome);
     let outcome = match outcome {
         Ok(_) => "done",
         Err(rejection) => rejection.code.as_str(),
@@ -112,8 +120,28 @@ pub(crate) fn record(
     append(txn, Fact { at: entry.at, user, account, origin, subject, outcome })
 }
 
+/// The subject of a command's record. `before` is the state without the command's writes.
+pub(crate) fn subject(
+    before: &dyn View,
+    level: u32,
+    command: &Command,
+    outcome: &Outcome,
+) -> std::result::Result<String, StateError> {
+    if level >= RETENTION_SINCE
+        && let Command::Entity(change) = command
+    {
+        if let Entity::Group(change) = &**change {
+            return groups::subject(before, change);
+        }
+        if let Entity::Audit(Change::SetRetention(update)) = &**change {
+            return Ok(retention::subject(update));
+        }
+    }
+    Ok(plain_subject(command, outcome))
+}
+
 /// What a change is about, as far as its path does not say it.
-fn subject(command: &Command, outcome: &Outcome) -> String {
+fn plain_subject(command: &Command, outcome: &Outcome) -> String {
     if let Command::CreateAccount(command) = command {
         return command.name.0.clone();
     }
@@ -249,34 +277,28 @@ fn named(response: &Response) -> String {
 }
 
 pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> {
-    let Change::Refused(attempts) = change;
+    match change {
+        Change::Refused(attempts) => append_all(work, attempts.iter().map(|it| (it, ""))),
+        Change::Record(actions) => {
+            append_all(work, actions.iter().map(|(it, subject)| (it, subject.as_str())))
+        }
+        Change::SetRetention(update) => retention::set(work, update).map(Answer::Retention),
+    }
+}
+
+fn append_all<'a>(
+    work: &mut Work<'_, '_>,
+    attempts: impl ExactSizeIterator<Item = (&'a Attempt, &'a str)>,
+) -> Result<Answer> {
     if attempts.len() > ATTEMPTS_MAX {
         return reject(
             RejectionCode::Limit,
             format!("over {ATTEMPTS_MAX} attempts (ATTEMPTS_MAX)"),
         );
     }
-    for Attempt { at, user, account, origin, outcome } in attempts {
-        let subject = String::new();
-        let fact = Fact { at: *at, user, account, origin, subject, outcome };
-        append(&mut work.txn, fact).map_err(Refusal::from)?;
+    for (Attempt { at, user, account, origin, outcome }, subject) in attempts {
+        let fact = Fact { at: *at, user, account, origin, subject: subject.to_owned(), outcome };
+        append(&mut work.txn, fact)?;
     }
     Ok(Answer::Done)
-}
-
-/// Removes the oldest records beyond the limit, a bounded number at a time.
-pub(crate) fn prune(work: &mut Work<'_, '_>) -> Result<u64> {
-    let Some(newest) = newest(&work.txn)? else { return Ok(0) };
-    let oldest = row::keys(&work.txn, &at::audit(), 1)?;
-    let end = at::audit_record(newest.number.saturating_sub(AUDIT_KEPT_MAX) + 1).build();
-    if oldest.first().is_none_or(|oldest| *oldest >= end) {
-        return Ok(0);
-    }
-    let start = at::audit().build();
-    let old = work.txn.range(&start, Some(&end), false, PAGE_ROWS_MAX).map_err(StateError::from)?;
-    let count = old.len() as u64;
-    for (key, _) in old {
-        work.txn.delete(key).map_err(StateError::from)?;
-    }
-    Ok(count)
 }

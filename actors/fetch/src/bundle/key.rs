@@ -59,6 +59,14 @@ impl SigningKey {
         Ok((Self::from_pem(text.as_bytes())?, text))
     }
 
+    /// The key with this private seed (RFC 8032, section 5.1.5).
+    ///
+    /// # Errors
+    /// When the seed is rejected.
+    pub fn from_seed(seed: &[u8; 32]) -> Result<Self, KeyError> {
+        Ed25519KeyPair::from_seed_unchecked(seed).map(Self).map_err(|_| KeyError::Kind)
+    }
+
     /// The public half.
     #[must_use]
     pub fn public(&self) -> PublicKey {
@@ -114,6 +122,12 @@ impl PublicKey {
     #[must_use]
     pub fn id(&self) -> String {
         hex::encode(self.id_bytes())
+    }
+
+    /// Returns true if `signature` is the result of [`SigningKey::sign_text`] for `text`.
+    #[must_use]
+    pub fn verifies_text(&self, text: &str, signature: &[u8]) -> bool {
+        UnparsedPublicKey::new(&ED25519, &self.0).verify(text.as_bytes(), signature).is_ok()
     }
 
     pub(super) fn id_bytes(&self) -> [u8; ID_BYTES] {

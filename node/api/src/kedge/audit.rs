@@ -3,7 +3,7 @@
 use crate::routes::Access::InSystem;
 use crate::routes::{Body, Face, Route, query, schema};
 use crate::table::routes;
-use kedge_model::audit::hash;
+use kedge_model::audit::{Checkpoint, hash};
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -14,6 +14,22 @@ routes!(
         .params(query::<AuditQuery>)
         .gives(Body::Json(schema::<AuditPage>))
         .about("Who changed what and who was refused: the newest records, or those after a number"),
+    export_audit_records =
+        Route::get("/kedge/v1/audit/export", InSystem(Permission::ListAuditRecords))
+            .params(query::<AuditExportQuery>)
+            .gives(Body::Json(schema::<AuditExportPage>))
+            .about("Export a page of all retained audit records with a signed checkpoint"),
+    get_audit_key = Route::get("/kedge/v1/audit/key", InSystem(Permission::ListAuditRecords))
+        .gives(Body::Json(schema::<AuditKey>))
+        .about("Get the public key that verifies audit checkpoints"),
+    get_retention = Route::get("/kedge/v1/audit/retention", InSystem(Permission::GetSystemConfig))
+        .gives(Body::Json(schema::<Retention>))
+        .about("Get the retention settings of audit records, events and admission decisions"),
+    update_retention =
+        Route::put("/kedge/v1/audit/retention", InSystem(Permission::UpdateSystemConfig))
+            .takes(Body::Json(schema::<RetentionUpdate>))
+            .gives(Body::Json(schema::<Retention>))
+            .about("Change retention settings; omitted settings keep their values"),
 );
 
 /// Query of `GET /kedge/v1/audit`.
@@ -30,12 +46,12 @@ pub struct AuditQuery {
 /// A record of the audit log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct AuditRecord {
-    /// Its number; there are no gaps.
+    /// Its number. Only exports have gaps, where retention has dropped records.
     pub number: u64,
     /// When, RFC 3339.
     #[schema(format = DateTime)]
     pub at: String,
-    /// Who; empty when nobody was logged in.
+    /// The user, or the user name of a failed login; may be empty.
     pub user: String,
     /// The account acted in.
     pub account: String,
@@ -49,7 +65,7 @@ pub struct AuditRecord {
     pub path: String,
     /// What it was about, as far as the path does not say it.
     pub subject: String,
-    /// `done`, or the code of the refusal.
+    /// `done`, `dropped` for a notice of dropped records, or the code of the refusal.
     pub outcome: String,
     /// Hash of the record before.
     pub previous: String,
@@ -90,4 +106,107 @@ impl AuditRecord {
 pub struct AuditPage {
     /// The oldest first.
     pub records: Vec<AuditRecord>,
+}
+
+/// Query of `GET /kedge/v1/audit/export`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct AuditExportQuery {
+    /// `last` of the previous page's checkpoint (default: 0, the first page).
+    pub after: Option<u64>,
+}
+
+/// Response of `GET /kedge/v1/audit/export`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct AuditExportPage {
+    /// Up to 1000 records, oldest first.
+    pub records: Vec<AuditRecord>,
+    /// Covers exactly these records.
+    pub checkpoint: AuditCheckpoint,
+}
+
+/// A node's signed statement that a range of the audit log held exactly certain records.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct AuditCheckpoint {
+    /// Cluster ID.
+    pub cluster: String,
+    /// Time of signing, RFC 3339.
+    #[schema(format = DateTime)]
+    pub at: String,
+    /// The range starts after this record number.
+    pub after: u64,
+    /// Number of the last record in the range; `after` if the range is empty.
+    pub last: u64,
+    /// SHA-256 of the `hash` fields of the records, encoded like the fields of a record.
+    pub digest: String,
+    /// Retention has dropped records up to this number; later records have no gaps.
+    pub dropped_through: u64,
+    /// True if the log had no record after `last`.
+    pub is_end: bool,
+    /// ID of the signing key.
+    pub key_id: String,
+    /// Ed25519 signature, base64, of the line `kedge audit checkpoint 1` followed by one line for each
+    /// field from `cluster` to `is_end`.
+    pub signature: String,
+}
+
+impl AuditCheckpoint {
+    /// The value of `digest` for these records.
+    #[must_use]
+    pub fn digest_of(records: &[AuditRecord]) -> String {
+        hash(&records.iter().map(|record| record.hash.as_str()).collect::<Vec<_>>()).to_string()
+    }
+
+    /// The text that `signature` signs.
+    #[must_use]
+    pub fn signed_text(&self) -> String {
+        let Self { cluster, at, after, last, digest, dropped_through, is_end, .. } = self.clone();
+        Checkpoint { cluster, at, after, last, digest, dropped_through, is_end }.signed_text()
+    }
+}
+
+/// Response of `GET /kedge/v1/audit/key`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct AuditKey {
+    /// The first 16 hexadecimal digits of the key's SHA-256.
+    pub id: String,
+    /// The Ed25519 public key, PEM.
+    pub public_key: String,
+}
+
+/// How many audit records and events are kept.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Retention {
+    /// The newest audit records of any kind.
+    pub audit_records: u64,
+    /// In addition, older audit records of changes to accounts, users, roles, keys and the cluster.
+    pub access_changes: u64,
+    /// The newest events of each account.
+    pub events: u64,
+    /// In addition, older admission decisions of each account.
+    pub admission_decisions: u64,
+    /// In addition, still older decisions of each account in which a breakglass rule applied.
+    pub breakglass_decisions: u64,
+}
+
+/// Body of `PUT /kedge/v1/audit/retention`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RetentionUpdate {
+    /// 1,000 to 1,000,000.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub audit_records: Option<u64>,
+    /// 1,000 to 1,000,000.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub access_changes: Option<u64>,
+    /// 1,000 to 200,000.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub events: Option<u64>,
+    /// 1,000 to 200,000.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub admission_decisions: Option<u64>,
+    /// 1,000 to 200,000.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub breakglass_decisions: Option<u64>,
 }

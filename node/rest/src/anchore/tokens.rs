@@ -4,7 +4,7 @@ use crate::frame::Server;
 use crate::frame::context::{self, Login, source};
 use crate::frame::errors::{app_failure, status};
 use crate::frame::extract::read_body;
-use crate::frame::guard::credentials;
+use crate::frame::guard::{credentials, refused_login};
 use crate::frame::table::{Handler, handler};
 use crate::limits::FORM_BYTES_MAX;
 use axum::Json;
@@ -59,6 +59,7 @@ async fn exchange(server: &Server, request: Request) -> Result<Tokens, Response>
     let body = read_body(request, FORM_BYTES_MAX, "FORM_BYTES_MAX").await;
     let form = read_form(&body.map_err(IntoResponse::into_response)?);
     let wrong = "user name, password, API key or refresh token are wrong or have ended";
+    let mut login = Login::Refused;
     let issued = match form.grant_type.as_deref().unwrap_or("password") {
         "password" => {
             let given = form.username.zip(form.password);
@@ -67,6 +68,7 @@ async fn exchange(server: &Server, request: Request) -> Result<Tokens, Response>
             let Some(credentials) = given.or(header) else {
                 return Err(refused("invalid_request", "username and password are needed"));
             };
+            login = refused_login(&credentials);
             server.app.issue_tokens(&credentials, source()).await
         }
         "refresh_token" => match &form.refresh_token {
@@ -80,7 +82,7 @@ async fn exchange(server: &Server, request: Request) -> Result<Tokens, Response>
     };
     issued.map_err(|error| {
         if matches!(error, AppError::Unauthenticated) {
-            context::set_login(Login::Refused);
+            context::set_login(login);
             return refused("invalid_grant", wrong);
         }
         app_failure(&error, error_body)

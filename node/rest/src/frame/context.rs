@@ -46,6 +46,8 @@ pub(crate) enum Login {
     None,
     /// Somebody, and it was refused.
     Refused,
+    /// A login with this user name was refused.
+    RefusedUser(String),
     /// This user, acting in this account.
     Known(String, AccountName),
 }

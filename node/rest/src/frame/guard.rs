@@ -83,23 +83,25 @@ pub(crate) async fn guard(endpoint: Arc<Endpoint>, request: Request) -> Response
         Ok(response) => response,
         Err(failure) => failure.into_response(),
     };
-    let caller = match (response.status(), context::login()) {
-        (
-            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN | StatusCode::BAD_REQUEST,
-            Login::Refused,
-        ) => None,
+    let status = response.status();
+    let code = if status == StatusCode::FORBIDDEN { "forbidden" } else { "unauthenticated" };
+    let is_refusal = matches!(
+        status,
+        StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN | StatusCode::BAD_REQUEST
+    );
+    let (app, origin) = (&endpoint.server.app, || origin(endpoint.route, path));
+    match (status, context::login()) {
+        (_, Login::Refused) if is_refusal => app.note_refusal(None, origin(), code),
+        (_, Login::RefusedUser(name)) if is_refusal => app.note_failed_login(&name, origin(), code),
         // Reads beyond what somebody may see are the daily business of pages and agents.
         (StatusCode::FORBIDDEN, Login::Known(user, account))
             if endpoint.route.method != Method::Get =>
         {
-            Some((user, account))
+            app.note_refusal(Some((user, account)), origin(), code);
         }
         // Nothing was refused, or nobody tried: clients ask so before they send a password.
-        _ => return response,
-    };
-    let code =
-        if response.status() == StatusCode::FORBIDDEN { "forbidden" } else { "unauthenticated" };
-    endpoint.server.app.note_refusal(caller, origin(endpoint.route, path), code);
+        _ => {}
+    }
     response
 }
 
@@ -179,7 +181,7 @@ async fn admit(endpoint: &Endpoint, request: Request) -> Result<Admitted, Failur
     if login.is_none() && !route.takes_guests {
         return Err(Failure::App(AppError::Unauthenticated));
     }
-    context::set_login(Login::Refused);
+    context::set_login(login.as_ref().map_or(Login::Refused, refused_login));
     if let Some(Credentials::Session(cookie)) = &login
         && route.method != Method::Get
     {
@@ -232,6 +234,14 @@ fn key_of(route: &Route, headers: &HeaderMap) -> Option<Credentials> {
     let value = headers.get(route.key_header?)?.to_str().ok()?;
     (value.len() <= AUTHORIZATION_BYTES_MAX)
         .then(|| Credentials::Basic(KEY_USER.to_owned(), value.trim().to_owned()))
+}
+
+/// What the audit log records if these credentials are refused.
+pub(crate) fn refused_login(credentials: &Credentials) -> Login {
+    match credentials {
+        Credentials::Basic(user, _) => Login::RefusedUser(user.clone()),
+        Credentials::Bearer(_) | Credentials::Session(_) => Login::Refused,
+    }
 }
 
 /// What a request shows to be let in.

@@ -1,8 +1,10 @@
 //! Counts of requests, and the gauges that are read when somebody scrapes.
 
 mod cluster;
+mod warnings;
 
 use self::cluster::Cluster;
+use self::warnings::Warnings;
 use kedge_app::App;
 use kedge_app::system::Statistics;
 use kedge_model::image::AnalysisState;
@@ -67,6 +69,7 @@ struct Inner {
     feed_age: Family<FeedLabels, Gauge>,
     blob_bytes: Gauge,
     cluster: Cluster,
+    warnings: Warnings,
 }
 
 /// The metrics of a node. Cheap to clone.
@@ -103,8 +106,18 @@ impl Metrics {
         let build = Info::new([("version", env!("CARGO_PKG_VERSION"))]);
         registry.register("build", "The program", build);
         let cluster = Cluster::new(&mut registry);
-        let inner =
-            Inner { registry, requests, durations, jobs, images, feed_age, blob_bytes, cluster };
+        let warnings = Warnings::new(&mut registry);
+        let inner = Inner {
+            registry,
+            requests,
+            durations,
+            jobs,
+            images,
+            feed_age,
+            blob_bytes,
+            cluster,
+            warnings,
+        };
         Self { inner: Arc::new(inner) }
     }
 
@@ -124,6 +137,7 @@ impl Metrics {
     /// Everything as OpenMetrics text. What cannot be read is left as it was and logged.
     pub(crate) async fn scrape(&self, app: &App) -> String {
         self.inner.cluster.read(app);
+        self.inner.warnings.read(app).await;
         match app.statistics().await {
             Ok(statistics) => self.read(app, &statistics),
             Err(error) => tracing::warn!(%error, "the state cannot be counted"),

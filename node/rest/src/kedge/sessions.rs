@@ -50,7 +50,7 @@ async fn begin_session(
     let agent = headers.get(USER_AGENT).map(HeaderValue::to_str);
     let agent = agent.and_then(Result::ok).unwrap_or_default();
     let password = body.password.expose();
-    context::set_login(Login::Refused);
+    context::set_login(Login::RefusedUser(body.username.clone()));
     let begun = server.app.begin_session(&body.username, password, source(), agent);
     let (session, account, value) = begun.await?;
     context::set_login(Login::None);

@@ -19,6 +19,7 @@ mod policies;
 mod registries;
 mod requests;
 mod roles;
+mod safeguards;
 mod schema;
 mod sessions;
 mod sign_on;

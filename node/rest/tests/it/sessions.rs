@@ -123,7 +123,7 @@ async fn changes_and_refused_requests_are_in_the_audit_log() {
     let refused = until(&world, "delete_account", "forbidden").await;
     assert_eq!((&refused["user"], &refused["account"]), (&json!("alice"), &json!("team-a")));
     world.call("GET", "/v2/images").login("alice", "wrong").send().await.expect(401);
-    assert_eq!(until(&world, "list_images", "unauthenticated").await["user"], "");
+    assert_eq!(until(&world, "list_images", "unauthenticated").await["user"], "alice");
     // Who asks without a password is asked for one: nothing was refused.
     world.call("GET", "/v2/policies").send().await.expect(401);
     let page = world.get("/kedge/v1/audit", ADMIN).await.expect(200);

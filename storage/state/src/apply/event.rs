@@ -1,16 +1,15 @@
 //! The event list of an account.
 
 use super::{Result, Work, cut, reject};
+use crate::notification;
+use crate::query::event::Tier;
 use crate::row::{self, StateError, at};
-use crate::{notification, query};
 use kedge_model::command::Response;
 use kedge_model::event::{Event, EventLevel, EventRecord};
 use kedge_model::limits::{ERROR_BYTES_MAX, PAGE_ROWS_MAX};
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::AccountName;
-
-/// Name of the counter of an account's events: pruning must not have to count them.
-pub(super) const COUNTER: &str = "events";
+use kedge_storage::keyspaces::Key;
 
 /// What an event says; id, time and node are filled in.
 pub(crate) struct Draft<'a> {
@@ -63,7 +62,7 @@ pub(super) fn list(
 ) -> Result<EventRecord> {
     let (number, record) = complete(work, account, draft);
     row::put(&mut work.txn, at::events(account).newest_first(number), &record)?;
-    let counter = at::counter(COUNTER, account);
+    let counter = Tier::Recent.counter(account);
     let count = row::counter(&work.txn, counter.clone())?;
     row::set_counter(&mut work.txn, counter, count + 1)?;
     work.announce(Event::Recorded);
@@ -102,17 +101,23 @@ pub(super) fn delete(
         return reject(RejectionCode::Limit, text);
     }
     let mut removed = Vec::new();
-    for id in ids {
-        if let Some(key) = query::event::key(account, id)
-            && work.txn_has(&key)?
-        {
-            work.txn.delete(key).map_err(StateError::from)?;
-            removed.push(id.clone());
+    for tier in Tier::ALL {
+        let before = removed.len();
+        for id in ids {
+            if let Some(key) = tier.key(account, id).map(Key::build)
+                && work.txn_has(&key)?
+            {
+                work.txn.delete(key).map_err(StateError::from)?;
+                removed.push(id.clone());
+            }
+        }
+        let deleted = (removed.len() - before) as u64;
+        // Every version writes the first counter, changed or not; older ones have no other tier.
+        if tier == Tier::Recent || deleted > 0 {
+            let count = row::counter(&work.txn, tier.counter(account))?;
+            row::set_counter(&mut work.txn, tier.counter(account), count.saturating_sub(deleted))?;
         }
     }
-    let counter = at::counter(COUNTER, account);
-    let count = row::counter(&work.txn, counter.clone())?;
-    row::set_counter(&mut work.txn, counter, count.saturating_sub(removed.len() as u64))?;
     Ok(Response::Removed(removed))
 }
 

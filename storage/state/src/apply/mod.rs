@@ -8,6 +8,7 @@ mod driver;
 pub(crate) mod entities;
 mod evaluation;
 mod event;
+mod event_retention;
 mod feed;
 mod image;
 mod job;
@@ -246,8 +247,9 @@ impl Applier {
         self.forget(&writes);
         if let Some(origin) = origin {
             // Beside the change itself, and also when there is none.
+            let subject = audit::subject(txn, level, command, &response)?;
             let mut own = Txn::over(txn, writes);
-            audit::record(&mut own, entry, (origin, command), &response)?;
+            audit::record(&mut own, entry, (origin, subject), &response)?;
             writes = own.into_batch();
         }
         // A worker that found nothing asks again and again; a job that was handed out must not be

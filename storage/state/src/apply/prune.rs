@@ -1,6 +1,6 @@
 //! Housekeeping, a bounded amount in each entry.
 
-use super::{Result, Work, account, answer, event};
+use super::{Result, Work, account, answer, event_retention};
 use crate::query::clock::{self, GUARDED_SINCE, PRUNE_TIME_SINCE};
 use crate::row::{self, StateError, at};
 use crate::{audit, import, inventory, notification, query, report, revocation, scan};
@@ -10,11 +10,10 @@ use kedge_model::cluster::PruneTime;
 use kedge_model::command::Response;
 use kedge_model::job::{Job, Task};
 use kedge_model::limits::{
-    EVENTS_KEPT_MAX, JOB_KEPT_MS, PAGE_ROWS_MAX, PRUNE_ROUND_MS, PRUNE_STEP_MS, REQUEST_KEPT_MS,
+    JOB_KEPT_MS, PAGE_ROWS_MAX, PRUNE_ROUND_MS, PRUNE_STEP_MS, REQUEST_KEPT_MS,
 };
-use kedge_model::tokens::{AccountName, JobId};
+use kedge_model::tokens::JobId;
 use kedge_storage::keyspaces::{Key, KeyReader, Keyspace};
-use kedge_storage::kv::{View, prefix_end};
 
 pub(super) fn prune(work: &mut Work<'_, '_>) -> Result<Response> {
     let now = time(work)?;
@@ -26,7 +25,7 @@ pub(super) fn prune(work: &mut Work<'_, '_>) -> Result<Response> {
         count += notification::reschedule(work)?;
     }
     for known in query::account::list(&work.txn)? {
-        count += events(work, &known.name)?;
+        count += event_retention::prune(work, &known.name)?;
         count += inventory::prune(work, &known.name, now)?;
         count += notification::prune(work, &known.name)?;
         count += report::prune(work, &known.name, now)?;
@@ -130,26 +129,5 @@ fn jobs(work: &mut Work<'_, '_>, now: Timestamp) -> Result<u64> {
         work.txn.delete(key).map_err(StateError::from)?;
         count += 1;
     }
-    Ok(count)
-}
-
-/// The oldest events beyond the limit. They are at the end of the newest-first order.
-fn events(work: &mut Work<'_, '_>, account: &AccountName) -> Result<u64> {
-    let counter = at::counter(event::COUNTER, account);
-    let known = row::counter(&work.txn, counter.clone())?;
-    let excess = known.saturating_sub(EVENTS_KEPT_MAX as u64).min(PAGE_ROWS_MAX as u64);
-    if excess == 0 {
-        return Ok(0);
-    }
-    let prefix = at::events(account).build();
-    let oldest = work
-        .txn
-        .range(&prefix, prefix_end(&prefix).as_deref(), true, excess as usize)
-        .map_err(StateError::from)?;
-    let count = oldest.len() as u64;
-    for (key, _) in oldest {
-        work.txn.delete(key).map_err(StateError::from)?;
-    }
-    row::set_counter(&mut work.txn, counter, known - count)?;
     Ok(count)
 }

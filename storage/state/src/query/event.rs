@@ -4,6 +4,7 @@ use crate::row::{self, StateError, at};
 use kedge_artifact::time::Timestamp;
 use kedge_model::event::{EventLevel, EventRecord};
 use kedge_model::tokens::{AccountName, NodeId};
+use kedge_storage::keyspaces::{Key, Keyspace};
 use kedge_storage::kv::{View, prefix_end};
 use serde::Deserialize;
 
@@ -39,14 +40,45 @@ pub struct Borrowed<'a> {
     pub node: NodeId,
 }
 
-/// The key of an event, from its id; `None` when the text is not an id.
-#[must_use]
-pub fn key(account: &AccountName, id: &str) -> Option<Vec<u8>> {
-    if id.len() != 16 {
-        return None;
+/// A part of an account's event list with its own retention. All events of a tier are newer than
+/// those of the next, so the list is the tiers in order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Tier {
+    /// The newest events of any type.
+    Recent,
+    /// Older admission decisions.
+    Decisions,
+    /// Still older admission decisions in which a breakglass rule applied.
+    Breakglass,
+}
+
+impl Tier {
+    pub(crate) const ALL: [Self; 3] = [Self::Recent, Self::Decisions, Self::Breakglass];
+
+    pub(crate) fn prefix(self, account: &AccountName) -> Key {
+        let decisions = |tier| Key::new(Keyspace::Decisions).text(&account.0).byte(tier);
+        match self {
+            Self::Recent => at::events(account),
+            Self::Decisions => decisions(1),
+            Self::Breakglass => decisions(2),
+        }
     }
-    let number = u64::from_str_radix(id, 16).ok()?;
-    Some(at::events(account).newest_first(number).build())
+
+    /// The counter of the tier's events, which saves pruning from counting them.
+    pub(crate) fn counter(self, account: &AccountName) -> Key {
+        let name = match self {
+            Self::Recent => "events",
+            Self::Decisions => "admission_decisions",
+            Self::Breakglass => "breakglass_decisions",
+        };
+        at::counter(name, account)
+    }
+
+    /// The key of an event; `None` if `id` is malformed.
+    pub(crate) fn key(self, account: &AccountName, id: &str) -> Option<Key> {
+        let number = u64::from_str_radix(id, 16).ok().filter(|_| id.len() == 16)?;
+        Some(self.prefix(account).newest_first(number))
+    }
 }
 
 /// One event.
@@ -58,10 +90,12 @@ pub fn get(
     account: &AccountName,
     id: &str,
 ) -> Result<Option<EventRecord>, StateError> {
-    match (id.len(), u64::from_str_radix(id, 16)) {
-        (16, Ok(number)) => row::get(view, at::events(account).newest_first(number)),
-        (_, Ok(_) | Err(_)) => Ok(None),
+    for key in Tier::ALL.into_iter().filter_map(|tier| tier.key(account, id)) {
+        if let Some(event) = row::get(view, key)? {
+            return Ok(Some(event));
+        }
     }
+    Ok(None)
 }
 
 /// All events of an account, newest first.
@@ -69,7 +103,7 @@ pub fn get(
 /// # Errors
 /// When the store fails.
 pub fn list(view: &dyn View, account: &AccountName) -> Result<Vec<EventRecord>, StateError> {
-    row::all(view, &at::events(account))
+    find(view, account, &|_| true, (0, usize::MAX))
 }
 
 /// The events of an account that `keeps` wants, newest first: at most `limit`, after the first `skipped`
@@ -83,24 +117,26 @@ pub fn find(
     keeps: &dyn Fn(&Borrowed<'_>) -> bool,
     (mut skipped, limit): (usize, usize),
 ) -> Result<Vec<EventRecord>, StateError> {
-    let mut start = at::events(account).build();
-    let end = prefix_end(&start);
     let mut found = Vec::new();
-    while found.len() < limit {
-        let rows = view.range(&start, end.as_deref(), false, ROWS_AT_A_TIME)?;
-        let Some((last, _)) = rows.last() else { break };
-        // The smallest key after it.
-        start = [&last[..], &[0]].concat();
-        for (_, bytes) in &rows {
-            if found.len() == limit {
-                break;
-            }
-            if !keeps(&row::decode_borrowing::<EventRecord, Borrowed<'_>>(bytes)?) {
-                continue;
-            }
-            match skipped.checked_sub(1) {
-                Some(rest) => skipped = rest,
-                None => found.push(row::decode::<EventRecord>(bytes)?),
+    for tier in Tier::ALL {
+        let mut start = tier.prefix(account).build();
+        let end = prefix_end(&start);
+        while found.len() < limit {
+            let rows = view.range(&start, end.as_deref(), false, ROWS_AT_A_TIME)?;
+            let Some((last, _)) = rows.last() else { break };
+            // The smallest key after it.
+            start = [&last[..], &[0]].concat();
+            for (_, bytes) in &rows {
+                if found.len() == limit {
+                    break;
+                }
+                if !keeps(&row::decode_borrowing::<EventRecord, Borrowed<'_>>(bytes)?) {
+                    continue;
+                }
+                match skipped.checked_sub(1) {
+                    Some(rest) => skipped = rest,
+                    None => found.push(row::decode::<EventRecord>(bytes)?),
+                }
             }
         }
     }
@@ -169,6 +205,6 @@ mod tests {
         };
         assert_eq!(find(&view, &account, &is_error, (8, 5)).unwrap(), [event(200), event(100)]);
         let all = find(&view, &account, &|_| true, (0, usize::MAX)).unwrap();
-        assert_eq!(all, list(&view, &account).unwrap());
+        assert_eq!(all, (1..=1000).rev().map(event).collect::<Vec<_>>());
     }
 }

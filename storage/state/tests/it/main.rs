@@ -27,6 +27,7 @@ mod registries;
 mod relationships;
 mod replay;
 mod reports;
+mod retention;
 mod roles;
 mod running;
 mod subscriptions;

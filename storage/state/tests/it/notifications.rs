@@ -468,6 +468,7 @@ const TEN_YEARS_MS: i64 = 3_650 * 86_400_000;
 #[test]
 fn a_clock_jump_neither_dead_letters_nor_strands_a_message() {
     let mut world = world();
+    world.raise_to(9);
     world.raise_to(10);
     world.ok(ann(), put(target("a", Rhythm::Event, selector("user.image*"))));
     event(&mut world, "one");
@@ -488,6 +489,7 @@ fn a_clock_jump_neither_dead_letters_nor_strands_a_message() {
 #[test]
 fn pruning_leaves_a_weekly_digest_at_its_time() {
     let mut world = world();
+    world.raise_to(9);
     world.raise_to(10);
     world.ok(ann(), put(target("a", Rhythm::Week, selector("user.image*"))));
     event(&mut world, "one");

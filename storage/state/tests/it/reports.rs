@@ -123,7 +123,7 @@ fn what_is_wrong_is_refused() {
 fn from_version_10_a_run_under_a_wrong_clock_does_not_move_the_schedule_ahead() {
     for (level, is_guarded) in [(9, false), (10, true)] {
         let mut world = world();
-        world.raise_to(level);
+        (9..=level).for_each(|level| world.raise_to(level));
         world.ok(user("ann", "acme"), put("weekly", 30));
         let tomorrow = world.now.plus_ms(86_400_000);
         world.now = world.now.plus_ms(3_650 * 86_400_000);

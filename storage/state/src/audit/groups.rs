@@ -1,0 +1,45 @@
+//! Subjects of changes to user groups: which roles, in which accounts, were granted or revoked.
+//!
+//! These texts are replicated state: rewording one needs a new cluster version.
+
+use crate::group;
+use crate::row::StateError;
+use kedge_model::group::{Change, Group, GroupRole};
+use kedge_storage::kv::View;
+
+/// The subject of a change, from the state `before` it: a revoked role is gone afterward.
+pub(super) fn subject(before: &dyn View, change: &Change) -> Result<String, StateError> {
+    let id = match change {
+        Change::Create { name, .. } => return Ok(name.clone()),
+        Change::Describe { id, .. }
+        | Change::Delete { id }
+        | Change::AddRoles { id, .. }
+        | Change::RemoveRoles { id, .. }
+        | Change::AddUsers { id, .. }
+        | Change::RemoveUsers { id, .. } => id,
+    };
+    let group = group::get(before, id)?;
+    let group = group.as_ref();
+    let name = group.map_or("(unknown)", |group| group.name.as_str());
+    Ok(match change {
+        Change::Create { .. } | Change::Describe { .. } => format!("group {name}"),
+        Change::Delete { .. } => format!("group {name}: {}", roles(group, |_| true)),
+        Change::AddRoles { account, roles, .. } => {
+            format!("group {name}: {} in {account}", roles.join(", "))
+        }
+        Change::RemoveRoles { roles: ids, accounts, .. } => {
+            let is_revoked =
+                |role: &GroupRole| ids.contains(&role.id) || accounts.contains(&role.account);
+            format!("group {name}: {}", roles(group, is_revoked))
+        }
+        Change::AddUsers { users, .. } | Change::RemoveUsers { users, .. } => {
+            format!("{} in group {name}: {}", users.join(" "), roles(group, |_| true))
+        }
+    })
+}
+
+fn roles(group: Option<&Group>, is_listed: impl Fn(&GroupRole) -> bool) -> String {
+    let listed = group.into_iter().flat_map(|group| &group.roles).filter(|role| is_listed(role));
+    let listed: Vec<String> = listed.map(|it| format!("{} in {}", it.role, it.account)).collect();
+    if listed.is_empty() { "no roles".to_owned() } else { listed.join(", ") }
+}
