@@ -20,6 +20,7 @@ mod privileges;
 mod registries;
 mod requests;
 mod roles;
+mod safeguards;
 mod schema;
 mod sessions;
 mod sign_on;
