@@ -321,7 +321,10 @@ impl App {
             warnings: self.warnings(false).await?,
             api_certificates: self.api_certificates().await,
         };
-        Ok(run(&facts))
+        let mut findings = run(&facts);
+        findings.push(self.check_integration_keys()?);
+        findings.sort_by_key(|finding| finding.level);
+        Ok(findings)
     }
 }
 

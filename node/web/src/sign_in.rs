@@ -95,6 +95,10 @@ pub(crate) async fn answer(
 async fn change_password(client: &Client, form: &Form) -> Result<Response, Refusal> {
     let user: User = client.get("/v2/user").await?;
     let password = form.exact("password");
+    if let Some(reason) = kedge_api::password::weakness(password, &user.username) {
+        let text = format!("Your password was not changed: {reason}. Go back to try again.");
+        return Err(Refusal::new(StatusCode::BAD_REQUEST, text));
+    }
     let change = json!({ "type": "password", "value": password });
     client.send(Method::POST, "/v2/user/credentials", Some(&change)).await?;
     let login = json!({ "username": user.username, "password": password });

@@ -187,6 +187,7 @@ fn subject_of(change: &Entity) -> String {
         ) => format!("{user}: {} in {account}", role.as_str()),
         Entity::Key(
             key::Change::Create { user, name, .. }
+            | key::Change::CreateAccountOnly { user, name, .. }
             | key::Change::Update { user, name, .. }
             | key::Change::Revoke { user, name }
             | key::Change::Delete { user, name },
@@ -203,6 +204,7 @@ fn subject_of(change: &Entity) -> String {
             | provider::Change::LogIn(provider::Visitor { user, provider, .. }),
         ) => format!("{user} of {provider}"),
         Entity::Provider(provider::Change::Put(provider)) => provider.name.clone(),
+        Entity::Provider(provider::Change::PutWithSignatures(provider, _)) => provider.name.clone(),
         Entity::Reach(_) => String::new(),
         Entity::Archive(archive::Change::Archive { images, .. }) => {
             let digests: Vec<String> =
