@@ -73,7 +73,12 @@ async fn check_answers(admin: &Client, answers: &Value, is_asked: impl Fn(&str) 
         assert_eq!(answer.status, StatusCode::OK, "{name}: {}", answer.text);
         // A parameter is answered as it is.
         let is = serde_json::from_str(&answer.text).unwrap_or(Value::String(answer.text));
-        check(was, &is, name).unwrap();
+        // A member reports the version of the program that it runs now.
+        let mut was = was.clone();
+        if let Some(version) = was.pointer_mut("/members/0/version") {
+            *version = kedge::VERSION.into();
+        }
+        check(&was, &is, name).unwrap();
     }
 }
 

@@ -182,7 +182,7 @@ fn give(work: &mut Work<'_, '_>, user: &str, grant: OwnGrant) -> Result<Answer> 
     if let Some(end) = end_of(&known, &grant.account, &grant.role) {
         role::may_revoke(work, &grant.account, &role, end)?;
     }
-    let now = work.at();
+    let now = work.guarded_at()?;
     known.grants.retain(|other| {
         let is_same = other.account == grant.account && other.role == grant.role;
         !is_same && now < other.expires_at.unwrap_or(FOREVER)

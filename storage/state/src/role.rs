@@ -172,7 +172,8 @@ fn grant(work: &mut Work<'_, '_>, member: RoleMember) -> Result<Answer> {
     let known =
         row::page::<RoleMember>(&work.txn, at::role_members(account), None, ROLE_MEMBERS_MAX)?;
     if known.len() == ROLE_MEMBERS_MAX {
-        let ended: Vec<_> = known.into_iter().filter(|(_, row)| row.end() <= work.at()).collect();
+        let now = work.guarded_at()?;
+        let ended: Vec<_> = known.into_iter().filter(|(_, row)| row.end() <= now).collect();
         if ended.is_empty() {
             let text = format!("the account has {ROLE_MEMBERS_MAX} members (ROLE_MEMBERS_MAX)");
             return reject(RejectionCode::Limit, text);
