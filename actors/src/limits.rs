@@ -330,3 +330,27 @@ pub const RUNNING_RETRY_MAX_MS: i64 = 6 * 3_600_000;
 pub const RUNNING_FAILURES_TOLD: u32 = 4;
 /// Distinct running images of an account that are looked at; each takes some 300 bytes of memory.
 pub const RUNNING_NAMES_MAX: usize = 100_000;
+
+/// Memory of the process that renders custom notification templates. The program itself needs
+/// about 20 MiB, and a template within `TEMPLATE_FUEL` less than 10 MiB.
+pub const TEMPLATE_MEMORY_BYTES: u64 = 128 << 20;
+/// CPU time of that process. Real templates take a few milliseconds.
+pub const TEMPLATE_CPU_SECONDS: u64 = 1;
+/// Such processes at a time. An account has at most one.
+pub const TEMPLATE_PROCESSES_MAX: usize = 2;
+/// Size up to which an uploaded document is small: it is received in memory, and several are parsed
+/// at a time.
+pub const SMALL_DOCUMENT_BYTES_MAX: usize = 4 << 20;
+/// Memory of the process that parses a small SBOM: 64 times the document.
+pub const SMALL_SBOM_MEMORY_MIB: u64 = 256;
+/// Default of `work.isolation.sbom_memory_mib`: half of the 2 GiB that a node requires.
+pub const SBOM_MEMORY_MIB: u64 = 1_024;
+/// CPU time of the process that parses an SBOM or a VEX document. The largest take seconds.
+pub const PARSE_CPU_SECONDS: u64 = 300;
+/// Characters of a parser's error message in a response: it may quote the document.
+pub const PARSE_ERROR_CHARS_MAX: usize = 1_000;
+/// Memory of the process that indexes an uploaded VEX document: the lower bound plus
+/// [`VEX_MEMORY_FACTOR`] times the document, up to the upper bound.
+pub const VEX_MEMORY_BYTES: std::ops::RangeInclusive<u64> = 256 << 20..=1 << 30;
+/// Real documents need up to five times their size, and growing lists reserve twice what they hold.
+pub const VEX_MEMORY_FACTOR: u64 = 16;

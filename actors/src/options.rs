@@ -63,6 +63,8 @@ pub struct IsolationOptions {
     pub memory_mib: u64,
     /// Processor time of one process in seconds.
     pub cpu_s: u64,
+    /// Memory in MiB of the process that parses an uploaded SBOM. An SBOM that needs more is rejected.
+    pub sbom_memory_mib: u64,
     /// The program to start, which must know [`crate::images::analyzer::CHILD_COMMAND`]; the binary sets
     /// it. Without one, for instance in tests, layers are read in the node itself.
     #[serde(skip)]
@@ -76,6 +78,7 @@ impl Default for IsolationOptions {
             enabled: true,
             memory_mib: budget.memory_bytes >> 20,
             cpu_s: budget.cpu_seconds,
+            sbom_memory_mib: crate::limits::SBOM_MEMORY_MIB,
             program: None,
         }
     }
@@ -190,6 +193,10 @@ impl Options {
         let Range { start, end } = CHILD_MEMORY_MIB;
         if !(start..end).contains(&self.isolation.memory_mib) {
             let text = format!("memory_mib must be from {start} to {}", end - 1);
+            return Err(("isolation".into(), text));
+        }
+        if !(start..end).contains(&self.isolation.sbom_memory_mib) {
+            let text = format!("sbom_memory_mib must be from {start} to {}", end - 1);
             return Err(("isolation".into(), text));
         }
         if self.isolation.cpu_s == 0 {

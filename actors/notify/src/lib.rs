@@ -12,6 +12,7 @@ pub mod limits;
 pub mod message;
 pub mod sender;
 pub mod template;
+pub mod texts;
 
 mod address;
 mod kinds;

@@ -2,11 +2,11 @@
 
 use crate::limits::TITLE_CHARS_MAX;
 use kedge_model::notification::{Delivery, Topic as Row, Vulnerability as Found};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// What is told.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Message {
     /// The same for every attempt: receivers drop repeats by it.
     pub id: String,
@@ -27,7 +27,7 @@ pub struct Message {
 }
 
 /// Events of one type.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Topic {
     /// Their type, as `GET /v2/event-types` lists it.
     pub event: String,
@@ -54,7 +54,7 @@ pub struct Topic {
 }
 
 /// What an event is about.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Resource {
     /// In whose account.
     pub account: String,
@@ -65,7 +65,7 @@ pub struct Resource {
 }
 
 /// A vulnerability.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Vulnerability {
     /// Its id.
     pub id: String,

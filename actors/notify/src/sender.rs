@@ -1,15 +1,15 @@
 //! Sending a message to an endpoint.
 
 use crate::address::{check_hook, check_url};
-use crate::kinds::{Hook, Words, github, jira, slack, teams, webhook};
-use crate::limits::{ANSWER_TIMEOUT, CONNECT_TIMEOUT, TITLE_CHARS_MAX};
-use crate::message::{Message, line};
+use crate::kinds::{Hook, github, jira, slack, teams, webhook};
+use crate::limits::{ANSWER_TIMEOUT, CONNECT_TIMEOUT};
+use crate::message::Message;
 use crate::request::{Request, send};
-use crate::template::{BODY, Markup, TITLE, TemplateError, render};
+use crate::texts::Texts;
 use crate::{Answer, Secrets, mail, smtp, syslog};
 use kedge_artifact::time::Timestamp;
 use kedge_egress::{Client, Options, Reach, Rules, Trust};
-use kedge_model::notification::{Endpoint, EndpointKind, Preset, Sent, Target};
+use kedge_model::notification::{Endpoint, Preset, Sent, Target};
 
 /// What a message will look like.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,38 +28,15 @@ pub struct Sender {
     trusting: Client,
 }
 
-fn markup(kind: EndpointKind) -> Markup {
-    match kind {
-        EndpointKind::Webhook | EndpointKind::Smtp => Markup::Plain,
-        EndpointKind::Slack => Markup::Slack,
-        EndpointKind::Teams => Markup::Teams,
-        EndpointKind::Jira => Markup::Jira,
-        EndpointKind::GitHub => Markup::Markdown,
-    }
-}
-
-fn words(endpoint: &Endpoint, message: &Message, markup: Markup) -> Result<Words, TemplateError> {
-    let own = |own: &'_ str, usual: &'static str| match own.is_empty() {
-        true => usual.to_owned(),
-        false => own.to_owned(),
-    };
-    let title = own(&endpoint.title_template, TITLE);
-    let title = render(("title_template", &title), message, Markup::Plain)?;
-    // The body of a webhook is not its text.
-    let is_webhook = endpoint.target.kind() == EndpointKind::Webhook;
-    let body = if is_webhook { BODY.to_owned() } else { own(&endpoint.body_template, BODY) };
-    let text = render(("body_template", &body), message, markup)?;
-    Ok(Words { title: line(&title, TITLE_CHARS_MAX), text })
-}
-
-/// What an endpoint will be sent, without secrets.
+/// Returns what an endpoint would receive, without secrets.
 ///
-/// # Errors
-/// What is wrong with its templates.
-pub fn preview(endpoint: &Endpoint, message: &Message) -> Result<Preview, TemplateError> {
-    let Words { title, text } = words(endpoint, message, markup(endpoint.target.kind()))?;
+/// # Panics
+/// Never: the placeholder URL is valid.
+#[must_use]
+pub fn preview(endpoint: &Endpoint, message: &Message, texts: Texts) -> Preview {
+    let Texts { title, text, webhook_body, .. } = texts;
     let Target::Webhook { user, preset, .. } = &endpoint.target else {
-        return Ok(Preview { title, text });
+        return Preview { title, text };
     };
     let secrets = Secrets::default();
     let hook = Hook {
@@ -68,7 +45,7 @@ pub fn preview(endpoint: &Endpoint, message: &Message) -> Result<Preview, Templa
         preset: *preset,
         secrets: &secrets,
         now: Timestamp(0),
-        own: own_body(endpoint, message)?,
+        own: webhook_body,
         text: &text,
     };
     let body = webhook(hook, message).body;
@@ -76,15 +53,7 @@ pub fn preview(endpoint: &Endpoint, message: &Message) -> Result<Preview, Templa
         Ok(document) => format!("{document:#}"),
         Err(_) => String::from_utf8_lossy(&body).into_owned(),
     };
-    Ok(Preview { title, text })
-}
-
-/// What a webhook's own template makes.
-fn own_body(endpoint: &Endpoint, message: &Message) -> Result<Option<String>, TemplateError> {
-    if endpoint.body_template.is_empty() {
-        return Ok(None);
-    }
-    render(("body_template", &endpoint.body_template), message, Markup::Plain).map(Some)
+    Preview { title, text }
 }
 
 /// Checks what an endpoint will only say when it is told something.
@@ -128,44 +97,27 @@ impl Sender {
         Ok(Self { rules, strict, trusting })
     }
 
-    /// Sends a message, once. When the endpoint's own templates cannot be filled in with it, it has the usual
-    /// words: better those than none.
+    /// Sends a message with its rendered texts, once.
     pub async fn send(
         &self,
         (endpoint, secrets): (&Endpoint, &Secrets),
         message: &Message,
-        now: Timestamp,
-    ) -> Answer {
-        let Err(error) = preview(endpoint, message) else {
-            return self.send_as((endpoint, secrets), message, now).await;
-        };
-        let (title_template, body_template) = Default::default();
-        let usual = Endpoint { title_template, body_template, ..endpoint.clone() };
-        let mut answer = self.send_as((&usual, secrets), message, now).await;
-        answer.text = format!("{}; sent with the usual words: {error}", answer.text);
-        answer
-    }
-
-    async fn send_as(
-        &self,
-        (endpoint, secrets): (&Endpoint, &Secrets),
-        message: &Message,
+        texts: &Texts,
         now: Timestamp,
     ) -> Answer {
         let refused = |text: String| Answer { result: Sent::Refused, text };
         if matches!(&endpoint.target, Target::Webhook { preset: Preset::Syslog, .. }) {
-            let own = own_body(endpoint, message).map_err(|error| error.to_string());
-            return match own.and_then(|own| Ok((own, syslog::check(&secrets.url)?))) {
-                Ok((own, url)) => {
-                    let frames = syslog::frames(message, own.as_deref());
+            return match syslog::check(&secrets.url) {
+                Ok(url) => {
+                    let frames = syslog::frames(message, texts.webhook_body.as_deref());
                     syslog::send(&self.rules, &url, endpoint.verify_tls, &frames).await
                 }
                 Err(what) => refused(what),
             };
         }
-        let request = match self.request((endpoint, secrets), message, now) {
+        let request = match self.request((endpoint, secrets), message, texts, now) {
             Ok(Some(request)) => request,
-            Ok(None) => return self.mail((endpoint, secrets), message, now).await,
+            Ok(None) => return self.mail((endpoint, secrets), message, texts, now).await,
             Err(what) => return refused(what),
         };
         let client = if endpoint.verify_tls { &self.strict } else { &self.trusting };
@@ -177,14 +129,14 @@ impl Sender {
         &self,
         (endpoint, secrets): (&Endpoint, &Secrets),
         message: &Message,
+        texts: &Texts,
         now: Timestamp,
     ) -> Result<Option<Request>, String> {
-        let kind = endpoint.target.kind();
-        let words = words(endpoint, message, markup(kind)).map_err(|error| error.to_string())?;
+        let words = texts.words();
         let (key, password) = (message.id.as_str(), secrets.password.as_str());
         Ok(Some(match &endpoint.target {
             Target::Webhook { user, preset, .. } => {
-                let own = own_body(endpoint, message).map_err(|error| error.to_string())?;
+                let own = texts.webhook_body.clone();
                 let (url, preset) = (check_url(&secrets.url)?, *preset);
                 webhook(Hook { url, user, preset, secrets, now, own, text: &words.text }, message)
             }
@@ -202,25 +154,18 @@ impl Sender {
         &self,
         (endpoint, secrets): (&Endpoint, &Secrets),
         message: &Message,
+        texts: &Texts,
         now: Timestamp,
     ) -> Answer {
         let Target::Smtp(target) = &endpoint.target else {
             return Answer { result: Sent::Refused, text: "the endpoint is no mailbox".to_owned() };
         };
         let refused = |text: String| Answer { result: Sent::Refused, text };
-        let composed = words(endpoint, message, Markup::Plain).and_then(|plain| {
-            let html = words(endpoint, message, Markup::Html)?;
-            Ok((plain, html.text))
-        });
-        let (plain, html) = match composed {
-            Ok(composed) => composed,
-            Err(error) => return refused(error.to_string()),
-        };
         let (from, to) = match mail::check(target) {
             Ok(people) => people,
             Err(text) => return refused(text),
         };
-        let text = mail::compose((&from, &to), (&message.id, now), &plain, &html);
+        let text = mail::compose((&from, &to), (&message.id, now), &texts.words(), &texts.html);
         let content = (&from, &to[..], text.as_str());
         smtp::send(&self.rules, (target, secrets), endpoint.verify_tls, content).await
     }

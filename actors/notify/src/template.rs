@@ -1,10 +1,11 @@
 //! Templates: the words of a message, and how text stays text in each kind of markup.
 
-use crate::limits::{TEMPLATE_FUEL, TEXT_BYTES_MAX};
+use crate::limits::{ANSWER_CHARS_MAX, TEMPLATE_FUEL, TEXT_BYTES_MAX};
 use crate::message::Message;
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::{Serde, Value};
 use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior};
+use serde::{Deserialize, Serialize};
 
 /// The title when nobody wrote another.
 pub const TITLE: &str = "{{ title }}";
@@ -13,7 +14,7 @@ pub const TITLE: &str = "{{ title }}";
 pub const BODY: &str = include_str!("body.txt");
 
 /// What the text will be read as.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Markup {
     /// As it is: mail, and whatever a webhook's template makes.
     Plain,
@@ -102,13 +103,15 @@ fn explained(name: &'static str, error: &Error) -> TemplateError {
             "there is no such field; the preview shows the fields that there are".to_owned()
         }
         (ErrorKind::OutOfFuel, _) => "it does or writes too much (TEMPLATE_FUEL)".to_owned(),
-        (_, Some(detail)) => detail.to_owned(),
+        (_, Some(detail)) => detail.chars().take(ANSWER_CHARS_MAX).collect(),
         (kind, None) => kind.to_string(),
     };
     TemplateError { name, line: error.line().unwrap_or(1), what }
 }
 
-/// Fills a template in.
+/// Renders a template. Fuel does not bound memory, CPU time or stack depth: a list can refer to
+/// itself, and filters allocate before they are charged. Templates written by users must therefore be
+/// rendered in a process with resource limits.
 ///
 /// # Errors
 /// What is wrong with it, and where.

@@ -3,9 +3,12 @@
 
 use crate::checks::{corrections, exceptions};
 use crate::limits::{
-    OLD_VEX_BYTES_MAX, OLD_VEX_STATEMENTS_MAX, VEX_INDEXES_BYTES_MAX, VEX_INDEXES_HELD_BYTES_MAX,
+    OLD_VEX_BYTES_MAX, OLD_VEX_STATEMENTS_MAX, PARSE_CPU_SECONDS, PARSE_ERROR_CHARS_MAX,
+    VEX_INDEXES_BYTES_MAX, VEX_INDEXES_HELD_BYTES_MAX, VEX_MEMORY_BYTES, VEX_MEMORY_FACTOR,
 };
+use crate::options::IsolationOptions;
 use crate::runtime::fault::Fault;
+use crate::runtime::sandboxed::Function;
 use crate::runtime::shared::{Shared, blocking, free};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::vex::{StatementSource, image_products};
@@ -16,6 +19,8 @@ use kedge_model::image::{Image, TagSeen};
 use kedge_model::limits::IMAGE_TAGS_MAX;
 use kedge_model::tokens::AccountName;
 use kedge_sbom::correct::Correction;
+use kedge_source::ChildBudget;
+use kedge_source::isolate::call::CallError;
 use kedge_state::query;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, VecDeque};
@@ -74,8 +79,8 @@ impl Statements {
 #[derive(Debug, thiserror::Error)]
 pub enum AddError {
     /// It cannot be read.
-    #[error(transparent)]
-    Document(#[from] kedge_feeds::vex::Error),
+    #[error("{0}")]
+    Document(String),
     /// Nothing in it can ever apply.
     #[error("{}", nothing(.0))]
     Nothing(Summary),
@@ -254,8 +259,9 @@ impl Shelf {
             shared.handle.read(query::cluster::level).map_err(Fault::from)? < LARGE_VEX_LEVEL;
         let _turn = self.reading.lock().await;
         let cache = shared.cache.clone();
+        let options = shared.options.isolation.clone();
         let read = move || {
-            let index = Index::build(&bytes)?;
+            let index = build_index(&options, &bytes)?;
             if index.summary().usable_count == 0 {
                 return Err(AddError::Nothing(index.summary().clone()));
             }
@@ -276,6 +282,37 @@ impl Shelf {
         let document = shared.put_blob(bytes).await.map_err(Fault::from)?;
         Ok((document, summary))
     }
+}
+
+/// Returns the index of a VEX document, or the text of the error.
+pub(crate) fn index_in_child(document: Vec<u8>) -> Vec<u8> {
+    let index = Index::build(&document);
+    drop(document);
+    match index {
+        Ok(index) => index.bytes().to_vec(),
+        Err(error) => format!("{:.PARSE_ERROR_CHARS_MAX$}", error.to_string()).into_bytes(),
+    }
+}
+
+/// Indexes an uploaded document in a child process. Statements repeat the texts that they refer to,
+/// so a small document can expand without bound.
+fn build_index(options: &IsolationOptions, document: &[u8]) -> Result<Index, AddError> {
+    let (start, end) = VEX_MEMORY_BYTES.into_inner();
+    let memory_bytes = (start + document.len() as u64 * VEX_MEMORY_FACTOR).min(end);
+    let budget = ChildBudget { memory_bytes, cpu_seconds: PARSE_CPU_SECONDS };
+    let too_large = |need| AddError::Document(format!("indexing needs too much {need}; split it"));
+    let output =
+        Function::IndexVex.call(options, budget, document).map_err(|error| match error {
+            CallError::Memory => too_large("memory (VEX_MEMORY_BYTES)"),
+            CallError::Cpu => too_large("CPU time (PARSE_CPU_SECONDS)"),
+            CallError::Process(_) => {
+                Fault::transient("internal", 500, format!("vex: {error}")).into()
+            }
+        })?;
+    // At most four bytes for each character.
+    let error = &output[..output.len().min(4 * PARSE_ERROR_CHARS_MAX)];
+    let error = String::from_utf8_lossy(error).into_owned();
+    Index::open(output).ok_or(AddError::Document(error))
 }
 
 fn key(document: Digest) -> String {

@@ -3,7 +3,12 @@
 use crate::images::analyzer::{Blobs, Facts};
 use crate::images::contents::Contents;
 use crate::images::results::Results;
+use crate::limits::{
+    PARSE_CPU_SECONDS, PARSE_ERROR_CHARS_MAX, SMALL_DOCUMENT_BYTES_MAX, SMALL_SBOM_MEMORY_MIB,
+};
+use crate::options::IsolationOptions;
 use crate::runtime::fault::Fault;
+use crate::runtime::sandboxed::Function;
 use crate::runtime::shared::{Shared, blocking};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::extras::{AnalyzerState, Extras, State, analyzer};
@@ -12,7 +17,9 @@ use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::{Sbom, TargetKind};
 use kedge_layers::manifest::{self, Document, ImageConfig, ImageManifest};
 use kedge_model::image::AnalysisResult;
-use kedge_sbom::native;
+use kedge_sbom::{SbomError, native};
+use kedge_source::ChildBudget;
+use kedge_source::isolate::call::CallError;
 use std::sync::Arc;
 
 /// Why nothing is known of a part of an image.
@@ -52,6 +59,44 @@ fn refused(what: &str, error: &dyn std::error::Error) -> Fault {
     Fault::permanent("invalid", 400, format!("{what}: {error}"))
 }
 
+/// Converts an SBOM to the native format, which is a JSON object. An error is returned as the JSON
+/// array `[code, message]`.
+pub(crate) fn parse_in_child(bytes: Vec<u8>) -> Vec<u8> {
+    let sbom = kedge_sbom::read(&bytes);
+    drop(bytes);
+    match sbom {
+        Ok(sbom) => native::to_bytes(&sbom),
+        Err(error) => {
+            let text: String = error.to_string().chars().take(PARSE_ERROR_CHARS_MAX).collect();
+            serde_json::json!([error.code(), text]).to_string().into_bytes()
+        }
+    }
+}
+
+fn parse(options: &IsolationOptions, bytes: Vec<u8>) -> Result<Sbom, Fault> {
+    let (memory_mib, limit) = match bytes.len() <= SMALL_DOCUMENT_BYTES_MAX {
+        true => (SMALL_SBOM_MEMORY_MIB, "SMALL_SBOM_MEMORY_MIB"),
+        false => (options.sbom_memory_mib, "work.isolation.sbom_memory_mib"),
+    };
+    let budget = ChildBudget { memory_bytes: memory_mib << 20, cpu_seconds: PARSE_CPU_SECONDS };
+    let too_large = |need: String| {
+        let text = format!("sbom: parsing needs more than {need}; split the SBOM or reduce it");
+        Fault::permanent("sbom_too_large", 413, text)
+    };
+    let output = Function::ParseSbom.call(options, budget, bytes).map_err(|error| match error {
+        CallError::Memory => too_large(format!("{memory_mib} MiB of memory ({limit})")),
+        CallError::Cpu => {
+            too_large(format!("{PARSE_CPU_SECONDS} s of CPU time (PARSE_CPU_SECONDS)"))
+        }
+        CallError::Process(_) => Fault::transient("internal", 500, format!("sbom: {error}")),
+    })?;
+    let invalid = |code: &str, text: String| Fault::permanent(code, 400, format!("sbom: {text}"));
+    if let Ok((code, text)) = serde_json::from_slice::<(String, String)>(&output) {
+        return Err(invalid(&code, text));
+    }
+    native::from_bytes(&output).map_err(|error: SbomError| invalid(error.code(), error.to_string()))
+}
+
 impl Imports {
     /// An importer over the node's parts.
     #[must_use]
@@ -59,13 +104,21 @@ impl Imports {
         Self { shared, results }
     }
 
-    /// Reads an SBOM of any format that is known.
+    /// Size of the largest SBOM that is worth parsing: the parser holds the document, the SBOM and
+    /// its encoding.
+    #[must_use]
+    pub fn sbom_bytes_max(&self) -> u64 {
+        (self.shared.options.isolation.sbom_memory_mib << 20) / 3
+    }
+
+    /// Parses an SBOM of any supported format in a child process.
     ///
     /// # Errors
-    /// 400 when it is none, or over a limit.
-    pub async fn read(&self, bytes: Vec<u8>) -> Result<kedge_sbom::Document, Fault> {
-        let read = blocking(move || Ok(kedge_sbom::read_document(&bytes))).await?;
-        read.map_err(|error| Fault::permanent(error.code(), 400, format!("sbom: {error}")))
+    /// 400 when it is malformed or over a limit of the format, 413 when it needs too much memory or
+    /// CPU time.
+    pub async fn read(&self, bytes: Vec<u8>) -> Result<Sbom, Fault> {
+        let options = self.shared.options.isolation.clone();
+        blocking(move || Ok(parse(&options, bytes))).await?
     }
 
     /// Keeps an SBOM until the rest is there.

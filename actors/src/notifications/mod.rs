@@ -3,8 +3,10 @@
 
 pub(crate) mod arrived;
 pub(crate) mod courier;
+pub mod render;
 pub(crate) mod running;
 
+use crate::notifications::render::{Rendered, Renderer};
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::Shared;
 use kedge_egress::{Network, Rules};
@@ -12,6 +14,7 @@ use kedge_model::notification::Endpoint;
 use kedge_model::tokens::AccountName;
 use kedge_notify::message::Message;
 use kedge_notify::sender::Sender;
+use kedge_notify::texts::Templates;
 use kedge_notify::{Answer, Secrets};
 use kedge_state::query;
 use std::sync::{Arc, OnceLock};
@@ -21,6 +24,7 @@ pub struct Notifications {
     shared: Arc<Shared>,
     /// For endpoints of administrators, and for all others. Made when the first message is sent.
     senders: [OnceLock<Sender>; 2],
+    renderer: Renderer,
 }
 
 /// The place of an endpoint's secrets.
@@ -34,7 +38,8 @@ fn unreadable(error: impl std::fmt::Display) -> Fault {
 
 impl Notifications {
     pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        Self { shared, senders: Default::default() }
+        let renderer = Renderer::new(shared.options.isolation.clone());
+        Self { shared, senders: Default::default(), renderer }
     }
 
     /// The wrapped key of an account.
@@ -86,7 +91,16 @@ impl Notifications {
         Ok(known.get_or_init(|| made))
     }
 
-    /// Sends a message to an endpoint, stored or not, once.
+    /// Renders the texts of a message for an endpoint.
+    ///
+    /// # Errors
+    /// When the process that renders custom templates cannot run.
+    pub async fn render(&self, endpoint: &Endpoint, message: &Message) -> Result<Rendered, Fault> {
+        self.renderer.render(endpoint, message).await
+    }
+
+    /// Sends a message to an endpoint, stored or not, once. If its templates fail, the message is
+    /// sent with the default text.
     ///
     /// # Errors
     /// When there can be no connection at all. What the endpoint says is an answer.
@@ -97,6 +111,18 @@ impl Notifications {
         message: &Message,
     ) -> Result<Answer, Fault> {
         let sender = self.sender(&endpoint.account)?;
-        Ok(sender.send((endpoint, secrets), message, self.shared.now()).await)
+        let rendered = self.render(endpoint, message).await;
+        let (texts, note) = match rendered.unwrap_or_else(|fault| Err(fault.message)) {
+            Ok(texts) => (texts, String::new()),
+            Err(error) => {
+                let texts = Templates::default_for(endpoint.target.kind()).render(message);
+                let texts =
+                    texts.map_err(|error| Fault::permanent("internal", 500, error.to_string()))?;
+                (texts, format!("; sent with the usual words: {error}"))
+            }
+        };
+        let mut answer = sender.send((endpoint, secrets), message, &texts, self.shared.now()).await;
+        answer.text.push_str(&note);
+        Ok(answer)
     }
 }

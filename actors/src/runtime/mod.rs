@@ -3,11 +3,13 @@
 pub mod cache;
 pub mod duty;
 pub mod fault;
+pub mod keyed;
 pub mod lease_watch;
 pub mod periodic;
 pub mod pool;
 pub(crate) mod recent;
 pub(crate) mod requeue;
+pub mod sandboxed;
 pub mod shared;
 pub mod spread;
 pub mod supervisor;

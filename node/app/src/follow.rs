@@ -4,9 +4,12 @@
 //! goes on at another one with the number of the last thing they heard of. What is told is that something
 //! changed and how it is now; it is not kept for ever, and who missed something is told to read again.
 
+mod streams;
+
+use self::streams::{Slot, Streams};
 use crate::error::AppError;
 use crate::identity::{Identity, Need};
-use crate::limits::{CHANGES_KEPT_MAX, FOLLOWER_INTERVAL, FOLLOWERS_MAX};
+use crate::limits::{CHANGES_KEPT_MAX, FOLLOWER_INTERVAL};
 use crate::logins::Credentials;
 use crate::{App, Inner};
 use kedge_artifact::digest::Digest;
@@ -24,7 +27,7 @@ use std::collections::{HashMap, VecDeque};
 use std::net::IpAddr;
 use std::sync::{Arc, Weak};
 use tokio::sync::broadcast::error::RecvError;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 /// Something that happened, as it is kept.
@@ -59,7 +62,7 @@ pub(crate) struct Journal {
     kept: Mutex<Changes>,
     /// How many there were; changes wake the followers.
     count: watch::Sender<u64>,
-    room: Arc<Semaphore>,
+    streams: Streams,
 }
 
 #[derive(Default)]
@@ -76,8 +79,7 @@ struct Changes {
 
 impl Default for Journal {
     fn default() -> Self {
-        let (count, room) = (watch::Sender::new(0), Arc::new(Semaphore::new(FOLLOWERS_MAX)));
-        Self { kept: Mutex::default(), count, room }
+        Self { kept: Mutex::default(), count: watch::Sender::new(0), streams: Streams::default() }
     }
 }
 
@@ -190,7 +192,7 @@ pub struct Follower {
     count: watch::Receiver<u64>,
     /// Of users and accounts, when the login was last checked.
     caller_changes: u64,
-    _place: OwnedSemaphorePermit,
+    _slot: Slot,
 }
 
 impl App {
@@ -198,7 +200,7 @@ impl App {
     /// on.
     ///
     /// # Errors
-    /// 403, 503 when too many follow already.
+    /// 403; 429 when the user or the account has too many streams, 503 when the node has.
     pub fn follow(
         &self,
         identity: Identity,
@@ -208,10 +210,7 @@ impl App {
         self.allow(&identity, Permission::ListImages)?;
         let account = self.account_key(&identity.account)?;
         let journal = &self.inner.journal;
-        let place = Arc::clone(&journal.room).try_acquire_owned().map_err(|_| {
-            let text = format!("{FOLLOWERS_MAX} clients follow this node (FOLLOWERS_MAX)");
-            AppError::refused(503, "overloaded", text)
-        })?;
+        let slot = journal.streams.open(&identity)?;
         let count = journal.count.subscribe();
         let kept = journal.kept.lock();
         let running = kept.running.iter().filter(|((account, _), _)| *account == identity.account);
@@ -235,7 +234,7 @@ impl App {
             heard,
             first,
             count,
-            _place: place,
+            _slot: slot,
         })
     }
 

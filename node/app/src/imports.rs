@@ -6,7 +6,7 @@ use crate::error::AppError;
 use crate::identity::Identity;
 use crate::images::ImageView;
 use crate::limits::{IMPORT_PART_BYTES_MAX, IMPORT_TAGS_MAX};
-use crate::upload::{DocumentUpload, Kind, Received};
+use crate::upload::{DocumentUpload, Kind, Received, check_shape};
 use kedge_actors::images::contents::Contents;
 use kedge_actors::images::imported::{Papers, Stored, not_sent};
 use kedge_artifact::digest::Digest;
@@ -233,8 +233,8 @@ impl App {
         self.get_import(identity, subject, id)?;
         let received = upload.finish().await?;
         let imports = self.system().imports();
-        let document = imports.read(received.bytes).await?;
-        let blob = imports.keep(document.sbom).await?;
+        let sbom = self.parse_sbom(&received.turn, received.bytes).await?;
+        let blob = imports.keep(sbom).await?;
         drop(received.turn);
         self.add_part(identity, id, Part { kind: PartKind::Sbom, digest: received.digest, blob })
             .await
@@ -280,6 +280,7 @@ impl App {
         {
             return self.get_image(identity, made).await;
         }
+        let turn = self.document_turn(0).await;
         let mut papers = Papers::default();
         let (mut sbom, mut dockerfile) = (None, None);
         let mut found = Contents { extras: not_sent(), ..Contents::default() };
@@ -301,6 +302,7 @@ impl App {
         let image = image_digest(new, &sbom, &papers)?;
         (papers.image, papers.contents) = (Some(image), Some(found));
         let stored = self.system().imports().store(sbom, papers).await?;
+        drop(turn);
         let ready = Ready { image, stored, dockerfile, import: Some(id.to_owned()), vex: None };
         self.put_image(identity, new, ready).await
     }
@@ -317,14 +319,11 @@ impl App {
     ) -> Result<ImageView, AppError> {
         tags(&new.tags)?;
         let received = upload.finish().await?;
-        let sbom = self.system().imports().read(received.bytes).await?.sbom;
+        let sbom = self.parse_sbom(&received.turn, received.bytes).await?;
         let Beside { manifest, config, contents, dockerfile, vex } = beside;
-        let (contents, turn) = match contents {
-            Some(upload) => {
-                let Received { bytes, turn, .. } = upload.finish().await?;
-                (Some(crate::blocking(move || read_contents(&bytes)).await??), turn)
-            }
-            None => (None, None),
+        let contents = match contents {
+            Some(upload) => Some(upload.parse(read_contents).await??),
+            None => None,
         };
         let platform = new.platform.as_deref().map(str::parse::<Platform>).transpose();
         let platform = platform.map_err(|error| AppError::invalid(format!("platform: {error}")))?;
@@ -332,7 +331,7 @@ impl App {
         let image = image_digest(new, &sbom, &papers)?;
         papers.image = Some(image);
         let stored = self.system().imports().store(sbom, papers).await?;
-        drop((received.turn, turn));
+        drop(received.turn);
         let dockerfile = match dockerfile {
             Some(text) => Some(self.put_dockerfile(text).await?),
             None => None,
@@ -355,7 +354,9 @@ impl App {
         vex: Option<(String, Vec<u8>)>,
     ) -> Result<Option<PutVex>, AppError> {
         let Some((name, bytes)) = vex else { return Ok(None) };
-        Ok(Some(self.read_vex(identity, &name, bytes).await?.0))
+        let turn = self.document_turn(bytes.len()).await;
+        let checked = crate::blocking(move || check_shape(&bytes).map(|()| bytes));
+        Ok(Some(self.read_vex(identity, &name, &turn, checked.await??).await?.0))
     }
 
     async fn put_image(
@@ -416,6 +417,7 @@ impl App {
             return self.get_source(identity, made);
         }
         let blob = sent(&import, PartKind::Sbom, sbom)?;
+        let _turn = self.document_turn(0).await;
         let sbom = self.system().imports().kept(blob).await?;
         self.put_source(identity, new, (sbom, Some(id.to_owned()), None)).await
     }
@@ -430,10 +432,9 @@ impl App {
         new: NewSource,
         (upload, vex): (DocumentUpload, Option<(String, Vec<u8>)>),
     ) -> Result<Source, AppError> {
-        let received = upload.finish().await?;
-        let sbom = self.system().imports().read(received.bytes).await?.sbom;
-        drop(received.turn);
         let vex = self.vex_beside(identity, vex).await?;
+        let Received { bytes, turn, .. } = upload.finish().await?;
+        let sbom = self.parse_sbom(&turn, bytes).await?;
         self.put_source(identity, new, (sbom, None, vex)).await
     }
 

@@ -28,7 +28,6 @@ use kedge_state::query::account::AccountKey;
 use quick_cache::sync::Cache;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
 pub use kedge_model::inventory::Runtime;
@@ -147,12 +146,6 @@ impl App {
         }
         self.look_at_running();
         Ok(())
-    }
-
-    /// The turn of one large request: while it is held, no other one is read.
-    pub async fn large_turn(&self) -> OwnedSemaphorePermit {
-        let turn = Arc::clone(&self.inner.reports).acquire_owned().await;
-        turn.expect("the semaphore is never closed")
     }
 
     async fn inventory_document(&self, digest: Digest) -> Result<Arc<Document>, AppError> {

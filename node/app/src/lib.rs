@@ -87,12 +87,14 @@ pub mod vulnerabilities;
 
 mod text;
 
+pub use kedge_model::cluster::LEVEL as CLUSTER_VERSION;
+
 use crate::audit::Attempts;
 use crate::callers::Callers;
 use crate::error::AppError;
 use crate::follow::Journal;
 use crate::keys::KeyUses;
-use crate::limits::{DRAIN_WAIT, LISTS_READ_MAX, REPORTS_READ_MAX, UPLOADS_MAX};
+use crate::limits::{DRAIN_WAIT, LISTS_READ_MAX, UPLOADS_MAX};
 use crate::options::Options;
 use crate::passwords::Passwords;
 use crate::probes::Probes;
@@ -128,8 +130,6 @@ struct Inner {
     admission: admission::Memory,
     scan_lookups: harbor::Lookups,
     inventories: inventory::Documents,
-    /// Held by the report of what runs that is received and read.
-    reports: Arc<Semaphore>,
     report_runs: reports::Runs,
     key_uses: KeyUses,
     session_uses: SessionUses,
@@ -138,8 +138,7 @@ struct Inner {
     /// Held by whoever counts.
     counted: Arc<Mutex<Counted>>,
     uploads: Arc<Semaphore>,
-    /// Held by the one large document that is received and read.
-    documents: Arc<Semaphore>,
+    documents: upload::Limits,
     lists: Arc<Semaphore>,
     journal: Journal,
     metrics: OnceLock<support::MetricsText>,
@@ -164,7 +163,6 @@ impl App {
             admission: admission::Memory::default(),
             scan_lookups: harbor::Lookups::default(),
             inventories: inventory::Documents::default(),
-            reports: Arc::new(Semaphore::new(REPORTS_READ_MAX)),
             report_runs: reports::Runs::default(),
             key_uses: KeyUses::default(),
             session_uses: SessionUses::default(),
@@ -172,7 +170,7 @@ impl App {
             probes: Probes::default(),
             counted: Arc::default(),
             uploads: Arc::new(Semaphore::new(UPLOADS_MAX)),
-            documents: Arc::new(Semaphore::new(1)),
+            documents: upload::Limits::default(),
             lists: Arc::new(Semaphore::new(LISTS_READ_MAX)),
             journal: Journal::default(),
             metrics: OnceLock::new(),

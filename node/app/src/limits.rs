@@ -102,9 +102,25 @@ pub const FEED_UPLOAD_BYTES_MAX: u64 = 4 << 30;
 pub const VEX_UPLOAD_BYTES_MAX: u64 = 256 << 20;
 /// Bytes of an uploaded SBOM, as its reader has it.
 pub const SBOM_UPLOAD_BYTES_MAX: u64 = 1 << 30;
-/// Bytes of a VEX document or an SBOM that is received in memory. A larger one goes to a file, and waits
-/// until no other large one is read.
-pub const DOCUMENT_BYTES_IN_MEMORY: usize = 4 << 20;
+/// Bytes of an uploaded inventory report: a cluster of 100,000 pods, all labels included.
+pub const INVENTORY_UPLOAD_BYTES_MAX: u64 = 96 << 20;
+/// Bytes of a document that is received in memory. A larger one goes to a file, and is parsed when no
+/// other large one is.
+pub const DOCUMENT_BYTES_IN_MEMORY: usize = kedge_actors::limits::SMALL_DOCUMENT_BYTES_MAX;
+/// Smaller documents that are parsed and stored at a time: each may need 64 times its size.
+pub const SMALL_DOCUMENTS_PARSED_MAX: usize = 4;
+/// Average bytes for each object or array of a JSON document. Minified VEX and inventories have over 40.
+pub const DOCUMENT_OBJECT_BYTES_MIN: usize = 24;
+/// Average bytes for each value of a JSON document. Real documents have over 15.
+pub const DOCUMENT_VALUE_BYTES_MIN: usize = 8;
+/// Bytes of one string in a JSON document other than an SBOM: a retrieved file of 3 MiB in base64.
+pub const DOCUMENT_STRING_BYTES_MAX: usize = 4 << 20;
+/// Requests with a large body that one user sends at a time. Further ones wait.
+pub const LARGE_REQUESTS_PER_USER_MAX: usize = 4;
+/// The same for an account: each request holds up to 32 MiB of memory or 512 MiB of disk.
+pub const LARGE_REQUESTS_PER_ACCOUNT_MAX: usize = 8;
+/// Bytes of the secret or content search results in a one-time scan: eight times an import's part.
+pub const SCAN_PART_BYTES_MAX: usize = 32 << 20;
 /// Bytes of any other document that comes with an SBOM: manifests of images have at most 4 MiB.
 pub const IMPORT_PART_BYTES_MAX: usize = 4 << 20;
 /// Bytes of the list of files that comes with an SBOM: 150 for each of a million.
@@ -160,6 +176,8 @@ pub const SEARCH_PAGE_MAX: usize = 1_000;
 
 /// Clients that follow a node at a time: each keeps one of its 600 connections.
 pub const FOLLOWERS_MAX: usize = 200;
+/// Event streams of one user: each browser tab has one.
+pub const FOLLOWERS_PER_USER_MAX: usize = 25;
 /// Changes kept for clients that come back: some seconds of a busy cluster, hours of a quiet one.
 pub const CHANGES_KEPT_MAX: usize = 4_096;
 /// When nothing happens, a follower hears from the node so often: proxies end what is silent for a minute.

@@ -4,6 +4,7 @@ use crate::App;
 use crate::error::AppError;
 use crate::identity::Identity;
 use crate::limits::STIG_FILE_BYTES_MAX;
+use crate::upload::check_shape;
 use kedge_artifact::digest::Digest;
 use kedge_model::command::entities::{Answer, Change};
 use kedge_model::command::{Command, Response};
@@ -90,7 +91,10 @@ impl App {
                 format!("the file has over {STIG_FILE_BYTES_MAX} bytes (STIG_FILE_BYTES_MAX)");
             return Err(AppError::refused(413, "limit", text));
         }
-        let (controls, file) = crate::blocking(move || (count(&file), file)).await?;
+        let turn = self.document_turn(file.len()).await;
+        let parse = move || (check_shape(&file).and_then(|()| count(&file)), file);
+        let (controls, file) = turn.run(crate::blocking(parse)).await?;
+        drop(turn);
         let (controls, file) = (controls?, self.system().put_blob(file).await?);
         let id = id.map(str::to_owned);
         let Image { account, digest, .. } = image;

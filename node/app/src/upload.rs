@@ -1,26 +1,26 @@
 //! A file that arrives in pieces: written to disk as it comes, counted, hashed, and gone when it
 //! is not used.
 
+mod document;
+
+pub use document::{DocumentUpload, LargeRequestPermit};
+pub(crate) use document::{Limits, Received, Turn, check_shape};
+
 use crate::App;
 use crate::error::AppError;
 use crate::identity::Identity;
 use crate::limits::{
-    DOCUMENT_BYTES_IN_MEMORY, FEED_UPLOAD_BYTES_MAX, IMPORT_CONTENTS_BYTES_MAX,
+    FEED_UPLOAD_BYTES_MAX, IMPORT_CONTENTS_BYTES_MAX, INVENTORY_UPLOAD_BYTES_MAX,
     SBOM_UPLOAD_BYTES_MAX, UPLOAD_DISK_LOOK_BYTES, VEX_UPLOAD_BYTES_MAX,
 };
 use kedge_artifact::digest::Digest;
 use kedge_model::permission::Permission;
-use kedge_sbom::Sieve;
 use kedge_sha256::Sha256;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::fs::File;
 use tokio::io::AsyncWriteExt as _;
-use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
-
-/// One of the uploads received at a time. Documents of one request share it, and take it when the first of
-/// them is large.
-type Slot = Arc<OnceCell<OwnedSemaphorePermit>>;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// A file being received. Dropping it removes what was written and makes room for another.
 pub struct Upload {
@@ -32,7 +32,8 @@ pub struct Upload {
     disk: Disk,
     /// Bytes at which the disk is looked at again.
     look_at: u64,
-    _slot: Slot,
+    /// Of a feed upload. Documents are limited by [`Limits`].
+    _slot: Option<OwnedSemaphorePermit>,
 }
 
 /// What is received.
@@ -46,6 +47,8 @@ pub(crate) enum Kind {
     Sbom,
     /// The list of files that comes with one.
     Contents,
+    /// A Kubernetes or ECS inventory report.
+    Inventory,
 }
 
 impl Kind {
@@ -55,6 +58,7 @@ impl Kind {
             Self::Vex => (VEX_UPLOAD_BYTES_MAX, "VEX_UPLOAD_BYTES_MAX"),
             Self::Sbom => (SBOM_UPLOAD_BYTES_MAX, "SBOM_UPLOAD_BYTES_MAX"),
             Self::Contents => (IMPORT_CONTENTS_BYTES_MAX, "IMPORT_CONTENTS_BYTES_MAX"),
+            Self::Inventory => (INVENTORY_UPLOAD_BYTES_MAX, "INVENTORY_BODY_BYTES_MAX"),
         }
     }
 
@@ -92,12 +96,11 @@ impl Upload {
     async fn begin(slots: &Arc<Semaphore>, folder: PathBuf, disk: Disk) -> Result<Self, AppError> {
         let busy = |_| AppError::Busy { retry_after_s: 30 };
         let slot = Arc::clone(slots).try_acquire_owned().map_err(busy)?;
-        let slot = Arc::new(OnceCell::new_with(Some(slot)));
-        Self::begin_in(slot, Kind::Feeds, folder, disk).await
+        Self::begin_in(Some(slot), Kind::Feeds, folder, disk).await
     }
 
     async fn begin_in(
-        slot: Slot,
+        slot: Option<OwnedSemaphorePermit>,
         kind: Kind,
         folder: PathBuf,
         disk: Disk,
@@ -110,7 +113,12 @@ impl Upload {
         crate::blocking(move || Self::open(&folder, disk, kind, slot)).await?
     }
 
-    fn open(folder: &Path, disk: Disk, kind: Kind, slot: Slot) -> Result<Self, AppError> {
+    fn open(
+        folder: &Path,
+        disk: Disk,
+        kind: Kind,
+        slot: Option<OwnedSemaphorePermit>,
+    ) -> Result<Self, AppError> {
         let mut name = [0_u8; 12];
         getrandom::fill(&mut name)
             .map_err(|error| AppError::internal(format!("no random bytes: {error}")))?;
@@ -164,92 +172,7 @@ impl Upload {
     }
 }
 
-/// A document being received: a small one in memory, a large one in a file, and one large one at a
-/// time.
-pub struct DocumentUpload {
-    app: App,
-    kind: Kind,
-    slot: Slot,
-    hash: Sha256,
-    /// Bytes that came.
-    bytes: u64,
-    /// What of an SBOM is kept.
-    sieve: Option<Sieve>,
-    small: Vec<u8>,
-    large: Option<Upload>,
-}
-
-impl DocumentUpload {
-    /// Takes the next piece.
-    ///
-    /// # Errors
-    /// 413 over the limit, 507 when the disk is full up to the reserve.
-    pub async fn write(&mut self, piece: &[u8]) -> Result<(), AppError> {
-        self.hash.update(piece);
-        self.bytes = self.bytes.saturating_add(piece.len() as u64);
-        self.kind.check(self.bytes)?;
-        match &mut self.sieve {
-            Some(sieve) => sieve.push(piece, &mut self.small),
-            None => self.small.extend_from_slice(piece),
-        }
-        if self.large.is_none() && self.small.len() > DOCUMENT_BYTES_IN_MEMORY {
-            self.large = Some(self.app.receive_document(self.kind, &self.slot).await?);
-        }
-        if let Some(upload) = &mut self.large {
-            upload.write(&self.small).await?;
-            self.small.clear();
-        }
-        Ok(())
-    }
-
-    /// The list of files that comes in the same request.
-    #[must_use]
-    pub fn contents(&self) -> Self {
-        self.app.upload_in(Kind::Contents, Arc::clone(&self.slot))
-    }
-
-    /// Ends it.
-    pub(crate) async fn finish(self) -> Result<Received, AppError> {
-        let digest = Digest::from_bytes(self.hash.finalize());
-        let Some(mut upload) = self.large else {
-            return Ok(Received { bytes: self.small, digest, turn: None });
-        };
-        upload.finish(None).await?;
-        let path = upload.path().to_owned();
-        let read = crate::blocking(move || std::fs::read(path)).await?;
-        let bytes = read.map_err(|error| AppError::internal(format!("upload: {error}")))?;
-        Ok(Received { bytes, digest, turn: Some(upload) })
-    }
-}
-
-/// A document that was received.
-pub(crate) struct Received {
-    pub(crate) bytes: Vec<u8>,
-    /// SHA-256 of them.
-    pub(crate) digest: Digest,
-    /// Keeps the next large one waiting until this one is dealt with.
-    pub(crate) turn: Option<Upload>,
-}
-
 impl App {
-    /// Begins to receive a document of a kind.
-    pub(crate) fn document_upload(&self, kind: Kind) -> DocumentUpload {
-        self.upload_in(kind, Slot::default())
-    }
-
-    fn upload_in(&self, kind: Kind, slot: Slot) -> DocumentUpload {
-        DocumentUpload {
-            app: self.clone(),
-            kind,
-            slot,
-            hash: Sha256::new(),
-            bytes: 0,
-            sieve: (kind == Kind::Sbom).then(Sieve::default),
-            small: Vec::new(),
-            large: None,
-        }
-    }
-
     /// Begins to receive a generation of advisory data. The permission is checked before the first
     /// byte is taken.
     ///
@@ -258,15 +181,6 @@ impl App {
     pub async fn receive_feeds(&self, identity: &Identity) -> Result<Upload, AppError> {
         self.allow_system(identity, Permission::UpdateFeeds)?;
         Upload::begin(&self.inner.uploads, self.upload_dir(), self.disk()).await
-    }
-
-    /// Begins to receive a document that is too large to be held in memory while it comes. One does at
-    /// a time; the others wait.
-    async fn receive_document(&self, kind: Kind, slot: &Slot) -> Result<Upload, AppError> {
-        let stopping = |_| AppError::internal("nobody closes the semaphore");
-        let turn = || Arc::clone(&self.inner.documents).acquire_owned();
-        slot.get_or_try_init(turn).await.map_err(stopping)?;
-        Upload::begin_in(Arc::clone(slot), kind, self.upload_dir(), self.disk()).await
     }
 
     fn disk(&self) -> Disk {

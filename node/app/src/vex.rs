@@ -3,7 +3,7 @@
 use crate::App;
 use crate::error::AppError;
 use crate::identity::Identity;
-use crate::upload::{DocumentUpload, Kind};
+use crate::upload::{DocumentUpload, Kind, Turn};
 use kedge_actors::checks::vex::{AddError, Summary};
 use kedge_model::command::{Command, PutVex, Response};
 use kedge_model::permission::Permission;
@@ -78,7 +78,8 @@ impl App {
         upload: DocumentUpload,
     ) -> Result<VexView, AppError> {
         let received = upload.finish().await?;
-        let (command, summary) = self.read_vex(identity, name, received.bytes).await?;
+        let (command, summary) =
+            self.read_vex(identity, name, &received.turn, received.bytes).await?;
         drop(received.turn);
         let answer = self.propose(identity.caller(), Command::PutVex(Box::new(command))).await?;
         let Response::Vex(document) = answer else {
@@ -92,20 +93,20 @@ impl App {
         &self,
         identity: &Identity,
         name: &str,
+        turn: &Turn,
         bytes: Vec<u8>,
     ) -> Result<(PutVex, Summary), AppError> {
-        let (blob, summary) =
-            self.system().matcher().add_vex(&identity.account, bytes).await.map_err(|error| {
-                match error {
-                    AddError::Fault(fault) => AppError::Fault(fault),
-                    refused @ (AddError::Document(_)
-                    | AddError::Nothing(_)
-                    | AddError::TooMany { .. }
-                    | AddError::TooLargeYet) => {
-                        AppError::invalid(format!("the VEX document is refused: {refused}"))
-                    }
-                }
-            })?;
+        let (app, account) = (self.clone(), identity.account.clone());
+        let added = async move { Ok(app.system().matcher().add_vex(&account, bytes).await) };
+        let (blob, summary) = turn.run(added).await?.map_err(|error| match error {
+            AddError::Fault(fault) => AppError::Fault(fault),
+            refused @ (AddError::Document(_)
+            | AddError::Nothing(_)
+            | AddError::TooMany { .. }
+            | AddError::TooLargeYet) => {
+                AppError::invalid(format!("the VEX document is refused: {refused}"))
+            }
+        })?;
         let command = PutVex {
             account: identity.account.clone(),
             name: name.to_owned(),

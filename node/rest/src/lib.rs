@@ -12,6 +12,7 @@ mod options;
 pub use axum::body::Body;
 pub use axum::response::Response;
 pub use frame::context::Source;
+pub use frame::pending::PendingReads;
 pub use options::Options;
 pub use starting::Starting;
 

@@ -91,7 +91,7 @@ pub const WARNING_CHARS_MAX: usize = 256;
 /// Warnings of one answer: Kubernetes shows 4 KiB of all of them.
 pub const WARNINGS_MAX: usize = 16;
 /// Bytes of a report of what runs: a cluster of 100,000 pods, all labels included.
-pub const INVENTORY_BODY_BYTES_MAX: usize = 96 << 20;
+pub const INVENTORY_BODY_BYTES_MAX: usize = kedge_app::limits::INVENTORY_UPLOAD_BYTES_MAX as usize;
 /// Items on a page of an inventory, when the request does not say and at most (contract).
 pub const INVENTORY_PAGE_DEFAULT: u32 = 1_000;
 /// Bytes of a document that comes with an imported SBOM, as the use cases have it.
@@ -105,3 +105,9 @@ pub const TRANSLATED_BYTES_MAX: usize = 256 << 20;
 pub const IMPORT_VEX_BYTES_MAX: usize = 16 << 20;
 /// Bytes of each part of a form with a STIG evaluation, as the use cases have it.
 pub const STIG_BODY_BYTES_MAX: usize = 32 << 20;
+/// Longest pause within a request body. Common proxies use the same default.
+pub const BODY_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Size from which a request body counts against the large requests of its user and account.
+pub const LARGE_BODY_BYTES_MIN: usize = JSON_BODY_BYTES_MAX;
+/// Login requests whose body is still arriving. A further one replaces the oldest.
+pub const PENDING_LOGINS_MAX: usize = 128;

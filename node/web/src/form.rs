@@ -2,6 +2,7 @@
 
 use crate::fields::Fields;
 use crate::page::Refusal;
+use bytes::Bytes;
 use http::header::{HOST, ORIGIN};
 use http::{HeaderMap, StatusCode, Uri};
 use http_body_util::{BodyExt as _, Limited};
@@ -31,12 +32,17 @@ impl Form {
 
     /// Reads a form that may come from another site: whoever calls this checks what is in it.
     pub(crate) async fn read_foreign(body: Body, bytes_max: usize) -> Result<Self, Refusal> {
-        let body = Limited::new(body, bytes_max).collect().await;
-        let body = body.map_err(|_| {
+        let bytes = Self::receive(body, bytes_max).await?;
+        Ok(Self(url::form_urlencoded::parse(&bytes).into_owned().collect()))
+    }
+
+    /// Receives the bytes of a form.
+    pub(crate) async fn receive(body: Body, bytes_max: usize) -> Result<Bytes, Refusal> {
+        let body = Limited::new(body, bytes_max).collect().await.map_err(|_| {
             let text = format!("The form is over {bytes_max} bytes.");
             Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, text)
         })?;
-        Ok(Self(url::form_urlencoded::parse(&body.to_bytes()).into_owned().collect()))
+        Ok(body.to_bytes())
     }
 
     /// A field without the blanks around it; empty when it is not there.

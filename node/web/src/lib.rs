@@ -29,13 +29,16 @@ mod words;
 use crate::answer::{document, gone_wrong, overloaded, redirect};
 use crate::client::Client;
 use crate::form::Form;
-use crate::limits::{FORM_BYTES_MAX, PAGE_TIMEOUT, PAGES_AT_ONCE, SIGN_IN_TIMEOUT};
+use crate::limits::{
+    FORM_BYTES_MAX, PAGE_TIMEOUT, PAGES_AT_ONCE, PENDING_FORMS_MAX, PENDING_SIGN_INS_MAX,
+    SAML_FORM_BYTES_MAX, SIGN_IN_BYTES_MAX, SIGN_IN_TIMEOUT, SIGN_INS_AT_ONCE,
+};
 use crate::page::{Page, Refusal, Visit};
 use crate::templates::Templates;
 use futures::FutureExt as _;
 use http::header::ACCEPT;
 use http::{Method, Request, StatusCode};
-use kedge_rest::{Body, Interface, Response, Source};
+use kedge_rest::{Body, Interface, PendingReads, Response, Source};
 use minijinja::Value;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -55,6 +58,9 @@ struct Shared {
     routes: matchit::Router<&'static Page>,
     templates: Templates,
     room: Semaphore,
+    sign_ins: Semaphore,
+    pending_sign_ins: PendingReads,
+    pending_forms: PendingReads,
 }
 
 impl Console {
@@ -68,8 +74,15 @@ impl Console {
         for page in pages::PAGES {
             routes.insert(page.path, page).expect("every page has a path of its own");
         }
-        let (templates, room) = (Templates::new(), Semaphore::new(PAGES_AT_ONCE));
-        Self { interface, shared: Arc::new(Shared { routes, templates, room }) }
+        let shared = Shared {
+            routes,
+            templates: Templates::new(),
+            room: Semaphore::new(PAGES_AT_ONCE),
+            sign_ins: Semaphore::new(SIGN_INS_AT_ONCE),
+            pending_sign_ins: PendingReads::new(PENDING_SIGN_INS_MAX),
+            pending_forms: PendingReads::new(PENDING_FORMS_MAX),
+        };
+        Self { interface, shared: Arc::new(shared) }
     }
 
     /// The same for requests that come from there.
@@ -93,12 +106,16 @@ impl Console {
 
     /// Answers a request that [`Console::takes`].
     pub async fn answer(&self, request: Request<Body>) -> Response {
-        let Ok(_place) = self.shared.room.try_acquire() else {
-            return overloaded();
+        let place = request.uri().path().strip_prefix(BASE).unwrap_or_default();
+        let is_post = request.method() == Method::POST;
+        let limit = if place.contains(sign_in::PATH) { SIGN_IN_TIMEOUT } else { PAGE_TIMEOUT };
+        // These two forms can be sent without a session.
+        let anonymous_bytes_max = match place {
+            sign_in::PATH if is_post => Some(SIGN_IN_BYTES_MAX),
+            _ if is_post && place.starts_with(sign_on::PATH) => Some(SAML_FORM_BYTES_MAX),
+            _ => None,
         };
-        let is_sign_in = request.uri().path().contains(sign_in::PATH);
-        let limit = if is_sign_in { SIGN_IN_TIMEOUT } else { PAGE_TIMEOUT };
-        let answering = AssertUnwindSafe(self.route(request)).catch_unwind();
+        let answering = AssertUnwindSafe(self.admit(request, anonymous_bytes_max)).catch_unwind();
         match tokio::time::timeout(limit, answering).await {
             Ok(Ok(response)) => response,
             Ok(Err(_)) => {
@@ -107,6 +124,28 @@ impl Console {
             }
             Err(_) => overloaded(),
         }
+    }
+
+    /// Routes a request within the concurrency limits. An anonymous form is received first, so that a
+    /// client that never finishes one holds no permit.
+    async fn admit(&self, request: Request<Body>, anonymous_bytes_max: Option<usize>) -> Response {
+        let (parts, mut body) = request.into_parts();
+        let mut permits = &self.shared.room;
+        if let Some(bytes_max) = anonymous_bytes_max {
+            let read = self.shared.pending_sign_ins.run(Form::receive(body, bytes_max));
+            body = match tokio::time::timeout(SIGN_IN_TIMEOUT, read).await {
+                Ok(Some(Ok(bytes))) => Body::from(bytes),
+                Ok(Some(Err(refusal))) => {
+                    return self.refuse(&Request::from_parts(parts, ()), &refusal);
+                }
+                Ok(None) | Err(_) => return overloaded(),
+            };
+            permits = &self.shared.sign_ins;
+        }
+        let Ok(_permit) = permits.try_acquire() else {
+            return overloaded();
+        };
+        self.route(Request::from_parts(parts, body)).await
     }
 
     async fn route(&self, request: Request<Body>) -> Response {
@@ -211,9 +250,11 @@ impl Console {
                 }
             };
         }
-        let form = match Form::read(request.headers(), body, FORM_BYTES_MAX).await {
-            Ok(form) => form,
-            Err(refusal) => return self.refuse(request, &refusal),
+        let read = Form::read(request.headers(), body, FORM_BYTES_MAX);
+        let form = match self.shared.pending_forms.run(read).await {
+            Some(Ok(form)) => form,
+            Some(Err(refusal)) => return self.refuse(request, &refusal),
+            None => return overloaded(),
         };
         let Some(act) = page.act else {
             return self.refuse(request, &Refusal::method_not_allowed());

@@ -39,3 +39,12 @@ pub const SHOWN_BYTES_MAX: usize = 256 << 10;
 
 /// Answers smaller than this are not worth compressing.
 pub const COMPRESSED_BYTES_MIN: usize = 1024;
+
+/// Sign-ins that are processed at a time, apart from pages: each may wait for a password check.
+pub const SIGN_INS_AT_ONCE: usize = 64;
+
+/// Sign-in forms that are still arriving. A further one replaces the oldest.
+pub const PENDING_SIGN_INS_MAX: usize = 128;
+
+/// Forms of signed-in users that are still arriving. Each counts as a page, so they get half of those.
+pub const PENDING_FORMS_MAX: usize = PAGES_AT_ONCE / 2;

@@ -172,19 +172,23 @@ impl Host {
     }
 }
 
-fn spawn(isolation: &Isolation, socket: UnixStream) -> io::Result<Child> {
-    Command::new(&isolation.program)
+/// The command that starts a child, without its standard streams.
+pub(super) fn command(isolation: &Isolation) -> Command {
+    let mut command = Command::new(&isolation.program);
+    command
         .args(&isolation.arguments)
         .env_clear()
         // The program's allocator otherwise begins with a gigabyte, which counts as used.
         .env("MIMALLOC_ARENA_EAGER_COMMIT", "0")
         .env("MIMALLOC_ARENA_RESERVE", "65536")
-        .stdin(OwnedFd::from(socket))
-        .stdout(Stdio::null())
-        .stderr(Stdio::piped())
         // A signal to the node's terminal is for the node.
-        .process_group(0)
-        .spawn()
+        .process_group(0);
+    command
+}
+
+fn spawn(isolation: &Isolation, socket: UnixStream) -> io::Result<Child> {
+    let mut command = command(isolation);
+    command.stdin(OwnedFd::from(socket)).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()
 }
 
 type Started = Result<(Arc<Shared>, Sandbox), Failure>;

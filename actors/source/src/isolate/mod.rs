@@ -6,6 +6,7 @@
 //! and what is left behind (signal, layers, memory, last words) is in the error. `kedgectl` reads
 //! in its own process: its user chose the image, and nobody else's work is in there.
 
+pub mod call;
 pub mod child;
 mod evidence;
 mod host;

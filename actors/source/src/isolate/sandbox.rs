@@ -26,17 +26,21 @@ const DESCRIPTORS_MAX: u64 = 64;
 /// Shuts this process in for good. What the kernel does not offer is told, not fatal: a container
 /// may have taken it away, and is then itself a wall.
 pub(super) fn enter(budget: &ChildBudget) -> Sandbox {
+    enter_with(budget.memory_bytes.saturating_add(MEMORY_SLACK_BYTES), budget.cpu_seconds)
+}
+
+/// Like [`enter`], with the exact number of bytes at which the kernel refuses allocations.
+pub(super) fn enter_with(memory_bytes: u64, cpu_seconds: u64) -> Sandbox {
     // Under memory pressure the child goes first, and not the node.
     let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
-    let rlimits = limit(budget).is_ok();
+    let rlimits = limit(memory_bytes, cpu_seconds).is_ok();
     let _ = set_parent_process_death_signal(Some(Signal::KILL));
     let unprivileged = rustix::thread::set_no_new_privs(true).is_ok();
     let seccomp = unprivileged && filter().is_ok();
     Sandbox { rlimits, seccomp }
 }
 
-fn limit(budget: &ChildBudget) -> rustix::io::Result<()> {
-    let memory = budget.memory_bytes.saturating_add(MEMORY_SLACK_BYTES);
+fn limit(memory: u64, cpu_seconds: u64) -> rustix::io::Result<()> {
     let limits = [
         (Resource::Data, memory),
         (Resource::As, memory.saturating_add(ADDRESS_SLACK_BYTES)),
@@ -53,7 +57,7 @@ fn limit(budget: &ChildBudget) -> rustix::io::Result<()> {
         worst = worst.and(set);
     }
     // At the first the kernel says why it ends the process, at the second it does not.
-    let (current, maximum) = (budget.cpu_seconds, budget.cpu_seconds.saturating_add(5));
+    let (current, maximum) = (cpu_seconds, cpu_seconds.saturating_add(5));
     let time = Rlimit { current: Some(current), maximum: Some(maximum) };
     worst = worst.and(setrlimit(Resource::Cpu, time));
     worst

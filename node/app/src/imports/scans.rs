@@ -1,12 +1,13 @@
 //! One-time scans: an SBOM comes in, findings and a verdict go out. No image is added; the documents are
 //! collected like all others that nothing refers to.
 
-use super::searches;
+use super::{check_size, searches};
 use crate::App;
 use crate::checks::{Checked, MemoryBudget, full_tag};
 use crate::error::AppError;
 use crate::identity::Identity;
-use crate::upload::{DocumentUpload, Kind};
+use crate::limits::SCAN_PART_BYTES_MAX;
+use crate::upload::{DocumentUpload, Kind, Received, Turn, check_shape};
 use crate::vulnerabilities::{Chosen, Class, Selection, choose};
 use kedge_actors::images::contents::Contents;
 use kedge_actors::images::imported::{Papers, not_sent};
@@ -46,10 +47,19 @@ struct Parts<'a> {
 }
 
 /// The SBOM of a request, and what came beside it.
-fn read_parts(bytes: &[u8]) -> Result<(Vec<u8>, Contents), AppError> {
+fn read_parts(mut bytes: Vec<u8>) -> Result<(Vec<u8>, Contents), AppError> {
+    // The error for any other JSON value would quote that value.
+    if bytes.trim_ascii_start().first() != Some(&b'{') {
+        return Err(AppError::invalid("the body must be a JSON object with the property 'sbom'"));
+    }
     let parts: Parts<'_> =
-        serde_json::from_slice(bytes).map_err(|error| AppError::invalid(error.to_string()))?;
+        serde_json::from_slice(&bytes).map_err(|error| AppError::invalid(error.to_string()))?;
     let sbom = parts.sbom.ok_or_else(|| AppError::invalid("'sbom' is a required property"))?;
+    for part in [parts.secret_scan, parts.content_search, parts.retrieved_files].iter().flatten() {
+        let part = part.get().as_bytes();
+        check_size("a search result", part, (SCAN_PART_BYTES_MAX, "SCAN_PART_BYTES_MAX"))?;
+        check_shape(part)?;
+    }
     let mut found = Contents { extras: not_sent(), ..Contents::default() };
     if let Some(part) = parts.secret_scan {
         searches::secrets(&mut found, part.get().as_bytes())?;
@@ -60,7 +70,12 @@ fn read_parts(bytes: &[u8]) -> Result<(Vec<u8>, Contents), AppError> {
     if let Some(part) = parts.retrieved_files {
         searches::files(&mut found, part.get().as_bytes())?;
     }
-    Ok((sbom.get().as_bytes().to_vec(), found))
+    // The SBOM is a slice of `bytes`. Cutting it out in place avoids a second copy.
+    let start = sbom.get().as_ptr().addr() - bytes.as_ptr().addr();
+    let end = start + sbom.get().len();
+    bytes.truncate(end);
+    bytes.drain(..start);
+    Ok((bytes, found))
 }
 
 impl App {
@@ -89,7 +104,7 @@ impl App {
     ) -> Result<Scanned, AppError> {
         self.allow(identity, Permission::GetImage)?;
         let received = upload.finish().await?;
-        self.scan(identity, (received.bytes, Papers::default()), None).await
+        self.scan(identity, &received.turn, (received.bytes, Papers::default()), None).await
     }
 
     /// The vulnerabilities of an SBOM with what came beside it, and the verdict on both under a tag.
@@ -106,11 +121,11 @@ impl App {
         self.allow(identity, Permission::GetImageEvaluation)?;
         let tag = full_tag(tag)?;
         let policy_id = self.policy_to_use(identity, policy).await?;
-        let received = upload.finish().await?;
-        let digest = received.digest;
-        let (sbom, contents) = crate::blocking(move || read_parts(&received.bytes)).await??;
+        let Received { bytes, digest, turn } = upload.finish().await?;
+        let (sbom, contents) = turn.run(crate::blocking(move || read_parts(bytes))).await??;
         let papers = Papers { image: Some(digest), contents: Some(contents), ..Papers::default() };
-        let scanned = self.scan(identity, (sbom, papers), Some(&tag)).await?;
+        let scanned = self.scan(identity, &turn, (sbom, papers), Some(&tag)).await?;
+        drop(turn);
         let evaluator = self.system().evaluator();
         let judged =
             evaluator.evaluate(&scanned.image, &tag, Some(&policy_id), false, memory).await?;
@@ -121,11 +136,12 @@ impl App {
     async fn scan(
         &self,
         identity: &Identity,
+        turn: &Turn,
         (sbom, papers): (Vec<u8>, Papers),
         tag: Option<&str>,
     ) -> Result<Scanned, AppError> {
         let imports = self.system().imports();
-        let sbom = imports.read(sbom).await?.sbom;
+        let sbom = self.parse_sbom(turn, sbom).await?;
         let stored = imports.store(sbom, papers).await?;
         let now = self.now();
         let digest = Digest::of(format!("scan\0{}", stored.result.sbom_content).as_bytes());

@@ -4,12 +4,13 @@ use crate::anchore::sources::manifest;
 use crate::frame::Server;
 use crate::frame::answer::Answer;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody, PathParams, check_length, read_body, time};
+use crate::frame::extract::{
+    Caller, JsonBody, PathParams, check_length, read_body, receive_body, time,
+};
 use crate::frame::table::{Handler, handler};
 use crate::limits::{IMPORT_PART_BYTES_MAX, SBOM_BODY_BYTES_MAX};
 use axum::Json;
 use axum::extract::{Request, State};
-use futures::TryStreamExt as _;
 use kedge_api::anchore::imports::{
     Handlers, ImageImportContentResponse, ImageImportManifest, ImageImportOperation,
     ImportOperationStatus, SourceImportContentResponse, SourceImportMetadata,
@@ -157,11 +158,7 @@ pub(crate) async fn receive_sbom(
 ) -> Result<DocumentUpload, Failure> {
     let mut upload = server.app.receive_sbom(caller, subject)?;
     check_length(request.headers(), SBOM_BODY_BYTES_MAX, "SBOM_BODY_BYTES_MAX")?;
-    let mut pieces = request.into_body().into_data_stream();
-    let broken = |_| Failure::Malformed("the body could not be read to its end".to_owned());
-    while let Some(piece) = pieces.try_next().await.map_err(broken)? {
-        upload.write(&piece).await?;
-    }
+    receive_body(request, &mut upload).await?;
     Ok(upload)
 }
 

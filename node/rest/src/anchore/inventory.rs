@@ -3,7 +3,9 @@
 use crate::frame::Server;
 use crate::frame::answer::{Answer, large};
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, PathParams, QueryParams, check_length, parse_json, read_body};
+use crate::frame::extract::{
+    Caller, PathParams, QueryParams, check_length, parse_json, receive_body,
+};
 use crate::frame::table::{Handler, handler};
 use crate::limits::{INVENTORY_BODY_BYTES_MAX, INVENTORY_PAGE_DEFAULT};
 use axum::Json;
@@ -53,10 +55,9 @@ async fn report<T: DeserializeOwned + Send + 'static>(
 ) -> Result<T, Failure> {
     let name = "INVENTORY_BODY_BYTES_MAX";
     check_length(request.headers(), INVENTORY_BODY_BYTES_MAX, name)?;
-    let _turn = server.app.large_turn().await;
-    let bytes = read_body(request, INVENTORY_BODY_BYTES_MAX, name).await?;
-    let read = tokio::task::spawn_blocking(move || parse_json(&bytes)).await;
-    read.map_err(|_| Failure::Panicked)?
+    let mut upload = server.app.receive_inventory();
+    receive_body(request, &mut upload).await?;
+    upload.parse(parse_json).await?
 }
 
 fn container(id: String, name: String, of: String, (tag, digest): (String, String)) -> Container {

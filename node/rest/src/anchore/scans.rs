@@ -5,13 +5,12 @@ use crate::anchore::vulnerabilities::{unchecked, vulnerability};
 use crate::frame::Server;
 use crate::frame::answer::large;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, QueryParams, check_length};
+use crate::frame::extract::{Caller, QueryParams, check_length, receive_body};
 use crate::frame::table::{Handler, handler};
 use crate::kedge::findings::not_checked;
 use crate::limits::SBOM_BODY_BYTES_MAX;
 use axum::extract::{Request, State};
 use axum::response::Response;
-use futures::TryStreamExt as _;
 use kedge_api::anchore::scans::{
     Handlers, SbomVulnerabilitiesResponse, ScanQuery, ScanResponse, VulnerabilityScanQuery,
 };
@@ -35,11 +34,7 @@ async fn receive(
 ) -> Result<DocumentUpload, Failure> {
     let mut upload = server.app.receive_scan(caller, permission)?;
     check_length(request.headers(), SBOM_BODY_BYTES_MAX, "SBOM_BODY_BYTES_MAX")?;
-    let mut pieces = request.into_body().into_data_stream();
-    let broken = |_| Failure::Malformed("the body could not be read to its end".to_owned());
-    while let Some(piece) = pieces.try_next().await.map_err(broken)? {
-        upload.write(&piece).await?;
-    }
+    receive_body(request, &mut upload).await?;
     Ok(upload)
 }
 

@@ -5,7 +5,7 @@
 use crate::frame::context::{self, Context};
 use crate::frame::refusals::OverLimit;
 use crate::harbor::while_busy;
-use crate::limits::RETRY_AFTER_S;
+use crate::limits::{BODY_IDLE_TIMEOUT, RETRY_AFTER_S};
 use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
@@ -49,6 +49,8 @@ pub(crate) enum Failure {
     },
     /// It took too long.
     Timeout,
+    /// The client stopped sending the body.
+    BodyStalled,
     /// The handler panicked.
     Panicked,
 }
@@ -173,6 +175,13 @@ impl IntoResponse for Failure {
                 problem(titled(503, "the request took too long").with_code("timeout")),
                 Some(RETRY_AFTER_S),
             ),
+            Self::BodyStalled => {
+                let seconds = BODY_IDLE_TIMEOUT.as_secs();
+                let text = format!(
+                    "no part of the body arrived for {seconds} s (BODY_IDLE_TIMEOUT); send the request again"
+                );
+                problem(titled(408, text).with_code("timeout"))
+            }
             Self::Panicked => problem(titled(500, "internal error").with_code("internal")),
         }
     }

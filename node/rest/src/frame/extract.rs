@@ -10,8 +10,10 @@ use axum::http::header::CONTENT_LENGTH;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Uri};
 use bytes::Bytes;
+use futures::TryStreamExt as _;
 use kedge_app::error::AppError;
 use kedge_app::identity::Identity;
+use kedge_app::upload::DocumentUpload;
 use kedge_artifact::time::Timestamp;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -125,6 +127,19 @@ pub(crate) async fn read_body(
             Err(Failure::Malformed("the body could not be read to its end".to_owned()))
         }
     }
+}
+
+/// Streams the body into an upload.
+pub(crate) async fn receive_body(
+    request: Request,
+    upload: &mut DocumentUpload,
+) -> Result<(), Failure> {
+    let mut pieces = request.into_body().into_data_stream();
+    let broken = |_| Failure::Malformed("the body could not be read to its end".to_owned());
+    while let Some(piece) = pieces.try_next().await.map_err(broken)? {
+        upload.write(&piece).await?;
+    }
+    Ok(())
 }
 
 /// A JSON body of a type.

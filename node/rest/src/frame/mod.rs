@@ -4,6 +4,7 @@
 //! an operation is a field of its row, and how a face writes its errors comes with its handlers.
 
 pub(crate) mod answer;
+mod bodies;
 pub(crate) mod concurrency;
 pub(crate) mod context;
 pub(crate) mod cookie;
@@ -14,6 +15,7 @@ mod load;
 pub(crate) mod metrics;
 pub(crate) mod mistakes;
 pub(crate) mod observe;
+pub(crate) mod pending;
 pub(crate) mod proxy;
 mod refusals;
 pub(crate) mod repeat;
@@ -25,8 +27,10 @@ use crate::Options;
 use crate::frame::concurrency::Limits;
 use crate::frame::load::Load;
 use crate::frame::metrics::Metrics;
+use crate::frame::pending::PendingReads;
 use crate::frame::proxy::Proxies;
 use crate::frame::refusals::Refusals;
+use crate::limits::PENDING_LOGINS_MAX;
 use axum::http::header::{AUTHORIZATION, COOKIE};
 use axum::http::{HeaderMap, HeaderValue};
 use kedge_app::App;
@@ -50,6 +54,7 @@ pub(crate) struct Parts {
     logins: RandomState,
     pub(crate) proxies: Proxies,
     refusals: Refusals,
+    pending_logins: PendingReads,
 }
 
 impl Server {
@@ -60,7 +65,17 @@ impl Server {
         let proxies = Proxies::new(&options.trusted_proxies);
         let logins = RandomState::new();
         let refusals = Refusals::new(Handle::current().metrics().num_workers(), Instant::now());
-        Self(Arc::new(Parts { app, metrics, options, limits, logins, proxies, refusals }))
+        let pending_logins = PendingReads::new(PENDING_LOGINS_MAX);
+        Self(Arc::new(Parts {
+            app,
+            metrics,
+            options,
+            limits,
+            logins,
+            proxies,
+            refusals,
+            pending_logins,
+        }))
     }
 
     /// A number for what a request shows to be let in, or for where it comes from.

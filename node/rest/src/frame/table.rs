@@ -1,8 +1,9 @@
 //! Joins the rows of the table of routes with their handlers to a router.
 
 use crate::frame::Server;
+use crate::frame::bodies;
 use crate::frame::errors::{ErrorBody, Failure};
-use crate::frame::guard::{Endpoint, guard};
+use crate::frame::guard::Endpoint;
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request};
 use axum::response::Response;
@@ -52,7 +53,7 @@ pub(crate) fn router(
     for (route, handler) in rows {
         let endpoint = Endpoint::new(server.clone(), route, handler, error_body(route.face));
         let endpoint = Arc::new(endpoint);
-        let answer = move |request: Request| guard(Arc::clone(&endpoint), request);
+        let answer = move |request: Request| bodies::watch(Arc::clone(&endpoint), route, request);
         let paths = std::iter::once(route.pattern()).chain(route.alias.map(str::to_owned));
         for path in paths {
             // Behind the method: a wrong one is wrong, whoever asks.

@@ -270,7 +270,8 @@ async fn preview_notification(
     if id.is_none() {
         input.console_url = input.console_url.or_else(|| console_url(&headers));
     }
-    let (preview, message) = server.app.preview_endpoint(&caller, (kind, id.as_deref()), &input)?;
+    let (preview, message) =
+        server.app.preview_endpoint(&caller, (kind, id.as_deref()), &input).await?;
     let fields = serde_json::to_value(message).map_err(|_| Failure::Panicked)?;
     Ok(Json(Preview { title: preview.title, text: preview.text, fields }))
 }

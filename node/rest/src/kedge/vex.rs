@@ -3,14 +3,13 @@
 use crate::frame::Server;
 use crate::frame::answer::Answer;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, PathParams, QueryParams, check_length};
+use crate::frame::extract::{Caller, PathParams, QueryParams, check_length, receive_body};
 use crate::frame::table::{Handler, handler};
 use axum::Json;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
-use futures::TryStreamExt as _;
 use kedge_api::kedge::vex::{
     AddVexQuery, Handlers, UnusableStatements, VEX_BODY_BYTES_MAX, VexDocument, VexDocumentList,
 };
@@ -61,11 +60,7 @@ async fn add_vex_document(
 ) -> Answer<VexDocument> {
     let mut upload = server.app.receive_vex_document(&caller)?;
     check_length(request.headers(), VEX_BODY_BYTES_MAX, "VEX_BODY_BYTES_MAX")?;
-    let mut pieces = request.into_body().into_data_stream();
-    let broken = |_| Failure::Malformed("the body could not be read to its end".to_owned());
-    while let Some(piece) = pieces.try_next().await.map_err(broken)? {
-        upload.write(&piece).await?;
-    }
+    receive_body(request, &mut upload).await?;
     let added = server.app.add_vex_document(&caller, &query.name, upload).await?;
     Ok(Json(document(added)))
 }

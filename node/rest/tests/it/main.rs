@@ -10,6 +10,7 @@ mod provider;
 
 mod accounts;
 mod authorisation;
+mod bodies;
 mod cluster;
 mod contract;
 mod image_results;

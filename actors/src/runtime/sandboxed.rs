@@ -1,0 +1,62 @@
+//! Work on user input that runs in a child process with memory and CPU limits.
+
+use crate::checks::vex::index_in_child;
+use crate::images::imported::parse_in_child;
+use crate::notifications::render::render_in_child;
+use crate::options::IsolationOptions;
+use kedge_source::isolate::call::{self, CallError};
+use kedge_source::{ChildBudget, Isolation};
+use std::ffi::OsStr;
+use std::process::ExitCode;
+
+/// A function that runs in a child process.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Function {
+    RenderTemplates,
+    ParseSbom,
+    IndexVex,
+}
+
+impl Function {
+    const ALL: [Self; 3] = [Self::RenderTemplates, Self::ParseSbom, Self::IndexVex];
+
+    /// The hidden command of the node's binary.
+    const fn command(self) -> &'static str {
+        match self {
+            Self::RenderTemplates => "template-child",
+            Self::ParseSbom => "sbom-child",
+            Self::IndexVex => "vex-child",
+        }
+    }
+
+    const fn body(self) -> fn(Vec<u8>) -> Vec<u8> {
+        match self {
+            Self::RenderTemplates => render_in_child,
+            Self::ParseSbom => parse_in_child,
+            Self::IndexVex => index_in_child,
+        }
+    }
+
+    /// Runs the function and blocks until it returns. The result may use a quarter of the memory
+    /// budget, because the node decodes and copies it.
+    ///
+    /// `options.enabled` applies to layers only. Only a node embedded in a test has no program to
+    /// start, and calls the function directly.
+    pub(crate) fn call(
+        self,
+        options: &IsolationOptions,
+        budget: ChildBudget,
+        input: impl AsRef<[u8]> + Into<Vec<u8>>,
+    ) -> Result<Vec<u8>, CallError> {
+        let Some(program) = options.program.clone() else { return Ok(self.body()(input.into())) };
+        let isolation = Isolation { program, arguments: vec![self.command().into()], budget };
+        call::call(&isolation, input, budget.memory_bytes / 4)
+    }
+}
+
+/// Runs this process as a child if `command`, its first argument, names a sandboxed function.
+#[must_use]
+pub fn run_child(command: &OsStr) -> Option<ExitCode> {
+    let function = Function::ALL.into_iter().find(|function| command == function.command())?;
+    Some(call::serve(function.body()))
+}

@@ -1,0 +1,56 @@
+//! Shares a node's event streams between users and accounts.
+
+use crate::error::AppError;
+use crate::identity::Identity;
+use crate::limits::{FOLLOWERS_MAX, FOLLOWERS_PER_USER_MAX};
+use kedge_model::tokens::AccountName;
+use parking_lot::Mutex;
+use std::sync::Arc;
+
+/// A user and the user's home account.
+type Owner = (String, AccountName);
+
+/// The owner of each open stream.
+#[derive(Clone, Default)]
+pub(super) struct Streams(Arc<Mutex<Vec<Owner>>>);
+
+/// One open stream. Dropping it makes room for another.
+pub(super) struct Slot {
+    streams: Streams,
+    owner: Owner,
+}
+
+impl Streams {
+    /// An account may open a stream while it has fewer than are still free. The first account can
+    /// therefore take half of them, the next a quarter, and so on.
+    pub(super) fn open(&self, identity: &Identity) -> Result<Slot, AppError> {
+        let mut owners = self.0.lock();
+        let free = FOLLOWERS_MAX.saturating_sub(owners.len());
+        let of_user = owners.iter().filter(|(user, _)| *user == identity.user).count();
+        let of_account = owners.iter().filter(|(_, home)| *home == identity.home).count();
+        if free == 0 {
+            let text = format!("{FOLLOWERS_MAX} clients follow this node (FOLLOWERS_MAX)");
+            return Err(AppError::refused(503, "overloaded", text));
+        }
+        let reached = if of_user >= FOLLOWERS_PER_USER_MAX {
+            format!("user {} has {of_user} event streams (FOLLOWERS_PER_USER_MAX)", identity.user)
+        } else if of_account >= free {
+            let account = &identity.home;
+            format!("account {account} has {of_account} event streams, its share of FOLLOWERS_MAX")
+        } else {
+            let owner = (identity.user.clone(), identity.home.clone());
+            owners.push(owner.clone());
+            return Ok(Slot { streams: self.clone(), owner });
+        };
+        Err(AppError::refused(429, "account_overloaded", format!("{reached}; close one first")))
+    }
+}
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        let mut owners = self.streams.0.lock();
+        if let Some(index) = owners.iter().position(|owner| *owner == self.owner) {
+            owners.swap_remove(index);
+        }
+    }
+}
