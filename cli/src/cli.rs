@@ -30,7 +30,7 @@ Topics: kedgectl help exit-codes | environment | formats | targets";
 #[derive(Debug, Parser)]
 #[command(
     name = "kedgectl",
-    version,
+    version = env!("KEDGE_BUILD_VERSION"),
     styles = STYLES,
     after_help = START,
     disable_help_subcommand = true,

@@ -8,6 +8,7 @@ use kedge::offline::{self, OfflineVerb};
 use kedge::service_manager::{self, READY, STOPPING, ServiceManager};
 use kedge::{environment, procfs, telemetry};
 use kedge_actors::images::analyzer;
+use kedge_actors::runtime::sandboxed;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -23,7 +24,7 @@ const EXIT_USAGE: u8 = 64;
 
 /// Watches container images: pulls, inventories, finds vulnerabilities, judges by policy.
 #[derive(Parser)]
-#[command(name = "kedge", version, about, long_about = None, after_help = AFTER_HELP)]
+#[command(name = "kedge", version = kedge::VERSION, about, long_about = None, after_help = AFTER_HELP)]
 struct Arguments {
     #[command(subcommand)]
     command: AnyVerb,
@@ -102,6 +103,8 @@ enum AnyVerb {
     Node(Verb),
     #[command(flatten)]
     Offline(OfflineVerb),
+    /// Print the version, the commit and the newest supported cluster version
+    Version,
     /// Write the man pages of all commands into a folder, as packages have them
     #[command(hide = true)]
     ManPages {
@@ -147,6 +150,9 @@ fn main() -> ExitCode {
     if std::env::args_os().nth(1).is_some_and(|word| word == analyzer::CHILD_COMMAND) {
         return analyzer::run_child();
     }
+    if let Some(code) = std::env::args_os().nth(1).and_then(|word| sandboxed::run_child(&word)) {
+        return code;
+    }
     let arguments = match Arguments::try_parse() {
         Ok(arguments) => arguments,
         Err(error) => {
@@ -167,6 +173,7 @@ fn main() -> ExitCode {
     let verb = match arguments.command {
         AnyVerb::Node(verb) => verb,
         AnyVerb::Offline(verb) => return run_offline(verb, &mut environment),
+        AnyVerb::Version => return print_version(),
         AnyVerb::ManPages { folder } => return write_man_pages(&folder),
     };
     let settings = match &verb {
@@ -208,6 +215,15 @@ fn main() -> ExitCode {
             say_error(&format!("error: {error:#}"));
             ExitCode::FAILURE
         }
+    }
+}
+
+fn print_version() -> ExitCode {
+    let (version, commit) = (env!("CARGO_PKG_VERSION"), env!("KEDGE_BUILD_COMMIT"));
+    let level = kedge_app::CLUSTER_VERSION;
+    match writeln!(std::io::stdout(), "kedge {version}\ncommit {commit}\ncluster version {level}") {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(_) => ExitCode::FAILURE,
     }
 }
 

@@ -238,8 +238,9 @@ fn print(session: &Session, text: &str) -> Result<Exit, Failure> {
 
 fn version() -> String {
     format!(
-        "kedgectl {}\ncatalogers {}\nmatching rules {}\ndatabase format {}\n",
+        "kedgectl {}\ncommit {}\ncatalogers {}\nmatching rules {}\ndatabase format {}\n",
         env!("CARGO_PKG_VERSION"),
+        env!("KEDGE_BUILD_COMMIT"),
         kedge_catalogers::version(),
         kedge_matcher::RULES_VERSION,
         kedge_feeds::dataset::FORMAT_VERSION

@@ -33,7 +33,9 @@ fn help_texts() {
 fn help_of_a_command_is_the_command_s_help() {
     let home = Home::new();
     assert!(home.ok(&["help", "image", "add"]).stdout.contains("--dockerfile"));
-    assert!(home.ok(&["version"]).stdout.contains("kedgectl "));
+    let (version, commit) = (env!("CARGO_PKG_VERSION"), env!("KEDGE_BUILD_COMMIT"));
+    let expected = format!("kedgectl {version}\ncommit {commit}\n");
+    assert!(home.ok(&["version"]).stdout.starts_with(&expected));
     assert!(home.ok(&["completion", "bash"]).stdout.contains("complete"));
 }
 
