@@ -4,13 +4,13 @@
 #
 # usage: pipelines.sh FOLDER   with the packages that node/package/build.py makes
 # env:   MKIMAGE               by default that of target/debug
-# needs: docker-registry, skopeo, curl, jq
+# needs: docker-registry, skopeo, curl, jq, python3
 set -euo pipefail
 packages=$(cd "${1:?usage: pipelines.sh FOLDER}" && pwd)
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 # shellcheck source=../../benchmarks/lib.sh
 source benchmarks/lib.sh
-need docker-registry skopeo curl jq
+need docker-registry skopeo curl jq python3
 MKIMAGE=${MKIMAGE:-$(target_dir)/debug/mkimage}
 [ -x "$MKIMAGE" ] || cargo build --workspace --bins --locked --quiet
 
@@ -42,16 +42,19 @@ fetching() {
 }
 inputs=("KEDGE_ARCHIVE=file://$archive" "KEDGE_IMAGE=sbom:$sbom" KEDGE_FAIL_ON=critical)
 
-fetching gitlab KEDGE_SHA256 "$(sed -n '/^  before_script:/,/^  artifacts:/s/^    - //p' "$pipelines/gitlab.yml")" "${inputs[@]}"
+gitlab=$(sed -n '/^  before_script:/,/^  artifacts:/s/^    - //p' "$pipelines/gitlab.yml")
+fetching gitlab KEDGE_SHA256 "$gitlab" "${inputs[@]}"
 jq -e '.vulnerabilities[0]' "$work/gitlab/$(sed -n 's/^ *container_scanning: //p' "$pipelines/gitlab.yml")" >/dev/null
+pipeline gitlab-no-archive 64 "$gitlab"
 
-fetching azure KEDGE_SHA256 "$(sed -n '/^  - bash: |/,/^    displayName:/s/^      //p' "$pipelines/azure.yml")" \
-  "${inputs[@]}" "AGENT_TEMPDIRECTORY=$work/agent"
+azure=$(sed -n '/^  - bash: |/,/^    displayName:/s/^      //p' "$pipelines/azure.yml")
+fetching azure KEDGE_SHA256 "$azure" "${inputs[@]}" "AGENT_TEMPDIRECTORY=$work/agent"
 grep -q "<failure" "$work/azure/$(sed -n 's/.*testResultsFiles: \([^,]*\),.*/\1/p' "$pipelines/azure.yml")"
 
 fetching github INPUT_SHA256 "$pipelines/scan.sh" "INPUT_SBOM=$sbom" INPUT_FAIL_BUILD=true INPUT_SEVERITY_CUTOFF=critical \
   "INPUT_ARCHIVE=file://$archive" "RUNNER_TEMP=$work/runner" "GITHUB_OUTPUT=$work/outputs"
 jq -e '.runs[0].results[0]' "$(sed -n 's/^sarif=//p' "$work/outputs" | tail -n 1)" >/dev/null
+pipeline github-no-archive 64 "$pipelines/scan.sh" "INPUT_SBOM=$sbom" "RUNNER_TEMP=$work/runner"
 # action NAME STATUS LINES [VARIABLE=VALUE…]: the action with installed programs, after these lines.
 action() {
   pipeline "$1" "$2" "$3; $pipelines/scan.sh" "PATH=$work/bin:/usr/bin:/bin" "RUNNER_TEMP=$work/runner" \
@@ -68,10 +71,24 @@ grep -q "<bom" "$(sed -n 's/^cyclonedx-xml=//p' "$work/outputs")"
 action config-named 0 "$accept" "INPUT_SBOM=$sbom" INPUT_CONFIG=$'.grype.yaml\n .kedgeignore\n'
 action config-off 2 "$accept" "INPUT_SBOM=$sbom" INPUT_CONFIG=/dev/null
 
-pipeline jenkins 2 "$(sed -n "s/^ *sh '\(.*\)'$/\1/p" "$pipelines/Jenkinsfile")" "PATH=$work/bin:/usr/bin:/bin" "IMAGE=sbom:$sbom"
+jenkins=$(sed -n "s/^ *sh '\(.*\)'$/\1/p" "$pipelines/Jenkinsfile")
+pipeline jenkins 2 "$jenkins" "PATH=$work/bin:/usr/bin:/bin" "IMAGE=sbom:$sbom"
 grep -q "<failure" "$work/jenkins/$(sed -n "s/^ *junit testResults: '\([^']*\)'.*/\1/p" "$pipelines/Jenkinsfile")"
 jq -e '.runs[0].results[0]' \
   "$work/jenkins/$(sed -n "s/^ *archiveArtifacts artifacts: '\([^']*\)'.*/\1/p" "$pipelines/Jenkinsfile")" >/dev/null
+
+# A bare name is the image in the local Docker daemon. Its registry, on a closed port, would fail the scan.
+built=127.0.0.1:$(free_port)/team/built:1
+"$MKIMAGE" "$work/built" --layer .ci/e2e/root --cmd /bin/sh >/dev/null
+skopeo copy --quiet --insecure-policy "oci:$work/built" "docker-archive:$work/built.tar:$built"
+exec {daemon}< <(exec .ci/packages/docker_daemon.py "$work/docker.sock" "$built" "$work/built.tar")
+running+=("$!")
+read -r -u "$daemon" _
+docker=("DOCKER_HOST=unix://$work/docker.sock" "KEDGE_IMAGE=$built" "AGENT_TEMPDIRECTORY=$work/agent")
+action github-docker 2 : "INPUT_IMAGE=$built" "${docker[@]}"
+pipeline gitlab-docker 2 "$gitlab" "${inputs[@]}" "${docker[@]}"
+pipeline azure-docker 2 "$azure" "${inputs[@]}" "${docker[@]}"
+pipeline jenkins-docker 2 "$jenkins" "PATH=$work/bin:/usr/bin:/bin" "IMAGE=$built" "${docker[@]}"
 
 # Tekton asks a node, with the key that its task names.
 port=$(free_port)

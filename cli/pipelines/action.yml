@@ -2,7 +2,7 @@ name: kedge scan
 description: Find the vulnerabilities of an image, a folder or an SBOM. Takes the inputs of anchore/scan-action.
 branding: {icon: shield, color: blue}
 inputs:
-  image: {description: "Image to scan"}
+  image: {description: "Image to scan: from the local Docker daemon if it is there, else from its registry"}
   path: {description: "Folder or file to scan; without image and sbom the working directory"}
   sbom: {description: "SBOM to scan"}
   fail-build: {description: "Fail when a finding reaches severity-cutoff", default: "true"}
@@ -20,8 +20,7 @@ inputs:
   grype-version: {description: "Taken and not needed"}
   allow-incomplete: {description: "Pass although something could not be checked", default: "false"}
   archive:
-    description: Archive with kedgectl (URL); not fetched when kedgectl is installed
-    default: https://github.com/kedge-sec/kedge/releases/download/v0.1.0/kedge-0.1.0-linux-x86_64.tar.gz
+    description: URL of your kedge release archive (.tar.gz). Required unless kedgectl is installed
   sha256: {description: "Its SHA-256. Give it to be sure that nobody exchanged the file"}
 outputs:
   sarif: {description: "Path of the SARIF report", value: "${{ steps.scan.outputs.sarif }}"}

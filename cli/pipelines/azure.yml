@@ -2,9 +2,7 @@
 parameters:
   - {name: image, type: string}
   - {name: failOn, type: string, default: high}
-  - name: archive
-    type: string
-    default: https://github.com/kedge-sec/kedge/releases/download/v0.1.0/kedge-0.1.0-linux-x86_64.tar.gz
+  - {name: archive, type: string} # URL of your kedge release archive (.tar.gz)
   - {name: sha256, type: string, default: ""} # of the archive: nobody can exchange it then
 steps:
   - task: Cache@2
@@ -18,7 +16,7 @@ steps:
       tar -xzf "$archive" -C "$AGENT_TEMPDIRECTORY/kedge" --strip-components=2 --wildcards '*/bin/kedgectl'
       export PATH="$AGENT_TEMPDIRECTORY/kedge:$PATH"
       kedgectl db update
-      kedgectl scan "$KEDGE_IMAGE" --fail-on "$KEDGE_FAIL_ON" -o table -o junit=kedge.xml
+      kedgectl scan "$KEDGE_IMAGE" --prefer-docker --fail-on "$KEDGE_FAIL_ON" -o table -o junit=kedge.xml
     displayName: kedge scan
     env:
       KEDGE_ARCHIVE: ${{ parameters.archive }}

@@ -1,16 +1,15 @@
 # Scans an image and shows its findings in the merge request.
 #
 #   include:
-#     - remote: https://github.com/kedge-sec/kedge/raw/v0.1.0/cli/pipelines/gitlab.yml
+#     - {project: YOUR_GROUP/kedge, ref: COMMIT, file: cli/pipelines/gitlab.yml}
 #   kedge:
-#     variables: {KEDGE_IMAGE: "$CI_REGISTRY_IMAGE:$CI_COMMIT_SHA"}
+#     variables: {KEDGE_ARCHIVE: URL_OF_YOUR_RELEASE_ARCHIVE}
 kedge:
   stage: test
   image: buildpack-deps:bookworm-curl
   variables:
-    KEDGE_IMAGE: $CI_REGISTRY_IMAGE:$CI_COMMIT_SHA
+    KEDGE_IMAGE: registry:$CI_REGISTRY_IMAGE:$CI_COMMIT_SHA
     KEDGE_FAIL_ON: high
-    KEDGE_ARCHIVE: https://github.com/kedge-sec/kedge/releases/download/v0.1.0/kedge-0.1.0-linux-x86_64.tar.gz
     KEDGE_DB_DIR: $CI_PROJECT_DIR/.kedge/db
     KEDGE_REGISTRY_AUTH_HOST: $CI_REGISTRY
     KEDGE_REGISTRY_AUTH_USERNAME: $CI_REGISTRY_USER
@@ -19,13 +18,14 @@ kedge:
     key: kedge-db
     paths: [.kedge/db]
   before_script:
+    - test -n "$KEDGE_ARCHIVE" || { echo "set KEDGE_ARCHIVE to the URL of your kedge release archive" >&2; exit 64; }
     - curl --fail --silent --show-error --location "$KEDGE_ARCHIVE" --output kedge.tar.gz
     - if [ -n "$KEDGE_SHA256" ]; then echo "$KEDGE_SHA256  kedge.tar.gz" | sha256sum --check; fi
     - mkdir -p .kedge && tar -xzf kedge.tar.gz -C .kedge --strip-components=2 --wildcards '*/bin/kedgectl'
     - export PATH="$PWD/.kedge:$PATH"
   script:
     - kedgectl db update
-    - kedgectl scan "$KEDGE_IMAGE" --fail-on "$KEDGE_FAIL_ON" -o table -o gitlab=gl-container-scanning-report.json
+    - kedgectl scan "$KEDGE_IMAGE" --prefer-docker --fail-on "$KEDGE_FAIL_ON" -o table -o gitlab=gl-container-scanning-report.json
   artifacts:
     when: always
     reports:

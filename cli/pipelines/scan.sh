@@ -35,6 +35,7 @@ if [ -z "$target" ]; then
 fi
 
 if ! command -v kedgectl >/dev/null; then
+  [ -n "${INPUT_ARCHIVE:-}" ] || fail "kedgectl is not installed; set archive to the URL of your kedge release archive"
   curl --fail --silent --show-error --location "$INPUT_ARCHIVE" --output "$folder/kedge.tar.gz"
   if [ -n "${INPUT_SHA256:-}" ]; then echo "$INPUT_SHA256  $folder/kedge.tar.gz" | sha256sum --check --quiet; fi
   tar -xzf "$folder/kedge.tar.gz" -C "$folder" --strip-components=2 --wildcards '*/bin/kedgectl'
@@ -44,7 +45,7 @@ fi
 format=${INPUT_OUTPUT_FORMAT:-sarif}
 # A folder for each scan: a job may have several.
 report=${INPUT_OUTPUT_FILE:-$(mktemp -d "$folder/scan.XXXXXX")/report.$format}
-arguments=(-o table -o "$format=$report")
+arguments=(--prefer-docker -o table -o "$format=$report")
 if is_on INPUT_FAIL_BUILD true; then arguments+=(--fail-on "${INPUT_SEVERITY_CUTOFF:-medium}"); fi
 if is_on INPUT_ONLY_FIXED; then arguments+=(--only-fixed); fi
 if is_on INPUT_BY_CVE; then arguments+=(--by-cve); fi

@@ -6,10 +6,11 @@ metadata:
 spec:
   params:
     - {name: image, type: string}
+    - {name: kedge-image, type: string, description: "The kedge image in your registry, with its tag"}
     - {name: url, type: string, default: "http://kedge.kedge:8228"}
     - {name: secret, type: string, default: kedge-ci, description: "Secret with the key api-key, of 'kedgectl integration create ci'"}
   stepTemplate:
-    image: ghcr.io/kedge-sec/kedge:0.1.0
+    image: $(params.kedge-image)
     env:
       - {name: KEDGE_URL, value: $(params.url)}
       - {name: KEDGE_API_KEY, valueFrom: {secretKeyRef: {name: $(params.secret), key: api-key}}}

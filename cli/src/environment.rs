@@ -1,6 +1,9 @@
 //! Every environment variable that is read, and nothing else reads the environment.
 
+use crate::exit::Failure;
 use std::path::PathBuf;
+
+const FAIL_BASED_ON_RESULTS: &str = "ANCHORECTL_FAIL_BASED_ON_RESULTS";
 
 /// Names and meanings, for `kedgectl help environment`.
 pub(crate) const TABLE: &[(&str, &str)] = &[
@@ -21,6 +24,7 @@ pub(crate) const TABLE: &[(&str, &str)] = &[
     ("ANCHORECTL_USERNAME", "as KEDGE_USERNAME, when that is not set"),
     ("ANCHORECTL_PASSWORD", "as KEDGE_PASSWORD, when that is not set"),
     ("ANCHORECTL_ACCOUNT", "as KEDGE_ACCOUNT, when that is not set"),
+    (FAIL_BASED_ON_RESULTS, "true: as --gate for 'image', 'source' and 'application check'"),
     ("KEDGE_DB_DIR", "folder of the local vulnerability database"),
     ("KEDGE_FEEDS_MIRROR", "folder or URL that 'db update' reads in place of the internet"),
     ("KEDGE_OFFLINE", "true: open no connection but to the registry of the target"),
@@ -33,7 +37,7 @@ pub(crate) const TABLE: &[(&str, &str)] = &[
     ("KEDGE_BACKUP_PASSPHRASE", "passphrase of 'system backup', 'verify' and 'restore'"),
     ("DOCKER_CONFIG", "folder of docker's config.json, read for registry credentials"),
     ("REGISTRY_AUTH_FILE", "podman's file of registry credentials"),
-    ("DOCKER_HOST", "unix:// address of docker's socket, for docker:NAME"),
+    ("DOCKER_HOST", "unix:// address of docker's socket, for docker:NAME and --prefer-docker"),
     ("CONTAINER_HOST", "unix:// address of podman's socket, for podman:NAME"),
     ("SSH_AUTH_SOCK", "passed on to git, like PATH, HOME and the proxies, for git:URL"),
     ("AWS_REGION", "region that 'agent ecs' looks at; also AWS_DEFAULT_REGION"),
@@ -65,6 +69,30 @@ pub(crate) fn get(name: &str) -> Option<String> {
 /// The first of several variables that is set.
 pub(crate) fn first(names: &[&str]) -> Option<String> {
     names.iter().find_map(|name| get(name))
+}
+
+/// Returns true if a failed policy check must fail the command. A value that is not a boolean is an
+/// error, so that a typo cannot disable the gate.
+pub(crate) fn is_gate_enabled(flag: bool) -> Result<bool, Failure> {
+    let Some(value) = get(FAIL_BASED_ON_RESULTS).filter(|_| !flag) else { return Ok(flag) };
+    // The spellings of Go's `strconv.ParseBool`.
+    match value.trim().to_ascii_lowercase().as_str() {
+        "true" | "t" | "1" => Ok(true),
+        "false" | "f" | "0" => Ok(false),
+        _ => Err(Failure::usage(format!("{FAIL_BASED_ON_RESULTS} must be true or false"))),
+    }
+}
+
+/// Names of the `ANCHORECTL_*` variables that are set but have no effect, sorted.
+pub(crate) fn ignored_anchorectl_variables() -> Vec<String> {
+    let set = std::env::vars_os().filter(|(_, value)| !value.is_empty());
+    let mut names: Vec<String> = set
+        .map(|(name, _)| name.to_string_lossy().into_owned())
+        .filter(|name| name.starts_with("ANCHORECTL_"))
+        .filter(|name| TABLE.iter().all(|(known, _)| known != name))
+        .collect();
+    names.sort_unstable();
+    names
 }
 
 fn home() -> Option<PathBuf> {

@@ -108,6 +108,9 @@ fn main() -> ExitCode {
     };
     cli.global.color.choose();
     let session = Session::new(&cli.global);
+    for name in environment::ignored_anchorectl_variables() {
+        session.ui.warn(&format!("{name} is ignored; see 'kedgectl help environment'"));
+    }
     if let Some(file) = environment::get("SSL_CERT_FILE") {
         let read = std::fs::read(&file).map_err(|error| error.to_string());
         // Whatever needs no connection works all the same.

@@ -31,7 +31,6 @@ from formats import Entry
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
-URL = "https://github.com/kedge-sec/kedge"
 SUMMARY = "Container image security platform"
 DESCRIPTION = (
     "kedge checks container images: it lists their packages, finds known\n"
@@ -78,6 +77,7 @@ def arguments():
     parser.add_argument("--target", metavar="TRIPLE", help="build for this Rust target")
     parser.add_argument("--fast", action="store_true", help="compress little, for trials")
     parser.add_argument("--key", type=Path, metavar="FILE", help="Ed25519 key (PEM) to sign with")
+    parser.add_argument("--source-url", metavar="URL", help="repository to name in package metadata and provenance")
     return parser.parse_args()
 
 
@@ -90,6 +90,7 @@ class Release:
 
     def __init__(self, options):
         self.out = options.out
+        self.url = options.source_url
         formats.level = 1 if options.fast else 9
         self.target = options.target or programs.rust_target()
         self.time = int(os.environ.get("SOURCE_DATE_EPOCH") or git("log", "-1", "--format=%ct"))
@@ -190,12 +191,13 @@ def debian_package(release, entries):
         "Depends": ", ".join(needs),
         "Section": "admin",
         "Priority": "optional",
-        "Homepage": URL,
+        **({"Homepage": release.url} if release.url else {}),
         "Description": SUMMARY + "".join(f"\n {line}" for line in DESCRIPTION.split("\n")),
     }
+    source = f"Source: {release.url}\n" if release.url else ""
     copyright_text = (
         "Format: https://www.debian.org/doc/packaging-manuals/copyright-format/1.0/\n"
-        f"Upstream-Name: kedge\nSource: {URL}\n\nFiles: *\nCopyright: 2026 the kedge authors\nLicense: Apache-2.0\n"
+        f"Upstream-Name: kedge\n{source}\nFiles: *\nCopyright: 2026 the kedge authors\nLicense: Apache-2.0\n"
         " /usr/share/common-licenses/Apache-2.0 has its text; THIRD-PARTY-LICENSES beside this file has those\n"
         " of the crates that the programs are linked from.\n"
     )
@@ -217,7 +219,7 @@ def rpm_package(release, entries):
         "release": "1",
         "arch": release.machine,
         "licence": "Apache-2.0",
-        "url": URL,
+        "url": release.url,
         "summary": SUMMARY,
         "description": DESCRIPTION,
     }
@@ -279,9 +281,9 @@ def image(release, _entries):
         "Volumes": {"/var/lib/kedge": {}},
         "WorkingDir": "/var/lib/kedge",
     }
-    labels = {"title": "kedge", "version": release.version, "source": URL, "licenses": "Apache-2.0"}
-    labels = {f"org.opencontainers.image.{name}": value for name, value in labels.items()}
-    names = [f"ghcr.io/kedge-sec/kedge:{release.version}"]
+    labels = {"title": "kedge", "version": release.version, "source": release.url, "licenses": "Apache-2.0"}
+    labels = {f"org.opencontainers.image.{name}": value for name, value in labels.items() if value}
+    names = [f"localhost/kedge:{release.version}"]
     data, _ = formats.oci(layers, {**config, "Labels": labels}, names, labels, release.time)
     release.write(f"kedge-{release.version}-image-{release.debian}.tar", data)
 
@@ -320,17 +322,18 @@ def sboms(release, entries):
 def provenance(release, options):
     """How the files came to be: an in-toto statement with SLSA provenance 1.0."""
     changed = git("status", "--porcelain", "--untracked-files=no")
+    source = {"uri": f"git+{release.url}"} if release.url else {"name": "kedge"}
     statement = {
         "_type": "https://in-toto.io/Statement/v1",
         "subject": [{"name": name, "digest": {"sha256": digest}} for name, digest in sorted(release.made.items())],
         "predicateType": "https://slsa.dev/provenance/v1",
         "predicate": {
             "buildDefinition": {
-                "buildType": f"{URL}/blob/main/node/package/build.py",
+                "buildType": "urn:kedge:build-type:package:1",
                 "externalParameters": {"target": release.target, "programs": "given" if options.programs else "built"},
                 "internalParameters": {"changed": bool(changed), "sourceDateEpoch": release.time},
                 "resolvedDependencies": [
-                    {"uri": f"git+{URL}", "digest": {"gitCommit": git("rev-parse", "HEAD")}},
+                    {**source, "digest": {"gitCommit": git("rev-parse", "HEAD")}},
                     {
                         "uri": "Cargo.lock",
                         "digest": {"sha256": hashlib.sha256((ROOT / "Cargo.lock").read_bytes()).hexdigest()},
@@ -339,7 +342,7 @@ def provenance(release, options):
             },
             "runDetails": {
                 "builder": {
-                    "id": f"{URL}/node/package",
+                    "id": "urn:kedge:builder:package",
                     "version": {
                         "rustc": programs.run("rustc", "--version", text=True).strip(),
                         "cc": programs.run("cc", "--version", text=True).splitlines()[0],

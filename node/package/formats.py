@@ -185,7 +185,7 @@ def rpm(about, scripts, requires, entries, time):
         1009: (_INT32, [sum(len(entry.data or b"") for entry in entries)]),
         1014: (_TEXT, about["licence"]),
         1016: (_I18N, ["Unspecified"]),
-        1020: (_TEXT, about["url"]),
+        **({1020: (_TEXT, about["url"])} if about["url"] else {}),
         1021: (_TEXT, "linux"),
         1022: (_TEXT, about["arch"]),
         1028: (_INT32, [len(entry.data or (entry.link or "").encode()) for entry in entries]),

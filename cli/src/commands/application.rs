@@ -6,6 +6,7 @@ use crate::commands::sbom::SbomFormat;
 use crate::commands::scan::render::action_cell;
 use crate::commands::scan::severity;
 use crate::commands::source;
+use crate::environment;
 use crate::exit::{Exit, Failure};
 use crate::not_checked::from_api;
 use crate::output::Spec;
@@ -387,7 +388,8 @@ async fn check(session: &Session, client: &Client, args: &CheckArgs) -> Result<E
     let word = if judged.passed { "pass" } else { "fail" };
     let (application, version) = (&judged.composition.application, &judged.composition.version);
     session.ui.note(&format!("{application} {version}: {word} ({action})"));
-    Ok(if args.gate && !judged.passed { Exit::GateFailed } else { Exit::Ok })
+    let is_gate = environment::is_gate_enabled(args.gate)?;
+    Ok(if is_gate && !judged.passed { Exit::GateFailed } else { Exit::Ok })
 }
 
 fn actions(judged: &VersionVerdict) -> impl Iterator<Item = Option<String>> + '_ {

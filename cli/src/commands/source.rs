@@ -5,6 +5,7 @@ use crate::commands::classifiers::ClassifierFlags;
 use crate::commands::scan::render::action_cell;
 use crate::commands::scan::severity;
 use crate::commands::scan::target::{self, Located, TargetFlags};
+use crate::environment;
 use crate::exit::{Exit, Failure};
 use crate::input;
 use crate::not_checked::{Accepted, from_api};
@@ -326,7 +327,7 @@ async fn check(session: &Session, client: &Client, args: &CheckArgs) -> Result<E
     for gap in &gaps {
         session.ui.warn(&format!("NOT CHECKED: {gap}"));
     }
-    match (args.gate, judged.status) {
+    match (environment::is_gate_enabled(args.gate)?, judged.status) {
         (false, _) => Ok(Exit::Ok),
         (true, PolicyStatus::Fail) => Ok(Exit::GateFailed),
         (true, PolicyStatus::Pass) => args.accepted.judge(&gaps).map(|()| Exit::Ok),

@@ -11,6 +11,7 @@ mod install;
 mod local;
 mod node;
 mod not_checked;
+mod prefer_docker;
 mod run;
 mod sboms;
 mod stub;

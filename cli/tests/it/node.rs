@@ -305,6 +305,25 @@ fn a_check_gates_only_when_asked() {
     assert!(stub.requests()[1].line.contains("tag=q.io%2Fapp%3A1"));
     assert_eq!(home.run(&["image", "check", "q.io/app:1", "--gate"]).code, 2);
     assert_eq!(home.run(&["image", "check", "q.io/app:1", "--fail-based-on-results"]).code, 2);
+    let mut home = home;
+    for (value, code) in [("true", 2), ("True", 2), ("1", 2), ("false", 0), ("ture", 64)] {
+        home.set("ANCHORECTL_FAIL_BASED_ON_RESULTS", value);
+        assert_eq!(home.run(&["image", "check", "q.io/app:1"]).code, code, "{value}");
+    }
+    home.set("ANCHORECTL_FAIL_BASED_ON_RESULTS", "false");
+    assert_eq!(home.run(&["image", "check", "q.io/app:1", "--gate"]).code, 2);
+}
+
+#[test]
+fn ignored_anchorectl_variables_are_named_without_their_values() {
+    let mut home = Home::new();
+    for name in ["HTTP_TLS_INSECURE", "API_KEY", "PASSWORD", "FAIL_BASED_ON_RESULTS"] {
+        home.set(&format!("ANCHORECTL_{name}"), "canary");
+    }
+    let stderr = home.ok(&["version"]).stderr;
+    let names: Vec<_> = stderr.lines().map(|line| line.split(' ').nth(1).unwrap()).collect();
+    assert_eq!(names, ["ANCHORECTL_API_KEY", "ANCHORECTL_HTTP_TLS_INSECURE"]);
+    assert!(!stderr.contains("canary"));
 }
 
 #[test]

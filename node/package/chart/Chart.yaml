@@ -2,6 +2,5 @@ apiVersion: v2
 name: kedge
 description: Container image security platform
 type: application
-version: 0.1.0
-appVersion: 0.1.0
-home: https://github.com/kedge-sec/kedge
+version: 0.10.0
+appVersion: 0.10.0

@@ -2,8 +2,9 @@
 
 # Nodes: 1, 3 or 5. They form one cluster by themselves.
 replicas: 3
-# Without tag: the version is that of the chart.
-image: ghcr.io/kedge-sec/kedge
+# Repository to which you pushed the image; the tag is the chart's version. The default is the name in
+# the image archive, and works only where that archive is loaded.
+image: localhost/kedge
 # Secret with the keys cluster-secret and admin-password. You make it, so that no release holds it.
 secret: kedge
 # Secret of type kubernetes.io/tls for the REST API. Empty: plain HTTP inside of the cluster.

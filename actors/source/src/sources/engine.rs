@@ -68,20 +68,46 @@ fn unavailable(engine: Engine, what: impl Into<String>) -> TargetError {
     TargetError::Engine { engine: engine.as_str(), what: what.into() }
 }
 
+/// Returns true if the engine has an image of this name, and false if it has none or if none of
+/// `sockets` exists.
+///
+/// # Errors
+/// A socket exists, but the engine does not answer.
+pub(super) async fn has_image(
+    engine: Engine,
+    name: &str,
+    sockets: Vec<PathBuf>,
+) -> Result<bool, TargetError> {
+    let Some(path) = sockets.into_iter().find(|path| path.exists()) else { return Ok(false) };
+    let resource = format!("/images/{}/json", escaped(name));
+    blocking(&format!("{engine}:{name}"), move || match get(engine, &path, &resource)? {
+        (200, _) => Ok(true),
+        (404, _) => Ok(false),
+        (status, _) => Err(unavailable(engine, format!("it answered with status {status}"))),
+    })
+    .await
+}
+
+/// Sends a request, and returns the status and the unread body.
+fn get(engine: Engine, path: &Path, resource: &str) -> Result<(u16, Body), TargetError> {
+    let failed = |error: io::Error| unavailable(engine, format!("{}: {error}", path.display()));
+    let mut socket = UnixStream::connect(path).map_err(failed)?;
+    socket.set_read_timeout(Some(ENGINE_PATIENCE)).map_err(failed)?;
+    let request = format!("GET {resource} HTTP/1.0\r\nHost: localhost\r\n\r\n");
+    socket.write_all(request.as_bytes()).map_err(failed)?;
+    let mut answer = BufReader::with_capacity(1 << 20, socket);
+    let (status, left) = head(&mut answer).map_err(failed)?;
+    Ok((status, Body { answer, left }))
+}
+
 fn ask(engine: Engine, name: &str, sockets: &[PathBuf]) -> Result<Body, TargetError> {
     let Some(path) = sockets.iter().find(|path| path.exists()) else {
         let tried: Vec<String> = sockets.iter().map(|path| path.display().to_string()).collect();
         let what = format!("there is no socket at {}; is it running?", tried.join(" or "));
         return Err(unavailable(engine, what));
     };
-    let failed = |error: io::Error| unavailable(engine, format!("{}: {error}", path.display()));
-    let mut socket = UnixStream::connect(path).map_err(failed)?;
-    socket.set_read_timeout(Some(ENGINE_PATIENCE)).map_err(failed)?;
-    let request = format!("GET /images/{}/get HTTP/1.0\r\nHost: localhost\r\n\r\n", escaped(name));
-    socket.write_all(request.as_bytes()).map_err(failed)?;
-    let mut answer = BufReader::with_capacity(1 << 20, socket);
-    match head(&mut answer).map_err(failed)? {
-        (200, length) => Ok(Body { answer, left: length }),
+    match get(engine, path, &format!("/images/{}/get", escaped(name)))? {
+        (200, body) => Ok(body),
         (404, _) => Err(TargetError::ImageNotFound {
             path: path.clone(),
             wanted: name.to_owned(),

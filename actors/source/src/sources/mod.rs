@@ -38,6 +38,15 @@ pub struct Surroundings {
 }
 
 impl Surroundings {
+    /// Returns true if an engine on this machine has the image, and false if it does not or is not
+    /// installed.
+    ///
+    /// # Errors
+    /// The engine's socket exists, but the engine does not answer.
+    pub async fn has_image(&self, engine: Engine, name: &str) -> Result<bool, TargetError> {
+        engine::has_image(engine, name, self.sockets(engine)).await
+    }
+
     fn sockets(&self, engine: Engine) -> Vec<PathBuf> {
         let named = match engine {
             Engine::Docker => &self.docker_sockets,

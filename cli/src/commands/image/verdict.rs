@@ -3,6 +3,7 @@
 use super::find;
 use crate::Session;
 use crate::commands::scan::render::action_cell;
+use crate::environment;
 use crate::exit::{Exit, Failure};
 use crate::not_checked::{Accepted, from_api};
 use crate::output::list::{Column, ListOutput, column, whole, wide, wraps};
@@ -78,7 +79,7 @@ pub(crate) async fn run(session: &Session, args: CheckArgs) -> Result<Exit, Fail
     for gap in &gaps {
         session.ui.warn(&format!("NOT CHECKED: {gap}"));
     }
-    if !args.gate {
+    if !environment::is_gate_enabled(args.gate)? {
         return Ok(Exit::Ok);
     }
     if result.status == PolicyStatus::Fail {

@@ -22,7 +22,7 @@ const NAME_CHARS_MAX: usize = 40;
 
 const EXAMPLES: &str = "\
 Examples:
-  kedgectl install kubernetes --namespace kedge | kubectl apply -f -
+  kedgectl install kubernetes --set image=registry.example.com/kedge | kubectl apply -f -
   kedgectl install kubernetes --set replicas=1 --set storageClass=fast
   kedgectl install compose > compose.yaml
   kedgectl install airgap-bundle kedge.tar --release DIR --key ours.pem";
@@ -35,7 +35,11 @@ pub(crate) enum InstallCommand {
     #[command(visible_alias = "manifests")]
     Kubernetes(KubernetesArgs),
     /// Print a compose file with three nodes
-    Compose,
+    Compose {
+        /// Image repository, without a tag [default: localhost/kedge]
+        #[arg(long, value_name = "REPOSITORY")]
+        image: Option<String>,
+    },
     Agent(agent::AgentArgs),
     Ecs(ecs::EcsArgs),
     Harbor(harbor::HarborArgs),
@@ -58,8 +62,24 @@ pub(crate) struct KubernetesArgs {
 /// Runs the area.
 pub(crate) async fn run(session: &Session, command: InstallCommand) -> Result<Exit, Failure> {
     let text = match command {
-        InstallCommand::Kubernetes(args) => kubernetes(&args)?,
-        InstallCommand::Compose => fill(COMPOSE, &facts("kedge", "kedge"))?,
+        InstallCommand::Kubernetes(args) => {
+            let text = kubernetes(&args)?;
+            if !args.set.iter().any(|row| row.starts_with("image=")) {
+                session.ui.warn(&format!(
+                    "the image {} must be loaded on every Kubernetes node; to pull it from your \
+                     registry, add --set image=REPOSITORY",
+                    own_image()
+                ));
+            }
+            text
+        }
+        InstallCommand::Compose { image } => {
+            let mut facts = facts("kedge", "kedge");
+            if let Some(image) = image {
+                set(&mut facts, &format!("image={image}"))?;
+            }
+            fill(COMPOSE, &facts)?
+        }
         InstallCommand::Agent(args) => {
             agent::print(session, args).await?;
             return Ok(Exit::Ok);
@@ -84,9 +104,9 @@ fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 
-/// The image with the programs of this version.
+/// The name in the release's image archive. It never resolves to a public registry.
 fn own_image() -> String {
-    format!("ghcr.io/kedge-sec/kedge:{}", env!("CARGO_PKG_VERSION"))
+    format!("localhost/kedge:{}", env!("CARGO_PKG_VERSION"))
 }
 
 fn facts(name: &str, namespace: &str) -> Facts {
@@ -166,26 +186,9 @@ mod tests {
     fn the_chart_has_the_version_of_the_programs() {
         let version = env!("CARGO_PKG_VERSION");
         assert!(CHART.contains(&format!("\nversion: {version}\nappVersion: {version}\n")));
-        let image = format!("image: \"ghcr.io/kedge-sec/kedge:{version}\"");
+        let image = format!("image: \"localhost/kedge:{version}\"");
         assert!(rendered(&[]).unwrap().contains(&image));
         assert!(fill(COMPOSE, &facts("kedge", "kedge")).unwrap().contains(&image));
-    }
-
-    #[test]
-    fn pipelines_fetch_the_release_of_this_version() {
-        let place =
-            concat!("/download/v", env!("CARGO_PKG_VERSION"), "/kedge-", env!("CARGO_PKG_VERSION"));
-        let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("pipelines");
-        let files = std::fs::read_dir(folder).unwrap();
-        let texts = files.map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap());
-        let mut count = 0;
-        for text in texts {
-            for (at, _) in text.match_indices("/download/") {
-                assert!(text[at..].starts_with(place), "{}", &text[at..]);
-                count += 1;
-            }
-        }
-        assert_eq!(count, 3, "GitHub, GitLab, Azure");
     }
 
     #[test]

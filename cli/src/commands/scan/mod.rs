@@ -61,6 +61,9 @@ See also: kedgectl help targets, kedgectl help formats, kedgectl help exit-codes
 pub(crate) struct ScanArgs {
     /// Image reference, path, SCHEME:PLACE, or - for an SBOM on standard input
     target: String,
+    /// Read an image name from the local Docker daemon if it has that image, else from the registry
+    #[arg(long)]
+    prefer_docker: bool,
     /// Format; FORMAT=FILE writes a file. Repeatable (kedgectl help formats)
     #[arg(short = 'o', long = "output", value_name = "FORMAT[=FILE]")]
     output: Vec<Spec<ScanFormat>>,
@@ -154,7 +157,11 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
         text::count(records(&dataset), "record")
     );
     session.ui.finished("Vulnerability database", &detail);
-    let mut content = target::open(session.ui, located, &args.target_flags).await?;
+    let flags = &args.target_flags;
+    let mut content = match args.prefer_docker {
+        true => target::open_preferring_docker(session.ui, &args.target, located, flags).await?,
+        false => target::open(session.ui, located, flags).await?,
+    };
     let gaps = not_known(&args, &content, &dataset);
     content.notes.extend(gaps);
     let options = MatchOptions {

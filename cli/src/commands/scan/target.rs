@@ -20,7 +20,7 @@ use kedge_layers::layer::Limits;
 use kedge_registry::{Client, Options};
 use kedge_sbom::{Document, DocumentInfo};
 use kedge_source::{
-    AnalyzeOptions, DirectorySource, DockerArchiveSource, ImageSource, NoCache, Progress,
+    AnalyzeOptions, DirectorySource, DockerArchiveSource, Engine, ImageSource, NoCache, Progress,
     ProgressSink, RegistrySource, TargetAnalysis, TargetSpec, open_local,
 };
 use std::collections::BTreeMap;
@@ -172,6 +172,41 @@ pub(crate) fn locate(text: &str) -> Result<Located, Failure> {
         return Ok(Located::Sbom(path.to_owned(), text.to_owned()));
     }
     Ok(Located::Content(TargetSpec::parse(text)?))
+}
+
+/// Like [`open`], but reads a bare image name from the local Docker daemon if it has that image. A
+/// daemon that cannot be queried is an error: the registry may have an older image of that name.
+pub(crate) async fn open_preferring_docker(
+    ui: Ui,
+    text: &str,
+    located: Located,
+    flags: &TargetFlags,
+) -> Result<Content, Failure> {
+    let name = match &located {
+        Located::Content(TargetSpec::Registry(reference)) if !text.starts_with("registry:") => {
+            reference.to_string()
+        }
+        Located::Content(_) | Located::Sbom(..) => return open(ui, located, flags).await,
+    };
+    let hint = format!("to scan the image in the registry, use registry:{text}");
+    let surroundings = environment::surroundings();
+    if environment::get("DOCKER_HOST").is_some() && surroundings.docker_sockets.is_empty() {
+        let what =
+            format!("cannot look for {text} in Docker: DOCKER_HOST is not a unix:// address");
+        return Err(
+            Failure::error(what).hint(format!("scan the output of 'docker save', or, {hint}"))
+        );
+    }
+    let is_local = surroundings.has_image(Engine::Docker, text).await;
+    if !is_local.map_err(|error| Failure::from(error).hint(hint))? {
+        return open(ui, located, flags).await;
+    }
+    let spec = TargetSpec::Engine { engine: Engine::Docker, name: text.to_owned() };
+    let mut content = open(ui, Located::Content(spec), flags).await?;
+    // Policy mappings, VEX products and reports must not depend on where the image was found.
+    content.info.name.clone_from(&name);
+    content.name = name;
+    Ok(content)
 }
 
 /// Reads a target and analyses it.

@@ -23,7 +23,6 @@ pub(in crate::commands::scan) fn report(outcome: &Outcome<'_>) -> Value {
     let tool = json!({
         "id": "kedgectl",
         "name": "kedgectl",
-        "url": env!("CARGO_PKG_REPOSITORY"),
         "version": VERSION,
         "vendor": {"name": "kedge"}
     });

@@ -41,7 +41,6 @@ pub(in crate::commands::scan) fn report(outcome: &Outcome<'_>) -> Value {
             "tool": {"driver": {
                 "name": "kedgectl",
                 "version": VERSION,
-                "informationUri": env!("CARGO_PKG_REPOSITORY"),
                 "rules": rules
             }},
             "invocations": [{
