@@ -5,6 +5,7 @@ usage: docker_daemon.py SOCKET NAME ARCHIVE   prints one line when it listens
 """
 
 import sys
+from contextlib import suppress
 from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 from socketserver import UnixStreamServer
@@ -19,7 +20,9 @@ class Handler(BaseHTTPRequestHandler):
         self.send_response_only(200 if self.path in BODIES else 404)
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
-        self.wfile.write(body)
+        # A client that only needs the status closes the connection early.
+        with suppress(BrokenPipeError):
+            self.wfile.write(body)
 
 
 with UnixStreamServer(SOCKET, Handler) as server:
