@@ -117,7 +117,7 @@ pub const DOCUMENT_VALUE_BYTES_MIN: usize = 8;
 pub const DOCUMENT_STRING_BYTES_MAX: usize = 4 << 20;
 /// Requests with a large body that one user sends at a time. Further ones wait.
 pub const LARGE_REQUESTS_PER_USER_MAX: usize = 4;
-/// The same for an account: each request holds up to 32 MiB of memory or 512 MiB of disk.
+/// The same for an account: each request holds up to 32 MiB of memory or a third of a GiB of disk.
 pub const LARGE_REQUESTS_PER_ACCOUNT_MAX: usize = 8;
 /// Bytes of the secret or content search results in a one-time scan: eight times an import's part.
 pub const SCAN_PART_BYTES_MAX: usize = 32 << 20;

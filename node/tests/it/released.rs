@@ -73,7 +73,14 @@ async fn check_answers(admin: &Client, answers: &Value, is_asked: impl Fn(&str) 
         assert_eq!(answer.status, StatusCode::OK, "{name}: {}", answer.text);
         // A parameter is answered as it is.
         let is = serde_json::from_str(&answer.text).unwrap_or(Value::String(answer.text));
-        check(was, &is, name).unwrap();
+        let mut was = was.clone();
+        // A member reports the version of the program that it runs now.
+        if path == "/kedge/v1/cluster/members" {
+            for member in was["members"].as_array_mut().unwrap() {
+                member.as_object_mut().unwrap().remove("version");
+            }
+        }
+        check(&was, &is, name).unwrap();
     }
 }
 
