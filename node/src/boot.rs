@@ -209,7 +209,7 @@ pub(crate) fn cluster_options(config: &Config) -> Result<kedge_cluster::Options>
             advertise: config.cluster.advertise.clone(),
             name: config.cluster.name.clone(),
             seeds: config.cluster.seeds.clone(),
-            version: env!("CARGO_PKG_VERSION").to_owned(),
+            version: crate::VERSION.to_owned(),
             secret: meeting::secret(config)?,
             replace_after: Duration::from_secs(config.cluster.replace_after_s),
             cluster: belonging::cluster(config),
@@ -423,7 +423,7 @@ pub(crate) async fn admit(config: &Config, addresses: Vec<String>, token: Token)
         token: token.text,
         name: config.cluster.name.clone(),
         advertise,
-        version: env!("CARGO_PKG_VERSION").to_owned(),
+        version: crate::VERSION.to_owned(),
         disk_reserve_bytes: config.store.disk_reserve_mib << 20,
         is_key_new: token.is_new,
     };

@@ -171,7 +171,7 @@ impl App {
     }
 
     /// An endpoint as it will be, with its secrets.
-    fn drafted(
+    async fn drafted(
         &self,
         identity: &Identity,
         kind: EndpointKind,
@@ -220,8 +220,8 @@ impl App {
         }
         // Whoever writes a template hears of its mistakes now, and not when something happens.
         let message = Message::of(&deliveries::test(identity, self.now(), random()?), console);
-        sender::preview(&endpoint, &message)
-            .map_err(|error| AppError::invalid(error.to_string()))?;
+        let rendered = self.system().notifications().render(&endpoint, &message).await?;
+        rendered.map_err(AppError::invalid)?;
         Ok((endpoint, secrets))
     }
 
@@ -253,7 +253,7 @@ impl App {
         is_signed: bool,
     ) -> Result<(Endpoint, Option<String>), AppError> {
         self.allow(identity, Permission::CreateNotificationEndpointConfiguration)?;
-        let (endpoint, mut secrets) = self.drafted(identity, kind, None, input)?;
+        let (endpoint, mut secrets) = self.drafted(identity, kind, None, input).await?;
         self.allow_global(
             identity,
             &endpoint,
@@ -301,7 +301,7 @@ impl App {
             let known = self.find_endpoint(identity, kind, id)?.endpoint;
             self.allow_global(identity, &known, permission)?;
             let input = change(&known)?;
-            let drafted = self.drafted(identity, known.target.kind(), Some(&known), &input)?;
+            let drafted = self.drafted(identity, known.target.kind(), Some(&known), &input).await?;
             self.allow_global(identity, &drafted.0, permission)?;
             match self.store(identity, drafted, Some(known.last_updated)).await {
                 Err(AppError::Rejected(rejection))
@@ -407,7 +407,7 @@ impl App {
         input: &EndpointInput,
     ) -> Result<Tested, AppError> {
         self.allow(identity, Permission::CreateNotificationEndpointConfiguration)?;
-        let (endpoint, secrets) = self.described(identity, (kind, id), input)?;
+        let (endpoint, secrets) = self.described(identity, (kind, id), input).await?;
         let delivery = deliveries::test(identity, self.now(), random()?);
         let mut message = Message::of(&delivery, &endpoint.console_url);
         // A test is not kept.
@@ -423,7 +423,7 @@ impl App {
         Ok(Tested { is_taken: answer.result == Sent::Delivered, answer: answer.text })
     }
 
-    fn described(
+    async fn described(
         &self,
         identity: &Identity,
         (kind, id): (Option<EndpointKind>, Option<&str>),
@@ -440,25 +440,25 @@ impl App {
         }
         let kind = known.as_ref().map(|known| known.target.kind()).or(kind);
         let kind = kind.ok_or_else(|| AppError::invalid("kind: which kind of endpoint it is"))?;
-        self.drafted(identity, kind, known.as_ref(), input)
+        self.drafted(identity, kind, known.as_ref(), input).await
     }
 
     /// What an endpoint would be sent for an example, and what templates have to do with.
     ///
     /// # Errors
     /// 400 for a wrong setting or template, 403, 404.
-    pub fn preview_endpoint(
+    pub async fn preview_endpoint(
         &self,
         identity: &Identity,
         (kind, id): (Option<EndpointKind>, Option<&str>),
         input: &EndpointInput,
     ) -> Result<(Preview, Message), AppError> {
         self.allow(identity, Permission::CreateNotificationEndpointConfiguration)?;
-        let (endpoint, _) = self.described(identity, (kind, id), input)?;
+        let (endpoint, _) = self.described(identity, (kind, id), input).await?;
         let delivery = deliveries::imagined(identity, self.now());
         let message = Message::of(&delivery, &endpoint.console_url);
-        let preview = sender::preview(&endpoint, &message);
-        let preview = preview.map_err(|error| AppError::invalid(error.to_string()))?;
+        let rendered = self.system().notifications().render(&endpoint, &message).await?;
+        let preview = sender::preview(&endpoint, &message, rendered.map_err(AppError::invalid)?);
         Ok((preview, message))
     }
 
