@@ -117,6 +117,20 @@ pub fn functions(text: &str) -> Vec<Function<'_>> {
     found
 }
 
+/// Returns the plain string literals of `text` as written, with their quotes.
+#[must_use]
+pub fn strings(text: &str) -> Vec<&str> {
+    let (mut found, mut at) = (Vec::new(), 0);
+    while at < text.len() {
+        let end = opaque(text, at).unwrap_or_else(|| next(text, at));
+        if text[at..].starts_with('"') {
+            found.push(&text[at..end]);
+        }
+        at = end;
+    }
+    found
+}
+
 /// The end of the comment or literal that begins at `at`, if one does.
 fn opaque(text: &str, at: usize) -> Option<usize> {
     let rest = &text[at..];

@@ -103,17 +103,17 @@ fn vulnerability(found: &Found, console: &str) -> Vulnerability {
     }
 }
 
-fn title(row: &Row) -> String {
+fn title(row: &Row, message: &str) -> String {
     let images = counted(row.count, "image");
     match &row.vulnerabilities[..] {
         [] if row.count == 1 => {
             let id = row.resources.first().map_or("", |resource| &resource.id);
             // An id that is only for programs says nothing.
             let is_uuid = id.len() == 36 && id.matches('-').count() == 4;
-            let is_said = id.is_empty() || is_uuid || row.message.contains(id);
-            if is_said { row.message.clone() } else { format!("{}: {id}", row.message) }
+            let is_said = id.is_empty() || is_uuid || message.contains(id);
+            if is_said { message.to_owned() } else { format!("{message}: {id}") }
         }
-        [] => format!("{} ({} times)", row.message, row.count),
+        [] => format!("{message} ({} times)", row.count),
         [one] if !row.has_more => {
             let exploited = if one.is_exploited { ", known exploited" } else { "" };
             format!("{} ({}{exploited}) in {images}", one.id, one.severity.as_str())
@@ -138,11 +138,12 @@ fn topic(row: &Row, console: &str) -> Topic {
             note: it.note.clone(),
         })
         .collect();
+    let message = kedge_model::message::render(&row.message);
     Topic {
         event: row.event.clone(),
-        title: title(row),
+        title: title(row, &message),
         level: row.level.as_str().to_owned(),
-        message: row.message.clone(),
+        message,
         resource_type: row.resource_kind.clone(),
         count: row.count,
         more_resources: row.count.saturating_sub(u32::try_from(resources.len()).unwrap_or(0)),

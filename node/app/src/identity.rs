@@ -124,7 +124,11 @@ impl Login {
             return Err(not_enabled(&self.user.account));
         }
         if self.external.as_ref().is_some_and(|external| external.gone_at.is_some()) {
-            return Err(Rejection::new(RejectionCode::Forbidden, access::GONE).into());
+            return Err(Rejection::of(
+                RejectionCode::Forbidden,
+                kedge_model::message::unknown_to_provider(),
+            )
+            .into());
         }
         Ok(&self.user)
     }

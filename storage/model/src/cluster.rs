@@ -1,6 +1,7 @@
 //! The cluster's own rows: its nodes, who may join, who signs certificates, how far it is upgraded.
 
 use crate::limits::{NODE_ADDRESS_BYTES_MAX, NODE_NAME_BYTES_MAX};
+use crate::message;
 use crate::rejection::{Rejection, RejectionCode};
 use crate::tokens::NodeId;
 use kedge_artifact::time::Timestamp;
@@ -25,15 +26,13 @@ pub const LEVEL_WINDOW: u32 = 1;
 /// Refuses what needs a newer version than the cluster has.
 ///
 /// # Errors
-/// [`RejectionCode::ClusterVersion`]. The text is part of the log's outcome and never changes.
+/// [`RejectionCode::ClusterVersion`].
 pub fn check_level(level: u32, needed: u32) -> Result<(), Rejection> {
     if needed <= level {
         return Ok(());
     }
-    let text = format!(
-        "the cluster has version {level} and this needs version {needed}; finalize the upgrade first"
-    );
-    Err(Rejection::new(RejectionCode::ClusterVersion, text))
+    let text = message::cluster_version_too_old(&level, &needed);
+    Err(Rejection::of(RejectionCode::ClusterVersion, text))
 }
 
 /// Bytes of a DNS name (RFC 1035, section 2.3.4).

@@ -57,7 +57,7 @@ pub struct EventRecord {
     pub resource_kind: String,
     /// Which one.
     pub resource_id: String,
-    /// One line.
+    /// One line. Rows hold the stored form of a [`crate::message::Message`]; queries render it.
     pub message: String,
     /// Further facts, sorted by key.
     pub details: Vec<(String, String)>,

@@ -30,6 +30,7 @@ pub mod job;
 pub mod key;
 pub mod lifecycle;
 pub mod limits;
+pub mod message;
 pub mod notification;
 pub mod own_role;
 pub mod password;

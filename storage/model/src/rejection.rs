@@ -1,24 +1,55 @@
 //! Why a command was refused: a closed table of codes, part of the replicated answer.
 
+use crate::message::{self, Message};
 use serde::{Deserialize, Serialize};
 
 /// A refusal.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[derive(Debug, Clone, Serialize, Deserialize, thiserror::Error)]
 #[error("{message}")]
 pub struct Rejection {
     /// Stable code.
     pub code: RejectionCode,
     /// For people: lower case, no full stop, except where the contract fixes the text.
     pub message: String,
+    /// What `message` was rendered from, until the rejection is stored.
+    #[serde(skip)]
+    template: Option<Box<Message>>,
 }
 
 impl Rejection {
-    /// A refusal with its text.
+    /// Creates a rejection that is never stored. The state machine uses [`Rejection::of`].
     #[must_use]
     pub fn new(code: RejectionCode, message: impl Into<String>) -> Self {
-        Self { code, message: message.into() }
+        Self { code, message: message.into(), template: None }
+    }
+
+    /// Creates a rejection from the message catalog.
+    #[must_use]
+    pub fn of(code: RejectionCode, message: Message) -> Self {
+        Self { code, message: message.to_string(), template: Some(Box::new(message)) }
+    }
+
+    /// Returns the form that a cluster of version `level` stores.
+    #[must_use]
+    pub fn stored(&self, level: u32) -> Self {
+        let stored = self.template.as_ref().map(|message| message.stored(level));
+        Self::new(self.code, stored.unwrap_or_else(|| self.message.clone()))
+    }
+
+    /// Reverses [`Rejection::stored`].
+    #[must_use]
+    pub fn rendered(self) -> Self {
+        Self::new(self.code, message::render(&self.message))
     }
 }
+
+impl PartialEq for Rejection {
+    fn eq(&self, other: &Self) -> bool {
+        (self.code, &self.message) == (other.code, &other.message)
+    }
+}
+
+impl Eq for Rejection {}
 
 macro_rules! codes {
     ($($(#[doc = $doc:literal])+ $name:ident = $text:literal, $status:literal;)+) => {

@@ -6,6 +6,7 @@ use crate::row::{self, StateError, at};
 use crate::{provider, role};
 use kedge_artifact::time::Timestamp;
 use kedge_model::account::{Account, AccountState, User};
+use kedge_model::message;
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::role::FOREVER;
@@ -86,22 +87,14 @@ impl Allowed {
     }
 }
 
-/// What somebody reads whose identity provider does not know them any more.
-pub const GONE: &str =
-    "Not authorized. Your identity provider does not know you any more; log in again";
-
 fn forbidden(account: &AccountName, permission: Permission) -> Rejection {
     let domain = if permission.is_of_system() { "system" } else { account.0.as_str() };
     // The contract fixes how this text begins; clients match it.
-    let text = format!(
-        "Not authorized. Requires permissions: domain={domain} action={permission} target=*"
-    );
-    Rejection::new(RejectionCode::Forbidden, text)
+    Rejection::of(RejectionCode::Forbidden, message::permission_required(&domain, &permission))
 }
 
 fn not_enabled(account: &AccountName) -> Rejection {
-    let text = format!("Not authorized. Account {account} not enabled.");
-    Rejection::new(RejectionCode::AccountNotEnabled, text)
+    Rejection::of(RejectionCode::AccountNotEnabled, message::caller_account_not_enabled(&account))
 }
 
 /// Whether the account takes what needs `permission`: while it is disabled or being deleted, nobody
@@ -146,14 +139,14 @@ pub fn check(
         Caller::User { user, .. } => user,
     };
     let Some(user) = row::get::<User>(view, at::user(user))? else {
-        return Ok(Err(Rejection::new(RejectionCode::UserNotFound, "user not found")));
+        return Ok(Err(Rejection::of(RejectionCode::UserNotFound, message::caller_not_found())));
     };
     let own = row::get::<Account>(view, at::account(&user.account))?;
     if own.is_none_or(|own| own.state != AccountState::Enabled) {
         return Ok(Err(not_enabled(&user.account)));
     }
     if provider::of_user(view, &user.name)?.is_some_and(|external| external.gone_at.is_some()) {
-        return Ok(Err(Rejection::new(RejectionCode::Forbidden, GONE)));
+        return Ok(Err(Rejection::of(RejectionCode::Forbidden, message::unknown_to_provider())));
     }
     if user.account.is_admin() {
         return Ok(Ok(FOREVER));

@@ -5,6 +5,7 @@ use crate::row::checks as at;
 use crate::row::{self, StateError, rows};
 use kedge_model::action_plan::{ActionPlan, Answer, Change, Draft};
 use kedge_model::limits::{ACTION_PLAN_BYTES_MAX, ACTION_PLANS_KEPT_MAX};
+use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::{AccountName, Caller};
 use kedge_storage::kv::View;
@@ -29,8 +30,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
     let bytes = Draft::bytes(draft);
     if bytes > ACTION_PLAN_BYTES_MAX {
         let most = ACTION_PLAN_BYTES_MAX;
-        let text = format!("the action plan has over {most} bytes (ACTION_PLAN_BYTES_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::action_plan_too_large(&most));
     }
     let created_by = match &work.entry.caller {
         Caller::User { user, .. } => user.clone(),

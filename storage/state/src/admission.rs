@@ -12,6 +12,7 @@ use kedge_model::limits::{
     ADMISSION_RULES_BYTES_MAX, ADMISSION_RULES_MAX, DECISIONS_MAX, ERROR_BYTES_MAX,
     WEBHOOK_NAME_BYTES_MAX, WEBHOOKS_MAX,
 };
+use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::AccountName;
 use kedge_storage::kv::View;
@@ -60,8 +61,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
             if known.is_none()
                 && row::keys(&work.txn, &at::webhooks(account), WEBHOOKS_MAX)?.len() >= WEBHOOKS_MAX
             {
-                let text = format!("the account has {WEBHOOKS_MAX} webhooks (WEBHOOKS_MAX)");
-                return reject(RejectionCode::Limit, text);
+                return reject(RejectionCode::Limit, message::too_many_webhooks(&WEBHOOKS_MAX));
             }
             let webhook = Webhook {
                 account: account.clone(),
@@ -91,21 +91,22 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
 }
 
 fn missing<T>(name: &str) -> Result<T> {
-    reject(RejectionCode::WebhookNotFound, format!("there is no admission webhook {name}"))
+    reject(RejectionCode::WebhookNotFound, message::webhook_not_found(&name))
 }
 
 fn check(name: &str, rules: &[Rule]) -> Result<()> {
     let is_plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
     if !(1..=WEBHOOK_NAME_BYTES_MAX).contains(&name.len()) || !name.bytes().all(is_plain) {
-        let text = format!(
-            "the name of a webhook must have 1 to {WEBHOOK_NAME_BYTES_MAX} of the characters a-z, 0-9 \
-             and - (WEBHOOK_NAME_BYTES_MAX)"
+        return reject(
+            RejectionCode::Invalid,
+            message::webhook_name_invalid(&WEBHOOK_NAME_BYTES_MAX),
         );
-        return reject(RejectionCode::Invalid, text);
     }
     if rules.len() > ADMISSION_RULES_MAX {
-        let text = format!("over {ADMISSION_RULES_MAX} rules (ADMISSION_RULES_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(
+            RejectionCode::Limit,
+            message::too_many_admission_rules(&ADMISSION_RULES_MAX),
+        );
     }
     let texts = |rule: &Rule| {
         let lists = [&rule.namespaces, &rule.labels, &rule.service_accounts, &rule.images];
@@ -113,15 +114,17 @@ fn check(name: &str, rules: &[Rule]) -> Result<()> {
         rule.name.len() + rule.policy.len() + listed
     };
     if rules.iter().map(texts).sum::<usize>() > ADMISSION_RULES_BYTES_MAX {
-        let text = format!(
-            "the rules have over {ADMISSION_RULES_BYTES_MAX} bytes (ADMISSION_RULES_BYTES_MAX)"
+        return reject(
+            RejectionCode::Limit,
+            message::admission_rules_too_large(&ADMISSION_RULES_BYTES_MAX),
         );
-        return reject(RejectionCode::Limit, text);
     }
     for (index, rule) in rules.iter().enumerate() {
         if rule.name.is_empty() || rules[..index].iter().any(|other| other.name == rule.name) {
-            let text = format!("each rule needs a name of its own; '{}' has none", rule.name);
-            return reject(RejectionCode::Invalid, text);
+            return reject(
+                RejectionCode::Invalid,
+                message::admission_rule_name_invalid(&rule.name),
+            );
         }
     }
     Ok(())
@@ -129,8 +132,7 @@ fn check(name: &str, rules: &[Rule]) -> Result<()> {
 
 fn record(work: &mut Work<'_, '_>, decisions: &[Decision]) -> Result<Answer> {
     if decisions.len() > DECISIONS_MAX {
-        let text = format!("over {DECISIONS_MAX} decisions in one command (DECISIONS_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::too_many_decisions(&DECISIONS_MAX));
     }
     for decision in decisions {
         let Decision { account, webhook, answer, subject, reason, details } = decision;
@@ -154,7 +156,7 @@ fn record(work: &mut Work<'_, '_>, decisions: &[Decision]) -> Result<Answer> {
             kind,
             level,
             resource: ("workload", subject),
-            message: reason,
+            message: message::verbatim(reason),
             details,
             service: SERVICE,
         };

@@ -12,6 +12,7 @@ use kedge_model::limits::{
     ALERT_EDITS_MAX, ALERTS_CLOSED_KEPT_MAX, ALERTS_SETTLED_MAX, EXCEPTION_TEXT_BYTES_MAX,
     IMAGE_PLATFORMS_LOOK_MAX,
 };
+use kedge_model::message::{self, Message};
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::{AccountName, Caller};
 use kedge_model::uuid;
@@ -219,14 +220,14 @@ fn open(work: &mut Work<'_, '_>, verdict: &Evaluation) -> Result<()> {
     let place = at::alert_of(&alert.account, &alert.tag, &alert.policy);
     row::set_counter(&mut work.txn, place, alert.number)?;
     put(work, &alert)?;
-    tell(work, &alert, ("user.alert.opened", "the active policy stops the image of a tag"))
+    tell(work, &alert, ("user.alert.opened", message::alert_opened()))
 }
 
 /// Those who follow events hear of it.
 fn tell(
     work: &mut Work<'_, '_>,
     alert: &Alert,
-    (kind, message): (&'static str, &str),
+    (kind, message): (&'static str, Message),
 ) -> Result<()> {
     let mut details = vec![
         ("alert".to_owned(), alert.id()),
@@ -281,7 +282,7 @@ fn close(work: &mut Work<'_, '_>, alert: Alert, closed: Closed) -> Result<Alert>
         }
     }
     row::set_counter(&mut work.txn, counter, count)?;
-    tell(work, &alert, ("user.alert.closed", "an alert was closed"))?;
+    tell(work, &alert, ("user.alert.closed", message::alert_closed()))?;
     Ok(alert)
 }
 
@@ -291,8 +292,10 @@ fn reopen(work: &mut Work<'_, '_>, alert: Alert) -> Result<Alert> {
     let number = row::counter(&work.txn, place.clone())?;
     if number != 0 && number != alert.number {
         let newer = numbered(&work.txn, &alert.account, number)?.map(|alert| alert.id());
-        let text = format!("the tag has a newer alert: {}", newer.unwrap_or_default());
-        return reject(RejectionCode::AlertState, text);
+        return reject(
+            RejectionCode::AlertState,
+            message::alert_superseded(&newer.unwrap_or_default()),
+        );
     }
     row::set_counter(&mut work.txn, place, alert.number)?;
     row::delete(&mut work.txn, at::alert(&alert.account, true, alert.number))?;
@@ -337,7 +340,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
 
 fn bounded(count: usize, most: usize, what: &str, name: &str) -> Result<()> {
     if count > most {
-        return reject(RejectionCode::Limit, format!("over {most} {what} in one request ({name})"));
+        return reject(RejectionCode::Limit, message::too_many_alert_items(&most, &what, &name));
     }
     Ok(())
 }
@@ -345,7 +348,7 @@ fn bounded(count: usize, most: usize, what: &str, name: &str) -> Result<()> {
 fn existing(work: &Work<'_, '_>, account: &AccountName, id: &str) -> Result<Alert> {
     match get(&work.txn, account, id)? {
         Some(alert) => Ok(alert),
-        None => reject(RejectionCode::AlertNotFound, "alert not found"),
+        None => reject(RejectionCode::AlertNotFound, message::alert_not_found()),
     }
 }
 
@@ -356,8 +359,7 @@ fn edit(work: &mut Work<'_, '_>, alert: Alert, edit: &Edit) -> Result<Alert> {
     };
     if text.len() > EXCEPTION_TEXT_BYTES_MAX {
         let most = EXCEPTION_TEXT_BYTES_MAX;
-        let text = format!("a text has over {most} bytes (EXCEPTION_TEXT_BYTES_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::alert_text_too_long(&most));
     }
     match edit {
         Edit::Close(_) if alert.closed.is_some() => Ok(alert),
@@ -373,10 +375,10 @@ fn edit(work: &mut Work<'_, '_>, alert: Alert, edit: &Edit) -> Result<Alert> {
         Edit::Open => reopen(work, alert),
         Edit::Assign(assignee) => Ok(Alert { assignee: assignee.trim().to_owned(), ..alert }),
         Edit::Snooze(Some(_)) if alert.closed.is_some() => {
-            reject(RejectionCode::AlertState, "the alert is closed; open it before it is snoozed")
+            reject(RejectionCode::AlertState, message::alert_closed_cannot_snooze())
         }
         Edit::Snooze(Some(until)) if *until <= work.at() => {
-            reject(RejectionCode::Invalid, "snoozed_until is over already")
+            reject(RejectionCode::Invalid, message::snooze_in_past())
         }
         Edit::Snooze(until) => Ok(Alert { snoozed_until: *until, ..alert }),
     }

@@ -12,6 +12,7 @@ use kedge_model::limits::{
     PACKAGE_URL_BYTES_MAX, PAGE_ROWS_MAX, VULN_ANNOTATION_BYTES_MAX, VULN_ANNOTATIONS_ENDED_MAX,
     VULN_ANNOTATIONS_MAX, VULNERABILITY_ID_BYTES_MAX,
 };
+use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::{AccountName, Caller};
 use kedge_model::uuid;
@@ -139,7 +140,7 @@ fn existing(
 ) -> Result<Annotation> {
     match get(&work.txn, account, place)? {
         Some(annotation) => Ok(annotation),
-        None => reject(RejectionCode::AnnotationNotFound, "vulnerability annotation not found"),
+        None => reject(RejectionCode::AnnotationNotFound, message::annotation_not_found()),
     }
 }
 
@@ -155,17 +156,15 @@ fn is_same(a: &Subject, b: &Subject) -> bool {
 fn add(work: &mut Work<'_, '_>, annotation: Annotation) -> Result<Answer> {
     let Annotation { account, digest, subject, .. } = &annotation;
     if query::image::brief(&work.txn, account, digest)?.is_none() {
-        return reject(RejectionCode::ImageNotFound, "image not found");
+        return reject(RejectionCode::ImageNotFound, message::image_not_found());
     }
     let others = list(&work.txn, account, digest)?;
     if let Some(known) = others.iter().find(|other| is_same(&other.subject, subject)) {
-        let text = format!("there is an annotation about this already: {}", known.id());
-        return reject(RejectionCode::AnnotationExists, text);
+        return reject(RejectionCode::AnnotationExists, message::annotation_exists(&known.id()));
     }
     if others.len() >= VULN_ANNOTATIONS_MAX {
         let most = VULN_ANNOTATIONS_MAX;
-        let text = format!("the image has {most} vulnerability annotations (VULN_ANNOTATIONS_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::too_many_image_vuln_annotations(&most));
     }
     check(work, &annotation)?;
     put(work, annotation)
@@ -174,32 +173,27 @@ fn add(work: &mut Work<'_, '_>, annotation: Annotation) -> Result<Answer> {
 fn check(work: &Work<'_, '_>, annotation: &Annotation) -> Result<()> {
     let Annotation { subject, said, expires_at, .. } = annotation;
     if said.status == Status::Accepted {
-        let text = "an annotation does not accept a risk; exceptions do";
-        return reject(RejectionCode::Invalid, text);
+        return reject(RejectionCode::Invalid, message::annotation_cannot_accept_risk());
     }
     if expires_at.is_some_and(|end| end <= work.at()) {
-        return reject(RejectionCode::Invalid, "expires_at is over already");
+        return reject(RejectionCode::Invalid, message::expiry_in_past());
     }
     if !(1..=VULNERABILITY_ID_BYTES_MAX).contains(&subject.vulnerability.len()) {
         let most = VULNERABILITY_ID_BYTES_MAX;
-        let text =
-            format!("vulnerability_id must have 1 to {most} bytes (VULNERABILITY_ID_BYTES_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::vulnerability_id_length(&most));
     }
     let packages = subject.package.iter();
     let names = packages.clone().flat_map(|it| [&it.name, &it.version, &it.kind]);
     let names = names.chain(packages.flat_map(|package| &package.purls));
     if names.map(String::len).max().unwrap_or_default() > PACKAGE_URL_BYTES_MAX {
         let most = PACKAGE_URL_BYTES_MAX;
-        let text = format!("package_identifier has over {most} bytes (PACKAGE_URL_BYTES_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::package_identifier_too_long(&most));
     }
     let Said { status: _, notes, justification, impact, action, details } = said;
     let texts = [notes, justification, impact, action, details];
     if texts.into_iter().map(String::len).sum::<usize>() > VULN_ANNOTATION_BYTES_MAX {
         let most = VULN_ANNOTATION_BYTES_MAX;
-        let text = format!("the texts have over {most} bytes together (VULN_ANNOTATION_BYTES_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::annotation_texts_too_long(&most));
     }
     Ok(())
 }
@@ -235,8 +229,10 @@ fn carry(
     ids: &[String],
 ) -> Result<Answer> {
     if ids.len() > VULN_ANNOTATIONS_MAX {
-        let text = format!("over {VULN_ANNOTATIONS_MAX} annotations (VULN_ANNOTATIONS_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(
+            RejectionCode::Limit,
+            message::annotation_batch_too_large(&VULN_ANNOTATIONS_MAX),
+        );
     }
     let is_gone = query::image::brief(&work.txn, account, to)?.is_none();
     if is_gone || is_carried(&work.txn, account, (from, to))? {

@@ -10,6 +10,7 @@ use kedge_model::limits::{
     APPLICATION_ARTIFACTS_MAX, APPLICATION_DESCRIPTION_BYTES_MAX, APPLICATION_NAME_BYTES_MAX,
     APPLICATION_VERSIONS_MAX, APPLICATIONS_MAX, ARTIFACTS_CHANGED_MAX, PAGE_ROWS_MAX,
 };
+use kedge_model::message::{self, Message};
 use kedge_model::permission::Permission;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::source::Source;
@@ -150,7 +151,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
 }
 
 fn not_found<T>(what: &str) -> Result<T> {
-    reject(RejectionCode::ApplicationNotFound, format!("{what} not found"))
+    reject(RejectionCode::ApplicationNotFound, message::application_part_not_found(&what))
 }
 
 fn existing(work: &Work<'_, '_>, account: &AccountName, id: &str) -> Result<Application> {
@@ -187,11 +188,10 @@ fn check_name(what: &str, name: &str) -> Result<()> {
     if (1..=APPLICATION_NAME_BYTES_MAX).contains(&name.len()) {
         return Ok(());
     }
-    let text = format!(
-        "the name of {what} must have 1 to {APPLICATION_NAME_BYTES_MAX} bytes \
-         (APPLICATION_NAME_BYTES_MAX)"
-    );
-    reject(RejectionCode::Limit, text)
+    reject(
+        RejectionCode::Limit,
+        message::application_name_length(&what, &APPLICATION_NAME_BYTES_MAX),
+    )
 }
 
 /// Refuses one more than there may be, and a name that another one has.
@@ -199,13 +199,13 @@ fn check_unique<R: Row>(
     others: &[R],
     is_same: impl Fn(&R) -> bool,
     has_name: impl Fn(&R) -> bool,
-    (most, limit, taken): (usize, &str, &str),
+    (most, limit, taken): (usize, &str, Message),
 ) -> Result<()> {
     if others.iter().any(|other| !is_same(other) && has_name(other)) {
         return reject(RejectionCode::ApplicationExists, taken);
     }
     if others.len() >= most && !others.iter().any(is_same) {
-        return reject(RejectionCode::Limit, format!("there are {most} already ({limit})"));
+        return reject(RejectionCode::Limit, message::too_many_application_parts(&most, &limit));
     }
     Ok(())
 }
@@ -214,18 +214,17 @@ fn put(work: &mut Work<'_, '_>, application: Application) -> Result<Answer> {
     let Application { account, id, name, description, .. } = &application;
     check_name("an application", name)?;
     if description.len() > APPLICATION_DESCRIPTION_BYTES_MAX {
-        let text = format!(
-            "the description has over {APPLICATION_DESCRIPTION_BYTES_MAX} bytes \
-             (APPLICATION_DESCRIPTION_BYTES_MAX)"
+        return reject(
+            RejectionCode::Limit,
+            message::application_description_too_long(&APPLICATION_DESCRIPTION_BYTES_MAX),
         );
-        return reject(RejectionCode::Limit, text);
     }
     check_unique(
         &list(&work.txn, account)?,
         |other| other.id == *id,
         |other| other.name == *name,
         // The contract fixes this text.
-        (APPLICATIONS_MAX, "APPLICATIONS_MAX", "Application with name already exists"),
+        (APPLICATIONS_MAX, "APPLICATIONS_MAX", message::application_exists()),
     )?;
     row::put(&mut work.txn, all(account).text(id), &application)?;
     Ok(Answer::Application(Box::new(application)))
@@ -235,7 +234,7 @@ fn put_version(work: &mut Work<'_, '_>, version: Version) -> Result<Answer> {
     let Version { account, application, id, name, .. } = &version;
     check_name("a version", name)?;
     // The contract fixes this text.
-    let taken = "Application version with version_name already exists on the specified application";
+    let taken = message::application_version_exists();
     check_unique(
         &versions(&work.txn, account, application)?,
         |other| other.id == *id,
@@ -253,10 +252,10 @@ fn compose(
     remove: &[String],
 ) -> Result<Answer> {
     if add.len() + remove.len() > ARTIFACTS_CHANGED_MAX {
-        let text = format!(
-            "over {ARTIFACTS_CHANGED_MAX} artifacts in one request (ARTIFACTS_CHANGED_MAX)"
+        return reject(
+            RejectionCode::Limit,
+            message::artifact_batch_too_large(&ARTIFACTS_CHANGED_MAX),
         );
-        return reject(RejectionCode::Limit, text);
     }
     let Version { account, application, id, .. } = &version;
     if !remove.is_empty() {
@@ -280,10 +279,10 @@ fn compose(
     if row::keys(&work.txn, &prefix, APPLICATION_ARTIFACTS_MAX + 1)?.len()
         > APPLICATION_ARTIFACTS_MAX
     {
-        let text = format!(
-            "the version has {APPLICATION_ARTIFACTS_MAX} artifacts (APPLICATION_ARTIFACTS_MAX)"
+        return reject(
+            RejectionCode::Limit,
+            message::too_many_artifacts(&APPLICATION_ARTIFACTS_MAX),
         );
-        return reject(RejectionCode::Limit, text);
     }
     let version = Version { last_updated: work.at(), ..version };
     let key = versions_of(&version.account, &version.application).text(&version.id);

@@ -13,6 +13,7 @@ use kedge_model::image::Image;
 use kedge_model::limits::{
     ARCHIVE_IMAGES_MAX, ARCHIVE_RULES_MAX, PAGE_ROWS_MAX, TAGS_NAMED_MAX, WATCH_PATTERN_BYTES_MAX,
 };
+use kedge_model::message::{self, Message};
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::{AccountName, uuid_of};
 use kedge_storage::keyspaces::{KeyReader, Keyspace};
@@ -80,13 +81,13 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
                 moved.push(archive(work, (account, digest), *size_bytes, rule.as_ref())?);
             }
             let digests = images.iter().map(|(digest, _)| digest);
-            let fact = ("system.analysis_archive.image_archived", "images were archived");
+            let fact = ("system.analysis_archive.image_archived", message::images_archived());
             tell(work, account, fact, (&done(digests, &moved), rule.as_ref()))?;
             Ok(Answer::Moved(moved))
         }
         Change::Restore { account, digest } => match restore(work, account, digest)? {
             Some(image) => Ok(Answer::Image(Box::new(image))),
-            None => reject(RejectionCode::ArchivedNotFound, "archived image not found"),
+            None => reject(RejectionCode::ArchivedNotFound, message::archived_image_not_found()),
         },
         Change::Delete { account, digests, rule } => {
             within(digests.len(), ARCHIVE_IMAGES_MAX, "ARCHIVE_IMAGES_MAX")?;
@@ -96,7 +97,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
             }
             let fact = (
                 "system.analysis_archive.archived_image_deleted",
-                "images were deleted from the archive",
+                message::archived_images_deleted(),
             );
             tell(work, account, fact, (&done(digests.iter(), &moved), rule.as_ref()))?;
             Ok(Answer::Moved(moved))
@@ -105,7 +106,10 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
         Change::DeleteRule { account, id } => {
             let Some(rule) = row::get::<Rule>(&work.txn, shelves::archive_rule(account, id))?
             else {
-                return reject(RejectionCode::ArchiveRuleNotFound, "archive rule not found");
+                return reject(
+                    RejectionCode::ArchiveRuleNotFound,
+                    message::archive_rule_not_found(),
+                );
             };
             if rule.terms.is_global {
                 access::allow_global(work)?;
@@ -128,7 +132,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
 
 fn within(count: usize, most: usize, name: &str) -> Result<()> {
     if count > most {
-        return reject(RejectionCode::Limit, format!("over {most} images in one command ({name})"));
+        return reject(RejectionCode::Limit, message::archive_batch_too_large(&most, &name));
     }
     Ok(())
 }
@@ -172,7 +176,7 @@ pub(crate) fn restore(
     row::delete(&mut work.txn, shelves::archived(account, digest))?;
     shelf::put_back(work, &archived)?;
     judge_again(work, account, digest)?;
-    let fact = ("system.image_analysis.restored_from_archive", "an image was restored");
+    let fact = ("system.image_analysis.restored_from_archive", message::image_restored());
     tell(work, account, fact, (&[digest], None))?;
     Ok(row::get(&work.txn, at::image(account, digest))?)
 }
@@ -189,7 +193,7 @@ fn delete(work: &mut Work<'_, '_>, account: &AccountName, digest: &Digest) -> Re
 fn tell(
     work: &mut Work<'_, '_>,
     account: &AccountName,
-    (kind, message): (&'static str, &str),
+    (kind, message): (&'static str, Message),
     (digests, rule): (&[&Digest], Option<&String>),
 ) -> Result<()> {
     let Some(first) = digests.first() else { return Ok(()) };
@@ -210,27 +214,22 @@ fn tell(
 
 fn add_rule(work: &mut Work<'_, '_>, account: &AccountName, terms: &Terms) -> Result<Answer> {
     if terms.is_global && account != AccountName::admin() {
-        let text = "only the administrators' account has rules for all accounts";
-        return reject(RejectionCode::Forbidden, text);
+        return reject(RejectionCode::Forbidden, message::global_rule_outside_admin());
     }
     if terms.is_global {
         access::allow_global(work)?;
     }
     if terms.images_max.is_some() && !terms.is_global {
-        let text = "max_images_per_account is for rules with system_global only";
-        return reject(RejectionCode::Invalid, text);
+        return reject(RejectionCode::Invalid, message::image_cap_needs_global_rule());
     }
     let selectors = [Some(&terms.selector), terms.exclude.selector.as_ref()].into_iter().flatten();
     let mut texts = selectors.flat_map(|it| [&it.registry, &it.repository, &it.tag]);
     if texts.any(|text| text.len() > WATCH_PATTERN_BYTES_MAX) {
-        let text =
-            format!("a pattern has over {WATCH_PATTERN_BYTES_MAX} bytes (WATCH_PATTERN_BYTES_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::pattern_too_long(&WATCH_PATTERN_BYTES_MAX));
     }
     let known = row::keys(&work.txn, &shelves::archive_rules(account), ARCHIVE_RULES_MAX)?;
     if known.len() >= ARCHIVE_RULES_MAX {
-        let text = format!("the account has {ARCHIVE_RULES_MAX} archive rules (ARCHIVE_RULES_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::too_many_archive_rules(&ARCHIVE_RULES_MAX));
     }
     let id = uuid_of(&format!("archive rule {}", work.fresh()));
     let (account, terms) = (account.clone(), terms.clone());

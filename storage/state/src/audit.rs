@@ -24,6 +24,7 @@ use kedge_model::inventory;
 use kedge_model::key;
 use kedge_model::lifecycle;
 use kedge_model::limits::{ATTEMPTS_MAX, AUDIT_TEXT_BYTES_MAX};
+use kedge_model::message;
 use kedge_model::notification;
 use kedge_model::own_role;
 use kedge_model::provider;
@@ -293,10 +294,7 @@ fn append_all<'a>(
     attempts: impl ExactSizeIterator<Item = (&'a Attempt, &'a str)>,
 ) -> Result<Answer> {
     if attempts.len() > ATTEMPTS_MAX {
-        return reject(
-            RejectionCode::Limit,
-            format!("over {ATTEMPTS_MAX} attempts (ATTEMPTS_MAX)"),
-        );
+        return reject(RejectionCode::Limit, message::attempt_batch_too_large(&ATTEMPTS_MAX));
     }
     for (Attempt { at, user, account, origin, outcome }, subject) in attempts {
         let fact = Fact { at: *at, user, account, origin, subject: subject.to_owned(), outcome };

@@ -5,6 +5,7 @@ use crate::row::Kind;
 use kedge_model::backup::{Answer, Change, Outcome};
 use kedge_model::event::EventLevel;
 use kedge_model::limits::ERROR_BYTES_MAX;
+use kedge_model::message;
 use kedge_model::tokens::AccountName;
 
 pub(crate) const KINDS: &[Kind] = &[];
@@ -12,11 +13,9 @@ pub(crate) const KINDS: &[Kind] = &[];
 pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> {
     let Change::Tell { name, outcome, error } = change;
     let (kind, level, message) = match outcome {
-        Outcome::Made => ("system.backup.completed", EventLevel::Info, "a backup was made"),
-        Outcome::Restored => {
-            ("system.backup.tested", EventLevel::Info, "a backup was restored for a test")
-        }
-        Outcome::Failed => ("system.backup.failed", EventLevel::Error, "a scheduled backup failed"),
+        Outcome::Made => ("system.backup.completed", EventLevel::Info, message::backup_completed()),
+        Outcome::Restored => ("system.backup.tested", EventLevel::Info, message::backup_tested()),
+        Outcome::Failed => ("system.backup.failed", EventLevel::Error, message::backup_failed()),
     };
     let mut details = Vec::new();
     if !error.is_empty() {

@@ -6,6 +6,7 @@ use crate::row::{self, StateError, rows};
 use kedge_artifact::digest::Digest;
 use kedge_model::correction::{Answer, Change, Correction, Rule};
 use kedge_model::limits::{CORRECTION_BYTES_MAX, CORRECTIONS_MAX, EXCEPTION_IMAGES_MAX};
+use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::{AccountName, Caller};
 use kedge_model::uuid;
@@ -40,16 +41,19 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
     | Change::Update { account, images, .. }
     | Change::Delete { account, images, .. }) = change;
     if images.len() > EXCEPTION_IMAGES_MAX {
-        let text = format!("over {EXCEPTION_IMAGES_MAX} images (EXCEPTION_IMAGES_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(
+            RejectionCode::Limit,
+            message::too_many_affected_images(&EXCEPTION_IMAGES_MAX),
+        );
     }
     let answer = match change {
         Change::Add { rule, .. } => {
             let known = row::keys(&work.txn, &at::corrections(account), CORRECTIONS_MAX)?;
             if known.len() >= CORRECTIONS_MAX {
-                let text =
-                    format!("the account has {CORRECTIONS_MAX} corrections (CORRECTIONS_MAX)");
-                return reject(RejectionCode::Limit, text);
+                return reject(
+                    RejectionCode::Limit,
+                    message::too_many_corrections(&CORRECTIONS_MAX),
+                );
             }
             let (number, created_at) = (work.fresh(), work.at());
             put(work, (account, rule), number, created_at)?
@@ -71,7 +75,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
 fn existing(work: &Work<'_, '_>, account: &AccountName, id: &str) -> Result<Correction> {
     match get(&work.txn, account, id)? {
         Some(correction) => Ok(correction),
-        None => reject(RejectionCode::CorrectionNotFound, "correction not found"),
+        None => reject(RejectionCode::CorrectionNotFound, message::correction_not_found()),
     }
 }
 
@@ -83,8 +87,7 @@ fn put(
 ) -> Result<Answer> {
     if rule.bytes() > CORRECTION_BYTES_MAX {
         let most = CORRECTION_BYTES_MAX;
-        let text = format!("the correction has over {most} bytes (CORRECTION_BYTES_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::correction_too_large(&most));
     }
     let author = match &work.entry.caller {
         Caller::User { user, .. } => user.clone(),

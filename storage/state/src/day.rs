@@ -5,6 +5,7 @@ use crate::row::{self, StateError, at, rows};
 use kedge_model::account::Account;
 use kedge_model::day::{Answer, Change, Day};
 use kedge_model::limits::{DAYS_AT_A_TIME_MAX, DAYS_KEPT_MAX};
+use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::AccountName;
 use kedge_storage::kv::View;
@@ -24,8 +25,7 @@ pub fn list(view: &dyn View, account: &AccountName) -> std::result::Result<Vec<D
 pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> {
     let Change::Record(days) = change;
     if days.len() > DAYS_AT_A_TIME_MAX {
-        let text = format!("over {DAYS_AT_A_TIME_MAX} days in one command (DAYS_AT_A_TIME_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::day_batch_too_large(&DAYS_AT_A_TIME_MAX));
     }
     for (account, day) in days {
         // Deleted meanwhile: it must not get rows again.

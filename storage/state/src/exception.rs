@@ -8,6 +8,7 @@ use kedge_model::limits::{
     EXCEPTION_IMAGES_MAX, EXCEPTION_TEXT_BYTES_MAX, EXCEPTIONS_MAX, PACKAGE_URL_BYTES_MAX,
     VULNERABILITY_ID_BYTES_MAX,
 };
+use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::{AccountName, Caller};
 use kedge_storage::kv::View;
@@ -44,14 +45,16 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
     | Change::Delete { account, images, .. }
     | Change::End { account, images, .. }) = change;
     if images.len() > EXCEPTION_IMAGES_MAX {
-        let text = format!("over {EXCEPTION_IMAGES_MAX} images (EXCEPTION_IMAGES_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(
+            RejectionCode::Limit,
+            message::too_many_affected_images(&EXCEPTION_IMAGES_MAX),
+        );
     }
     let answer = match change {
         Change::Put { subject, reason, owner, expires_at, .. } => {
             check(subject, [reason, owner])?;
             if expires_at.is_some_and(|end| end <= work.at()) {
-                return reject(RejectionCode::Invalid, "expires_at is over already");
+                return reject(RejectionCode::Invalid, message::expiry_in_past());
             }
             let created_by = match &work.entry.caller {
                 Caller::User { user, .. } => user.clone(),
@@ -78,7 +81,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
         Change::End { id, .. } => {
             let exception = existing(work, account, id)?;
             if exception.counts_at(work.at()) {
-                return reject(RejectionCode::Invalid, "the exception still counts");
+                return reject(RejectionCode::Invalid, message::exception_still_active());
             }
             let exception = Exception { is_ended: true, ..exception };
             row::put(&mut work.txn, at::exception(account, id), &exception)?;
@@ -94,7 +97,7 @@ fn check(subject: &Subject, texts: [&String; 2]) -> Result<()> {
         if (1..=most).contains(&length) {
             return Ok(());
         }
-        reject(RejectionCode::Limit, format!("{what} must have 1 to {most} bytes ({name})"))
+        reject(RejectionCode::Limit, message::exception_field_length(&what, &most, &name))
     };
     let id_bytes = subject.vulnerability.len();
     within("vulnerability", id_bytes, VULNERABILITY_ID_BYTES_MAX, "VULNERABILITY_ID_BYTES_MAX")?;
@@ -117,8 +120,7 @@ fn put(work: &mut Work<'_, '_>, exception: Exception) -> Result<Answer> {
     let is_new = row::get::<Exception>(&work.txn, place.clone())?.is_none();
     let known = row::keys(&work.txn, &at::exceptions(account), EXCEPTIONS_MAX)?;
     if is_new && known.len() >= EXCEPTIONS_MAX {
-        let text = format!("the account has {EXCEPTIONS_MAX} exceptions (EXCEPTIONS_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::too_many_exceptions(&EXCEPTIONS_MAX));
     }
     row::put(&mut work.txn, place, &exception)?;
     Ok(Answer::Exception(Box::new(exception)))
@@ -127,7 +129,7 @@ fn put(work: &mut Work<'_, '_>, exception: Exception) -> Result<Answer> {
 fn existing(work: &Work<'_, '_>, account: &AccountName, id: &str) -> Result<Exception> {
     match get(&work.txn, account, id)? {
         Some(exception) => Ok(exception),
-        None => reject(RejectionCode::ExceptionNotFound, "exception not found"),
+        None => reject(RejectionCode::ExceptionNotFound, message::exception_not_found()),
     }
 }
 

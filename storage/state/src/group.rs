@@ -8,6 +8,7 @@ use kedge_model::group::{Answer, Change, Group, GroupId, GroupRole, InGroup, LEV
 use kedge_model::limits::{
     GROUP_NAME_BYTES_MAX, GROUP_ROLES_MAX, GROUPS_MAX, GROUPS_OF_USER_MAX, POLICY_TEXT_BYTES_MAX,
 };
+use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::role::{Held, Member, Through};
 use kedge_model::tokens::AccountName;
@@ -133,7 +134,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
             let before = group.roles.len();
             group.roles.retain(|role| !goes(role));
             if group.roles.len() == before {
-                return reject(RejectionCode::RoleMemberNotFound, "the group has no such role");
+                return reject(RejectionCode::RoleMemberNotFound, message::group_role_not_found());
             }
             put(work, group)
         }
@@ -157,14 +158,16 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
 fn existing(work: &Work<'_, '_>, id: &GroupId) -> Result<Group> {
     match get(&work.txn, id)? {
         Some(group) => Ok(group),
-        None => reject(RejectionCode::GroupNotFound, "User group not found"),
+        None => reject(RejectionCode::GroupNotFound, message::group_not_found()),
     }
 }
 
 fn put(work: &mut Work<'_, '_>, mut group: Group) -> Result<Answer> {
     if group.description.len() > POLICY_TEXT_BYTES_MAX {
-        let text = format!("the description has over {POLICY_TEXT_BYTES_MAX} bytes");
-        return reject(RejectionCode::Limit, text);
+        return reject(
+            RejectionCode::Limit,
+            message::group_description_too_long(&POLICY_TEXT_BYTES_MAX),
+        );
     }
     group.last_updated = work.at();
     row::put(&mut work.txn, people::user_group(&group.id), &group)?;
@@ -173,20 +176,14 @@ fn put(work: &mut Work<'_, '_>, mut group: Group) -> Result<Answer> {
 
 fn create(work: &mut Work<'_, '_>, id: GroupId, name: &str, description: &str) -> Result<Answer> {
     if !(1..=GROUP_NAME_BYTES_MAX).contains(&name.len()) {
-        let text = format!(
-            "the name of a user group must have 1 to {GROUP_NAME_BYTES_MAX} bytes (GROUP_NAME_BYTES_MAX)"
-        );
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::group_name_length(&GROUP_NAME_BYTES_MAX));
     }
     let known = list(&work.txn)?;
     if known.iter().any(|group| group.name == name || group.id == id) {
-        return reject(
-            RejectionCode::GroupExists,
-            format!("there is a user group '{name}' already"),
-        );
+        return reject(RejectionCode::GroupExists, message::group_exists(&name));
     }
     if known.len() >= GROUPS_MAX {
-        return reject(RejectionCode::Limit, format!("over {GROUPS_MAX} user groups (GROUPS_MAX)"));
+        return reject(RejectionCode::Limit, message::too_many_groups(&GROUPS_MAX));
     }
     let group = Group {
         id,
@@ -220,11 +217,11 @@ fn add_roles(
 ) -> Result<Answer> {
     let mut group = existing(work, id)?;
     if row::get::<Account>(&work.txn, at::account(account))?.is_none() {
-        return reject(RejectionCode::AccountNotFound, "Account not found");
+        return reject(RejectionCode::AccountNotFound, message::account_not_found());
     }
     for role in roles {
         if own_role::named(&work.txn, role)?.is_none() {
-            return reject(RejectionCode::RoleNotFound, format!("Role not found: {role}"));
+            return reject(RejectionCode::RoleNotFound, message::role_for_group_not_found(&role));
         }
         let is_known = |known: &GroupRole| known.account == *account && known.role == *role;
         if group.roles.iter().any(is_known) {
@@ -234,8 +231,7 @@ fn add_roles(
         group.roles.push(GroupRole { id, account, role: role.clone(), granted_at });
     }
     if group.roles.len() > GROUP_ROLES_MAX {
-        let text = format!("a user group has at most {GROUP_ROLES_MAX} roles (GROUP_ROLES_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::too_many_group_roles(&GROUP_ROLES_MAX));
     }
     put(work, group)
 }
@@ -247,11 +243,10 @@ fn put_membership(work: &mut Work<'_, '_>, membership: &Membership) -> Result<()
         return Ok(());
     }
     if membership.groups.len() > GROUPS_OF_USER_MAX {
-        let text = format!(
-            "{} would be in over {GROUPS_OF_USER_MAX} user groups (GROUPS_OF_USER_MAX)",
-            membership.user
+        return reject(
+            RejectionCode::Limit,
+            message::user_in_too_many_groups(&membership.user, &GROUPS_OF_USER_MAX),
         );
-        return reject(RejectionCode::Limit, text);
     }
     row::put(&mut work.txn, place, membership)?;
     Ok(())
@@ -259,7 +254,7 @@ fn put_membership(work: &mut Work<'_, '_>, membership: &Membership) -> Result<()
 
 fn add_user(work: &mut Work<'_, '_>, id: &GroupId, user: &str) -> Result<()> {
     if row::get::<User>(&work.txn, at::user(user))?.is_none() {
-        return reject(RejectionCode::UserNotFound, format!("User not found: {user}"));
+        return reject(RejectionCode::UserNotFound, message::named_user_not_found(&user));
     }
     let mut membership = of_user(&work.txn, user)?;
     let now = work.at();
@@ -277,8 +272,7 @@ fn remove_user(work: &mut Work<'_, '_>, id: &GroupId, user: &str) -> Result<()> 
     let mut membership = of_user(&work.txn, user)?;
     let is_named = |inside: &InGroup| inside.group == *id && inside.named_at.is_some();
     let Some(inside) = membership.groups.iter_mut().find(|inside| is_named(inside)) else {
-        let text = format!("{user} was not added to this user group here");
-        return reject(RejectionCode::UserNotFound, text);
+        return reject(RejectionCode::UserNotFound, message::not_a_direct_group_member(&user));
     };
     inside.named_at = None;
     membership.groups.retain(|inside| inside.named_at.or(inside.provided_at).is_some());

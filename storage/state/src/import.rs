@@ -9,6 +9,7 @@ use kedge_model::import::{Answer, Change, ImageImport, Import, Outcome, Part, Su
 use kedge_model::limits::{
     IMPORT_KEPT_MS, IMPORT_OPEN_MS, IMPORT_PARTS_MAX, IMPORTS_MAX, PAGE_ROWS_MAX,
 };
+use kedge_model::message;
 use kedge_model::permission::Permission;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::AccountName;
@@ -79,7 +80,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
 fn existing(work: &Work<'_, '_>, account: &AccountName, id: &str) -> Result<Import> {
     match get(&work.txn, account, id)? {
         Some(import) => Ok(import),
-        None => reject(RejectionCode::ImportNotFound, "import not found"),
+        None => reject(RejectionCode::ImportNotFound, message::import_not_found()),
     }
 }
 
@@ -87,8 +88,7 @@ fn begin(work: &mut Work<'_, '_>, account: &AccountName, subject: Subject) -> Re
     let counter = row::at::counter(COUNTER, account);
     let count = row::counter(&work.txn, counter.clone())?;
     if count >= IMPORTS_MAX {
-        let text = format!("the account has {IMPORTS_MAX} imports of the last days (IMPORTS_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::too_many_imports(&IMPORTS_MAX));
     }
     row::set_counter(&mut work.txn, counter, count + 1)?;
     let import = Import {
@@ -109,8 +109,10 @@ fn add_part(work: &mut Work<'_, '_>, mut import: Import, part: Part) -> Result<A
     check_open(work, &import)?;
     if import.part(part.kind, &part.digest).is_none() {
         if import.parts.len() >= IMPORT_PARTS_MAX {
-            let text = format!("the import has {IMPORT_PARTS_MAX} documents (IMPORT_PARTS_MAX)");
-            return reject(RejectionCode::Limit, text);
+            return reject(
+                RejectionCode::Limit,
+                message::too_many_import_documents(&IMPORT_PARTS_MAX),
+            );
         }
         import.parts.push(part);
         import.last_updated = work.at();
@@ -123,7 +125,7 @@ fn check_open(work: &Work<'_, '_>, import: &Import) -> Result<()> {
     if import.is_open_at(work.at()) {
         return Ok(());
     }
-    reject(RejectionCode::ImportState, "the import has ended or expired; begin another one")
+    reject(RejectionCode::ImportState, message::import_closed())
 }
 
 /// Ends an import with what was made of it. `false` when it was the same before.
@@ -135,7 +137,7 @@ pub(crate) fn complete(
 ) -> Result<bool> {
     let mut import = existing(work, account, id)?;
     if import.subject != subject {
-        return reject(RejectionCode::ImportState, "the import is of another kind");
+        return reject(RejectionCode::ImportState, message::import_kind_mismatch());
     }
     let outcome = Some(Outcome::Complete(made));
     if import.outcome == outcome {

@@ -9,9 +9,11 @@ use kedge_model::limits::{
     ERROR_BYTES_MAX, INTEGRATION_BYTES_MAX, INTEGRATION_ERRORS_MAX, INTEGRATION_INTERVAL_S,
     INTEGRATIONS_MAX,
 };
+use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::{AccountName, Caller};
 use kedge_storage::kv::View;
+use std::fmt::Display;
 
 rows! {
     Integration => Integrations, 1, "integration", [];
@@ -67,8 +69,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
         Change::Delete { account, uuid, force } => {
             let known = existing(work, account, uuid)?;
             if !force && known.health.is_some() && !is_late(&known, work.at()) {
-                let text = "the integration is active; delete it with force=true";
-                return reject(RejectionCode::Invalid, text);
+                return reject(RejectionCode::Invalid, message::integration_active());
             }
             row::delete(&mut work.txn, at::integration(account, uuid))?;
             Ok(Answer::Done)
@@ -85,7 +86,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
 fn existing(work: &Work<'_, '_>, account: &AccountName, uuid: &str) -> Result<Integration> {
     match get(&work.txn, account, uuid)? {
         Some(known) => Ok(known),
-        None => reject(RejectionCode::IntegrationNotFound, "integration not found"),
+        None => reject(RejectionCode::IntegrationNotFound, message::integration_not_found()),
     }
 }
 
@@ -94,10 +95,7 @@ fn interval(seconds: u32) -> Result<u32> {
         return Ok(seconds);
     }
     let (least, most) = (INTEGRATION_INTERVAL_S.start(), INTEGRATION_INTERVAL_S.end());
-    let text = format!(
-        "health_report_interval must be {least} to {most} seconds (INTEGRATION_INTERVAL_S)"
-    );
-    reject(RejectionCode::Invalid, text)
+    reject(RejectionCode::Invalid, message::health_interval_invalid(&least, &most))
 }
 
 fn bytes(about: &About) -> usize {
@@ -116,8 +114,10 @@ fn register(
 ) -> Result<Answer> {
     interval(about.interval_s)?;
     if bytes(about) > INTEGRATION_BYTES_MAX {
-        let text = format!("over {INTEGRATION_BYTES_MAX} bytes (INTEGRATION_BYTES_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(
+            RejectionCode::Limit,
+            message::integration_too_large(&INTEGRATION_BYTES_MAX),
+        );
     }
     let user = match &work.entry.caller {
         Caller::User { user, .. } => user.clone(),
@@ -125,16 +125,14 @@ fn register(
     };
     let known = get(&work.txn, account, uuid)?;
     if known.as_ref().is_some_and(|known| known.user != user) {
-        let text = "the integration is registered by another user; delete it first";
-        return reject(RejectionCode::IntegrationExists, text);
+        return reject(RejectionCode::IntegrationExists, message::integration_of_other_user());
     }
     let is_new = known.is_none();
     if is_new
         && row::keys(&work.txn, &at::integrations(account), INTEGRATIONS_MAX)?.len()
             >= INTEGRATIONS_MAX
     {
-        let text = format!("the account has {INTEGRATIONS_MAX} integrations (INTEGRATIONS_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::too_many_integrations(&INTEGRATIONS_MAX));
     }
     let known = known.unwrap_or_else(|| Integration {
         account: account.clone(),
@@ -153,7 +151,7 @@ fn register(
 /// Writes down that an agent is there.
 fn seen(work: &mut Work<'_, '_>, mut known: Integration) -> Result<Integration> {
     if known.is_silent {
-        tell(work, &known, "user.integration.active", "an agent reports again")?;
+        tell(work, &known, "user.integration.active", message::agent_active)?;
     }
     known.is_silent = false;
     known.last_seen = work.at();
@@ -171,7 +169,7 @@ fn silent(
     // It may have reported since it was looked at.
     let known = known.filter(|known| !known.is_silent && known.last_seen == last_seen);
     let Some(mut known) = known else { return Ok(()) };
-    tell(work, &known, "user.integration.inactive", "an agent has stopped reporting")?;
+    tell(work, &known, "user.integration.inactive", message::agent_inactive)?;
     known.is_silent = true;
     Ok(row::put(&mut work.txn, at::integration(account, uuid), &known)?)
 }
@@ -180,7 +178,7 @@ fn tell(
     work: &mut Work<'_, '_>,
     known: &Integration,
     kind: &'static str,
-    what: &str,
+    message: fn(&dyn Display, &dyn Display) -> message::Message,
 ) -> Result<()> {
     let About { name, kind: program, cluster, namespace, .. } = &known.about;
     let name = if name.is_empty() { program } else { name };
@@ -192,11 +190,7 @@ fn tell(
         ("namespace".to_owned(), namespace.clone()),
     ];
     details.retain(|(_, value)| !value.is_empty());
-    let message = format!("{what}: {name} in cluster {cluster}");
+    let message = message(name, cluster);
     let (resource, service) = (("integration", known.uuid.as_str()), "catalog");
-    record_event(
-        work,
-        &known.account,
-        Draft { kind, level, resource, message: &message, details, service },
-    )
+    record_event(work, &known.account, Draft { kind, level, resource, message, details, service })
 }

@@ -12,6 +12,7 @@ use kedge_model::limits::{
     CLUSTER_NAME_BYTES_MAX, INVENTORIES_MAX, INVENTORY_KEPT_MS, INVENTORY_PARTS_MAX, PAGE_ROWS_MAX,
     PRUNE_STEP_MS,
 };
+use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::AccountName;
 use kedge_storage::kv::View;
@@ -69,16 +70,17 @@ type Place<'a> = (&'a AccountName, Runtime, &'a str);
 fn report(work: &mut Work<'_, '_>, place: Place<'_>, parts: &[Part]) -> Result<Answer> {
     let (account, runtime, cluster) = place;
     if parts.len() > INVENTORY_PARTS_MAX {
-        let text = format!("over {INVENTORY_PARTS_MAX} parts (INVENTORY_PARTS_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(
+            RejectionCode::Limit,
+            message::too_many_inventory_parts(&INVENTORY_PARTS_MAX),
+        );
     }
     let names = parts.iter().map(|part| part.namespace.as_str()).chain([cluster]);
     if cluster.is_empty() || names.into_iter().any(|name| name.len() > CLUSTER_NAME_BYTES_MAX) {
-        let text = format!(
-            "a cluster must have a name, of at most {CLUSTER_NAME_BYTES_MAX} bytes \
-             (CLUSTER_NAME_BYTES_MAX)"
+        return reject(
+            RejectionCode::Invalid,
+            message::cluster_name_length(&CLUSTER_NAME_BYTES_MAX),
         );
-        return reject(RejectionCode::Invalid, text);
     }
     let mut count = row::counter(&work.txn, at::counter(COUNTER, account))?;
     let before = count;
@@ -87,8 +89,7 @@ fn report(work: &mut Work<'_, '_>, place: Place<'_>, parts: &[Part]) -> Result<A
         let known: Option<Inventory> = row::get(&work.txn, key.clone())?;
         count += u64::from(known.is_none());
         if known.is_none() && count > INVENTORIES_MAX {
-            let text = format!("the account has {INVENTORIES_MAX} inventories (INVENTORIES_MAX)");
-            return reject(RejectionCode::Limit, text);
+            return reject(RejectionCode::Limit, message::too_many_inventories(&INVENTORIES_MAX));
         }
         let inventory = Inventory {
             account: account.clone(),

@@ -9,6 +9,7 @@ use kedge_model::key::{ACCOUNT_ONLY_LEVEL, Answer, ApiKey, Change, KeyUse};
 use kedge_model::limits::{
     KEY_MS_MAX, KEY_NAME_BYTES_MAX, KEYS_MAX, KEYS_USED_MAX, POLICY_TEXT_BYTES_MAX,
 };
+use kedge_model::message;
 use kedge_model::permission::Permission;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::{AccountName, Caller};
@@ -151,7 +152,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
 fn manage(work: &Work<'_, '_>, name: &str, permission: Permission) -> Result<()> {
     let user: Option<User> = row::get(&work.txn, at::user(name))?;
     let Some(user) = user else {
-        return reject(RejectionCode::UserNotFound, "User not found");
+        return reject(RejectionCode::UserNotFound, message::user_not_found());
     };
     if matches!(&work.entry.caller, Caller::User { user, .. } if user == name) {
         return Ok(());
@@ -177,36 +178,29 @@ fn check_lifetime(work: &Work<'_, '_>, name: &str, expires_at: Timestamp) -> Res
         return Ok(());
     }
     let Some(user) = row::get::<User>(&work.txn, at::user(name))? else {
-        return reject(RejectionCode::UserNotFound, "User not found");
+        return reject(RejectionCode::UserNotFound, message::user_not_found());
     };
     let account = &user.account;
     let end = access::check(&work.txn, caller, account, Permission::CreateApiKey, work.at())??;
     if expires_at <= end {
         return Ok(());
     }
-    let text = format!(
-        "Not authorized. An API key for {name} cannot outlive your role in {account}; set expires_at \
-         to {end} or earlier"
-    );
-    reject(RejectionCode::Forbidden, text)
+    reject(RejectionCode::Forbidden, message::key_outlives_role(&name, &account, &end))
 }
 
 fn existing(work: &Work<'_, '_>, user: &str, name: &str) -> Result<ApiKey> {
     match get(&work.txn, user, name)? {
         Some(key) => Ok(key),
-        None => reject(RejectionCode::KeyNotFound, "API key not found"),
+        None => reject(RejectionCode::KeyNotFound, message::key_not_found()),
     }
 }
 
 fn check_free(work: &Work<'_, '_>, user: &str, name: &str) -> Result<()> {
     if !(1..=KEY_NAME_BYTES_MAX).contains(&name.len()) {
-        let text = format!(
-            "the name of an API key must have 1 to {KEY_NAME_BYTES_MAX} bytes (KEY_NAME_BYTES_MAX)"
-        );
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::key_name_length(&KEY_NAME_BYTES_MAX));
     }
     if get(&work.txn, user, name)?.is_some() {
-        return reject(RejectionCode::KeyExists, format!("{user} has an API key '{name}' already"));
+        return reject(RejectionCode::KeyExists, message::key_exists(&user, &name));
     }
     Ok(())
 }
@@ -215,21 +209,21 @@ fn create(work: &mut Work<'_, '_>, key: ApiKey) -> Result<Answer> {
     check_free(work, &key.user, &key.name)?;
     if key.expires_at <= work.at() || key.expires_at > work.at().plus_ms(KEY_MS_MAX) {
         let days = KEY_MS_MAX / 86_400_000;
-        let text = format!("expires_at must be in the next {days} days (KEY_MS_MAX)");
-        return reject(RejectionCode::Invalid, text);
+        return reject(RejectionCode::Invalid, message::key_expiry_invalid(&days));
     }
     let known = row::keys(&work.txn, &people::api_keys(&key.user), KEYS_MAX)?;
     if known.len() == KEYS_MAX {
-        let text = format!("{} has {KEYS_MAX} API keys (KEYS_MAX); delete old ones", key.user);
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::too_many_keys(&key.user, &KEYS_MAX));
     }
     put(work, key)
 }
 
 fn put(work: &mut Work<'_, '_>, mut key: ApiKey) -> Result<Answer> {
     if key.description.len() > POLICY_TEXT_BYTES_MAX {
-        let text = format!("the description has over {POLICY_TEXT_BYTES_MAX} bytes");
-        return reject(RejectionCode::Limit, text);
+        return reject(
+            RejectionCode::Limit,
+            message::group_description_too_long(&POLICY_TEXT_BYTES_MAX),
+        );
     }
     key.updated_at = work.at();
     let place = people::api_key(&key.user, &key.name);
@@ -274,7 +268,7 @@ pub(crate) fn forget_user(work: &mut Work<'_, '_>, user: &str) -> Result<()> {
 
 fn note_use(work: &mut Work<'_, '_>, used: &[(String, String, Timestamp)]) -> Result<Answer> {
     if used.len() > KEYS_USED_MAX {
-        return reject(RejectionCode::Limit, format!("over {KEYS_USED_MAX} keys (KEYS_USED_MAX)"));
+        return reject(RejectionCode::Limit, message::key_batch_too_large(&KEYS_USED_MAX));
     }
     for (user, name, time) in used {
         if get(&work.txn, user, name)?.is_none() {

@@ -6,6 +6,7 @@ use kedge_model::lifecycle::{Answer, Change, Conditions, LifecyclePolicy, Settin
 use kedge_model::limits::{
     LIFECYCLE_POLICIES_MAX, LIFECYCLE_TEXT_BYTES_MAX, LIFECYCLE_VERSIONS_MAX,
 };
+use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::uuid_of;
 use kedge_storage::kv::View;
@@ -33,7 +34,9 @@ pub fn get(view: &dyn View, id: &str) -> std::result::Result<Option<LifecyclePol
 fn existing(work: &Work<'_, '_>, id: &str) -> Result<LifecyclePolicy> {
     match get(&work.txn, id)? {
         Some(policy) => Ok(policy),
-        None => reject(RejectionCode::LifecyclePolicyNotFound, "lifecycle policy not found"),
+        None => {
+            reject(RejectionCode::LifecyclePolicyNotFound, message::lifecycle_policy_not_found())
+        }
     }
 }
 
@@ -56,24 +59,22 @@ fn put(
 ) -> Result<Answer> {
     let longest = settings.name.len().max(settings.description.len());
     if settings.name.trim().is_empty() || longest > LIFECYCLE_TEXT_BYTES_MAX {
-        let text = format!(
-            "name must have 1 to {LIFECYCLE_TEXT_BYTES_MAX} bytes, description at most as many \
-             (LIFECYCLE_TEXT_BYTES_MAX)"
+        return reject(
+            RejectionCode::Invalid,
+            message::lifecycle_text_length(&LIFECYCLE_TEXT_BYTES_MAX),
         );
-        return reject(RejectionCode::Invalid, text);
     }
     let known = list(&work.txn)?;
     if known.iter().any(|it| it.settings.name == settings.name && Some(&*it.id) != id) {
-        let text = format!("a lifecycle policy has the name '{}' already", settings.name);
-        return reject(RejectionCode::Invalid, text);
+        return reject(RejectionCode::Invalid, message::lifecycle_policy_exists(&settings.name));
     }
     let mut policy = match id {
         Some(id) => existing(work, id)?,
         None if known.len() >= LIFECYCLE_POLICIES_MAX => {
-            let text = format!(
-                "there are {LIFECYCLE_POLICIES_MAX} lifecycle policies (LIFECYCLE_POLICIES_MAX)"
+            return reject(
+                RejectionCode::Limit,
+                message::too_many_lifecycle_policies(&LIFECYCLE_POLICIES_MAX),
             );
-            return reject(RejectionCode::Limit, text);
         }
         None => LifecyclePolicy {
             id: uuid_of(&format!("lifecycle policy {}", work.fresh())),

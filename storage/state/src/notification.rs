@@ -27,6 +27,7 @@ use kedge_model::event::EventLevel;
 use kedge_model::limits::{
     ENDPOINT_SELECTORS_MAX, ENDPOINT_TEXT_BYTES_MAX, ENDPOINTS_MAX, PAGE_ROWS_MAX, SEALED_BYTES_MAX,
 };
+use kedge_model::message;
 use kedge_model::notification::{
     Answer, Change, Delivery, Ending, EndingKind, Endpoint, EndpointState, KindState, Reminded,
 };
@@ -85,25 +86,25 @@ fn remind(
     endings: &[Ending],
 ) -> Result<Answer> {
     if endings.len() > PAGE_ROWS_MAX {
-        let text = format!("over {PAGE_ROWS_MAX} endings (PAGE_ROWS_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::reminder_batch_too_large(&PAGE_ROWS_MAX));
     }
     if reminded(&work.txn)? != before {
         return Ok(Answer::Done);
     }
     for Ending { account, kind, name, ends_at } in endings {
-        let (kind, resource, what) = match kind {
-            EndingKind::ApiKey => ("user.key.expiring", "api_key", "an API key ends soon"),
+        let (kind, resource, message) = match kind {
+            EndingKind::ApiKey => {
+                ("user.key.expiring", "api_key", message::key_expiring(name, ends_at))
+            }
             EndingKind::Exception => {
-                ("user.exception.expiring", "exception", "an exception ends soon")
+                ("user.exception.expiring", "exception", message::exception_expiring(name, ends_at))
             }
         };
-        let message = format!("{what}: {name}, at {ends_at}");
         let draft = Draft {
             kind,
             level: EventLevel::Info,
             resource: (resource, name),
-            message: &message,
+            message,
             details: vec![("ends_at".to_owned(), ends_at.to_string())],
             service: "notifications",
         };
@@ -120,29 +121,32 @@ pub fn is_global(endpoint: &Endpoint) -> bool {
 }
 
 fn not_found<T>() -> Result<T> {
-    reject(RejectionCode::EndpointNotFound, "notification endpoint not found")
+    reject(RejectionCode::EndpointNotFound, message::endpoint_not_found())
 }
 
 fn put(work: &mut Work<'_, '_>, wanted: &Endpoint, before: Option<Timestamp>) -> Result<Answer> {
     let account = &wanted.account;
     match row::get::<Account>(&work.txn, row::at::account(account))? {
         Some(known) if known.state == AccountState::Enabled => {}
-        Some(_) => return reject(RejectionCode::AccountNotEnabled, "the account is not enabled"),
-        None => return reject(RejectionCode::AccountNotFound, "Account not found"),
+        Some(_) => {
+            return reject(
+                RejectionCode::AccountNotEnabled,
+                message::endpoint_account_not_enabled(),
+            );
+        }
+        None => return reject(RejectionCode::AccountNotFound, message::account_not_found()),
     }
     let known = endpoint(&work.txn, account, &wanted.id)?;
     match (&known, before) {
         (None, Some(_)) => return not_found(),
         (Some(known), before) if before != Some(known.last_updated) => {
-            let text = "the notification endpoint was changed meanwhile, read it again";
-            return reject(RejectionCode::EndpointChanged, text);
+            return reject(RejectionCode::EndpointChanged, message::endpoint_changed());
         }
         (Some(_), _) => {}
         (None, None) => {
             let count = row::keys(&work.txn, &key::endpoints(account), ENDPOINTS_MAX)?.len();
             if count >= ENDPOINTS_MAX {
-                let text = format!("the account has {ENDPOINTS_MAX} endpoints (ENDPOINTS_MAX)");
-                return reject(RejectionCode::Limit, text);
+                return reject(RejectionCode::Limit, message::too_many_endpoints(&ENDPOINTS_MAX));
             }
         }
     }
@@ -163,16 +167,13 @@ fn put(work: &mut Work<'_, '_>, wanted: &Endpoint, before: Option<Timestamp>) ->
 
 fn check(endpoint: &Endpoint) -> Result<()> {
     if endpoint.selectors.len() > ENDPOINT_SELECTORS_MAX {
-        let text = format!("over {ENDPOINT_SELECTORS_MAX} selectors (ENDPOINT_SELECTORS_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::too_many_selectors(&ENDPOINT_SELECTORS_MAX));
     }
     if is_global(endpoint) && endpoint.account != *AccountName::admin() {
-        let text = "only the account admin may select events of all accounts";
-        return reject(RejectionCode::Forbidden, text);
+        return reject(RejectionCode::Forbidden, message::global_selector_outside_admin());
     }
     if endpoint.sealed.len() > SEALED_BYTES_MAX {
-        let text = "the endpoint's secrets are too long (SEALED_BYTES_MAX)";
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::endpoint_secrets_too_long());
     }
     let conditions = endpoint.selectors.iter().map(|selector| {
         let labels: usize = selector.condition.labels.iter().map(String::len).sum();
@@ -186,11 +187,10 @@ fn check(endpoint: &Endpoint) -> Result<()> {
     ];
     let bytes = texts.iter().map(|text| text.len()).chain(conditions).sum::<usize>();
     if bytes > ENDPOINT_TEXT_BYTES_MAX {
-        let text = format!(
-            "description, templates and selectors have over {ENDPOINT_TEXT_BYTES_MAX} bytes \
-             (ENDPOINT_TEXT_BYTES_MAX)"
+        return reject(
+            RejectionCode::Limit,
+            message::endpoint_text_too_long(&ENDPOINT_TEXT_BYTES_MAX),
         );
-        return reject(RejectionCode::Limit, text);
     }
     Ok(())
 }

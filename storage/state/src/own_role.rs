@@ -8,6 +8,7 @@ use kedge_model::account::{Account, Role, User};
 use kedge_model::limits::{
     OWN_GRANTS_MAX, OWN_ROLE_NAME_BYTES_MAX, OWN_ROLES_MAX, POLICY_TEXT_BYTES_MAX,
 };
+use kedge_model::message;
 use kedge_model::own_role::{Answer, AnyRole, Change, LEVEL, OwnGrant, OwnGrants, OwnRole};
 use kedge_model::permission::Permission;
 use kedge_model::rejection::RejectionCode;
@@ -109,7 +110,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
 fn existing(work: &Work<'_, '_>, name: &str) -> Result<AnyRole> {
     match named(&work.txn, name)? {
         Some(role) => Ok(role),
-        None => reject(RejectionCode::RoleNotFound, format!("Role not found: {name}")),
+        None => reject(RejectionCode::RoleNotFound, message::role_not_found(&name)),
     }
 }
 
@@ -121,23 +122,20 @@ fn put(
 ) -> Result<Answer> {
     let is_long = name.len() > OWN_ROLE_NAME_BYTES_MAX || description.len() > POLICY_TEXT_BYTES_MAX;
     if name.is_empty() || is_long || Role::named(name).is_some() {
-        let text = format!(
-            "a role of your own needs a name of at most {OWN_ROLE_NAME_BYTES_MAX} bytes that no other \
-             role has, and a description of at most {POLICY_TEXT_BYTES_MAX}"
+        return reject(
+            RejectionCode::Invalid,
+            message::custom_role_invalid(&OWN_ROLE_NAME_BYTES_MAX, &POLICY_TEXT_BYTES_MAX),
         );
-        return reject(RejectionCode::Invalid, text);
     }
     for action in permissions {
         // Whoever may change the system may do everything.
         if Permission::named(action).is_none_or(Permission::is_of_system) {
-            let text = format!("{action} is no permission that a role can have");
-            return reject(RejectionCode::Invalid, text);
+            return reject(RejectionCode::Invalid, message::permission_not_grantable(&action));
         }
     }
     let known: Option<OwnRole> = row::get(&work.txn, people::own_role(name))?;
     if known.is_none() && list(&work.txn)?.len() >= OWN_ROLES_MAX {
-        let text = format!("there are {OWN_ROLES_MAX} roles of your own (OWN_ROLES_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::too_many_custom_roles(&OWN_ROLES_MAX));
     }
     let mut permissions = permissions.to_vec();
     permissions.sort_unstable();
@@ -156,7 +154,7 @@ fn put(
 /// Whoever has a deleted role must not have one that gets its name later.
 fn delete(work: &mut Work<'_, '_>, name: &str) -> Result<Answer> {
     let AnyRole::Own(_) = existing(work, name)? else {
-        return reject(RejectionCode::Invalid, format!("the role {name} cannot be deleted"));
+        return reject(RejectionCode::Invalid, message::role_not_deletable(&name));
     };
     retain(work, |grant| grant.role != name)?;
     group::forget_role(work, name)?;
@@ -166,14 +164,14 @@ fn delete(work: &mut Work<'_, '_>, name: &str) -> Result<Answer> {
 
 fn give(work: &mut Work<'_, '_>, user: &str, grant: OwnGrant) -> Result<Answer> {
     if row::get::<Account>(&work.txn, at::account(&grant.account))?.is_none() {
-        return reject(RejectionCode::AccountNotFound, "Account not found");
+        return reject(RejectionCode::AccountNotFound, message::account_not_found());
     }
     if row::get::<User>(&work.txn, at::user(user))?.is_none() {
-        return reject(RejectionCode::UserNotFound, "User not found");
+        return reject(RejectionCode::UserNotFound, message::user_not_found());
     }
     let end = grant.expires_at.unwrap_or(FOREVER);
     if end <= work.at() {
-        return reject(RejectionCode::Invalid, "the role would have ended already");
+        return reject(RejectionCode::Invalid, message::grant_expiry_in_past());
     }
     let role = existing(work, &grant.role)?;
     role::covered(work, &grant.account, &role, end)?;
@@ -188,8 +186,10 @@ fn give(work: &mut Work<'_, '_>, user: &str, grant: OwnGrant) -> Result<Answer> 
         !is_same && now < other.expires_at.unwrap_or(FOREVER)
     });
     if known.grants.len() >= OWN_GRANTS_MAX {
-        let text = format!("{user} has {OWN_GRANTS_MAX} such roles (OWN_GRANTS_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(
+            RejectionCode::Limit,
+            message::too_many_custom_grants(&user, &OWN_GRANTS_MAX),
+        );
     }
     known.grants.push(grant.clone());
     row::put(&mut work.txn, people::own_grants(user), &known)?;
@@ -205,8 +205,10 @@ fn revoke(
     let role = existing(work, name)?;
     let mut known = grants_of(&work.txn, user)?;
     let Some(end) = end_of(&known, account, name) else {
-        let text = format!("{user} has not the role {name} in {account}");
-        return reject(RejectionCode::RoleMemberNotFound, text);
+        return reject(
+            RejectionCode::RoleMemberNotFound,
+            message::custom_grant_not_found(&user, &name, &account),
+        );
     };
     role::may_revoke(work, account, &role, end)?;
     known.grants.retain(|grant| grant.account != *account || grant.role != name);

@@ -4,6 +4,7 @@ use crate::apply::{Result, Work, reject};
 use crate::row::Kind;
 use kedge_model::event::{Event, Followed};
 use kedge_model::limits::PROGRESS_LAYERS_MAX;
+use kedge_model::message;
 use kedge_model::progress::{Answer, Change};
 use kedge_model::rejection::RejectionCode;
 
@@ -13,8 +14,10 @@ pub(crate) const KINDS: &[Kind] = &[];
 pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> {
     let Change::Tell(progress) = change;
     if progress.layers.len() > PROGRESS_LAYERS_MAX {
-        let text = format!("over {PROGRESS_LAYERS_MAX} layers (PROGRESS_LAYERS_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(
+            RejectionCode::Limit,
+            message::too_many_progress_layers(&PROGRESS_LAYERS_MAX),
+        );
     }
     work.announce(Event::Followed(Followed::Analysis(Box::new(progress.clone()))));
     Ok(Answer::Done)

@@ -11,6 +11,7 @@ use kedge_model::limits::{
     PROVIDER_CERTIFICATES_BYTES_MAX, PROVIDER_TEXT_BYTES_MAX, PROVIDERS_MAX, SEALED_BYTES_MAX,
     SUBJECT_BYTES_MAX,
 };
+use kedge_model::message;
 use kedge_model::permission::Permission;
 use kedge_model::provider::{
     Answer, Answered, Change, Check, ExternalUser, Protocol, Provider, RequiredSignatures,
@@ -100,7 +101,10 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
         Change::LogIn(visitor) => log_in(work, visitor),
         Change::Checked(checks) => {
             if checks.len() > CHECKS_MAX {
-                return reject(RejectionCode::Limit, format!("over {CHECKS_MAX} (CHECKS_MAX)"));
+                return reject(
+                    RejectionCode::Limit,
+                    message::user_check_batch_too_large(&CHECKS_MAX),
+                );
             }
             for check in checks {
                 note_check(work, check)?;
@@ -113,7 +117,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
 fn existing(work: &Work<'_, '_>, name: &str) -> Result<Provider> {
     match get(&work.txn, name)? {
         Some(provider) => Ok(provider),
-        None => reject(RejectionCode::ProviderNotFound, "identity provider not found"),
+        None => reject(RejectionCode::ProviderNotFound, message::provider_not_found()),
     }
 }
 
@@ -122,28 +126,25 @@ fn put(work: &mut Work<'_, '_>, provider: &Provider) -> Result<Answer> {
     if let Some(account) = &provider.new_users
         && row::get::<Account>(&work.txn, at::account(account))?.is_none()
     {
-        return reject(RejectionCode::AccountNotFound, "Account not found");
+        return reject(RejectionCode::AccountNotFound, message::account_not_found());
     }
     for mapping in &provider.groups {
         if group::get(&work.txn, &mapping.group)?.is_none() {
-            return reject(RejectionCode::GroupNotFound, "User group not found");
+            return reject(RejectionCode::GroupNotFound, message::group_not_found());
         }
     }
     let mut provider = provider.clone();
     (provider.created_at, provider.last_updated) = (work.at(), work.at());
     match get(&work.txn, &provider.name)? {
         Some(known) if known.protocol.authority() != provider.protocol.authority() => {
-            let text = format!(
-                "{} has users of {}: add another provider, or delete this one first",
-                known.name,
-                known.protocol.authority()
+            return reject(
+                RejectionCode::Invalid,
+                message::provider_issuer_changed(&known.name, &known.protocol.authority()),
             );
-            return reject(RejectionCode::Invalid, text);
         }
         Some(known) => provider.created_at = known.created_at,
         None if list(&work.txn)?.len() >= PROVIDERS_MAX => {
-            let text = format!("there are {PROVIDERS_MAX} identity providers (PROVIDERS_MAX)");
-            return reject(RejectionCode::Limit, text);
+            return reject(RejectionCode::Limit, message::too_many_providers(&PROVIDERS_MAX));
         }
         None => {}
     }
@@ -214,9 +215,10 @@ fn check_sizes(provider: &Provider) -> Result<()> {
     let names = provider.groups.iter().map(|mapping| &mapping.name);
     let mut texts = texts.into_iter().chain(names).chain([&provider.name, &provider.label]);
     if texts.any(|text| text.len() > PROVIDER_TEXT_BYTES_MAX) {
-        let text =
-            format!("a setting has over {PROVIDER_TEXT_BYTES_MAX} bytes (PROVIDER_TEXT_BYTES_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(
+            RejectionCode::Limit,
+            message::provider_setting_too_long(&PROVIDER_TEXT_BYTES_MAX),
+        );
     }
     let keys = match &provider.protocol {
         Protocol::Saml(it) => it.certificates.iter().map(Vec::len).sum(),
@@ -224,11 +226,10 @@ fn check_sizes(provider: &Provider) -> Result<()> {
     };
     let (certificates, groups) = (provider.certificates.len() + keys, provider.groups.len());
     if certificates > PROVIDER_CERTIFICATES_BYTES_MAX || groups > GROUP_MAPPINGS_MAX {
-        let text = format!(
-            "at most {PROVIDER_CERTIFICATES_BYTES_MAX} bytes of certificates \
-             (PROVIDER_CERTIFICATES_BYTES_MAX) and {GROUP_MAPPINGS_MAX} groups (GROUP_MAPPINGS_MAX)"
+        return reject(
+            RejectionCode::Limit,
+            message::provider_too_large(&PROVIDER_CERTIFICATES_BYTES_MAX, &GROUP_MAPPINGS_MAX),
         );
-        return reject(RejectionCode::Limit, text);
     }
     Ok(())
 }
@@ -258,10 +259,10 @@ fn invite(
     provider: &str,
 ) -> Result<ExternalUser> {
     if row::get::<Account>(&work.txn, at::account(account))?.is_none() {
-        return reject(RejectionCode::AccountNotFound, "Account not found");
+        return reject(RejectionCode::AccountNotFound, message::account_not_found());
     }
     if row::get::<User>(&work.txn, at::user(user))?.is_some() {
-        return reject(RejectionCode::UserExists, "User already exists");
+        return reject(RejectionCode::UserExists, message::user_exists());
     }
     write_external(work, account, user)?;
     let external = ExternalUser {
@@ -279,8 +280,7 @@ fn invite(
 fn log_in(work: &mut Work<'_, '_>, visitor: &Visitor) -> Result<Answer> {
     let provider = existing(work, &visitor.provider)?;
     if visitor.subject.is_empty() || visitor.subject.len() > SUBJECT_BYTES_MAX {
-        let text = format!("a subject has 1 to {SUBJECT_BYTES_MAX} bytes (SUBJECT_BYTES_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::subject_length(&SUBJECT_BYTES_MAX));
     }
     let index = people::external_subject(&provider.name, &visitor.subject);
     let known = work.txn.get(&index.clone().build()).map_err(StateError::from)?;
@@ -309,11 +309,10 @@ fn log_in(work: &mut Work<'_, '_>, visitor: &Visitor) -> Result<Answer> {
 fn answer_once(external: &mut ExternalUser, request: [u8; 16], at: Timestamp) -> Result<()> {
     external.answered.retain(|it| it.at.plus_ms(ANSWERED_KEPT_MS) > at);
     if external.answered.iter().any(|it| it.request == request) {
-        return reject(RejectionCode::LoginRefused, "this login has ended before; begin again");
+        return reject(RejectionCode::LoginRefused, message::login_replayed());
     }
     if external.answered.len() >= ANSWERED_MAX {
-        let text = format!("over {ANSWERED_MAX} logins within minutes (ANSWERED_MAX); wait");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::too_many_logins(&ANSWERED_MAX));
     }
     external.answered.push(Answered { request, at });
     Ok(())
@@ -334,20 +333,19 @@ fn first_login(
         return Ok(invited);
     }
     if row::get::<User>(&work.txn, at::user(&visitor.user))?.is_some() {
-        let text = format!(
-            "the user name {} belongs to somebody else; an administrator can give the account another \
-             name, or delete that user",
-            cut(&visitor.user, PROVIDER_TEXT_BYTES_MAX)
+        return reject(
+            RejectionCode::LoginRefused,
+            message::user_name_taken(&cut(&visitor.user, PROVIDER_TEXT_BYTES_MAX)),
         );
-        return reject(RejectionCode::LoginRefused, text);
     }
     let Some(account) = &provider.new_users else {
-        let text = format!(
-            "{} is not known here, and {} makes no new users; ask an administrator to add you",
-            cut(&visitor.user, PROVIDER_TEXT_BYTES_MAX),
-            provider.name
+        return reject(
+            RejectionCode::LoginRefused,
+            message::provider_creates_no_users(
+                &cut(&visitor.user, PROVIDER_TEXT_BYTES_MAX),
+                &provider.name,
+            ),
         );
-        return reject(RejectionCode::LoginRefused, text);
     };
     invite(work, &visitor.user, account, &provider.name)
 }
@@ -359,8 +357,7 @@ fn watch(work: &mut Work<'_, '_>, user: &str, token: Option<&[u8]>) -> Result<()
         return Ok(());
     };
     if token.len() > SEALED_BYTES_MAX {
-        let text = format!("a sealed token has over {SEALED_BYTES_MAX} bytes (SEALED_BYTES_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::provider_token_too_long(&SEALED_BYTES_MAX));
     }
     let watch = Watch { user: user.to_owned(), token: token.to_vec(), checked_at: work.at() };
     row::put(&mut work.txn, place, &watch)?;

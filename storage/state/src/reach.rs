@@ -8,6 +8,7 @@ use kedge_model::image::Failure;
 use kedge_model::limits::{
     ERROR_BYTES_MAX, REACH_BYTES_MAX, REACH_HOSTS_MAX, REGISTRY_BYTES_MAX, SEALED_BYTES_MAX,
 };
+use kedge_model::message;
 use kedge_model::reach::{Answer, Change, LEVEL, Pass, Reach, Trouble};
 use kedge_model::registry::Registry;
 use kedge_model::rejection::RejectionCode;
@@ -85,8 +86,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
         Change::Made { account, registry, pass } => {
             if pass.sealed_password.len() > SEALED_BYTES_MAX || pass.user.len() > REGISTRY_BYTES_MAX
             {
-                let text = "the login that was made is too long (SEALED_BYTES_MAX)";
-                return reject(RejectionCode::Limit, text);
+                return reject(RejectionCode::Limit, message::registry_token_too_long());
             }
             // Changed or deleted meanwhile: it was made from what is stored no more.
             if stored(work, account, registry)?.is_some_and(|row| row.last_updated == pass.of) {
@@ -115,14 +115,13 @@ fn stored(work: &Work<'_, '_>, account: &AccountName, registry: &str) -> Read<Op
 fn check(reach: &Reach) -> Result<()> {
     let hosts = || reach.token_hosts.iter().chain(&reach.mirrors).chain([&reach.proxy]);
     if reach.certificates.len() > REACH_BYTES_MAX {
-        let text = format!("the certificates have over {REACH_BYTES_MAX} bytes (REACH_BYTES_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(
+            RejectionCode::Limit,
+            message::registry_certificates_too_large(&REACH_BYTES_MAX),
+        );
     }
     if hosts().count() > REACH_HOSTS_MAX || hosts().any(|host| host.len() > REGISTRY_BYTES_MAX) {
-        let text = format!(
-            "a registry has at most {REACH_HOSTS_MAX} token servers, mirrors and proxies (REACH_HOSTS_MAX)"
-        );
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::too_many_registry_hosts(&REACH_HOSTS_MAX));
     }
     Ok(())
 }
@@ -138,14 +137,14 @@ fn tried(work: &mut Work<'_, '_>, registry: &Registry, failure: Option<&Failure>
             let message = crate::apply::cut(&failure.message, ERROR_BYTES_MAX);
             let failure = Failure { code: crate::apply::cut(&failure.code, 64), message };
             let since = before.as_ref().map_or(work.at(), |before| before.since);
-            let told = format!("the login for {name} does not work: {}", failure.message);
+            let told = message::registry_login_failed(&name, &failure.message);
             let row = Trouble { of: registry.last_updated, since, failure };
             row::put(&mut work.txn, key, &row)?;
             ("user.registry.login.failed", EventLevel::Error, told)
         }
         (Some(_), None) => {
             row::delete(&mut work.txn, key)?;
-            let told = format!("the login for {name} works again");
+            let told = message::registry_login_restored(&name);
             ("user.registry.login.restored", EventLevel::Info, told)
         }
     };
@@ -156,7 +155,7 @@ fn tried(work: &mut Work<'_, '_>, registry: &Registry, failure: Option<&Failure>
         kind,
         level,
         resource: ("registry", name),
-        message: &message,
+        message,
         details: Vec::new(),
         service: "catalog",
     };

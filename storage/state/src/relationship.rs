@@ -4,6 +4,7 @@ use crate::apply::{Result, Work, judge_again, reject};
 use crate::row::{self, StateError, at, rows};
 use kedge_artifact::digest::Digest;
 use kedge_model::limits::{RELATIONSHIP_BYTES_MAX, RELATIONSHIPS_MAX};
+use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::relationship::{Answer, Change, Kind, Relation, Relationship, Side};
 use kedge_model::tokens::{AccountName, uuid_of};
@@ -61,8 +62,10 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
         Change::Delete { account, ids } => {
             for id in ids {
                 let Some(known) = get(&work.txn, account, id)? else {
-                    let text = format!("there is no relationship '{id}'");
-                    return reject(RejectionCode::RelationshipNotFound, text);
+                    return reject(
+                        RejectionCode::RelationshipNotFound,
+                        message::relationship_not_found(&id),
+                    );
                 };
                 for place in places(&known) {
                     row::delete(&mut work.txn, place)?;
@@ -79,16 +82,14 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
 
 fn add(work: &mut Work<'_, '_>, new: &Relationship) -> Result<Answer> {
     if new.source.id.is_empty() || new.target.id.is_empty() || new.source == new.target {
-        let text = "a relationship needs an artifact_id on both sides, and two different ones";
-        return reject(RejectionCode::Invalid, text);
+        return reject(RejectionCode::Invalid, message::relationship_sides_invalid());
     }
     let texts = [&new.source.id, &new.target.id, &new.comment, &new.metadata];
     if texts.iter().any(|text| text.len() > RELATIONSHIP_BYTES_MAX) {
-        let text = format!(
-            "ids, comment and metadata of a relationship have at most {RELATIONSHIP_BYTES_MAX} bytes \
-             each (RELATIONSHIP_BYTES_MAX)"
+        return reject(
+            RejectionCode::Limit,
+            message::relationship_text_too_long(&RELATIONSHIP_BYTES_MAX),
         );
-        return reject(RejectionCode::Limit, text);
     }
     let id = id_of(new);
     if let Some(known) = get(&work.txn, &new.account, &id)? {
@@ -96,10 +97,7 @@ fn add(work: &mut Work<'_, '_>, new: &Relationship) -> Result<Answer> {
     }
     let count = row::counter(&work.txn, at::counter(COUNTER, &new.account))?;
     if count >= RELATIONSHIPS_MAX {
-        let text = format!(
-            "the account has {RELATIONSHIPS_MAX} relationships (RELATIONSHIPS_MAX); delete some first"
-        );
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::too_many_relationships(&RELATIONSHIPS_MAX));
     }
     let row = Relationship { id, created_at: work.at(), ..new.clone() };
     for place in places(&row) {

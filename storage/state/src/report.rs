@@ -8,6 +8,7 @@ use kedge_model::limits::{
     PAGE_ROWS_MAX, REPORT_DAYS_MAX, REPORT_NAME_BYTES_MAX, REPORT_RUNS_MAX, REPORT_TEXT_BYTES_MAX,
     REPORTS_MAX,
 };
+use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::report::{Answer, Change, Definition, Outcome, Report, Run};
 use kedge_model::tokens::{AccountName, Caller};
@@ -93,13 +94,11 @@ fn put(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> {
     };
     check(name, definition, schedule)?;
     if !(1..=REPORT_DAYS_MAX).contains(keep_days) {
-        let text = format!("results are kept for 1 to {REPORT_DAYS_MAX} days (REPORT_DAYS_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::report_retention_invalid(&REPORT_DAYS_MAX));
     }
     let is_new = get(&work.txn, account, name)?.is_none();
     if is_new && row::keys(&work.txn, &reports(account), REPORTS_MAX)?.len() >= REPORTS_MAX {
-        let text = format!("the account has {REPORTS_MAX} reports (REPORTS_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::too_many_reports(&REPORTS_MAX));
     }
     let changed_by = match &work.entry.caller {
         Caller::User { user, .. } => user.clone(),
@@ -121,18 +120,14 @@ fn put(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> {
 
 fn check(name: &str, definition: &Definition, schedule: &str) -> Result<()> {
     if !(1..=REPORT_NAME_BYTES_MAX).contains(&name.trim().len()) {
-        let text =
-            format!("name must have 1 to {REPORT_NAME_BYTES_MAX} bytes (REPORT_NAME_BYTES_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::report_name_length(&REPORT_NAME_BYTES_MAX));
     }
     let Definition { template, filters, columns } = definition;
     let filters = filters.iter().map(|(name, value)| name.len() + value.len());
     let columns = columns.iter().map(String::len);
     let bytes = template.len() + schedule.len() + filters.chain(columns).sum::<usize>();
     if bytes > REPORT_TEXT_BYTES_MAX {
-        let text =
-            format!("the report is over {REPORT_TEXT_BYTES_MAX} bytes (REPORT_TEXT_BYTES_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::report_too_large(&REPORT_TEXT_BYTES_MAX));
     }
     Ok(())
 }
@@ -140,7 +135,7 @@ fn check(name: &str, definition: &Definition, schedule: &str) -> Result<()> {
 fn existing(work: &Work<'_, '_>, account: &AccountName, name: &str) -> Result<Report> {
     match get(&work.txn, account, name)? {
         Some(report) => Ok(report),
-        None => reject(RejectionCode::ReportNotFound, "report not found"),
+        None => reject(RejectionCode::ReportNotFound, message::report_not_found()),
     }
 }
 
@@ -173,7 +168,7 @@ fn begin(
     let outcome = match last {
         None => Outcome::Running,
         Some(_) if !is_scheduled => {
-            return reject(RejectionCode::ReportRunning, "the report is running already");
+            return reject(RejectionCode::ReportRunning, message::report_running());
         }
         Some(last) => {
             Outcome::Skipped(format!("the run that began at {} still goes on", last.begun_at))
@@ -215,7 +210,7 @@ fn end(
     let known = run(&work.txn, account, id)?.filter(|run| run.outcome == Outcome::Running);
     let (Some(key), Some(mut run)) = (key, known) else {
         // Deleted meanwhile, or somebody took it for broken off.
-        return reject(RejectionCode::ReportNotFound, "no such run of a report goes on");
+        return reject(RejectionCode::ReportNotFound, message::report_run_not_active());
     };
     run.outcome = outcome.clone();
     run.ended_at = Some(work.at());
@@ -229,18 +224,18 @@ fn tell(work: &mut Work<'_, '_>, run: &Run) -> Result<()> {
     let (kind, level, message) = match &run.outcome {
         Outcome::Running => return Ok(()),
         Outcome::Done { row_count, .. } => {
-            ("user.report.completed", EventLevel::Info, format!("the report has {row_count} rows"))
+            ("user.report.completed", EventLevel::Info, message::report_completed(&row_count))
         }
         Outcome::Failed(why) => {
-            ("user.report.failed", EventLevel::Error, format!("the report failed: {why}"))
+            ("user.report.failed", EventLevel::Error, message::report_failed(&why))
         }
         Outcome::Skipped(why) => {
-            ("user.report.skipped", EventLevel::Error, format!("the report did not run: {why}"))
+            ("user.report.skipped", EventLevel::Error, message::report_skipped(&why))
         }
     };
     let details = vec![("run".to_owned(), run.id.clone())];
     let resource = ("report", run.report.as_str());
-    let draft = Draft { kind, level, resource, message: &message, details, service: "reports" };
+    let draft = Draft { kind, level, resource, message, details, service: "reports" };
     record_event(work, &run.account, draft)
 }
 

@@ -8,6 +8,7 @@ use crate::{access, group, own_role, provider};
 use kedge_artifact::time::Timestamp;
 use kedge_model::account::{Account, Grant, Role, User};
 use kedge_model::limits::ROLE_MEMBERS_MAX;
+use kedge_model::message;
 use kedge_model::own_role::AnyRole;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::role::{Answer, Change, FOREVER, Held, Profile, RoleMember};
@@ -151,18 +152,18 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
 fn existing(work: &Work<'_, '_>, name: &str) -> Result<User> {
     match row::get::<User>(&work.txn, at::user(name))? {
         Some(user) => Ok(user),
-        None => reject(RejectionCode::UserNotFound, "User not found"),
+        None => reject(RejectionCode::UserNotFound, message::user_not_found()),
     }
 }
 
 fn grant(work: &mut Work<'_, '_>, member: RoleMember) -> Result<Answer> {
     let RoleMember { account, role, .. } = &member;
     if row::get::<Account>(&work.txn, at::account(account))?.is_none() {
-        return reject(RejectionCode::AccountNotFound, "Account not found");
+        return reject(RejectionCode::AccountNotFound, message::account_not_found());
     }
     let mut user = existing(work, &member.user)?;
     if member.end() <= work.at() {
-        return reject(RejectionCode::Invalid, "the role would have ended already");
+        return reject(RejectionCode::Invalid, message::grant_expiry_in_past());
     }
     covered(work, account, &(*role).into(), member.end())?;
     // A grant replaces the existing one, so an earlier expiry revokes the rest of it.
@@ -175,8 +176,7 @@ fn grant(work: &mut Work<'_, '_>, member: RoleMember) -> Result<Answer> {
         let now = work.guarded_at()?;
         let ended: Vec<_> = known.into_iter().filter(|(_, row)| row.end() <= now).collect();
         if ended.is_empty() {
-            let text = format!("the account has {ROLE_MEMBERS_MAX} members (ROLE_MEMBERS_MAX)");
-            return reject(RejectionCode::Limit, text);
+            return reject(RejectionCode::Limit, message::too_many_role_members(&ROLE_MEMBERS_MAX));
         }
         for (_, row) in ended {
             remove(work, &row.user, &row.account, row.role)?;
@@ -206,11 +206,10 @@ pub(crate) fn covered(
             continue;
         }
         let role = role.as_str();
-        let text = format!(
-            "Not authorized. Only who has all permissions of the role {role} may do this; you do not \
-             have {permission} in {account} for so long"
+        return reject(
+            RejectionCode::Forbidden,
+            message::role_exceeds_caller(&role, &permission, &account),
         );
-        return reject(RejectionCode::Forbidden, text);
     }
     Ok(())
 }
@@ -263,8 +262,10 @@ fn revoke(
 ) -> Result<Answer> {
     let mut user = existing(work, name)?;
     let Some(end) = direct_end(work, &user, account, role)? else {
-        let text = format!("{name} has not the role {} in {account}", role.as_str());
-        return reject(RejectionCode::RoleMemberNotFound, text);
+        return reject(
+            RejectionCode::RoleMemberNotFound,
+            message::grant_not_found(&name, &role.as_str(), &account),
+        );
     };
     if take_first(&mut user, account, role) {
         user.last_updated = work.at();

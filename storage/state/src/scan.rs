@@ -5,6 +5,7 @@ use crate::row::{self, StateError, at, rows};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
 use kedge_model::limits::{PAGE_ROWS_MAX, REGISTRY_BYTES_MAX, SCAN_KEPT_MS, SEALED_BYTES_MAX};
+use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::scan::{Answer, Change, Scan};
 use kedge_model::tokens::AccountName;
@@ -38,12 +39,10 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
 fn begin(work: &mut Work<'_, '_>, scan: &Scan) -> Result<()> {
     let texts = [&scan.registry, &scan.repository, &scan.tag, &scan.host];
     if texts.iter().any(|text| text.len() > REGISTRY_BYTES_MAX) {
-        let text = format!("a field has over {REGISTRY_BYTES_MAX} bytes (REGISTRY_BYTES_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::registry_field_too_long(&REGISTRY_BYTES_MAX));
     }
     if scan.sealed_login.len() > SEALED_BYTES_MAX {
-        let text = format!("the login is too long (SEALED_BYTES_MAX is {SEALED_BYTES_MAX})");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::scan_credentials_too_long(&SEALED_BYTES_MAX));
     }
     let scan = Scan { created_at: work.at(), ..scan.clone() };
     Ok(row::put(&mut work.txn, at::scan(&scan.account, &scan.digest), &scan)?)

@@ -7,6 +7,7 @@ use kedge_model::account::User;
 use kedge_model::limits::{
     SESSION_IDLE_MS, SESSION_MS_MAX, SESSION_TEXT_BYTES_MAX, SESSIONS_MAX, SESSIONS_USED_MAX,
 };
+use kedge_model::message;
 use kedge_model::permission::Permission;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::session::{Answer, Change, Session};
@@ -53,7 +54,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
     match change {
         Change::Begin { hash, password, address, agent } => {
             let Caller::User { user, .. } = &work.entry.caller else {
-                return reject(RejectionCode::Forbidden, "nodes have no sessions");
+                return reject(RejectionCode::Forbidden, message::nodes_have_no_sessions());
             };
             let session = Session {
                 hash: *hash,
@@ -74,7 +75,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
 
 fn begin(work: &mut Work<'_, '_>, session: Session) -> Result<Answer> {
     if row::get::<User>(&work.txn, at::user(&session.user))?.is_none() {
-        return reject(RejectionCode::UserNotFound, "User not found");
+        return reject(RejectionCode::UserNotFound, message::user_not_found());
     }
     // Nobody else looks for ended ones, and whoever logs in again and again ends the oldest.
     let known = of_user(&work.txn, &session.user)?;
@@ -89,7 +90,7 @@ fn begin(work: &mut Work<'_, '_>, session: Session) -> Result<Answer> {
 }
 
 fn end(work: &mut Work<'_, '_>, hash: &[u8; 32]) -> Result<Answer> {
-    let missing = || reject(RejectionCode::SessionNotFound, "session not found");
+    let missing = || reject(RejectionCode::SessionNotFound, message::session_not_found());
     let Some(session) = get(&work.txn, hash)? else { return missing() };
     let is_own = matches!(&work.entry.caller, Caller::User { user, .. } if *user == session.user);
     if !is_own {
@@ -117,8 +118,7 @@ pub(crate) fn forget_user(work: &mut Work<'_, '_>, user: &str) -> Result<()> {
 
 fn note_use(work: &mut Work<'_, '_>, used: &[([u8; 32], Timestamp)]) -> Result<Answer> {
     if used.len() > SESSIONS_USED_MAX {
-        let text = format!("over {SESSIONS_USED_MAX} sessions (SESSIONS_USED_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::session_batch_too_large(&SESSIONS_USED_MAX));
     }
     for (hash, time) in used {
         // One that ended meanwhile must not come back.

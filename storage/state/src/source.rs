@@ -6,6 +6,7 @@ use crate::row::{self, StateError, rows};
 use kedge_model::event::EventLevel;
 use kedge_model::import::Subject;
 use kedge_model::limits::{SOURCE_BUILDS_MAX, SOURCE_TEXT_BYTES_MAX, SOURCES_MAX};
+use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::source::{Answer, Build, Change, Source, SourceImport, SourceName};
 use kedge_model::tokens::AccountName;
@@ -55,7 +56,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
         Change::Put(import) => put(work, import),
         Change::Delete { account, id } => {
             if get(&work.txn, account, id)?.is_none() {
-                return reject(RejectionCode::SourceNotFound, "source repository not found");
+                return reject(RejectionCode::SourceNotFound, message::source_not_found());
             }
             row::delete(&mut work.txn, at(account, id))?;
             count(work, account, |count| count.saturating_sub(1))?;
@@ -78,17 +79,13 @@ fn check(name: &SourceName, build: Option<&Build>) -> Result<()> {
     let SourceName { host, repository, revision } = name;
     for (what, text) in [("repository_name", repository), ("revision", revision)] {
         if text.trim().is_empty() {
-            return reject(RejectionCode::Invalid, format!("{what} is empty"));
+            return reject(RejectionCode::Invalid, message::source_field_empty(&what));
         }
     }
     let of_build = build.into_iter().flat_map(|it| [&it.workflow, &it.branch, &it.author]);
     let mut texts = [host, repository, revision].into_iter().chain(of_build);
     if texts.any(|text| text.len() > SOURCE_TEXT_BYTES_MAX) {
-        let text = format!(
-            "a text of the source repository has over {SOURCE_TEXT_BYTES_MAX} bytes \
-             (SOURCE_TEXT_BYTES_MAX)"
-        );
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::source_text_too_long(&SOURCE_TEXT_BYTES_MAX));
     }
     Ok(())
 }
@@ -111,9 +108,7 @@ fn put(work: &mut Work<'_, '_>, import: &SourceImport) -> Result<Answer> {
         None => {
             let counter = row::at::counter(COUNTER, account);
             if row::counter(&work.txn, counter)? >= SOURCES_MAX {
-                let text =
-                    format!("the account has {SOURCES_MAX} source repositories (SOURCES_MAX)");
-                return reject(RejectionCode::Limit, text);
+                return reject(RejectionCode::Limit, message::too_many_sources(&SOURCES_MAX));
             }
             count(work, account, |count| count + 1)?;
             let (account, name, result) = (account.clone(), name.clone(), result.clone());
@@ -139,7 +134,7 @@ fn tell(work: &mut Work<'_, '_>, source: &Source) -> Result<()> {
         kind: "user.source.import.completed",
         level: EventLevel::Info,
         resource: ("source_id", &source.id),
-        message: "source repository imported",
+        message: message::source_imported(),
         details: vec![("source".to_owned(), source.name.to_string())],
         service: "catalog",
     };

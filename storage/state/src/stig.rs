@@ -5,6 +5,7 @@ use crate::row::{self, StateError, at, rows};
 use kedge_artifact::digest::Digest;
 use kedge_model::image::Image;
 use kedge_model::limits::{STIG_PROFILE_BYTES_MAX, STIGS_PER_IMAGE_MAX};
+use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::stig::{Answer, Change, Evaluation};
 use kedge_model::tokens::{AccountName, uuid_of};
@@ -50,14 +51,13 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
     match change {
         Change::Put { account, digest, id, profile, file, controls } => {
             if profile.is_empty() || profile.len() > STIG_PROFILE_BYTES_MAX {
-                let text = format!(
-                    "the name of the profile must have 1 to {STIG_PROFILE_BYTES_MAX} bytes \
-                     (STIG_PROFILE_BYTES_MAX)"
+                return reject(
+                    RejectionCode::Invalid,
+                    message::stig_profile_length(&STIG_PROFILE_BYTES_MAX),
                 );
-                return reject(RejectionCode::Invalid, text);
             }
             if row::get::<Image>(&work.txn, at::image(account, digest))?.is_none() {
-                return reject(RejectionCode::ImageNotFound, "image not found in DB");
+                return reject(RejectionCode::ImageNotFound, message::image_not_in_database());
             }
             let id = match id {
                 Some(id) => existing(work, account, digest, id)?.id,
@@ -93,18 +93,14 @@ fn existing(
 ) -> Result<Evaluation> {
     match get(&work.txn, account, digest, id)? {
         Some(found) => Ok(found),
-        None => reject(RejectionCode::StigNotFound, "STIG evaluation not found"),
+        None => reject(RejectionCode::StigNotFound, message::stig_not_found()),
     }
 }
 
 fn new_id(work: &mut Work<'_, '_>, account: &AccountName, digest: &Digest) -> Result<String> {
     if row::keys(&work.txn, &of(account, digest), STIGS_PER_IMAGE_MAX)?.len() == STIGS_PER_IMAGE_MAX
     {
-        let text = format!(
-            "the image has {STIGS_PER_IMAGE_MAX} STIG evaluations (STIGS_PER_IMAGE_MAX); delete one \
-             first"
-        );
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::too_many_stigs(&STIGS_PER_IMAGE_MAX));
     }
     Ok(uuid_of(&format!("stig\0{}", work.fresh())))
 }

@@ -23,6 +23,7 @@ use kedge_model::limits::{
     PAGE_ROWS_MAX, SUBSCRIPTIONS_MAX, TAGS_NAMED_MAX, WATCH_PATTERN_BYTES_MAX, WATCH_PATTERNS_MAX,
     WATCH_PLATFORMS_MAX, WATCHES_MAX,
 };
+use kedge_model::message;
 use kedge_model::registry::Registry;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::subscription::{
@@ -75,8 +76,10 @@ struct Wanted<'a> {
 fn enabled(work: &Work<'_, '_>, name: &AccountName) -> Result<()> {
     match row::get::<Account>(&work.txn, at::account(name))? {
         Some(account) if account.state == AccountState::Enabled => Ok(()),
-        Some(_) => reject(RejectionCode::AccountNotEnabled, "the account is not enabled"),
-        None => reject(RejectionCode::AccountNotFound, "Account not found"),
+        Some(_) => {
+            reject(RejectionCode::AccountNotEnabled, message::endpoint_account_not_enabled())
+        }
+        None => reject(RejectionCode::AccountNotFound, message::account_not_found()),
     }
 }
 
@@ -90,16 +93,14 @@ fn put(
     match (known.is_some(), wanted.create) {
         // The contract fixes this text.
         (true, Some(true)) => {
-            let text = "subscription already exists in DB";
-            return reject(RejectionCode::SubscriptionExists, text);
+            return reject(RejectionCode::SubscriptionExists, message::subscription_exists());
         }
         (false, Some(false)) => return not_found(),
         (true | false, _) => {}
     }
     let is_watch = kind == SubscriptionKind::RepoUpdate;
     if is_watch != place.tag.is_empty() {
-        let text = "repo_update is for repositories, all other subscriptions are for tags";
-        return reject(RejectionCode::Invalid, text);
+        return reject(RejectionCode::Invalid, message::subscription_key_mismatch());
     }
     let stored: Option<Subscription> =
         row::get(&work.txn, key::subscription(account, kind, place))?;
@@ -128,7 +129,7 @@ fn put(
 }
 
 fn not_found<T>() -> Result<T> {
-    reject(RejectionCode::SubscriptionNotFound, "subscription not found in DB")
+    reject(RejectionCode::SubscriptionNotFound, message::subscription_not_found())
 }
 
 /// Counts one more row of an account.
@@ -136,14 +137,12 @@ fn count(work: &mut Work<'_, '_>, account: &AccountName, kind: SubscriptionKind)
     let counter = at::counter(COUNTER, account);
     let count = row::counter(&work.txn, counter.clone())?;
     if count >= SUBSCRIPTIONS_MAX {
-        let text = format!("the account has {SUBSCRIPTIONS_MAX} subscriptions (SUBSCRIPTIONS_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::too_many_subscriptions(&SUBSCRIPTIONS_MAX));
     }
     if kind == SubscriptionKind::RepoUpdate
         && row::keys(&work.txn, &key::of_kind(account, kind), WATCHES_MAX)?.len() >= WATCHES_MAX
     {
-        let text = format!("the account watches {WATCHES_MAX} repositories (WATCHES_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::too_many_watches(&WATCHES_MAX));
     }
     Ok(row::set_counter(&mut work.txn, counter, count + 1)?)
 }
@@ -159,18 +158,14 @@ fn check(watch: Option<&Watch>) -> Result<()> {
     let Some(Watch { choice, platforms, .. }) = watch else { return Ok(()) };
     let patterns = [&choice.include, &choice.exclude];
     if patterns.iter().any(|patterns| patterns.len() > WATCH_PATTERNS_MAX) {
-        let text = format!("over {WATCH_PATTERNS_MAX} patterns (WATCH_PATTERNS_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::too_many_patterns(&WATCH_PATTERNS_MAX));
     }
     let mut texts = patterns.into_iter().flatten().chain([&choice.versions]);
     if texts.any(|text| text.len() > WATCH_PATTERN_BYTES_MAX) {
-        let text =
-            format!("a pattern has over {WATCH_PATTERN_BYTES_MAX} bytes (WATCH_PATTERN_BYTES_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::pattern_too_long(&WATCH_PATTERN_BYTES_MAX));
     }
     if platforms.len() > WATCH_PLATFORMS_MAX {
-        let text = format!("over {WATCH_PLATFORMS_MAX} platforms (WATCH_PLATFORMS_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::too_many_platforms(&WATCH_PLATFORMS_MAX));
     }
     Ok(())
 }
@@ -296,7 +291,7 @@ pub(crate) fn registry_deleted(work: &mut Work<'_, '_>, deleted: &Registry) -> R
         kind: "user.registry.watches_without_login",
         level: EventLevel::Error,
         resource: ("registry", &deleted.registry),
-        message: "the registry was deleted: watched repositories have no login any more",
+        message: message::watched_registry_deleted(),
         details: vec![
             ("count".to_owned(), without.len().to_string()),
             ("repositories".to_owned(), named.join(", ")),

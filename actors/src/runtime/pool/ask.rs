@@ -57,7 +57,7 @@ pub(super) async fn ask(shared: &Shared, seen: Seen) -> Answer {
         match shared.handle.propose_with(RequestId(id), caller, command.clone()).await {
             Ok(Response::Job(job)) => return confirm(shared, *job, asked).await,
             Ok(_) => return Answer::Nothing,
-            Err(ProposeError::Rejected(Rejection { code, message })) => {
+            Err(ProposeError::Rejected(Rejection { code, message, .. })) => {
                 tracing::debug!(kind = kind.as_str(), code = code.as_str(), message, "no job");
                 return Answer::Nothing;
             }

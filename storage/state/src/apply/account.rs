@@ -8,6 +8,7 @@ use kedge_model::account::{Account, AccountKind, AccountState, User};
 use kedge_model::command::{Bootstrap, CreateAccount, PolicySeed, Response};
 use kedge_model::event::{Event, EventLevel};
 use kedge_model::limits::EMAIL_BYTES_MAX;
+use kedge_model::message;
 use kedge_model::policy::{Policy, PolicySource};
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::{AccountName, JobId};
@@ -57,7 +58,7 @@ fn install_policy(work: &mut Work<'_, '_>, account: &AccountName, seed: &PolicyS
 pub(super) fn bootstrap(work: &mut Work<'_, '_>, command: &Bootstrap) -> Result<Response> {
     let admin = AccountName::from(AccountName::ADMIN);
     if row::get::<Account>(&work.txn, at::account(&admin))?.is_some() {
-        return reject(RejectionCode::Initialised, "the cluster was initialised before");
+        return reject(RejectionCode::Initialised, message::cluster_already_initialized());
     }
     write_new(work, &admin, AccountKind::Admin, "", &command.data_key)?;
     install_policy(work, &admin, &command.policy)?;
@@ -67,11 +68,11 @@ pub(super) fn bootstrap(work: &mut Work<'_, '_>, command: &Bootstrap) -> Result<
 
 pub(super) fn create(work: &mut Work<'_, '_>, command: &CreateAccount) -> Result<Response> {
     if RESERVED.contains(&command.name.0.as_str()) {
-        return reject(RejectionCode::Invalid, "account name is reserved");
+        return reject(RejectionCode::Invalid, message::account_name_reserved());
     }
     check_email(&command.email)?;
     if row::get::<Account>(&work.txn, at::account(&command.name))?.is_some() {
-        return reject(RejectionCode::AccountExists, "Account already exists");
+        return reject(RejectionCode::AccountExists, message::account_exists());
     }
     let account =
         write_new(work, &command.name, AccountKind::User, &command.email, &command.data_key)?;
@@ -81,8 +82,7 @@ pub(super) fn create(work: &mut Work<'_, '_>, command: &CreateAccount) -> Result
 
 fn check_email(email: &str) -> Result<()> {
     if email.len() > EMAIL_BYTES_MAX {
-        let text = format!("e-mail address has over {EMAIL_BYTES_MAX} bytes (EMAIL_BYTES_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::email_too_long(&EMAIL_BYTES_MAX));
     }
     Ok(())
 }
@@ -90,7 +90,7 @@ fn check_email(email: &str) -> Result<()> {
 fn existing(work: &Work<'_, '_>, name: &AccountName) -> Result<Account> {
     match row::get::<Account>(&work.txn, at::account(name))? {
         Some(account) => Ok(account),
-        None => reject(RejectionCode::AccountNotFound, "Account not found"),
+        None => reject(RejectionCode::AccountNotFound, message::account_not_found()),
     }
 }
 
@@ -126,12 +126,10 @@ pub(super) fn set_state(
     };
     if !allowed {
         // The contract fixes this text.
-        let text = format!(
-            "Invalid account state change requested. Cannot go from state {} to state {}",
-            state_word(account.state),
-            state_word(state)
+        return reject(
+            RejectionCode::AccountState,
+            message::account_state_change_invalid(&state_word(account.state), &state_word(state)),
         );
-        return reject(RejectionCode::AccountState, text);
     }
     account.state = state;
     account.last_updated = work.at();
@@ -148,7 +146,7 @@ pub(super) fn set_state(
                 kind: "system.account.deleting",
                 level: EventLevel::Info,
                 resource: ("account", &name.0),
-                message: "account is being deleted",
+                message: message::account_deleting(),
                 details: Vec::new(),
                 service: "catalog",
             },

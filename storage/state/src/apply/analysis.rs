@@ -7,6 +7,7 @@ use kedge_model::command::Response;
 use kedge_model::event::EventLevel;
 use kedge_model::image::{AnalysisResult, AnalysisState, Image};
 use kedge_model::job::Task;
+use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::{Epoch, JobId};
 
@@ -18,11 +19,11 @@ pub(super) fn finish(
 ) -> Result<Response> {
     let held = job::held(work, id, epoch)?;
     let Task::Analyze { digest, .. } = held.task.clone() else {
-        return reject(RejectionCode::JobState, format!("job {id} is not an analysis"));
+        return reject(RejectionCode::JobState, message::job_not_analysis(&id));
     };
     let account = held.account.clone();
     let Some(mut analyzed) = row::get::<Image>(&work.txn, at::image(&account, &digest))? else {
-        return reject(RejectionCode::ImageNotFound, "the image was deleted meanwhile");
+        return reject(RejectionCode::ImageNotFound, message::image_deleted_during_job());
     };
     let class = held.priority;
     job::done(work, held)?;
@@ -64,7 +65,7 @@ pub(super) fn store(
             kind: "user.image.analysis.completed",
             level: EventLevel::Info,
             resource: ("image_digest", &digest.to_string()),
-            message: "image analysis completed",
+            message: message::analysis_completed(),
             details,
             service: "analyzer",
         },

@@ -173,6 +173,8 @@ impl Gathered {
         outcome: &Outcome,
     ) -> Result<Vec<u8>, StateError> {
         let (request, at) = (&entry.request, entry.at);
+        let rejected = outcome.as_ref().err().map(|rejection| Err(rejection.stored(level)));
+        let outcome = rejected.as_ref().unwrap_or(outcome);
         let written = if request.is_fleeting() {
             let answer = Stored { at, outcome };
             let answer = row::encode_borrowing::<Answer, _>(&answer, ANSWER_BYTES)?;

@@ -6,26 +6,24 @@ use crate::row::{self, StateError, at};
 use kedge_model::cluster::Authority;
 use kedge_model::command::{InstallAuthority, Response};
 use kedge_model::limits::{AUTHORITIES_MAX, AUTHORITY_BYTES_MAX};
+use kedge_model::message::{self, Message};
 use kedge_model::rejection::RejectionCode;
 
 pub(super) fn install(work: &mut Work<'_, '_>, command: &InstallAuthority) -> Result<Response> {
     for (what, bytes) in [("certificate", &command.certificate), ("key", &command.sealed_key)] {
         if !(1..=AUTHORITY_BYTES_MAX).contains(&bytes.len()) {
-            let text = format!(
-                "an authority's {what} must have 1 to {AUTHORITY_BYTES_MAX} bytes (AUTHORITY_BYTES_MAX)"
+            return reject(
+                RejectionCode::Limit,
+                message::ca_size_invalid(&what, &AUTHORITY_BYTES_MAX),
             );
-            return reject(RejectionCode::Limit, text);
         }
     }
     let known = cluster::authorities(&work.txn)?;
     if known.iter().any(|known| known.digest == command.digest) {
-        return reject(RejectionCode::AuthorityState, "this authority is installed already");
+        return reject(RejectionCode::AuthorityState, message::ca_exists());
     }
     if known.len() >= AUTHORITIES_MAX {
-        let text = format!(
-            "the cluster trusts {AUTHORITIES_MAX} authorities (AUTHORITIES_MAX); retire one first"
-        );
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::too_many_cas(&AUTHORITIES_MAX));
     }
     let first = match &command.first {
         Some(first) => {
@@ -43,21 +41,20 @@ pub(super) fn install(work: &mut Work<'_, '_>, command: &InstallAuthority) -> Re
     };
     let key = at::authority(work.index);
     row::put(&mut work.txn, key, &authority)?;
-    tell(work, "system.cluster.authority.installed", &command.digest, "a new authority signs")?;
+    tell(work, "system.cluster.authority.installed", &command.digest, message::ca_installed())?;
     Ok(first.map_or(Response::Done, |node| Response::Node(Box::new(node))))
 }
 
 pub(super) fn retire(work: &mut Work<'_, '_>, digest: &[u8; 32]) -> Result<Response> {
     let known = row::page::<Authority>(&work.txn, at::authorities(), None, AUTHORITIES_MAX)?;
     let Some(position) = known.iter().position(|(_, known)| known.digest == *digest) else {
-        return reject(RejectionCode::AuthorityState, "no such authority is trusted");
+        return reject(RejectionCode::AuthorityState, message::ca_not_found());
     };
     if position == 0 {
-        let text = "the newest authority signs certificates and cannot be retired";
-        return reject(RejectionCode::AuthorityState, text);
+        return reject(RejectionCode::AuthorityState, message::ca_still_signing());
     }
     work.txn.delete(known[position].0.clone()).map_err(StateError::from)?;
-    tell(work, "system.cluster.authority.retired", digest, "an authority is not trusted any more")?;
+    tell(work, "system.cluster.authority.retired", digest, message::ca_retired())?;
     Ok(Response::Done)
 }
 
@@ -65,7 +62,7 @@ fn tell(
     work: &mut Work<'_, '_>,
     kind: &'static str,
     digest: &[u8; 32],
-    message: &'static str,
+    message: Message,
 ) -> Result<()> {
     let name = kedge_artifact::digest::Digest::from_bytes(*digest).to_string();
     let resource = ("authority", name.as_str());

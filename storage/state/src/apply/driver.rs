@@ -9,6 +9,7 @@ use kedge_model::feed::{Driver, DriverReport, DriverSettings, DriverStatus};
 use kedge_model::limits::{
     DRIVER_ADDRESS_BYTES_MAX, DRIVER_CA_BYTES_MAX, DRIVERS_MAX, ERROR_BYTES_MAX, SEALED_BYTES_MAX,
 };
+use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::AccountName;
 
@@ -18,12 +19,10 @@ pub(super) fn put(work: &mut Work<'_, '_>, command: &PutDriver) -> Result<Respon
     let known = row::get::<Driver>(&work.txn, at::driver(&command.name))?;
     let version = known.as_ref().map_or(0, |known| known.version);
     if command.expect.is_some_and(|expected| expected != version) {
-        let text = format!("the settings of driver {} were changed since", command.name);
-        return reject(RejectionCode::VersionConflict, text);
+        return reject(RejectionCode::VersionConflict, message::driver_changed(&command.name));
     }
     if known.is_none() && row::keys(&work.txn, &at::drivers(), DRIVERS_MAX)?.len() >= DRIVERS_MAX {
-        let text = format!("there are settings of {DRIVERS_MAX} drivers (DRIVERS_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::too_many_drivers(&DRIVERS_MAX));
     }
     let mut driver = Driver {
         name: command.name.clone(),
@@ -36,7 +35,7 @@ pub(super) fn put(work: &mut Work<'_, '_>, command: &PutDriver) -> Result<Respon
         kind: "system.feeds.driver.updated",
         level: EventLevel::Info,
         resource: ("feeds", &driver.name),
-        message: "the settings of a feed driver changed",
+        message: message::driver_updated(),
         details: Vec::new(),
         service: "policy_engine",
     };
@@ -51,18 +50,18 @@ fn check(name: &str, settings: &DriverSettings) -> Result<()> {
     let addresses = [schedule, base_url, proxy].into_iter().flatten().map(String::as_str);
     if addresses.chain([name]).any(|text| text.len() > DRIVER_ADDRESS_BYTES_MAX) || name.is_empty()
     {
-        let text = format!(
-            "name, schedule and addresses of a driver may have {DRIVER_ADDRESS_BYTES_MAX} bytes (DRIVER_ADDRESS_BYTES_MAX)"
+        return reject(
+            RejectionCode::Limit,
+            message::driver_text_too_long(&DRIVER_ADDRESS_BYTES_MAX),
         );
-        return reject(RejectionCode::Limit, text);
     }
     if ca_pem.as_ref().is_some_and(|pem| pem.len() > DRIVER_CA_BYTES_MAX)
         || settings.sealed_token.len() > SEALED_BYTES_MAX / 2
     {
-        let text = format!(
-            "certificates or token are too long (DRIVER_CA_BYTES_MAX is {DRIVER_CA_BYTES_MAX})"
+        return reject(
+            RejectionCode::Limit,
+            message::driver_credentials_too_long(&DRIVER_CA_BYTES_MAX),
         );
-        return reject(RejectionCode::Limit, text);
     }
     Ok(())
 }
@@ -71,8 +70,7 @@ fn check(name: &str, settings: &DriverSettings) -> Result<()> {
 /// time; what follows from the time before is worked out here.
 pub(super) fn report(work: &mut Work<'_, '_>, reports: &[DriverReport]) -> Result<()> {
     if reports.len() > DRIVERS_MAX {
-        let text = format!("over {DRIVERS_MAX} drivers in one command (DRIVERS_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::driver_batch_too_large(&DRIVERS_MAX));
     }
     let known = query::feed::reports(&work.txn)?;
     for told in reports {

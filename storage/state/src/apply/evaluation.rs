@@ -10,6 +10,7 @@ use kedge_model::event::{Event, EventLevel};
 use kedge_model::image::Image;
 use kedge_model::job::Task;
 use kedge_model::limits::{EVALUATIONS_KEPT_MAX, IMAGE_TAGS_MAX};
+use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::subscription::SubscriptionKind;
 use kedge_model::tokens::{Epoch, JobId};
@@ -17,7 +18,7 @@ use kedge_model::tokens::{Epoch, JobId};
 pub(super) fn record(work: &mut Work<'_, '_>, evaluation: &Evaluation) -> Result<Response> {
     let account = &evaluation.account;
     let Some(image) = row::get::<Image>(&work.txn, at::image(account, &evaluation.digest))? else {
-        return reject(RejectionCode::ImageNotFound, "the image was deleted meanwhile");
+        return reject(RejectionCode::ImageNotFound, message::image_deleted_during_job());
     };
     let prefix = at::evaluations(account, &evaluation.digest, &evaluation.tag, &evaluation.policy);
     let before = query::evaluation::latest(
@@ -56,16 +57,17 @@ pub(super) fn finish(
 ) -> Result<Response> {
     let held = job::held(work, id, epoch)?;
     if evaluations.len() > IMAGE_TAGS_MAX {
-        let text = format!("over {IMAGE_TAGS_MAX} evaluations in one command (IMAGE_TAGS_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::evaluation_batch_too_large(&IMAGE_TAGS_MAX));
     }
     let Task::Evaluate { digest } = held.task else {
-        return reject(RejectionCode::JobState, format!("job {id} is not an evaluation"));
+        return reject(RejectionCode::JobState, message::job_not_evaluation(&id));
     };
     for evaluation in evaluations {
         if evaluation.account != held.account || evaluation.digest != digest {
-            let text = format!("job {id} is not the evaluation of {}", evaluation.digest);
-            return reject(RejectionCode::JobState, text);
+            return reject(
+                RejectionCode::JobState,
+                message::job_evaluates_other_image(&id, &evaluation.digest),
+            );
         }
         record(work, evaluation)?;
     }
@@ -93,7 +95,7 @@ fn announce_change(
             kind: "user.checks.tag.policy_evaluation.update",
             level: EventLevel::Info,
             resource: ("image_tag", &evaluation.tag),
-            message: "policy evaluation changed",
+            message: message::evaluation_changed(),
             details,
             service: "policy_engine",
         },

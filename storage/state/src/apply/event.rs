@@ -7,6 +7,7 @@ use crate::row::{self, StateError, at};
 use kedge_model::command::Response;
 use kedge_model::event::{Event, EventLevel, EventRecord};
 use kedge_model::limits::{ERROR_BYTES_MAX, PAGE_ROWS_MAX};
+use kedge_model::message::{self, Message};
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::AccountName;
 use kedge_storage::keyspaces::Key;
@@ -16,7 +17,7 @@ pub(crate) struct Draft<'a> {
     pub(crate) kind: &'static str,
     pub(crate) level: EventLevel,
     pub(crate) resource: (&'static str, &'a str),
-    pub(crate) message: &'a str,
+    pub(crate) message: Message,
     pub(crate) details: Vec<(String, String)>,
     pub(crate) service: &'static str,
 }
@@ -46,7 +47,7 @@ pub(super) fn complete(
         level: draft.level,
         resource_kind: draft.resource.0.to_owned(),
         resource_id: cut(draft.resource.1, ERROR_BYTES_MAX),
-        message: cut(draft.message, ERROR_BYTES_MAX),
+        message: cut(&draft.message.stored(work.level), ERROR_BYTES_MAX),
         details: draft.details,
         service: draft.service.to_owned(),
         node: work.entry.proposer,
@@ -73,7 +74,7 @@ pub(super) fn list(
 pub(super) struct Fact<'a> {
     pub(super) kind: &'static str,
     pub(super) resource: (&'static str, &'a str),
-    pub(super) message: &'a str,
+    pub(super) message: Message,
     pub(super) details: Vec<(String, String)>,
 }
 
@@ -97,8 +98,7 @@ pub(super) fn delete(
     ids: &[String],
 ) -> Result<Response> {
     if ids.len() > PAGE_ROWS_MAX {
-        let text = format!("over {PAGE_ROWS_MAX} events in one request (PAGE_ROWS_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::event_batch_too_large(&PAGE_ROWS_MAX));
     }
     let mut removed = Vec::new();
     for tier in Tier::ALL {

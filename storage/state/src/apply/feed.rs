@@ -8,6 +8,7 @@ use kedge_model::event::{Event, EventLevel};
 use kedge_model::feed::{FeedState, Generation, Hold};
 use kedge_model::job::{Job, JobKind, JobState, Priority, Task};
 use kedge_model::limits::DRIVERS_MAX;
+use kedge_model::message::{self, Message};
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::{AccountName, Caller, Epoch, JobId};
 
@@ -20,11 +21,10 @@ pub(super) fn sync(work: &mut Work<'_, '_>, task: Task) -> Result<Response> {
     if let Task::SyncDrivers { drivers, .. } = &task
         && drivers.len() > DRIVERS_MAX
     {
-        let text = format!("over {DRIVERS_MAX} drivers in one command (DRIVERS_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::driver_batch_too_large(&DRIVERS_MAX));
     }
     if query::feed::open_sync(&work.txn)?.is_some() {
-        return reject(RejectionCode::FeedSyncRunning, "a feed sync is running already");
+        return reject(RejectionCode::FeedSyncRunning, message::feed_sync_running());
     }
     let job = job::enqueue(work, &admin(), task, Priority::Interactive)?;
     Ok(Response::Job(Box::new(job)))
@@ -34,7 +34,7 @@ fn held_sync(work: &Work<'_, '_>, id: JobId, epoch: Epoch) -> Result<Job> {
     let held = job::held(work, id, epoch)?;
     debug_assert_eq!(held.state, JobState::Leased);
     if held.task.kind() != JobKind::SyncFeeds {
-        return reject(RejectionCode::JobState, format!("job {id} is not a feed sync"));
+        return reject(RejectionCode::JobState, message::job_not_feed_sync(&id));
     }
     Ok(held)
 }
@@ -107,10 +107,8 @@ fn put_to_use(
         return Ok(());
     }
     feeds.previous = feeds.active.replace(generation.clone());
-    let change = Change {
-        kind: "system.feeds.sync.completed",
-        message: "a new generation of vulnerability data is in use",
-    };
+    let change =
+        Change { kind: "system.feeds.sync.completed", message: message::generation_activated() };
     tell(work, &change, generation)?;
     refresh::begin(work, feeds.previous.as_ref(), generation)
 }
@@ -119,12 +117,10 @@ fn put_to_use(
 pub(super) fn roll_back(work: &mut Work<'_, '_>, from: &str) -> Result<Response> {
     let mut feeds = query::feed::state(&work.txn)?;
     let Some(refused) = feeds.active.take().filter(|active| active.id == from) else {
-        let text = format!("generation {from} is not in use");
-        return reject(RejectionCode::GenerationNotFound, text);
+        return reject(RejectionCode::GenerationNotFound, message::generation_not_active(&from));
     };
     let Some(previous) = feeds.previous.take() else {
-        let text = "there is no generation to go back to: only the one before is kept";
-        return reject(RejectionCode::GenerationNotFound, text);
+        return reject(RejectionCode::GenerationNotFound, message::no_previous_generation());
     };
     let by = match &work.entry.caller {
         Caller::User { user, .. } => user.clone(),
@@ -132,10 +128,8 @@ pub(super) fn roll_back(work: &mut Work<'_, '_>, from: &str) -> Result<Response>
     };
     let hold = Hold { refused: refused.id.clone(), waiting: refused, since: work.at(), by };
     row::put(&mut work.txn, at::feed_hold(), &hold)?;
-    let change = Change {
-        kind: "system.feeds.rolled_back",
-        message: "vulnerability data went back to the generation before",
-    };
+    let change =
+        Change { kind: "system.feeds.rolled_back", message: message::generation_rolled_back() };
     tell(work, &change, &previous)?;
     refresh::begin(work, Some(&hold.waiting), &previous)?;
     feeds.active = Some(previous);
@@ -147,8 +141,7 @@ pub(super) fn roll_back(work: &mut Work<'_, '_>, from: &str) -> Result<Response>
 /// Ends what [`roll_back`] began.
 pub(super) fn release(work: &mut Work<'_, '_>) -> Result<Response> {
     let Some(hold) = query::feed::hold(&work.txn)? else {
-        let text = "no generation waits to be put to use";
-        return reject(RejectionCode::GenerationNotFound, text);
+        return reject(RejectionCode::GenerationNotFound, message::no_held_generation());
     };
     row::delete(&mut work.txn, at::feed_hold())?;
     let mut feeds = query::feed::state(&work.txn)?;
@@ -159,7 +152,7 @@ pub(super) fn release(work: &mut Work<'_, '_>) -> Result<Response> {
 
 struct Change {
     kind: &'static str,
-    message: &'static str,
+    message: Message,
 }
 
 fn tell(work: &mut Work<'_, '_>, change: &Change, generation: &Generation) -> Result<()> {
@@ -170,7 +163,7 @@ fn tell(work: &mut Work<'_, '_>, change: &Change, generation: &Generation) -> Re
             kind: change.kind,
             level: EventLevel::Info,
             resource: ("feeds", "vulnerabilities"),
-            message: change.message,
+            message: change.message.clone(),
             details: vec![
                 ("generation".to_owned(), generation.id.clone()),
                 ("imported".to_owned(), generation.imported.to_string()),

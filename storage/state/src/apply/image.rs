@@ -13,6 +13,7 @@ use kedge_model::job::{Job, JobState, Priority, Task};
 use kedge_model::limits::{
     ANNOTATION_BYTES_MAX, ANNOTATIONS_BYTES_MAX, ANNOTATIONS_MAX, PAGE_ROWS_MAX,
 };
+use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::AccountName;
 
@@ -81,8 +82,7 @@ fn record(work: &mut Work<'_, '_>, command: &AddImage) -> Result<(Image, bool)> 
     let fresh = known.is_none();
     if !fresh && command.dockerfile.is_some() && !command.force {
         // The contract fixes this text.
-        let text = "Cannot specify dockerfile for an image that already exists unless using force=True for re-analysis";
-        return reject(RejectionCode::ImageExists, text);
+        return reject(RejectionCode::ImageExists, message::dockerfile_requires_force());
     }
     let mut image = known.unwrap_or_else(|| new_image(work, command));
     // An index that is made anew may hold images that have not changed.
@@ -133,10 +133,10 @@ fn new_image(work: &Work<'_, '_>, command: &AddImage) -> Image {
 fn merge_annotations(image: &mut Image, changes: &[(String, String)]) -> Result<()> {
     for (key, value) in changes {
         if key.len().max(value.len()) > ANNOTATION_BYTES_MAX {
-            let text = format!(
-                "an annotation has over {ANNOTATION_BYTES_MAX} bytes (ANNOTATION_BYTES_MAX)"
+            return reject(
+                RejectionCode::Limit,
+                message::image_annotation_too_long(&ANNOTATION_BYTES_MAX),
             );
-            return reject(RejectionCode::Limit, text);
         }
         image.annotations.retain(|(known, _)| known != key);
         // The contract's way to remove a key.
@@ -145,15 +145,14 @@ fn merge_annotations(image: &mut Image, changes: &[(String, String)]) -> Result<
         }
     }
     if image.annotations.len() > ANNOTATIONS_MAX {
-        let text = format!("the image has over {ANNOTATIONS_MAX} annotations (ANNOTATIONS_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::too_many_image_annotations(&ANNOTATIONS_MAX));
     }
     let bytes: usize = image.annotations.iter().map(|(key, value)| key.len() + value.len()).sum();
     if bytes > ANNOTATIONS_BYTES_MAX {
-        let text = format!(
-            "the annotations have over {ANNOTATIONS_BYTES_MAX} bytes (ANNOTATIONS_BYTES_MAX)"
+        return reject(
+            RejectionCode::Limit,
+            message::image_annotations_too_large(&ANNOTATIONS_BYTES_MAX),
         );
-        return reject(RejectionCode::Limit, text);
     }
     image.annotations.sort();
     Ok(())
@@ -179,12 +178,12 @@ pub(super) fn delete(
     force: bool,
 ) -> Result<Response> {
     let Some(image) = row::get::<Image>(&work.txn, at::image(account, digest))? else {
-        return reject(RejectionCode::ImageNotFound, "image not found");
+        return reject(RejectionCode::ImageNotFound, message::image_not_found());
     };
     let active = active_analysis(work, account, digest)?;
     if active.is_some() && !force {
         // The contract fixes this text.
-        return reject(RejectionCode::ImageBusy, "cannot delete image that is being analyzed");
+        return reject(RejectionCode::ImageBusy, message::image_being_analyzed());
     }
     for job in query::job::of_image(&work.txn, account, digest)? {
         if !job.state.is_final() {
@@ -199,7 +198,7 @@ pub(super) fn delete(
             kind: "user.image.deleted",
             level: EventLevel::Info,
             resource: ("image_digest", &digest.to_string()),
-            message: "image was deleted",
+            message: message::image_deleted(),
             details: Vec::new(),
             service: "catalog",
         },

@@ -13,6 +13,7 @@ use kedge_model::limits::{
     ERROR_BYTES_MAX, JOB_ATTEMPTS_MAX, JOB_PATIENCE_MS, JOB_POSTPONED_MS_MAX, JOB_RETRY_BASE_MS,
     JOBS_WAITING_MAX, LEASE_MS_MAX, LEASES_LOOK_MAX, PAGE_ROWS_MAX,
 };
+use kedge_model::message;
 use kedge_model::permission::Permission;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::{AccountName, Epoch, JobId, NodeId};
@@ -26,8 +27,7 @@ pub(super) fn enqueue(
 ) -> Result<Job> {
     let waiting = row::counter(&work.txn, at::counter("jobs_open", account))?;
     if waiting >= JOBS_WAITING_MAX {
-        let text = format!("the account has {JOBS_WAITING_MAX} open jobs (JOBS_WAITING_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::too_many_open_jobs(&JOBS_WAITING_MAX));
     }
     row::set_counter(&mut work.txn, at::counter("jobs_open", account), waiting + 1)?;
     let job = Job {
@@ -124,7 +124,7 @@ fn count_open(work: &mut Work<'_, '_>, old: Option<&Job>, job: &Job) -> Result<(
 fn existing(work: &Work<'_, '_>, id: JobId) -> Result<Job> {
     match row::get::<Job>(&work.txn, at::job(id))? {
         Some(job) => Ok(job),
-        None => reject(RejectionCode::JobNotFound, format!("job {id} not found")),
+        None => reject(RejectionCode::JobNotFound, message::job_not_found(&id)),
     }
 }
 
@@ -132,8 +132,7 @@ fn existing(work: &Work<'_, '_>, id: JobId) -> Result<Job> {
 pub(super) fn held(work: &Work<'_, '_>, id: JobId, epoch: Epoch) -> Result<Job> {
     let job = existing(work, id)?;
     if job.state != JobState::Leased || job.epoch != epoch {
-        let text = format!("the lease of job {id} with epoch {} was lost", epoch.0);
-        return reject(RejectionCode::LeaseLost, text);
+        return reject(RejectionCode::LeaseLost, message::lease_lost(&id, &epoch.0));
     }
     Ok(job)
 }
@@ -147,7 +146,7 @@ pub(super) fn lease(
     check_worker(work, node)?;
     let old = existing(work, id)?;
     if old.state != JobState::Ready || !schedule::is_due(&old, work.at()) {
-        return reject(RejectionCode::JobState, format!("job {id} does not wait for a worker"));
+        return reject(RejectionCode::JobState, message::job_not_queued(&id));
     }
     hand_out(work, old, node, until)
 }
@@ -171,7 +170,7 @@ pub(super) fn lease_next(
 /// Refuses a worker that drains or was removed. Without a version nobody can be either.
 fn check_worker(work: &Work<'_, '_>, node: NodeId) -> Result<()> {
     if work.has_version() && !cluster::takes_work(&work.txn, node)? {
-        return reject(RejectionCode::NodeState, format!("{node} takes no work"));
+        return reject(RejectionCode::NodeState, message::node_not_accepting_jobs(&node));
     }
     Ok(())
 }
@@ -238,8 +237,7 @@ pub(super) fn expire_held(
     held: &[(JobId, Epoch, Timestamp)],
 ) -> Result<Response> {
     if held.len() > PAGE_ROWS_MAX {
-        let text = format!("over {PAGE_ROWS_MAX} leases in one command (PAGE_ROWS_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::lease_batch_too_large(&PAGE_ROWS_MAX));
     }
     let mut count = 0;
     for &(id, epoch, until) in held {
@@ -428,11 +426,10 @@ pub(super) fn retry(work: &mut Work<'_, '_>, id: JobId) -> Result<Response> {
     let old = existing(work, id)?;
     allow(work, &old)?;
     if !matches!(old.state, JobState::Parked | JobState::Cancelled) {
-        let text = format!(
-            "job {id} is {}, only parked or cancelled jobs can be retried",
-            old.state.as_str()
+        return reject(
+            RejectionCode::JobState,
+            message::job_not_retryable(&id, &old.state.as_str()),
         );
-        return reject(RejectionCode::JobState, text);
     }
     refuse_second(work, &old)?;
     let mut job = old.clone();
@@ -450,7 +447,7 @@ fn refuse_second(work: &Work<'_, '_>, job: &Job) -> Result<()> {
     let second = match &job.task {
         Task::Analyze { digest, .. } | Task::Evaluate { digest } => {
             if row::get::<Image>(&work.txn, at::image(&job.account, digest))?.is_none() {
-                return reject(RejectionCode::ImageNotFound, "the image of this job was deleted");
+                return reject(RejectionCode::ImageNotFound, message::job_image_deleted());
             }
             query::job::of_image(&work.txn, &job.account, digest)?
                 .into_iter()
@@ -461,10 +458,10 @@ fn refuse_second(work: &Work<'_, '_>, job: &Job) -> Result<()> {
         Task::Refresh { .. } => None,
     };
     match second {
-        Some(other) => {
-            let text = format!("job {} does the same and is {}", other.id, other.state.as_str());
-            reject(RejectionCode::JobState, text)
-        }
+        Some(other) => reject(
+            RejectionCode::JobState,
+            message::duplicate_job(&other.id, &other.state.as_str()),
+        ),
         None => Ok(()),
     }
 }
@@ -473,8 +470,10 @@ pub(super) fn cancel(work: &mut Work<'_, '_>, id: JobId) -> Result<Response> {
     let old = existing(work, id)?;
     allow(work, &old)?;
     if old.state.is_final() {
-        let text = format!("job {id} has ended already: it is {}", old.state.as_str());
-        return reject(RejectionCode::JobState, text);
+        return reject(
+            RejectionCode::JobState,
+            message::job_already_ended(&id, &old.state.as_str()),
+        );
     }
     let job = withdraw(work, old)?;
     let failure = Failure { code: "cancelled".into(), message: "the job was cancelled".into() };

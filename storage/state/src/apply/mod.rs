@@ -48,6 +48,7 @@ use kedge_model::command::entities::Change;
 use kedge_model::command::{Command, Entry, Needs, Outcome, Response};
 use kedge_model::event::Event;
 use kedge_model::job::{JobKind, Task};
+use kedge_model::message::{self, Message};
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::tokens::{AccountName, Caller, JobId, NodeId};
@@ -91,8 +92,8 @@ impl From<Rejection> for Refusal {
 
 pub(crate) type Result<T> = std::result::Result<T, Refusal>;
 
-pub(crate) fn reject<T>(code: RejectionCode, message: impl Into<String>) -> Result<T> {
-    Err(Refusal::Rejected(Rejection::new(code, message)))
+pub(crate) fn reject<T>(code: RejectionCode, message: Message) -> Result<T> {
+    Err(Refusal::Rejected(Rejection::of(code, message)))
 }
 
 /// An entry being applied: its writes so far and what it will announce.
@@ -158,7 +159,7 @@ impl Work<'_, '_> {
         if self.entry.caller == Caller::Node(node) {
             return Ok(());
         }
-        reject(RejectionCode::Forbidden, format!("only {node} itself may do this"))
+        reject(RejectionCode::Forbidden, message::only_that_node(&node))
     }
 
     /// Refuses a command whose caller may not propose it.
@@ -166,9 +167,7 @@ impl Work<'_, '_> {
         let is_node = matches!(self.entry.caller, Caller::Node(_));
         match command.needs() {
             Needs::Node if is_node => Ok(()),
-            Needs::Node => {
-                reject(RejectionCode::Forbidden, "only nodes of the cluster may do this")
-            }
+            Needs::Node => reject(RejectionCode::Forbidden, message::only_nodes()),
             Needs::Itself(node) => self.only(node),
             Needs::ItselfOr(node, _) if is_node => self.only(node),
             Needs::ItselfOr(_, permission) | Needs::System(permission) => {
@@ -239,6 +238,7 @@ impl Applier {
         };
         let mut remembered = is_remembered(command);
         if remembered && let Some(response) = self.answers.find(txn, version, entry)? {
+            let response = response.map_err(Rejection::rendered);
             let (events, writes, added) = Default::default();
             return Ok(Applied { response, events, writes, added, level });
         }
@@ -320,12 +320,16 @@ fn run(
 }
 
 fn too_large(error: &StateError) -> Option<Rejection> {
-    match error {
-        StateError::Store(size @ (KvError::ValueTooLarge { .. } | KvError::KeyTooLarge { .. })) => {
-            Some(Rejection::new(RejectionCode::Limit, size.to_string()))
+    let message = match error {
+        StateError::Store(KvError::ValueTooLarge { bytes, limit }) => {
+            message::row_too_large(bytes, limit)
         }
-        StateError::Store(_) | StateError::Row { .. } => None,
-    }
+        StateError::Store(KvError::KeyTooLarge { bytes, limit }) => {
+            message::row_key_too_large(bytes, limit)
+        }
+        StateError::Store(_) | StateError::Row { .. } => return None,
+    };
+    Some(Rejection::of(RejectionCode::Limit, message))
 }
 
 /// Whether a command's answer is kept under its request id, so that proposing it again gives the
@@ -426,7 +430,7 @@ fn dispatch(work: &mut Work<'_, '_>, command: &Command) -> Result<Response> {
         Command::PutVex(command) => vex::put(work, command),
         Command::DeleteVex { account, name } => vex::delete(work, account, name),
         Command::Entity(change) => entities::apply(work, change),
-        Command::Audited(_) => reject(RejectionCode::Invalid, "a change is audited once"),
+        Command::Audited(_) => reject(RejectionCode::Invalid, message::nested_audit()),
     }
 }
 

@@ -13,6 +13,7 @@ use kedge_model::command::{AdmitNode, ReadmitNode, Response};
 use kedge_model::limits::{
     NODE_NAME_BYTES_MAX, NODE_VERSION_BYTES_MAX, NODES_MAX, NODES_REMOVED_KEPT_MAX, VOTERS_MAX,
 };
+use kedge_model::message::{self, Message};
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::NodeId;
 
@@ -26,28 +27,24 @@ pub(super) struct Told<'a> {
 pub(super) fn existing(work: &Work<'_, '_>, id: NodeId) -> Result<Node> {
     match cluster::node(&work.txn, id)? {
         Some(node) => Ok(node),
-        None => reject(RejectionCode::NodeNotFound, format!("{id} not found")),
+        None => reject(RejectionCode::NodeNotFound, message::node_not_found(&id)),
     }
 }
 
 fn present(work: &Work<'_, '_>, id: NodeId) -> Result<Node> {
     let node = existing(work, id)?;
     if node.state == NodeState::Removed {
-        let text = format!("{} ({id}) was removed and never comes back", node.name);
-        return reject(RejectionCode::NodeState, text);
+        return reject(RejectionCode::NodeState, message::node_removed(&node.name, &id));
     }
     Ok(node)
 }
 
 fn check_told(told: &Told<'_>) -> Result<()> {
     if !is_address(told.address) {
-        return reject(RejectionCode::Invalid, "a node's address must be host:port");
+        return reject(RejectionCode::Invalid, message::node_address_invalid());
     }
     if !(1..=NODE_VERSION_BYTES_MAX).contains(&told.version.len()) {
-        let text = format!(
-            "a program's version must have 1 to {NODE_VERSION_BYTES_MAX} bytes (NODE_VERSION_BYTES_MAX)"
-        );
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::node_version_length(&NODE_VERSION_BYTES_MAX));
     }
     Ok(())
 }
@@ -63,13 +60,9 @@ fn check_level(work: &Work<'_, '_>, told: &Told<'_>) -> Result<()> {
     let program = told.version;
     let known = told.level;
     let text = if known < level {
-        format!(
-            "program {program} knows version {known}, the cluster has version {level}; install a newer program"
-        )
+        message::program_too_old(&program, &known, &level)
     } else {
-        format!(
-            "program {program} has version {known}, the cluster has version {level} and works with programs up to version {newest}; finalize the last upgrade first"
-        )
+        message::program_too_new(&program, &known, &level, &newest)
     };
     reject(RejectionCode::ClusterVersion, text)
 }
@@ -81,8 +74,7 @@ fn check_key(nodes: &[Node], key: &[u8; 32], except: Option<NodeId>) -> Result<(
     });
     match same {
         Some(node) => {
-            let text = format!("{} ({}) has the same key; remove it first", node.name, node.id);
-            reject(RejectionCode::NodeState, text)
+            reject(RejectionCode::NodeState, message::node_key_in_use(&node.name, &node.id))
         }
         None => Ok(()),
     }
@@ -119,18 +111,18 @@ fn unique_name(nodes: &[Node], name: &str) -> String {
 /// The first node of a cluster: number 1, the proposer itself.
 pub(super) fn first(work: &mut Work<'_, '_>, command: &AdmitNode) -> Result<Node> {
     if !cluster::nodes(&work.txn)?.is_empty() {
-        return reject(RejectionCode::Initialised, "the cluster has its first node already");
+        return reject(RejectionCode::Initialised, message::first_node_exists());
     }
     let id = NodeId(1);
     work.only(id)?;
     let told = Told { address: &command.address, level: command.level, version: &command.version };
     check_told(&told)?;
     if command.level < LEVEL_FIRST.max(work.level) {
-        return reject(RejectionCode::ClusterVersion, "this program is too old for a cluster");
+        return reject(RejectionCode::ClusterVersion, message::first_node_too_old());
     }
     let node = new_node(work, id, command, NodeRole::Voter);
     check_name(&command.name)?;
-    add(work, &node, "the first node of the cluster")?;
+    add(work, &node, message::first_node_added())?;
     Ok(node)
 }
 
@@ -138,10 +130,7 @@ fn check_name(name: &str) -> Result<()> {
     if is_node_name(name) {
         return Ok(());
     }
-    let text = format!(
-        "a node's name must have 1 to {NODE_NAME_BYTES_MAX} letters, digits, '-', '_' or '.' (NODE_NAME_BYTES_MAX)"
-    );
-    reject(RejectionCode::Invalid, text)
+    reject(RejectionCode::Invalid, message::node_name_invalid(&NODE_NAME_BYTES_MAX))
 }
 
 fn new_node(work: &Work<'_, '_>, id: NodeId, command: &AdmitNode, role: NodeRole) -> Node {
@@ -160,7 +149,7 @@ fn new_node(work: &Work<'_, '_>, id: NodeId, command: &AdmitNode, role: NodeRole
     }
 }
 
-fn add(work: &mut Work<'_, '_>, node: &Node, message: &str) -> Result<()> {
+fn add(work: &mut Work<'_, '_>, node: &Node, message: Message) -> Result<()> {
     write(work, node)?;
     let mut details = vec![
         ("address".to_owned(), node.address.clone()),
@@ -181,7 +170,7 @@ fn tell(
     work: &mut Work<'_, '_>,
     kind: &'static str,
     node: &Node,
-    message: &str,
+    message: Message,
     mut details: Vec<(String, String)>,
 ) -> Result<()> {
     details.push(("name".to_owned(), node.name.clone()));
@@ -208,7 +197,7 @@ pub(super) fn admit(work: &mut Work<'_, '_>, command: &AdmitNode) -> Result<Resp
     node.replaces = token.replaces;
     node.name = unique_name(&nodes, &command.name);
     check_room(&nodes, &node)?;
-    add(work, &node, "a node joined")?;
+    add(work, &node, message::node_joined())?;
     Ok(Response::Node(Box::new(node)))
 }
 
@@ -225,13 +214,11 @@ fn admitted_before(work: &Work<'_, '_>, command: &AdmitNode) -> Result<Option<No
 fn check_room(nodes: &[Node], node: &Node) -> Result<()> {
     let known = nodes.iter().any(|known| known.id == node.id);
     if !known && present_count(nodes) >= NODES_MAX {
-        let text = format!("the cluster has {NODES_MAX} nodes (NODES_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::too_many_nodes(&NODES_MAX));
     }
     let voters = voters(nodes).into_iter().filter(|id| Some(*id) != node.replaces).count();
     if node.role == NodeRole::Voter && voters >= VOTERS_MAX {
-        let text = format!("the cluster has {VOTERS_MAX} voters (VOTERS_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::too_many_voters(&VOTERS_MAX));
     }
     Ok(())
 }
@@ -247,9 +234,10 @@ pub(super) fn readmit(work: &mut Work<'_, '_>, command: &ReadmitNode) -> Result<
         if known.public_key == command.public_key {
             return Ok(Response::Node(Box::new(known.clone())));
         }
-        let text =
-            format!("{} ({}) takes the place of {}; remove it first", known.name, known.id, old.id);
-        return reject(RejectionCode::NodeState, text);
+        return reject(
+            RejectionCode::NodeState,
+            message::node_already_replaced(&known.name, &known.id, &old.id),
+        );
     }
     check_key(&nodes, &command.public_key, Some(old.id))?;
     let mut node = old.clone();
@@ -265,7 +253,7 @@ pub(super) fn readmit(work: &mut Work<'_, '_>, command: &ReadmitNode) -> Result<
     old.state = NodeState::Draining;
     write(work, &old)?;
     job::release_all_of(work, old.id)?;
-    add(work, &node, "a node that lost its log came back under a new number")?;
+    add(work, &node, message::node_rejoined())?;
     Ok(Response::Node(Box::new(node)))
 }
 
@@ -289,7 +277,7 @@ pub(super) fn update(work: &mut Work<'_, '_>, id: NodeId, told: &Told<'_>) -> Re
             ("address".to_owned(), node.address.clone()),
             ("version".to_owned(), node.version.clone()),
         ];
-        let message = "a node has another address or program";
+        let message = message::node_updated();
         tell(work, "system.cluster.node.changed", &node, message, details)?;
     }
     Ok(Response::Node(Box::new(node)))
@@ -306,17 +294,20 @@ pub(super) fn set_role(work: &mut Work<'_, '_>, id: NodeId, role: NodeRole) -> R
         // A worker keeps no blobs, so it must become a whole copy first; and a voter must hand
         // its blobs over before it stops keeping any.
         (NodeRole::Worker, NodeRole::Voter) | (NodeRole::Voter, NodeRole::Worker) => {
-            let text =
-                format!("{} ({id}) is a {}; make it a learner first", node.name, before.as_str());
-            return reject(RejectionCode::NodeState, text);
+            return reject(
+                RejectionCode::NodeState,
+                message::role_change_needs_learner(&node.name, &id, &before.as_str()),
+            );
         }
-        (_, NodeRole::Voter) => ("system.cluster.node.promoted", "a node votes"),
+        (_, NodeRole::Voter) => ("system.cluster.node.promoted", message::node_became_voter()),
         (NodeRole::Voter, NodeRole::Learner) => {
             check_last_voter(&nodes, &node)?;
-            ("system.cluster.node.demoted", "a node does not vote any more")
+            ("system.cluster.node.demoted", message::voter_became_learner())
         }
-        (_, NodeRole::Learner) => ("system.cluster.node.promoted", "a node keeps blobs"),
-        (_, NodeRole::Worker) => ("system.cluster.node.demoted", "a node keeps no blobs any more"),
+        (_, NodeRole::Learner) => {
+            ("system.cluster.node.promoted", message::worker_became_learner())
+        }
+        (_, NodeRole::Worker) => ("system.cluster.node.demoted", message::node_became_worker()),
     };
     node.role = role;
     if role == NodeRole::Voter {
@@ -340,8 +331,7 @@ fn voters_left(nodes: &[Node], node: &Node) -> usize {
 
 fn check_last_voter(nodes: &[Node], node: &Node) -> Result<()> {
     if voters_left(nodes, node) == 0 {
-        let text = format!("{} ({}) is the last voter", node.name, node.id);
-        return reject(RejectionCode::QuorumAtRisk, text);
+        return reject(RejectionCode::QuorumAtRisk, message::last_voter(&node.name, &node.id));
     }
     Ok(())
 }
@@ -358,9 +348,9 @@ pub(super) fn drain(work: &mut Work<'_, '_>, id: NodeId, drain: bool) -> Result<
         wake_workers(work);
     }
     let (kind, message) = if drain {
-        ("system.cluster.node.draining", "a node takes no new work")
+        ("system.cluster.node.draining", message::node_draining())
     } else {
-        ("system.cluster.node.returned", "a node takes work again")
+        ("system.cluster.node.returned", message::node_undrained())
     };
     tell(work, kind, &node, message, Vec::new())?;
     Ok(Response::Node(Box::new(node)))
@@ -386,11 +376,10 @@ pub(super) fn remove(work: &mut Work<'_, '_>, id: NodeId, force: bool) -> Result
         check_last_voter(&nodes, &node)?;
         let is_replaced = !voters(&nodes).contains(&id);
         if voters_left(&nodes, &node) == 1 && !force && !is_replaced {
-            let text = format!(
-                "without {} ({id}) one voter is left, whose loss stops the cluster; repeat with force to accept that",
-                node.name
+            return reject(
+                RejectionCode::QuorumAtRisk,
+                message::removal_leaves_one_voter(&node.name, &id),
             );
-            return reject(RejectionCode::QuorumAtRisk, text);
         }
     }
     node.state = NodeState::Removed;
@@ -402,7 +391,7 @@ pub(super) fn remove(work: &mut Work<'_, '_>, id: NodeId, force: bool) -> Result
         ("address".to_owned(), node.address.clone()),
         ("released_jobs".to_owned(), released.to_string()),
     ];
-    tell(work, "system.cluster.node.removed", &node, "a node was removed", details)?;
+    tell(work, "system.cluster.node.removed", &node, message::node_left(), details)?;
     Ok(Response::Node(Box::new(node)))
 }
 

@@ -6,6 +6,7 @@ use kedge_artifact::time::Timestamp;
 use kedge_model::cluster::Parameter;
 use kedge_model::command::Response;
 use kedge_model::limits::{PARAMETER_BYTES_MAX, PARAMETER_NAME_BYTES_MAX, PARAMETERS_MAX};
+use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_storage::kv::View;
 use serde::{Deserialize, Serialize};
@@ -36,10 +37,10 @@ fn version(work: &Work<'_, '_>, key: &[u8]) -> Result<Option<u64>> {
 fn check_version(known: Option<u64>, expect: Option<u64>, name: &str) -> Result<()> {
     let now = known.unwrap_or(0);
     match expect {
-        Some(expected) if expected != now => {
-            let text = format!("parameter {name} has version {now}, not {expected}");
-            reject(RejectionCode::VersionConflict, text)
-        }
+        Some(expected) if expected != now => reject(
+            RejectionCode::VersionConflict,
+            message::parameter_version_conflict(&name, &now, &expected),
+        ),
         Some(_) | None => Ok(()),
     }
 }
@@ -51,15 +52,16 @@ pub(super) fn put(
     expect: Option<u64>,
 ) -> Result<Response> {
     if !(1..=PARAMETER_NAME_BYTES_MAX).contains(&name.len()) {
-        let text = format!(
-            "a parameter's name must have 1 to {PARAMETER_NAME_BYTES_MAX} bytes (PARAMETER_NAME_BYTES_MAX)"
+        return reject(
+            RejectionCode::Limit,
+            message::parameter_name_length(&PARAMETER_NAME_BYTES_MAX),
         );
-        return reject(RejectionCode::Limit, text);
     }
     if value.len() > PARAMETER_BYTES_MAX {
-        let text =
-            format!("parameter {name} has over {PARAMETER_BYTES_MAX} bytes (PARAMETER_BYTES_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(
+            RejectionCode::Limit,
+            message::parameter_too_large(&name, &PARAMETER_BYTES_MAX),
+        );
     }
     let key = at::parameter(name).build();
     let known = version(work, &key)?;
@@ -67,8 +69,7 @@ pub(super) fn put(
     if known.is_none() {
         let count = row::counter(&work.txn, at::system_counter(COUNTER))?;
         if count >= PARAMETERS_MAX {
-            let text = format!("the cluster has {PARAMETERS_MAX} parameters (PARAMETERS_MAX)");
-            return reject(RejectionCode::Limit, text);
+            return reject(RejectionCode::Limit, message::too_many_parameters(&PARAMETERS_MAX));
         }
         row::set_counter(&mut work.txn, at::system_counter(COUNTER), count + 1)?;
     }
@@ -85,7 +86,7 @@ pub(super) fn put(
 pub(super) fn delete(work: &mut Work<'_, '_>, name: &str, expect: Option<u64>) -> Result<Response> {
     let known = version(work, &at::parameter(name).build())?;
     if known.is_none() {
-        return reject(RejectionCode::ParameterNotFound, format!("parameter {name} not found"));
+        return reject(RejectionCode::ParameterNotFound, message::parameter_not_found(&name));
     }
     check_version(known, expect, name)?;
     row::delete(&mut work.txn, at::parameter(name))?;

@@ -4,6 +4,7 @@ use super::{Result, Work, event};
 use kedge_model::event::EventLevel;
 use kedge_model::image::Failure;
 use kedge_model::job::{Job, Task};
+use kedge_model::message;
 
 /// Says that a job was given up, and why.
 pub(super) fn record(work: &mut Work<'_, '_>, job: &Job, failure: &Failure) -> Result<()> {
@@ -36,7 +37,7 @@ pub(super) fn record(work: &mut Work<'_, '_>, job: &Job, failure: &Failure) -> R
             kind,
             level: EventLevel::Error,
             resource: (resource_kind, &resource),
-            message: &failure.message,
+            message: message::verbatim(&failure.message),
             details,
             service,
         },

@@ -9,6 +9,7 @@ use kedge_model::event::EventLevel;
 use kedge_model::limits::{
     POLICIES_MAX, POLICY_ID_BYTES_MAX, POLICY_TEXT_BYTES_MAX, POLICY_VERSIONS_MAX,
 };
+use kedge_model::message::{self, Message};
 use kedge_model::policy::{Policy, PolicySource, PolicyVersion, VERSIONS_LEVEL};
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::{AccountName, Caller};
@@ -22,28 +23,25 @@ pub(super) fn put(work: &mut Work<'_, '_>, command: &PutPolicy) -> Result<Respon
         .any(|text| text.len() > POLICY_TEXT_BYTES_MAX)
         || !(1..=POLICY_ID_BYTES_MAX).contains(&seed.id.len())
     {
-        let text = format!(
-            "a policy id must have 1 to {POLICY_ID_BYTES_MAX} bytes (POLICY_ID_BYTES_MAX), name and description at most {POLICY_TEXT_BYTES_MAX} (POLICY_TEXT_BYTES_MAX)"
+        return reject(
+            RejectionCode::Limit,
+            message::policy_text_length(&POLICY_ID_BYTES_MAX, &POLICY_TEXT_BYTES_MAX),
         );
-        return reject(RejectionCode::Limit, text);
     }
     let known = row::get::<Policy>(&work.txn, at::policy(account, &seed.id))?;
     let mut policy = match (known, command.create) {
         (Some(_), true) => {
-            let text = format!("policy with id {} already exists", seed.id);
-            return reject(RejectionCode::PolicyExists, text);
+            return reject(RejectionCode::PolicyExists, message::policy_exists(&seed.id));
         }
         // The contract fixes this text.
         (None, false) => {
-            let text = "Existing policyId not found to update";
-            return reject(RejectionCode::PolicyNotFound, text);
+            return reject(RejectionCode::PolicyNotFound, message::policy_to_update_not_found());
         }
         (Some(known), false) => known,
         (None, true) => fresh(work, command)?,
     };
     if command.active == Some(false) && policy.active {
-        let text = "cannot deactivate an active policy - can only activate an inactive policy";
-        return reject(RejectionCode::PolicyActive, text);
+        return reject(RejectionCode::PolicyActive, message::cannot_deactivate_policy());
     }
     let before = policy.clone();
     let changed = policy.document != seed.document;
@@ -63,10 +61,10 @@ pub(super) fn put(work: &mut Work<'_, '_>, command: &PutPolicy) -> Result<Respon
         remember(work, (!command.create).then_some(&before), &policy)?;
     }
     if activated {
-        record(work, account, &policy, "user.policy.active.updated", "active policy changed")?;
+        record(work, account, &policy, "user.policy.active.updated", message::policy_activated())?;
     } else if policy.active && changed {
         let kind = "user.policy.active.content_change";
-        record(work, account, &policy, kind, "content of the active policy changed")?;
+        record(work, account, &policy, kind, message::active_policy_edited())?;
     }
     Ok(Response::Policy(Box::new(policy)))
 }
@@ -105,8 +103,7 @@ fn remember(work: &mut Work<'_, '_>, before: Option<&Policy>, policy: &Policy) -
 fn fresh(work: &Work<'_, '_>, command: &PutPolicy) -> Result<Policy> {
     let account = &command.account;
     if row::keys(&work.txn, &at::policies(account), POLICIES_MAX)?.len() >= POLICIES_MAX {
-        let text = format!("the account has {POLICIES_MAX} policies (POLICIES_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::too_many_policies(&POLICIES_MAX));
     }
     Ok(Policy {
         account: account.clone(),
@@ -138,7 +135,7 @@ fn record(
     account: &AccountName,
     policy: &Policy,
     kind: &'static str,
-    message: &str,
+    message: Message,
 ) -> Result<()> {
     event::record_for(
         work,
@@ -156,12 +153,10 @@ fn record(
 
 pub(super) fn delete(work: &mut Work<'_, '_>, account: &AccountName, id: &str) -> Result<Response> {
     match row::get::<Policy>(&work.txn, at::policy(account, id))? {
-        None => reject(RejectionCode::PolicyNotFound, "policy not found"),
+        None => reject(RejectionCode::PolicyNotFound, message::policy_not_found()),
         Some(policy) if policy.active => {
             // The contract fixes this text.
-            let text =
-                "cannot delete an active policy - activate a different policy then delete this one";
-            reject(RejectionCode::PolicyActive, text)
+            reject(RejectionCode::PolicyActive, message::cannot_delete_active_policy())
         }
         Some(_) => {
             row::delete(&mut work.txn, at::policy(account, id))?;

@@ -15,6 +15,7 @@ use kedge_model::job::{JobState, Priority, Task};
 use kedge_model::limits::{
     CHANGES_MAX, CHANGES_NAMED_MAX, GATHER_MS, IMAGE_TAGS_MAX, JOBS_WAITING_MAX, REFRESH_GATHER_MS,
 };
+use kedge_model::message;
 use kedge_model::notification::News;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::subscription::SubscriptionKind;
@@ -48,14 +49,13 @@ pub(crate) fn record(
 ) -> Result<Response> {
     let held = job::held(work, command.job, command.epoch)?;
     let Task::Refresh { before, after, done: known } = held.task.clone() else {
-        return reject(RejectionCode::JobState, format!("job {} is not a refresh", held.id));
+        return reject(RejectionCode::JobState, message::job_not_refresh(&held.id));
     };
     if command.changes.len() > CHANGES_MAX {
-        let text = format!("over {CHANGES_MAX} images in one command (CHANGES_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::refresh_batch_too_large(&CHANGES_MAX));
     }
     if command.done.is_some() && command.done <= known {
-        return reject(RejectionCode::JobState, "these images were done already");
+        return reject(RejectionCode::JobState, message::refresh_already_recorded());
     }
     let cause = format!("refresh {}", held.id);
     for (index, change) in command.changes.iter().enumerate() {
@@ -108,7 +108,7 @@ pub(crate) fn tell_arrived(
         kind: VULNERABILITIES,
         level: EventLevel::Info,
         resource: ("image_tag", &name),
-        message: "a new image has vulnerabilities that are known to be exploited",
+        message: message::new_image_exploited(),
         details,
         service: "policy_engine",
     };
@@ -206,7 +206,7 @@ fn announce(
             kind: VULNERABILITIES,
             level: EventLevel::Info,
             resource: ("image_tag", tag),
-            message: "vulnerabilities of the image changed with new data",
+            message: message::vulnerabilities_changed(),
             details,
             service: "policy_engine",
         },

@@ -5,6 +5,7 @@ use crate::row::{self, at};
 use crate::{reach, subscription};
 use kedge_model::command::{PutRegistry, Response};
 use kedge_model::limits::{REGISTRIES_MAX, REGISTRY_BYTES_MAX, SEALED_BYTES_MAX};
+use kedge_model::message;
 use kedge_model::registry::Registry;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::AccountName;
@@ -16,11 +17,13 @@ pub(crate) fn put(work: &mut Work<'_, '_>, command: &PutRegistry) -> Result<Resp
     let (created_at, kept) = match (&known, command.create) {
         // The contract fixes both texts.
         (Some(_), true) => {
-            return reject(RejectionCode::RegistryExists, "registry already exists in DB");
+            return reject(RejectionCode::RegistryExists, message::registry_exists());
         }
         (None, false) => {
-            let text = "could not find existing registry to update";
-            return reject(RejectionCode::RegistryNotFound, text);
+            return reject(
+                RejectionCode::RegistryNotFound,
+                message::registry_to_update_not_found(),
+            );
         }
         (Some(known), false) => (known.created_at, known.sealed_password.clone()),
         (None, true) => (work.at(), Vec::new()),
@@ -28,8 +31,7 @@ pub(crate) fn put(work: &mut Work<'_, '_>, command: &PutRegistry) -> Result<Resp
     if known.is_none()
         && row::keys(&work.txn, &at::registries(account), REGISTRIES_MAX)?.len() >= REGISTRIES_MAX
     {
-        let text = format!("the account has {REGISTRIES_MAX} registries (REGISTRIES_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::too_many_registries(&REGISTRIES_MAX));
     }
     let registry = Registry {
         account: account.clone(),
@@ -50,12 +52,13 @@ pub(crate) fn put(work: &mut Work<'_, '_>, command: &PutRegistry) -> Result<Resp
 fn check(command: &PutRegistry) -> Result<()> {
     let texts = [&command.registry, &command.name, &command.user];
     if texts.iter().any(|text| text.len() > REGISTRY_BYTES_MAX) {
-        let text = format!("a field has over {REGISTRY_BYTES_MAX} bytes (REGISTRY_BYTES_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::registry_field_too_long(&REGISTRY_BYTES_MAX));
     }
     if command.sealed_password.as_ref().is_some_and(|sealed| sealed.len() > SEALED_BYTES_MAX) {
-        let text = format!("the password is too long (SEALED_BYTES_MAX is {SEALED_BYTES_MAX})");
-        return reject(RejectionCode::Limit, text);
+        return reject(
+            RejectionCode::Limit,
+            message::registry_password_too_long(&SEALED_BYTES_MAX),
+        );
     }
     Ok(())
 }
@@ -66,7 +69,7 @@ pub(super) fn delete(
     registry: &str,
 ) -> Result<Response> {
     let Some(deleted) = row::get::<Registry>(&work.txn, at::registry(account, registry))? else {
-        return reject(RejectionCode::RegistryNotFound, "registry not found in DB");
+        return reject(RejectionCode::RegistryNotFound, message::registry_not_found());
     };
     row::delete(&mut work.txn, at::registry(account, registry))?;
     reach::forget(work, account, registry)?;

@@ -14,6 +14,7 @@ use kedge_model::command::AddImage;
 use kedge_model::event::Event;
 use kedge_model::image::{Image, OlderDigest, OlderTag, Tag, TagSeen};
 use kedge_model::limits::{IMAGE_TAGS_MAX, PAGE_ROWS_MAX, TAG_HISTORY_MAX, TAGS_PER_IMAGE_MAX};
+use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_storage::keyspaces::{Key, Keyspace};
 use std::collections::{BTreeMap, BTreeSet};
@@ -58,8 +59,7 @@ fn keep(work: &mut Work<'_, '_>, image: &Image, seen: &TagSeen) -> Result<()> {
     let counter = at::older_tag_count(&image.account, &image.digest);
     let order = row::counter(&work.txn, counter.clone())? + 1;
     if order as usize + IMAGE_TAGS_MAX > TAGS_PER_IMAGE_MAX {
-        let text = format!("the image has {TAGS_PER_IMAGE_MAX} tags (TAGS_PER_IMAGE_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::too_many_tags(&TAGS_PER_IMAGE_MAX));
     }
     row::set_counter(&mut work.txn, counter, order)?;
     let older = OlderTag { order, detected_at: seen.detected_at };

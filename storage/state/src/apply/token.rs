@@ -7,6 +7,7 @@ use kedge_artifact::digest::Digest;
 use kedge_model::cluster::{JoinToken, NodeRole, NodeState};
 use kedge_model::command::Response;
 use kedge_model::limits::{JOIN_TOKEN_MS_MAX, JOIN_TOKENS_MAX};
+use kedge_model::message::{self, Message};
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::{Caller, NodeId};
 
@@ -20,28 +21,26 @@ pub(super) struct Wanted {
 
 pub(super) fn create(work: &mut Work<'_, '_>, wanted: &Wanted) -> Result<Response> {
     if !(1..=JOIN_TOKEN_MS_MAX).contains(&wanted.valid_ms) {
-        let text = format!(
-            "a join token must be valid for 1 to {JOIN_TOKEN_MS_MAX} ms (JOIN_TOKEN_MS_MAX)"
+        return reject(
+            RejectionCode::Limit,
+            message::join_token_lifetime_invalid(&JOIN_TOKEN_MS_MAX),
         );
-        return reject(RejectionCode::Limit, text);
     }
     // All zeroes mean "no token" in the first node's admission.
     if wanted.hash == [0; 32] || cluster::token(&work.txn, &wanted.hash)?.is_some() {
-        return reject(RejectionCode::Invalid, "this join token cannot be made, or exists");
+        return reject(RejectionCode::Invalid, message::join_token_invalid());
     }
     if let Some(old) = wanted.replaces {
         let old = node::existing(work, old)?;
         if old.state == NodeState::Removed {
-            let text = format!("{} is removed already and needs no replacement", old.name);
-            return reject(RejectionCode::NodeState, text);
+            return reject(RejectionCode::NodeState, message::replaced_node_removed(&old.name));
         }
     }
     forget_spent(work)?;
     let waiting =
         cluster::tokens(&work.txn)?.iter().filter(|known| known.used_by.is_none()).count();
     if waiting >= JOIN_TOKENS_MAX {
-        let text = format!("{JOIN_TOKENS_MAX} join tokens wait to be used (JOIN_TOKENS_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::too_many_join_tokens(&JOIN_TOKENS_MAX));
     }
     let token = JoinToken {
         hash: wanted.hash,
@@ -56,7 +55,7 @@ pub(super) fn create(work: &mut Work<'_, '_>, wanted: &Wanted) -> Result<Respons
         used_by: None,
     };
     row::put(&mut work.txn, at::join_token(&token.hash), &token)?;
-    tell(work, "system.cluster.token.created", &token, "a join token was made")?;
+    tell(work, "system.cluster.token.created", &token, message::join_token_created())?;
     Ok(Response::JoinToken(Box::new(token)))
 }
 
@@ -72,10 +71,10 @@ fn forget_spent(work: &mut Work<'_, '_>) -> Result<()> {
 
 pub(super) fn revoke(work: &mut Work<'_, '_>, hash: &[u8; 32]) -> Result<Response> {
     let Some(token) = cluster::token(&work.txn, hash)? else {
-        return reject(RejectionCode::JoinTokenRefused, "no such join token");
+        return reject(RejectionCode::JoinTokenRefused, message::join_token_not_found());
     };
     row::delete(&mut work.txn, at::join_token(hash))?;
-    tell(work, "system.cluster.token.revoked", &token, "a join token was withdrawn")?;
+    tell(work, "system.cluster.token.revoked", &token, message::join_token_revoked())?;
     Ok(Response::Done)
 }
 
@@ -83,15 +82,16 @@ pub(super) fn revoke(work: &mut Work<'_, '_>, hash: &[u8; 32]) -> Result<Respons
 /// it may be told what is wrong.
 pub(super) fn spend(work: &mut Work<'_, '_>, hash: &[u8; 32], bearer: NodeId) -> Result<JoinToken> {
     let Some(mut token) = cluster::token(&work.txn, hash)? else {
-        return reject(RejectionCode::JoinTokenRefused, "no such join token");
+        return reject(RejectionCode::JoinTokenRefused, message::join_token_not_found());
     };
     if let Some(by) = token.used_by {
-        let text = format!("the join token was used by {by} already; make another one");
-        return reject(RejectionCode::JoinTokenRefused, text);
+        return reject(RejectionCode::JoinTokenRefused, message::join_token_used(&by));
     }
     if token.expires_at <= work.at() {
-        let text = format!("the join token expired at {}; make another one", token.expires_at);
-        return reject(RejectionCode::JoinTokenRefused, text);
+        return reject(
+            RejectionCode::JoinTokenRefused,
+            message::join_token_expired(&token.expires_at),
+        );
     }
     token.used_by = Some(bearer);
     row::put(&mut work.txn, at::join_token(hash), &token)?;
@@ -102,7 +102,7 @@ fn tell(
     work: &mut Work<'_, '_>,
     kind: &'static str,
     token: &JoinToken,
-    message: &'static str,
+    message: Message,
 ) -> Result<()> {
     // The hash names the token and cannot be used to join.
     let name = Digest::from_bytes(token.hash).short();

@@ -4,6 +4,7 @@ use super::{Refusal, Result, Work, account, reject};
 use crate::row::{self, at};
 use crate::{provider, role};
 use kedge_model::account::{Account, Grant, NO_PASSWORD, Role, User};
+use kedge_model::message;
 
 use kedge_model::command::Response;
 use kedge_model::permission::Permission;
@@ -65,10 +66,10 @@ pub(super) fn create(
     password_hash: &str,
 ) -> Result<Response> {
     if row::get::<Account>(&work.txn, at::account(account))?.is_none() {
-        return reject(RejectionCode::AccountNotFound, "Account not found");
+        return reject(RejectionCode::AccountNotFound, message::account_not_found());
     }
     if row::get::<User>(&work.txn, at::user(name))?.is_some() {
-        return reject(RejectionCode::UserExists, "User already exists");
+        return reject(RejectionCode::UserExists, message::user_exists());
     }
     Ok(Response::User(Box::new(write_new(work, account, name, password_hash)?)))
 }
@@ -76,7 +77,7 @@ pub(super) fn create(
 fn existing(work: &Work<'_, '_>, name: &str) -> Result<User> {
     match row::get::<User>(&work.txn, at::user(name))? {
         Some(user) => Ok(user),
-        None => reject(RejectionCode::UserNotFound, "User not found"),
+        None => reject(RejectionCode::UserNotFound, message::user_not_found()),
     }
 }
 
@@ -93,8 +94,7 @@ pub(super) fn set_password(
         role::outranks(work, &user)?;
     }
     if password_hash != NO_PASSWORD && provider::of_user(&work.txn, name)?.is_some() {
-        let text = format!("{name} logs in through an identity provider and has no password here");
-        return reject(RejectionCode::Invalid, text);
+        return reject(RejectionCode::Invalid, message::external_user_has_no_password(&name));
     }
     password_hash.clone_into(&mut user.password_hash);
     user.password_updated_at = work.at();
@@ -110,10 +110,10 @@ pub(super) fn delete(
 ) -> Result<Response> {
     let user = existing(work, name)?;
     if user.account != *account {
-        return reject(RejectionCode::UserNotFound, "User not found");
+        return reject(RejectionCode::UserNotFound, message::user_not_found());
     }
     if matches!(&work.entry.caller, Caller::User { user, .. } if user == name) {
-        return reject(RejectionCode::UserSelf, "users cannot delete themselves");
+        return reject(RejectionCode::UserSelf, message::cannot_delete_self());
     }
     role::outranks(work, &user)?;
     account::remove_user(work, &user)?;

@@ -6,6 +6,7 @@ use crate::row::{self, StateError, at};
 use kedge_artifact::time::Timestamp;
 use kedge_model::cluster::{ClusterVersion, LEVEL_FIRST, NodeState};
 use kedge_model::command::{Command, Response};
+use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::Caller;
 use kedge_storage::kv::View;
@@ -28,7 +29,7 @@ pub(super) fn fence(work: &Work<'_, '_>, command: &Command) -> Result<()> {
     }
     match cluster::node(&work.txn, id)? {
         Some(node) if node.state == NodeState::Removed => {
-            reject(RejectionCode::NodeState, format!("{} ({id}) was removed", node.name))
+            reject(RejectionCode::NodeState, message::proposer_removed(&node.name, &id))
         }
         Some(_) | None => Ok(()),
     }
@@ -70,7 +71,7 @@ pub(super) fn raise(work: &mut Work<'_, '_>, level: u32) -> Result<()> {
         event::Fact {
             kind: "system.cluster.version.raised",
             resource: ("cluster", "version"),
-            message: "the upgrade of the cluster was finalized",
+            message: message::upgrade_finalized(),
             details: vec![
                 ("before".to_owned(), before.to_string()),
                 ("version".to_owned(), level.to_string()),
@@ -82,15 +83,16 @@ pub(super) fn raise(work: &mut Work<'_, '_>, level: u32) -> Result<()> {
 pub(super) fn set(work: &mut Work<'_, '_>, level: u32) -> Result<Response> {
     let before = work.level;
     if level < before {
-        let text = format!("the cluster has version {before} and never goes back to {level}");
-        return reject(RejectionCode::ClusterVersion, text);
+        return reject(
+            RejectionCode::ClusterVersion,
+            message::cluster_version_downgrade(&before, &level),
+        );
     }
     let nodes = cluster::nodes(&work.txn)?;
     // A node that is the whole cluster vouches for its own program.
     let is_vouched = !nodes.is_empty() || matches!(work.entry.caller, Caller::Node(_));
     if !is_vouched && level > before {
-        let text = format!("version {level} needs nodes that say that they know it");
-        return reject(RejectionCode::ClusterVersion, text);
+        return reject(RejectionCode::ClusterVersion, message::cluster_version_unconfirmed(&level));
     }
     let older: Vec<String> = nodes
         .iter()
@@ -100,8 +102,10 @@ pub(super) fn set(work: &mut Work<'_, '_>, level: u32) -> Result<Response> {
         })
         .collect();
     if !older.is_empty() {
-        let text = format!("these nodes do not know version {level}: {}", older.join(", "));
-        return reject(RejectionCode::ClusterVersion, text);
+        return reject(
+            RejectionCode::ClusterVersion,
+            message::nodes_too_old(&level, &older.join(", ")),
+        );
     }
     raise(work, level)?;
     Ok(Response::Done)

@@ -4,6 +4,7 @@ use super::{Result, Work, cut, reject};
 use crate::row::{self, at};
 use kedge_model::command::{PutVex, Response};
 use kedge_model::limits::{ERROR_BYTES_MAX, VEX_DOCUMENTS_MAX, VEX_NAME_BYTES_MAX};
+use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::{AccountName, Caller};
 use kedge_model::vex::VexDocument;
@@ -11,18 +12,14 @@ use kedge_model::vex::VexDocument;
 pub(crate) fn put(work: &mut Work<'_, '_>, command: &PutVex) -> Result<Response> {
     let account = &command.account;
     if !(1..=VEX_NAME_BYTES_MAX).contains(&command.name.len()) {
-        let text = format!(
-            "the name of a VEX document must have 1 to {VEX_NAME_BYTES_MAX} bytes (VEX_NAME_BYTES_MAX)"
-        );
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::vex_name_length(&VEX_NAME_BYTES_MAX));
     }
     let key = at::vex_document(account, &command.name);
     if row::get::<VexDocument>(&work.txn, key.clone())?.is_none()
         && row::keys(&work.txn, &at::vex_documents(account), VEX_DOCUMENTS_MAX)?.len()
             >= VEX_DOCUMENTS_MAX
     {
-        let text = format!("the account has {VEX_DOCUMENTS_MAX} documents (VEX_DOCUMENTS_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::too_many_vex_documents(&VEX_DOCUMENTS_MAX));
     }
     let added_by = match &work.entry.caller {
         Caller::User { user, .. } => user.clone(),
@@ -48,7 +45,7 @@ pub(super) fn delete(
 ) -> Result<Response> {
     let key = at::vex_document(account, name);
     if row::get::<VexDocument>(&work.txn, key.clone())?.is_none() {
-        return reject(RejectionCode::VexNotFound, format!("VEX document {name} not found"));
+        return reject(RejectionCode::VexNotFound, message::vex_not_found(&name));
     }
     row::delete(&mut work.txn, key)?;
     Ok(Response::Done)

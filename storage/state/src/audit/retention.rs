@@ -10,6 +10,7 @@ use kedge_model::audit::{AuditRecord, Origin, RETENTION_SINCE, Retention, Retent
 use kedge_model::limits::{
     AUDIT_KEPT_MAX, AUDIT_RETENTION_MAX, EVENT_RETENTION_MAX, PAGE_ROWS_MAX, RETENTION_MIN,
 };
+use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::AccountName;
 use kedge_storage::keyspaces::{Key, Keyspace};
@@ -102,7 +103,7 @@ pub(super) fn set(work: &mut Work<'_, '_>, update: &RetentionUpdate) -> Result<R
         if !(RETENTION_MIN..=max).contains(&value) {
             return reject(
                 RejectionCode::Invalid,
-                format!("retention setting {name} must be between {RETENTION_MIN} and {max}"),
+                message::retention_out_of_range(&name, &RETENTION_MIN, &max),
             );
         }
     }

@@ -13,6 +13,7 @@ use kedge_model::image::Image;
 use kedge_model::inventory::{Answer, RunningAnalysis, Unreadable};
 use kedge_model::job::Priority;
 use kedge_model::limits::DECISIONS_MAX;
+use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::AccountName;
 use kedge_storage::keyspaces::{Key, Keyspace};
@@ -69,8 +70,10 @@ pub(super) fn analyze(work: &mut Work<'_, '_>, command: &AddImage) -> Result<Ans
 
 pub(super) fn tell(work: &mut Work<'_, '_>, found: &[Unreadable]) -> Result<Answer> {
     if found.len() > DECISIONS_MAX {
-        let text = format!("over {DECISIONS_MAX} images in one command (DECISIONS_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(
+            RejectionCode::Limit,
+            message::running_image_batch_too_large(&DECISIONS_MAX),
+        );
     }
     for Unreadable { account, image, digest, code, reason } in found {
         // Deleted meanwhile: it must not get rows again.
@@ -85,7 +88,7 @@ pub(super) fn tell(work: &mut Work<'_, '_>, found: &[Unreadable]) -> Result<Answ
             kind: "system.image_analysis.running_image_failed",
             level: EventLevel::Error,
             resource: ("image_tag", image),
-            message: reason,
+            message: message::verbatim(reason),
             details,
             service: "catalog",
         };

@@ -10,6 +10,7 @@ use kedge_model::limits::{
     DELIVERIES_KEPT_MAX, DELIVERIES_OF_ENDPOINT_MAX, DELIVERIES_TAKEN_MAX, ERROR_BYTES_MAX,
     LEASE_MS_MAX, PAGE_ROWS_MAX,
 };
+use kedge_model::message;
 use kedge_model::notification::{
     Answer, Attempt, Delivery, DeliveryState, Endpoint, EndpointState, LastAnswer, Outcome, Sent,
 };
@@ -190,8 +191,10 @@ fn end(work: &mut Work<'_, '_>, delivery: &mut Delivery, state: DeliveryState) -
 
 pub(super) fn report(work: &mut Work<'_, '_>, outcomes: &[Outcome]) -> Result<Answer> {
     if outcomes.len() > DELIVERIES_TAKEN_MAX {
-        let text = format!("over {DELIVERIES_TAKEN_MAX} outcomes (DELIVERIES_TAKEN_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(
+            RejectionCode::Limit,
+            message::outcome_batch_too_large(&DELIVERIES_TAKEN_MAX),
+        );
     }
     for outcome in outcomes {
         let (account, number) = &outcome.delivery;
@@ -349,22 +352,31 @@ fn announce(
     state: &EndpointState,
     turn: Turn,
 ) -> Result<()> {
-    let (kind, level, what) = match turn {
-        Turn::Broken => ("user.notification.endpoint.failed", EventLevel::Error, "does not answer"),
-        Turn::Mended => ("user.notification.endpoint.restored", EventLevel::Info, "answers again"),
-        Turn::GivenUp => {
-            ("user.notification.message.failed", EventLevel::Error, "did not take a message")
-        }
-    };
     let name = if endpoint.description.is_empty() { &endpoint.id } else { &endpoint.description };
     let said = state.last.as_ref().filter(|last| !last.is_taken);
     let said = said.map_or(String::new(), |last| format!(": {}", last.text));
-    let message = format!("the notification endpoint {name} {what}{said}");
+    let (kind, level, message) = match turn {
+        Turn::Broken => (
+            "user.notification.endpoint.failed",
+            EventLevel::Error,
+            message::endpoint_failed(name, &said),
+        ),
+        Turn::Mended => (
+            "user.notification.endpoint.restored",
+            EventLevel::Info,
+            message::endpoint_restored(name, &said),
+        ),
+        Turn::GivenUp => (
+            "user.notification.message.failed",
+            EventLevel::Error,
+            message::delivery_failed(name, &said),
+        ),
+    };
     let draft = Draft {
         kind,
         level,
         resource: (ENDPOINT, &endpoint.id),
-        message: &message,
+        message,
         details: vec![("kind".to_owned(), endpoint.target.kind().as_str().to_owned())],
         service: "notifications",
     };
@@ -377,13 +389,12 @@ pub(super) fn resend(
     numbers: &[u64],
 ) -> Result<Answer> {
     if numbers.len() > PAGE_ROWS_MAX {
-        let text = format!("over {PAGE_ROWS_MAX} messages (PAGE_ROWS_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::delivery_batch_too_large(&PAGE_ROWS_MAX));
     }
     let (now, mut count) = (work.at(), 0);
     for number in numbers {
         let Some(mut delivery) = query::delivery(&work.txn, account, *number)? else {
-            return reject(RejectionCode::DeliveryNotFound, "there is no such message");
+            return reject(RejectionCode::DeliveryNotFound, message::delivery_not_found());
         };
         if !delivery.state.is_final() {
             continue;

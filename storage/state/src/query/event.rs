@@ -3,6 +3,7 @@
 use crate::row::{self, StateError, at};
 use kedge_artifact::time::Timestamp;
 use kedge_model::event::{EventLevel, EventRecord};
+use kedge_model::message;
 use kedge_model::tokens::{AccountName, NodeId};
 use kedge_storage::keyspaces::{Key, Keyspace};
 use kedge_storage::kv::{View, prefix_end};
@@ -29,7 +30,7 @@ pub struct Borrowed<'a> {
     pub resource_kind: &'a str,
     /// Which one.
     pub resource_id: &'a str,
-    /// One line.
+    /// The stored form; see [`message::render`].
     pub message: &'a str,
     /// Further facts.
     #[serde(borrow)]
@@ -81,6 +82,10 @@ impl Tier {
     }
 }
 
+fn rendered(event: EventRecord) -> EventRecord {
+    EventRecord { message: message::render(&event.message), ..event }
+}
+
 /// One event.
 ///
 /// # Errors
@@ -92,7 +97,7 @@ pub fn get(
 ) -> Result<Option<EventRecord>, StateError> {
     for key in Tier::ALL.into_iter().filter_map(|tier| tier.key(account, id)) {
         if let Some(event) = row::get(view, key)? {
-            return Ok(Some(event));
+            return Ok(Some(rendered(event)));
         }
     }
     Ok(None)
@@ -135,7 +140,7 @@ pub fn find(
                 }
                 match skipped.checked_sub(1) {
                     Some(rest) => skipped = rest,
-                    None => found.push(row::decode::<EventRecord>(bytes)?),
+                    None => found.push(rendered(row::decode(bytes)?)),
                 }
             }
         }

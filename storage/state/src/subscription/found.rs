@@ -13,6 +13,7 @@ use kedge_model::event::EventLevel;
 use kedge_model::image::Failure;
 use kedge_model::job::Priority;
 use kedge_model::limits::{PAGE_ROWS_MAX, TAGS_NAMED_MAX, WATCH_CHECKS_MAX, WATCH_PLATFORMS_MAX};
+use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::subscription::{
     Answer, Found, Place, Subscription, SubscriptionKind, SubscriptionState, WatchedRepository,
@@ -41,8 +42,7 @@ fn is_wanted(work: &Work<'_, '_>, found: &Found, seen: Option<&WatchedTag>) -> R
 
 pub(super) fn found(work: &mut Work<'_, '_>, found: &Found) -> Result<Answer> {
     if found.images.len() > WATCH_PLATFORMS_MAX {
-        let text = format!("over {WATCH_PLATFORMS_MAX} images (WATCH_PLATFORMS_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::too_many_tag_images(&WATCH_PLATFORMS_MAX));
     }
     let (account, place) = (&found.account, &found.place);
     let seen = query::seen(&work.txn, account, place)?;
@@ -103,7 +103,7 @@ fn tell(work: &mut Work<'_, '_>, found: &Found, history: &[Digest]) -> Result<()
         return record_event(
             work,
             &found.account,
-            draft(kind, EventLevel::Error, message, details),
+            draft(kind, EventLevel::Error, message::verbatim(message), details),
         );
     }
     let Some(image) = found.images.last() else { return Ok(()) };
@@ -115,14 +115,14 @@ fn tell(work: &mut Work<'_, '_>, found: &Found, history: &[Digest]) -> Result<()
         if found.is_first_look {
             return Ok(());
         }
-        let message = "a new tag was found in a watched repository";
+        let message = message::tag_added();
         let draft = draft("user.image.tag.added", EventLevel::Info, message, details);
         return record_event(work, &found.account, draft);
     };
     details.push(("last".to_owned(), before.to_string()));
     let message = match history.contains(&image.digest) {
-        true => "the tag moved back to an earlier image",
-        false => "the tag moved to another image",
+        true => message::tag_moved_back(),
+        false => message::tag_moved(),
     };
     let draft = draft("user.image.tag.moved", EventLevel::Info, message, details);
     record_event(work, &found.account, draft)
@@ -155,8 +155,7 @@ pub(super) fn gone(
     tags: &[String],
 ) -> Result<Answer> {
     if tags.len() > PAGE_ROWS_MAX {
-        let text = format!("over {PAGE_ROWS_MAX} tags in one command (PAGE_ROWS_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::tag_batch_too_large(&PAGE_ROWS_MAX));
     }
     let mut gone = Vec::new();
     for tag in tags {
@@ -186,7 +185,7 @@ pub(super) fn gone(
         kind: "user.image.tag.deleted",
         level: EventLevel::Info,
         resource: ("repository", &place.name()),
-        message: "the registry has watched tags no more; their images stay",
+        message: message::tags_vanished(),
         details: vec![
             ("count".to_owned(), count.to_string()),
             ("tags".to_owned(), gone.join(", ")),
@@ -202,9 +201,10 @@ pub(super) fn checked(
     checked: &[(AccountName, Place, WatchedRepository)],
 ) -> Result<Answer> {
     if checked.len() > WATCH_CHECKS_MAX {
-        let text =
-            format!("over {WATCH_CHECKS_MAX} repositories in one command (WATCH_CHECKS_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(
+            RejectionCode::Limit,
+            message::repository_batch_too_large(&WATCH_CHECKS_MAX),
+        );
     }
     for (account, place, now) in checked {
         let kinds = [SubscriptionKind::RepoUpdate, SubscriptionKind::TagUpdate];
@@ -227,13 +227,15 @@ pub(super) fn checked(
             continue;
         }
         let (kind, level, message) = match &now.failure {
-            Some(failure) => {
-                ("system.repository.list_tags_fail", EventLevel::Error, failure.message.as_str())
-            }
+            Some(failure) => (
+                "system.repository.list_tags_fail",
+                EventLevel::Error,
+                message::verbatim(&failure.message),
+            ),
             None => (
                 "system.repository.list_tags_recovered",
                 EventLevel::Info,
-                "the repository can be watched again",
+                message::watch_recovered(),
             ),
         };
         let code = now.failure.iter().map(|failure| ("code".to_owned(), failure.code.clone()));

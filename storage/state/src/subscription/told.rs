@@ -13,6 +13,7 @@ use kedge_model::evaluation::Evaluation;
 use kedge_model::event::EventLevel;
 use kedge_model::image::{AnalysisState, Image};
 use kedge_model::limits::IMAGE_PLATFORMS_LOOK_MAX;
+use kedge_model::message;
 use kedge_model::subscription::{Place, Subscription, SubscriptionKind, SubscriptionState};
 use kedge_model::tokens::AccountName;
 
@@ -180,7 +181,7 @@ fn compare(
         kind: "user.checks.tag.policy_evaluation.update",
         level: EventLevel::Info,
         resource: ("image_tag", tag),
-        message: "the tag moved to an image with another verdict",
+        message: message::tag_verdict_changed(),
         details,
         service: "policy_engine",
     };
