@@ -102,7 +102,9 @@ fn explained(name: &'static str, error: &Error) -> TemplateError {
         (ErrorKind::UndefinedError, _) => {
             "there is no such field; the preview shows the fields that there are".to_owned()
         }
-        (ErrorKind::OutOfFuel, _) => "it does or writes too much (TEMPLATE_FUEL)".to_owned(),
+        (ErrorKind::OutOfFuel, _) => {
+            "it takes too many steps (TEMPLATE_FUEL); use fewer or shorter loops".to_owned()
+        }
         (_, Some(detail)) => detail.chars().take(ANSWER_CHARS_MAX).collect(),
         (kind, None) => kind.to_string(),
     };

@@ -147,8 +147,6 @@ pub(crate) async fn create(
         }
         None => create_numbered_user(client, &account, &usual).await?,
     };
-    delete_password(client, &account, &name).await?;
-    set_role(client, &account, &name, args.kind.role()).await?;
     // A user of any other account has no role elsewhere, and older nodes reject the field.
     let account_only = account == ADMIN_ACCOUNT;
     let body = KeyRequest {
@@ -160,8 +158,19 @@ pub(crate) async fn create(
         username: Some(name.clone()),
         account: Some(account.clone()),
     };
-    let key =
-        create_key(session, client, &body, &["v2", "accounts", &account, "users", &name]).await?;
+    let set_up = async {
+        delete_password(client, &account, &name).await?;
+        set_role(client, &account, &name, args.kind.role()).await?;
+        create_key(client, &body).await
+    };
+    let key = set_up.await;
+    let user = ["v2", "accounts", &account, "users", &name];
+    if key.is_err()
+        && let Err(error) = client.delete(&user, Query::new()).await
+    {
+        session.ui.warn(&format!("failed to delete the incomplete user {name}: {error}"));
+    }
+    let key = key?;
     session.ui.note(&format!(
         "user {name} has the role {} in {account}; the key ends at {} and cannot be shown again",
         args.kind.role(),
@@ -171,24 +180,13 @@ pub(crate) async fn create(
     Ok(Made { account, key })
 }
 
-/// Creates the key. If the node refuses, deletes the new user at the path `user` again.
-async fn create_key(
-    session: &Session,
-    client: &Client,
-    body: &KeyRequest,
-    user: &[&str],
-) -> Result<Key, Failure> {
+async fn create_key(client: &Client, body: &KeyRequest) -> Result<Key, Failure> {
     let place = ["kedge", "v1", "api-keys"];
     let refusal = match client.send_json(Method::POST, &place, Query::new(), body).await {
         Ok(key) => return Ok(key),
         Err(Error::Refused(refusal)) => refusal,
         Err(error) => return Err(error.into()),
     };
-    if let Err(error) = client.delete(user, Query::new()).await {
-        session
-            .ui
-            .warn(&format!("failed to delete /{}, which has no key: {error}", user.join("/")));
-    }
     let is_unsupported = ["account_only", "finalize"].iter().any(|it| refusal.message.contains(it));
     let failure = Failure::from(Error::Refused(refusal));
     if !is_unsupported {

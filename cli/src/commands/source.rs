@@ -228,6 +228,12 @@ async fn add(session: &Session, client: &Client, args: AddArgs) -> Result<(), Fa
         Located::Sbom(path, _) => input::document(&path)?,
         content @ Located::Content(_) => {
             let content = target::open(session.ui, content, &FLAGS).await?;
+            // Its empty SBOM would pass every gate.
+            if content.notes.iter().any(|note| note.code == target::NOT_RECOGNIZED) {
+                let what = format!("{} is not an SBOM, package list or known program", args.from);
+                let hint = format!("to read it as an SBOM anyway, use --from sbom:{}", args.from);
+                return Err(Failure::error(what).code(target::NOT_RECOGNIZED).hint(hint));
+            }
             kedge_sbom::native::to_bytes(&content.sbom)
         }
     };

@@ -165,6 +165,34 @@ fn an_integration_key_in_admin_is_limited_or_not_created() {
 }
 
 #[test]
+fn an_integration_user_is_deleted_when_its_role_is_refused() {
+    let time = "2026-01-01T00:00:00Z";
+    let account = json!({"name": "a", "type": "user", "state": "enabled",
+        "created_at": time, "last_updated": time});
+    let refusal = json!({"message": "Not authorized", "httpcode": 403, "code": 403,
+        "error_type": "Forbidden", "detail": {"error_codes": []}});
+    let stub = Stub::new(vec![
+        ("GET /v2/accounts/a", 200, account.to_string()),
+        created_user("POST /v2/accounts/a/users", "a", "full-control"),
+        ("DELETE /v2/", 204, String::new()),
+        ("POST /v2/rbac-manager", 403, refusal.to_string()),
+    ]);
+    let refused = home(&stub).run(&["integration", "create", "ci", "--in", "a", "--name", "bob"]);
+    assert_eq!(refused.code, 4, "{}", refused.stderr);
+    assert_eq!(stub.requests().last().unwrap().line, "DELETE /v2/accounts/a/users/bob");
+}
+
+#[test]
+fn a_source_is_not_added_from_an_unrecognized_file() {
+    let stub = Stub::new(Vec::new());
+    let home = home(&stub);
+    std::fs::write(home.path("empty.json"), "").unwrap();
+    let run = home.run(&["source", "add", "app@1", "--from", "empty.json"]);
+    assert!(run.code == 1 && run.stderr.contains("[file_not_recognized]"), "{run:?}");
+    assert!(stub.requests().is_empty());
+}
+
+#[test]
 fn a_new_user_gets_the_chosen_role_and_the_grant_is_printed() {
     let stub = Stub::new(vec![
         created_user("POST /kedge/v1/accounts/a/users", "a", "read-only"),

@@ -294,6 +294,21 @@ fn bad_input_is_named() {
 }
 
 #[test]
+fn a_damaged_or_utf16_sbom_is_not_a_target_without_packages() {
+    let home = scanned();
+    let sbom = home.ok(&["sbom", "generate", "app.tar", "-o", "cyclonedx-json"]).stdout;
+    fs::write(home.path("logged.cdx.json"), format!("INFO scanning\n{sbom}")).unwrap();
+    let run = home.run(&["scan", "logged.cdx.json", "--fail-on", "high"]);
+    assert!(run.code == 1 && run.stderr.contains("[sbom_unreadable]"), "{run:?}");
+
+    // PowerShell redirects output like this.
+    let wide = format!("\u{feff}{sbom}");
+    let bytes: Vec<u8> = wide.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    fs::write(home.path("wide.cdx.json"), bytes).unwrap();
+    assert_eq!(home.run(&["scan", "wide.cdx.json", "--fail-on", "high"]).code, 2);
+}
+
+#[test]
 fn a_policy_from_a_file_judges() {
     let home = scanned();
     let policy = home.ok(&["policy", "init"]).stdout;

@@ -166,7 +166,7 @@ fn kept_secret(
         Some(_) if is_unused => Ok(Vec::new()),
         Some(field) if !stored.secret.is_empty() => Err(AppError::invalid(format!(
             "identity provider {}: this change of {field} can send the stored password or client \
-             secret to another server; provide it again (secret)",
+             secret to another server; provide it again (secret, or kedgectl --secret-stdin)",
             stored.name
         ))),
         Some(_) | None => Ok(stored.secret),

@@ -154,6 +154,32 @@ async fn an_unknown_image_is_analysed_and_judged_in_time() {
 }
 
 #[tokio::test]
+async fn each_breakglass_decision_names_its_user_and_label() {
+    let node = TestNode::start().await;
+    let rules = json!([{"name": "emergency", "labels": ["incident=*"], "mode": "breakglass"}]);
+    let path = webhook(&node, rules, "block").await;
+    let requests = [("ann", "1"), ("bob", "2")];
+    for (user, incident) in requests {
+        let mut object = pod("shop/web:1");
+        object["metadata"]["labels"] = json!({"incident": incident, "app": "web"});
+        let mut body = review(&object, &Value::Null, false);
+        body["request"]["userInfo"] = json!({"username": user});
+        assert_eq!(ask(&node, &path, &body).await.json()["response"]["allowed"], true);
+    }
+    let events = node.admin.until("/v2/events?event_type=user.admission.", |events| {
+        events["results"].as_array().unwrap().len() == requests.len()
+    });
+    let events = events.await;
+    for (event, (user, incident)) in
+        events["results"].as_array().unwrap().iter().rev().zip(requests)
+    {
+        let details = &event["event"]["details"];
+        assert_eq!(details["user"], user, "{event}");
+        assert_eq!(details["labels"], format!("incident={incident}"), "{event}");
+    }
+}
+
+#[tokio::test]
 async fn a_dry_run_changes_nothing_and_tags_are_judged_by_their_digest_now() {
     let node = TestNode::start().await;
     let registry = FakeRegistry::open().await;

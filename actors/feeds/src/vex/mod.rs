@@ -25,7 +25,7 @@ pub use write::{Export, Said, openvex_of_all};
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// Over a limit.
-    #[error("VEX document is over the limit {name} of {limit}")]
+    #[error("VEX document is over the limit {name} of {limit}; split it into several documents")]
     Limit {
         /// Name of the constant in `limits.rs`.
         name: &'static str,

@@ -30,6 +30,9 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+/// The problem code for a single file that no cataloger reads.
+pub(crate) const NOT_RECOGNIZED: &str = "file_not_recognized";
+
 /// Flags about the target.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct TargetFlags {
@@ -168,7 +171,7 @@ pub(crate) fn locate(text: &str) -> Result<Located, Failure> {
         return Ok(Located::Sbom(path.to_owned(), name.to_owned()));
     }
     let path = Path::new(text);
-    if path.is_file() && is_sbom(path) {
+    if path.is_file() && (is_sbom(path) || has_sbom_name(path)) {
         return Ok(Located::Sbom(path.to_owned(), text.to_owned()));
     }
     Ok(Located::Content(TargetSpec::parse(text)?))
@@ -267,7 +270,7 @@ fn not_recognized(path: &Path, sbom: &Sbom) -> Option<Problem> {
     let is_list = read.is_some_and(|read| !matches!(read, Selected::Binary));
     (sbom.packages.is_empty() && !is_list).then(|| {
         let what = "no image, list of packages or program that is known";
-        Problem::error("file_not_recognized", name, what)
+        Problem::error(NOT_RECOGNIZED, name, what)
     })
 }
 
@@ -280,6 +283,14 @@ fn is_sbom(path: &Path) -> bool {
         let head = head[..count].trim_ascii_start();
         head.starts_with(b"{") || head.starts_with(b"<?xml") || head.starts_with(b"SPDXVersion:")
     })
+}
+
+/// Returns true for names such as `app.cdx.json`. If such a file is damaged, that is an error and not
+/// a target without packages.
+fn has_sbom_name(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let selected = Selection::all().select(&name, 0o644, 1);
+    matches!(selected, Some(Selected::Whole { cataloger, .. }) if cataloger.name == "sbom-file")
 }
 
 fn document(path: &Path, name: &str) -> Result<Content, Failure> {

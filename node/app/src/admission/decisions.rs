@@ -32,10 +32,13 @@ impl Decisions {
     /// Takes a decision. Kubernetes repeats what was refused, and asks for each replica. `created_at`
     /// is that of the webhook: names of webhooks and accounts are given again.
     pub(super) fn note(&self, decision: Decision, created_at: Timestamp) {
-        let Decision { account, webhook, answer, subject, reason, .. } = &decision;
+        let Decision { account, webhook, answer, subject, reason, details } = &decision;
         let created_at = created_at.0.to_string();
         let parts: [&str; 6] = [&account.0, webhook, &created_at, answer.as_str(), subject, reason];
-        let key = crate::keys::hash(&parts.join("\0"));
+        // Another user or breakglass label makes it another decision.
+        let details = details.iter().map(|(_, value)| value.as_str());
+        let key =
+            crate::keys::hash(&parts.into_iter().chain(details).collect::<Vec<_>>().join("\0"));
         let now = Instant::now();
         if self.known.get(&key).is_some_and(|told| now < told + DECISION_TOLD) {
             return;

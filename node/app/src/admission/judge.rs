@@ -129,7 +129,7 @@ fn answer(rule: &Rule, found: Vec<Found>) -> (Outcome, String) {
 }
 
 /// Whether one of the texts fits one of the patterns; everything does when there are none.
-fn is_one_of<'t>(patterns: &[String], texts: impl IntoIterator<Item = &'t str>) -> bool {
+pub(super) fn is_one_of<'t>(patterns: &[String], texts: impl IntoIterator<Item = &'t str>) -> bool {
     let fits = |text: &str| patterns.iter().any(|pattern| wildcard(pattern, text));
     patterns.is_empty() || texts.into_iter().any(fits)
 }
@@ -309,12 +309,15 @@ impl App {
         is_dry_run: bool,
     ) -> Result<Found, AppError> {
         let account = &image.account;
-        let policy = self.handle().read(|view| match policy {
+        let found = self.handle().read(|view| match policy {
             "" => query::policy::active(view, account),
             id => query::policy::get(view, account, id),
         })?;
-        let Some(policy) = policy else {
-            return Ok(Found::Unknown("the policy of the rule does not exist".to_owned()));
+        let Some(policy) = found else {
+            return Ok(Found::Unknown(match policy {
+                "" => format!("account {account} has no active policy"),
+                id => format!("the admission rule uses policy {id}, which does not exist"),
+            }));
         };
         let told = self.verdict(image, tag, &policy.id, is_dry_run).await?;
         let reason = format!("policy {}: {}", policy.name, told.reason);

@@ -1,12 +1,12 @@
 //! One question of Kubernetes, and its answer.
 
 use crate::App;
-use crate::admission::judge::{Asked, Judged};
+use crate::admission::judge::{Asked, Judged, is_one_of};
 use crate::admission::workload::{Workload, renamed};
 use crate::error::AppError;
 use crate::limits::{ADMISSION_MARGIN, ADMISSION_WAIT, IMAGES_JUDGED_AT_ONCE, IMAGES_REVIEWED_MAX};
 use futures::{FutureExt as _, StreamExt as _, stream};
-use kedge_model::admission::{Decision, Outcome, Pin, Webhook};
+use kedge_model::admission::{Decision, Mode, Outcome, Pin, Webhook};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -23,6 +23,8 @@ pub enum Review {
         old: Value,
         /// The namespace that the request names.
         namespace: String,
+        /// The Kubernetes user who made the request.
+        user: String,
         /// Whether nothing may change by it.
         is_dry_run: bool,
         /// Whether a mutating webhook asks: names of images may be changed. A validating one asks next,
@@ -118,7 +120,10 @@ fn sum_up(judged: &[Judged], review: &Review) -> Reviewed {
         }
         Review::Object { .. } | Review::Images { .. } => Vec::new(),
     };
-    let line = |judged: &Judged| format!("{}: {}", judged.image, judged.reason);
+    // The line reaches terminals, and the image name can be any text.
+    let line = |judged: &Judged| {
+        format!("{}: {}", judged.image, judged.reason).replace(char::is_control, " ")
+    };
     let of = |outcome: Outcome| judged.iter().filter(move |judged| judged.outcome == outcome);
     Reviewed {
         outcome,
@@ -172,11 +177,29 @@ impl App {
             reviewed.warnings.clear();
         }
         if !is_dry_run && (!is_pinning || reviewed.outcome == Outcome::Block) {
-            let decision = decision(&webhook, &workload, &judged, &reviewed);
+            let mut decision = decision(&webhook, &workload, &judged, &reviewed);
+            if let Review::Object { user, .. } = review
+                && !user.is_empty()
+            {
+                decision.details.push(("user".to_owned(), user));
+            }
             self.inner.admission.decisions.note(decision, webhook.created_at);
         }
         Ok(reviewed)
     }
+}
+
+/// Returns the labels that selected a breakglass rule, such as `incident=4711`.
+fn breakglass_labels<'a>(webhook: &Webhook, workload: &'a Workload, used: &[&str]) -> Vec<&'a str> {
+    let selects = |label: &&str| {
+        webhook.rules.iter().any(|rule| {
+            rule.mode == Mode::Breakglass
+                && used.contains(&rule.name.as_str())
+                && !rule.labels.is_empty()
+                && is_one_of(&rule.labels, [*label])
+        })
+    };
+    workload.labels.iter().map(String::as_str).filter(selects).collect()
 }
 
 fn decision(
@@ -193,6 +216,10 @@ fn decision(
     let rules: Vec<&str> = rules.into_iter().filter(|rule| !rule.is_empty()).collect();
     if !rules.is_empty() {
         details.push(("rule".to_owned(), rules.join(" ")));
+    }
+    let labels = breakglass_labels(webhook, workload, &rules);
+    if !labels.is_empty() {
+        details.push(("labels".to_owned(), labels.join(" ")));
     }
     let digests: Vec<&str> = reviewed.digests.iter().map(|(_, digest)| digest.as_str()).collect();
     if !digests.is_empty() {
@@ -228,7 +255,8 @@ mod tests {
     use serde_json::json;
 
     fn asked(object: Value, old: Value, namespace: String) -> Review {
-        Review::Object { object, old, namespace, is_dry_run: false, is_pinning: true }
+        let user = String::new();
+        Review::Object { object, old, namespace, user, is_dry_run: false, is_pinning: true }
     }
 
     fn object(object: Value, old: Value) -> BTreeSet<String> {
@@ -267,6 +295,7 @@ mod tests {
         assert_eq!((reviewed.outcome, reviewed.reason.as_str()), (Outcome::Block, "b: because"));
         assert_eq!(reviewed.warnings, ["c: because"]);
         assert_eq!(sum_up(&all[..1]).outcome, Outcome::Allow);
+        assert_eq!(sum_up(&[judged("a\u{1b}[0m\n", Outcome::Block)]).reason, "a [0m : because");
     }
 
     fn of_pod(image: &str) -> Review {

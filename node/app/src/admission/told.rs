@@ -24,8 +24,10 @@ pub(super) fn tell(verdict: &Evaluation) -> Told {
         verdict.findings.iter().filter(|finding| finding.action == action && !finding.allowlisted)
     };
     let count = deciding().count() as u64 + verdict.unlisted_finding_count;
-    let first: Vec<String> =
-        deciding().take(REASONS_TOLD_MAX).map(|finding| cut(&finding.message)).collect();
+    let first: Vec<String> = deciding()
+        .take(REASONS_TOLD_MAX)
+        .map(|finding| summary(&finding.message, &finding.trigger_id))
+        .collect();
     let reason = match (action, count) {
         (Action::Go, _) => String::new(),
         (Action::Warn | Action::Stop, 0) => "its image lists decide".to_owned(),
@@ -36,6 +38,16 @@ pub(super) fn tell(verdict: &Evaluation) -> Told {
         }
     };
     Told { action: Some(action), reason }
+}
+
+/// A long message names its vulnerability last, so the trigger ID (`CVE-…+package`) goes first.
+fn summary(message: &str, trigger_id: &str) -> String {
+    match trigger_id.split_once('+') {
+        Some((id, _)) if message.chars().count() > REASON_CHARS_MAX => {
+            cut(&format!("{id}: {message}"))
+        }
+        _ => cut(message),
+    }
 }
 
 /// Warnings of Kubernetes should be short.
@@ -50,6 +62,13 @@ fn cut(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_truncated_reason_names_its_vulnerability() {
+        assert_eq!(summary("short", "CVE-2030-1+zlib"), "short");
+        let long = format!("{} (CVE-2030-1)", "/path".repeat(REASON_CHARS_MAX));
+        assert!(summary(&long, "CVE-2030-1+zlib").starts_with("CVE-2030-1: /path"));
+    }
 
     #[test]
     fn long_reasons_are_cut_at_characters() {

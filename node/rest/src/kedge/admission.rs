@@ -264,6 +264,7 @@ fn of_object(mut request: Value, is_pinning: bool) -> Review {
         object: request["object"].take(),
         old: request["oldObject"].take(),
         namespace: request["namespace"].as_str().unwrap_or_default().to_owned(),
+        user: request["userInfo"]["username"].as_str().unwrap_or_default().to_owned(),
         is_dry_run: request["dryRun"].as_bool().unwrap_or_default(),
         is_pinning,
     }

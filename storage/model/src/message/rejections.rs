@@ -326,7 +326,7 @@ messages! {
 
     too_many_role_members(limit) = "the account has {limit} members (ROLE_MEMBERS_MAX)";
     role_exceeds_caller(role, permission, account) =
-        "Not authorized. Only who has all permissions of the role {role} may do this; you do not have {permission} in {account} for so long";
+        "Not authorized. This needs all permissions of the role {role} for as long as the grant lasts; you lack {permission} in {account}, or your own role expires earlier";
     grant_not_found(name, role, account) = "{name} has not the role {role} in {account}";
 
     scan_credentials_too_long(limit) = "the login is too long (SEALED_BYTES_MAX is {limit})";
