@@ -345,6 +345,19 @@ pub enum StartError {
         /// The old ID.
         node: NodeId,
     },
+    /// The log ends before entries that the node has applied.
+    #[error(
+        "the Raft log in {log} ends at entry {last_index}, but the state has applied entry \
+         {state_index}, so the node cannot vote under its old ID"
+    )]
+    LogTruncated {
+        /// Directory of the log.
+        log: String,
+        /// The last entry of the log or the snapshot.
+        last_index: u64,
+        /// The last applied entry.
+        state_index: u64,
+    },
     /// The node is no longer a member of its cluster.
     #[error("{0}")]
     Removed(Removal),
@@ -374,7 +387,7 @@ impl StartError {
     #[must_use]
     pub fn is_history_lost(&self) -> bool {
         match self {
-            Self::LogLost { .. } | Self::StateLost { .. } => true,
+            Self::LogLost { .. } | Self::LogTruncated { .. } | Self::StateLost { .. } => true,
             Self::Log(error) => {
                 matches!(error, LogError::Corrupt { .. } | LogError::MissingSegment { .. })
             }

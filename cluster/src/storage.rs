@@ -62,6 +62,7 @@ impl Storage {
         check_level(&state, options.level)?;
         first_start::check_log(data.root(), identity, &log)?;
         check_reach(&log, &state, &data)?;
+        check_not_truncated(&log, &state, &data)?;
         let blobs = Blobs::open(data.blobs())?;
         Ok(Self { data: Arc::new(data), log, state: Arc::new(state), sled, blobs })
     }
@@ -157,6 +158,21 @@ fn check_reach(log: &Log, state: &StateStore, data: &DataDir) -> Result<(), Star
         Some(purged_index) if reach < Some(purged_index) => {
             let (log, state_index) = (data.log().display().to_string(), reach.unwrap_or(0));
             Err(StartError::StateLost { log, state_index, purged_index })
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// A state that is ahead of the log and the snapshot shows that the log lost entries, and perhaps
+/// votes. A single voter has promised nothing to others and continues from its state.
+fn check_not_truncated(log: &Log, state: &StateStore, data: &DataDir) -> Result<(), StartError> {
+    let snapshot = state.folder().newest().and_then(|snapshot| snapshot.index());
+    let known = log.state();
+    let end = known.last_index.max(known.last_purged.map(|purged| purged.index)).max(snapshot);
+    match state.applied().0.map(|applied| applied.id.index) {
+        Some(state_index) if end < Some(state_index) && state.has_peers() => {
+            let (log, last_index) = (data.log().display().to_string(), end.unwrap_or(0));
+            Err(StartError::LogTruncated { log, last_index, state_index })
         }
         Some(_) | None => Ok(()),
     }

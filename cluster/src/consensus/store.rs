@@ -124,6 +124,11 @@ impl StateStore {
         (position.applied, position.membership.clone())
     }
 
+    /// Returns true if the applied membership has more than one voter.
+    pub(crate) fn has_peers(&self) -> bool {
+        self.applied().1.membership().voter_ids().nth(1).is_some()
+    }
+
     /// Changes whenever a user or an account may have changed: before anybody hears that they did.
     pub(crate) fn caller_changes(&self) -> u64 {
         self.caller_changes.load(Ordering::Acquire)

@@ -125,6 +125,28 @@ impl App {
         node_of(self.propose(identity.caller(), command(node)).await?)
     }
 
+    /// Refuses to take the vote of a reachable node that the quorum depends on. The state machine
+    /// cannot check this: it does not know which nodes are reachable.
+    fn check_quorum_without(&self, identity: &Identity, name: &str) -> Result<(), AppError> {
+        self.allow_system(identity, Permission::ManageCluster)?;
+        let id = self.existing_node(name)?.id;
+        let mut voters = self.handle().cluster_status().nodes;
+        voters.retain(|node| node.role == NodeRole::Voter && node.state != NodeState::Removed);
+        let (leaving, left): (Vec<_>, Vec<_>) = voters.iter().partition(|node| node.id == id);
+        let down: Vec<String> =
+            left.iter().filter(|node| !node.reachable).map(|node| node.id.to_string()).collect();
+        let has_majority = down.is_empty() || 2 * down.len() < left.len();
+        if has_majority || !leaving.iter().any(|node| node.reachable) {
+            return Ok(());
+        }
+        let text = format!(
+            "without {id} the remaining voters have no majority and writes would stop; first start \
+             or remove the unreachable nodes: {}",
+            down.join(", ")
+        );
+        Err(Rejection::new(RejectionCode::QuorumAtRisk, text).into())
+    }
+
     /// Makes a node a voter, a learner or a worker; the leader carries it out.
     ///
     /// # Errors
@@ -135,6 +157,9 @@ impl App {
         name: &str,
         role: NodeRole,
     ) -> Result<Node, AppError> {
+        if role != NodeRole::Voter {
+            self.check_quorum_without(identity, name)?;
+        }
         self.change_node(identity, name, |node| Command::SetNodeRole { node, role }).await
     }
 
@@ -161,6 +186,9 @@ impl App {
         name: &str,
         force: bool,
     ) -> Result<Node, AppError> {
+        if !force {
+            self.check_quorum_without(identity, name)?;
+        }
         self.change_node(identity, name, |node| Command::RemoveNode { node, force }).await
     }
 
@@ -280,12 +308,11 @@ impl App {
     pub async fn rotate_authority(&self, identity: &Identity) -> Result<String, AppError> {
         self.allow_system(identity, Permission::ManageCluster)?;
         let unreachable = self.handle().rotate_authority().await.map_err(admission)?;
+        self.record_action(identity, "rotation of the cluster CA").await;
         Ok(match unreachable.join(", ").as_str() {
-            "" => {
-                "CA rotation started: the nodes renew their certificates within a minute, and the \
-                   old CA is then retired"
-                    .to_owned()
-            }
+            "" => "CA rotation started: the old CA is retired when all nodes have renewed their \
+                 certificates, which takes about a minute if all are running"
+                .to_owned(),
             names => format!(
                 "CA rotation started, but it is waiting for unreachable nodes: {names}; the old CA \
                  stays in use and trusted until you start them or remove them with `kedgectl \

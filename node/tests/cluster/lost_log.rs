@@ -1,4 +1,4 @@
-//! A node comes back with only its `keys/` directory.
+//! A node comes back without its log, or with part of it.
 
 use std::fs;
 use std::path::Path;
@@ -57,6 +57,24 @@ async fn a_node_without_its_log_does_not_help_to_elect_a_stale_leader() {
     for node in &cluster.nodes {
         assert_eq!(read(&node.client, "key").await.as_deref(), Some("acknowledged by A and B"));
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_whose_log_is_older_than_its_state_rejoins() {
+    let mut cluster = three(Between::Loopback).await;
+    let old = cluster.nodes[1].name().await.unwrap();
+    let segment = cluster.nodes[1].data_dir().join("log/00000000000000000001.log");
+    cluster.nodes[1].stop().await.unwrap();
+    let earlier = fs::read(&segment).unwrap();
+    cluster.restart(1).await.unwrap();
+    write(&cluster.nodes[1].client, "key", "kept").await;
+    assert_eq!(read(&cluster.nodes[1].client, "key").await.as_deref(), Some("kept"));
+    cluster.nodes[1].stop().await.unwrap();
+    fs::write(&segment, earlier).unwrap();
+
+    cluster.restart(1).await.unwrap();
+    wait_replaced(&cluster, 0, &old).await;
+    assert_eq!(read(&cluster.nodes[1].client, "key").await.as_deref(), Some("kept"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

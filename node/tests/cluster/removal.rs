@@ -5,6 +5,7 @@ use std::process::Command;
 use kedge_rig::cluster::Between;
 use kedge_rig::kedge::Method;
 use kedge_rig::node::{Node, Way};
+use kedge_rig::wait;
 
 use crate::{PATIENCE, program, read, three, write};
 
@@ -15,6 +16,26 @@ pub(crate) async fn exits_as_removed(node: &mut Node) {
     let output = process.output();
     assert!(output.contains("was removed from the cluster"), "{}", process.tail());
     assert!(!output.contains("kedge recover"), "{output}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_voter_that_the_quorum_depends_on_is_not_removed() {
+    let mut cluster = three(Between::Loopback).await;
+    let (up, down) =
+        (cluster.nodes[1].name().await.unwrap(), cluster.nodes[2].name().await.unwrap());
+    cluster.nodes[2].stop().await.unwrap();
+    let client = &cluster.nodes[0].client;
+    let is_missed = || async {
+        let status = client.status().await.ok()?;
+        status["nodes"].as_array()?.iter().any(|node| node["reachable"] == false).then_some(())
+    };
+    wait::until("the stopped node to be unreachable", PATIENCE, is_missed).await.unwrap();
+
+    let path = |name: &str| format!("/kedge/v1/cluster/members/{name}");
+    let refused = client.ok(Method::DELETE, &path(&up), None).await.unwrap_err().to_string();
+    assert!(refused.contains(&format!("unreachable nodes: {down}")), "{refused}");
+    client.ok(Method::DELETE, &path(&down), None).await.unwrap();
+    write(client, "key", "still accepted").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
