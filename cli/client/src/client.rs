@@ -162,12 +162,13 @@ impl Client {
         path: &[&str],
         (media_type, body): (&str, Body),
     ) -> Result<T, Error> {
-        let response = self.post_once(path, media_type, body).await?;
-        self.json(&self.body(self.nodes.preferred(), response, RESPONSE_BYTES_MAX).await?)
+        let base = self.nodes.preferred();
+        let response = self.post_once(base, path, media_type, body).await?;
+        self.json(&self.body(base, response, RESPONSE_BYTES_MAX).await?)
     }
 
-    /// POST of a JSON body that is answered with bytes that may be large: it is tried once, at one
-    /// node, because nothing of it can be repeated.
+    /// POST of a JSON body that is answered with bytes that may be large. It goes to the first
+    /// node that accepts a connection and is not repeated.
     ///
     /// # Errors
     /// The node does not answer, or it refuses.
@@ -176,16 +177,27 @@ impl Client {
         path: &[&str],
         body: &(impl Serialize + Sync + ?Sized),
     ) -> Result<Response, Error> {
-        self.post_once(path, "application/json", to_json(body)?.into()).await
+        let body = to_json(body)?;
+        let mut untried = self.nodes.urls_in_turn().skip(1);
+        let mut base = self.nodes.preferred();
+        loop {
+            let sent = self.post_once(base, path, "application/json", body.clone().into()).await;
+            let is_down =
+                matches!(&sent, Err(Error::Unreachable { source, .. }) if source.is_connect());
+            match untried.next() {
+                Some(next) if is_down => base = next,
+                Some(_) | None => return sent,
+            }
+        }
     }
 
     async fn post_once(
         &self,
+        base: &Url,
         path: &[&str],
         media_type: &str,
         body: Body,
     ) -> Result<Response, Error> {
-        let base = self.nodes.preferred();
         let request = self.request(base, &Request::new(Method::POST, path, Query::new()));
         let sent = request.header("content-type", media_type).body(body).send().await;
         let response = sent.map_err(|source| unreachable(base, source))?;

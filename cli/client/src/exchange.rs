@@ -40,6 +40,11 @@ impl Nodes {
         (0..count).map(move |step| (first + step) % count)
     }
 
+    /// Returns all URLs, the preferred one first.
+    pub(crate) fn urls_in_turn(&self) -> impl Iterator<Item = &Url> {
+        self.in_turn().map(|at| &self.urls[at])
+    }
+
     fn has_answered(&self, index: usize) {
         self.preferred.store(index, Ordering::Relaxed);
         self.answered.store(true, Ordering::Relaxed);

@@ -233,9 +233,11 @@ fn read(file: &Path, verifier: &mut Verifier) -> Result<(), Failure> {
         if line.trim_ascii().is_empty() {
             continue;
         }
-        let line = serde_json::from_slice(line).map_err(|_| {
+        let line = Line::decode(line).ok_or_else(|| {
             let place = format!("{}, line {}", file.display(), index + 1);
-            verify::broken(format!("{place} is neither an audit record nor a checkpoint"))
+            verify::broken(format!(
+                "{place} is neither an audit record nor a checkpoint, or has added fields"
+            ))
         })?;
         verifier.add(line)?;
     }

@@ -95,6 +95,9 @@ fn changed_rehashed_and_extended_exports_are_rejected() {
     let mut changed = lines.clone();
     changed[1]["user"] = json!("eve");
     assert_rejected(&changed, "record 5 was changed");
+    let mut annotated = lines.clone();
+    annotated[1]["note"] = json!("approved");
+    assert_rejected(&annotated, "added fields");
     let mut rehashed = forged.clone();
     (rehashed[3], rehashed[6]) = (lines[3].clone(), lines[6].clone());
     assert_rejected(&rehashed, "do not match");

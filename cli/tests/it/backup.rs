@@ -1,6 +1,7 @@
 //! `kedgectl system verify|restore|backup` without a node.
 
 use crate::run::Home;
+use crate::stub::Stub;
 use kedge_backup::header::Cost;
 use kedge_backup::{About, BackupId, Passphrase, Writer};
 use std::collections::BTreeMap;
@@ -113,4 +114,13 @@ fn nothing_is_overwritten() {
         home.run(&["--retries", "0", "system", "backup", "-o", "b", "--url", "http://127.0.0.1:1"]);
     assert_eq!(run.code, 6, "{run:?}");
     assert!(!home.path("b").exists() && home.leftovers().is_empty());
+}
+
+#[test]
+fn a_backup_is_requested_from_the_next_node_when_the_first_is_down() {
+    let stub = Stub::new(vec![("POST /kedge/v1/backup", 403, "{}".to_owned())]);
+    let urls = format!("http://127.0.0.1:1,{}", stub.url);
+    let run = home().run(&["system", "backup", "-o", "b", "--url", &urls]);
+    assert_eq!(run.code, 4, "{run:?}");
+    assert_eq!(stub.requests().len(), 1);
 }

@@ -38,6 +38,16 @@ pub fn on_behalf_of<F: Future>(origin: Origin, work: F) -> impl Future<Output = 
     ORIGIN.scope(origin, work)
 }
 
+/// Records `work` under its own operation name, as one step of the current request.
+pub(crate) async fn as_operation<F: Future>(operation: &str, work: F) -> F::Output {
+    match ORIGIN.try_with(Origin::clone) {
+        Ok(origin) => {
+            ORIGIN.scope(Origin { operation: operation.to_owned(), ..origin }, work).await
+        }
+        Err(_) => work.await,
+    }
+}
+
 /// Refused requests of the last hour, and those of them that wait to be written down.
 #[derive(Debug, Default)]
 pub(crate) struct Attempts(Mutex<Hour>);

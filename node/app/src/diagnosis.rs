@@ -87,6 +87,7 @@ struct Facts {
     cluster: ClusterStatus,
     is_disk_low: bool,
     notice: String,
+    is_drill: bool,
     has_data: bool,
     drivers: Vec<FeedDriver>,
     reports: Vec<DriverReport>,
@@ -207,11 +208,11 @@ fn version(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
 
 fn access(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
     if !facts.notice.is_empty() {
-        tell(
-            Level::Warn,
-            facts.notice.clone(),
-            "set [tls] in the configuration file, or self_signed",
-        );
+        let advice = match facts.is_drill {
+            true => "for a production node, restore again without --drill",
+            false => "set [tls] in the configuration file, or self_signed",
+        };
+        tell(Level::Warn, facts.notice.clone(), advice);
     }
 }
 
@@ -312,6 +313,7 @@ impl App {
             cluster: self.handle().cluster_status(),
             is_disk_low: self.consensus().is_disk_low || self.handle().quorum().is_leader_disk_low,
             notice: self.options().notice.clone(),
+            is_drill: self.handle().is_drill(),
             has_data: self.handle().read(query::feed::state)?.active.is_some(),
             drivers: self.system().feeds().drivers()?,
             reports: self.handle().read(query::feed::reports)?,
@@ -362,6 +364,7 @@ mod tests {
             cluster,
             is_disk_low: false,
             notice: String::new(),
+            is_drill: false,
             has_data: true,
             drivers: Vec::new(),
             reports: Vec::new(),

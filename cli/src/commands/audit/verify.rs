@@ -19,6 +19,13 @@ pub(super) enum Line {
 }
 
 impl Line {
+    /// Parses a line. An unknown field is covered by no signature, so it makes the line invalid.
+    pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
+        let line: Self = serde_json::from_slice(bytes).ok()?;
+        let found: serde_json::Value = serde_json::from_slice(bytes).ok()?;
+        (serde_json::to_value(&line).ok()? == found).then_some(line)
+    }
+
     pub(super) fn encode(&self) -> Result<Vec<u8>, Failure> {
         let mut bytes = serde_json::to_vec(self).map_err(|error| {
             Failure::error(format!("failed to encode an audit record: {error}"))

@@ -104,7 +104,9 @@ impl App {
         role: Option<String>,
     ) -> Result<(), AppError> {
         if has_full_control && role.as_deref() != Some(FULL_CONTROL) {
-            self.revoke_role(identity, &name, account.clone(), FULL_CONTROL).await?;
+            // Under the request's operation, this record would read like a grant.
+            let revoke = self.revoke_role(identity, &name, account.clone(), FULL_CONTROL);
+            crate::audit::as_operation("revoke_default_role", revoke).await?;
         }
         if let Some(role) = role {
             let member = NewMember { user: name.clone(), account, role, expires_at: None };
