@@ -199,6 +199,6 @@ mod tests {
         assert!(wrong("{% if title %}").starts_with("body_template, line 1: "));
         assert!(wrong("{{ title|nosuch }}").contains("nosuch"));
         let endless = "{% for i in range(9999) %}{% for j in range(9999) %}{{ title }}{% endfor %}{% endfor %}";
-        assert!(wrong(endless).contains("too much"));
+        assert!(wrong(endless).contains("TEMPLATE_FUEL"));
     }
 }
