@@ -5,6 +5,7 @@ use crate::commands::classifiers::ClassifierFlags;
 use crate::commands::scan::render::action_cell;
 use crate::commands::scan::severity;
 use crate::commands::scan::target::{self, Located, TargetFlags};
+use crate::environment;
 use crate::exit::{Exit, Failure};
 use crate::input;
 use crate::not_checked::{Accepted, from_api};
@@ -227,6 +228,12 @@ async fn add(session: &Session, client: &Client, args: AddArgs) -> Result<(), Fa
         Located::Sbom(path, _) => input::document(&path)?,
         content @ Located::Content(_) => {
             let content = target::open(session.ui, content, &FLAGS).await?;
+            // Its empty SBOM would pass every gate.
+            if content.notes.iter().any(|note| note.code == target::NOT_RECOGNIZED) {
+                let what = format!("{} is not an SBOM, package list or known program", args.from);
+                let hint = format!("to read it as an SBOM anyway, use --from sbom:{}", args.from);
+                return Err(Failure::error(what).code(target::NOT_RECOGNIZED).hint(hint));
+            }
             kedge_sbom::native::to_bytes(&content.sbom)
         }
     };
@@ -326,7 +333,7 @@ async fn check(session: &Session, client: &Client, args: &CheckArgs) -> Result<E
     for gap in &gaps {
         session.ui.warn(&format!("NOT CHECKED: {gap}"));
     }
-    match (args.gate, judged.status) {
+    match (environment::is_gate_enabled(args.gate)?, judged.status) {
         (false, _) => Ok(Exit::Ok),
         (true, PolicyStatus::Fail) => Ok(Exit::GateFailed),
         (true, PolicyStatus::Pass) => args.accepted.judge(&gaps).map(|()| Exit::Ok),

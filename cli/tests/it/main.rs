@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests may panic like tests")]
 mod access;
+mod audit;
 mod backup;
 mod cluster;
 mod fixtures;
@@ -11,6 +12,7 @@ mod install;
 mod local;
 mod node;
 mod not_checked;
+mod prefer_docker;
 mod run;
 mod sboms;
 mod stub;

@@ -3,9 +3,13 @@
 //! Each check looks at one thing and says one sentence and one way out. The checks are functions of `Facts`,
 //! which are read once.
 
+mod early;
+
 use crate::App;
 use crate::error::AppError;
 use crate::identity::Identity;
+use crate::support::Answered;
+use crate::warnings::Warnings;
 use kedge_actors::backups::Standing;
 use kedge_actors::feeds::driver::FeedDriver;
 use kedge_actors::runtime::periodic::TaskStatus;
@@ -15,6 +19,7 @@ use kedge_model::feed::DriverReport;
 use kedge_model::job::JobState;
 use kedge_model::permission::Permission;
 use kedge_state::query;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Feeds that are named with their failures; `kedgectl feed list` has them all.
@@ -82,18 +87,22 @@ struct Facts {
     cluster: ClusterStatus,
     is_disk_low: bool,
     notice: String,
+    is_drill: bool,
     has_data: bool,
     drivers: Vec<FeedDriver>,
     reports: Vec<DriverReport>,
     parked_count: u64,
     tasks: Vec<TaskStatus>,
     backups: Result<Standing, String>,
+    warnings: Arc<Warnings>,
+    /// Expiry of the REST API certificate of each reachable node, in milliseconds since 1970.
+    api_certificates: Vec<Answered<Option<i64>>>,
 }
 
 type Check = (&'static str, fn(&Facts, &mut dyn FnMut(Level, String, &str)));
 
 /// Every check, in the order in which they are told when they are equally bad.
-const CHECKS: [Check; 9] = [
+const CHECKS: [Check; 13] = [
     ("quorum", quorum),
     ("nodes", nodes),
     ("disk", disk),
@@ -103,6 +112,10 @@ const CHECKS: [Check; 9] = [
     ("jobs", jobs),
     ("backups", backups),
     ("tasks", tasks),
+    ("clock", early::clock),
+    ("certificates", early::certificates),
+    ("keys", early::keys),
+    ("notifications", early::notifications),
 ];
 
 fn run(facts: &Facts) -> Vec<Finding> {
@@ -195,11 +208,11 @@ fn version(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
 
 fn access(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
     if !facts.notice.is_empty() {
-        tell(
-            Level::Warn,
-            facts.notice.clone(),
-            "set [tls] in the configuration file, or self_signed",
-        );
+        let advice = match facts.is_drill {
+            true => "for a production node, restore again without --drill",
+            false => "set [tls] in the configuration file, or self_signed",
+        };
+        tell(Level::Warn, facts.notice.clone(), advice);
     }
 }
 
@@ -300,14 +313,20 @@ impl App {
             cluster: self.handle().cluster_status(),
             is_disk_low: self.consensus().is_disk_low || self.handle().quorum().is_leader_disk_low,
             notice: self.options().notice.clone(),
+            is_drill: self.handle().is_drill(),
             has_data: self.handle().read(query::feed::state)?.active.is_some(),
             drivers: self.system().feeds().drivers()?,
             reports: self.handle().read(query::feed::reports)?,
             parked_count: parked.map(|(_, _, count)| count).sum(),
             tasks: self.system().tasks().status(),
             backups,
+            warnings: self.warnings(false).await?,
+            api_certificates: self.api_certificates().await,
         };
-        Ok(run(&facts))
+        let mut findings = run(&facts);
+        findings.push(self.check_integration_keys()?);
+        findings.sort_by_key(|finding| finding.level);
+        Ok(findings)
     }
 }
 
@@ -345,16 +364,19 @@ mod tests {
             cluster,
             is_disk_low: false,
             notice: String::new(),
+            is_drill: false,
             has_data: true,
             drivers: Vec::new(),
             reports: Vec::new(),
             parked_count: 0,
             tasks: Vec::new(),
             backups: Ok(backups),
+            warnings: Arc::default(),
+            api_certificates: Vec::new(),
         }
     }
 
-    fn worst(change: impl FnOnce(&mut Facts)) -> Finding {
+    pub(super) fn worst(change: impl FnOnce(&mut Facts)) -> Finding {
         let mut facts = healthy();
         change(&mut facts);
         run(&facts).remove(0)

@@ -45,6 +45,9 @@ pub const ANSWER_KEPT_MS: i64 = 600_000;
 pub const PRUNE_STEP_MS: i64 = 11 * 60_000;
 /// Entries of one round of pruning are closer together than this.
 pub const PRUNE_ROUND_MS: i64 = 60_000;
+/// How far the clock may run ahead of the last round of pruning before deletions and schedules stop
+/// following it. Covers restarts and elections, and is small against retention periods of days.
+pub const CLOCK_TOLERANCE_MS: i64 = 3_600_000;
 /// Evaluations kept for one (image, tag, policy): `history=true` shows them.
 pub const EVALUATIONS_KEPT_MAX: usize = 32;
 /// Bytes of an error message kept with a job or image.
@@ -123,6 +126,10 @@ pub const CHANGES_NAMED_MAX: usize = 20;
 pub const ROLE_MEMBERS_MAX: usize = 10_000;
 /// API keys of one user, ended ones too.
 pub const KEYS_MAX: usize = 100;
+/// Fewest characters of a password where no released route or script allows fewer.
+pub const STRONG_PASSWORD_CHARS_MIN: usize = 12;
+/// Fewest estimated bits of such a password: more than two common words with a short suffix.
+pub const STRONG_PASSWORD_BITS_MIN: usize = 36;
 /// Bytes of an API key's name.
 pub const KEY_NAME_BYTES_MAX: usize = 128;
 /// Longest life of an API key: a year and a day, so that one made each year has no gap.
@@ -141,6 +148,18 @@ pub const SESSION_TEXT_BYTES_MAX: usize = 256;
 pub const SESSIONS_USED_MAX: usize = 100;
 /// Records of the audit log that are kept, the newest: some 30 MB. Older ones are exported in time.
 pub const AUDIT_KEPT_MAX: u64 = 100_000;
+/// Default number of access changes that are kept after they left the newest audit records.
+pub const AUDIT_ACCESS_KEPT: u64 = 100_000;
+/// Default number of admission decisions that an account keeps after they left its event list.
+pub const DECISIONS_KEPT: u64 = 50_000;
+/// Default number of breakglass decisions that an account keeps beyond those.
+pub const BREAKGLASS_KEPT: u64 = 10_000;
+/// Lowest retention setting: lowering one must not erase the recent past.
+pub const RETENTION_MIN: u64 = 1_000;
+/// Highest retention setting for audit records: about 300 MB.
+pub const AUDIT_RETENTION_MAX: u64 = 1_000_000;
+/// Highest retention setting for events and decisions: a filtered list reads all of them.
+pub const EVENT_RETENTION_MAX: u64 = 200_000;
 /// Bytes of a text in an audit record.
 pub const AUDIT_TEXT_BYTES_MAX: usize = 256;
 /// Refused requests that one command tells.

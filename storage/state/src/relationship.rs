@@ -4,8 +4,9 @@ use crate::apply::{Result, Work, judge_again, reject};
 use crate::row::{self, StateError, at, rows};
 use kedge_artifact::digest::Digest;
 use kedge_model::limits::{RELATIONSHIP_BYTES_MAX, RELATIONSHIPS_MAX};
+use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
-use kedge_model::relationship::{Answer, Change, Kind, Relationship};
+use kedge_model::relationship::{Answer, Change, Kind, Relation, Relationship, Side};
 use kedge_model::tokens::{AccountName, uuid_of};
 use kedge_storage::keyspaces::{Key, Keyspace};
 use kedge_storage::kv::View;
@@ -61,8 +62,10 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
         Change::Delete { account, ids } => {
             for id in ids {
                 let Some(known) = get(&work.txn, account, id)? else {
-                    let text = format!("there is no relationship '{id}'");
-                    return reject(RejectionCode::RelationshipNotFound, text);
+                    return reject(
+                        RejectionCode::RelationshipNotFound,
+                        message::relationship_not_found(&id),
+                    );
                 };
                 for place in places(&known) {
                     row::delete(&mut work.txn, place)?;
@@ -79,31 +82,22 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
 
 fn add(work: &mut Work<'_, '_>, new: &Relationship) -> Result<Answer> {
     if new.source.id.is_empty() || new.target.id.is_empty() || new.source == new.target {
-        let text = "a relationship needs an artifact_id on both sides, and two different ones";
-        return reject(RejectionCode::Invalid, text);
+        return reject(RejectionCode::Invalid, message::relationship_sides_invalid());
     }
     let texts = [&new.source.id, &new.target.id, &new.comment, &new.metadata];
     if texts.iter().any(|text| text.len() > RELATIONSHIP_BYTES_MAX) {
-        let text = format!(
-            "ids, comment and metadata of a relationship have at most {RELATIONSHIP_BYTES_MAX} bytes \
-             each (RELATIONSHIP_BYTES_MAX)"
+        return reject(
+            RejectionCode::Limit,
+            message::relationship_text_too_long(&RELATIONSHIP_BYTES_MAX),
         );
-        return reject(RejectionCode::Limit, text);
     }
-    let name = format!(
-        "relationship\0{:?}\0{}\0{:?}\0{:?}\0{}",
-        new.source.kind, new.source.id, new.relation, new.target.kind, new.target.id
-    );
-    let id = uuid_of(&name);
+    let id = id_of(new);
     if let Some(known) = get(&work.txn, &new.account, &id)? {
         return Ok(Answer::Relationship(Box::new(known)));
     }
     let count = row::counter(&work.txn, at::counter(COUNTER, &new.account))?;
     if count >= RELATIONSHIPS_MAX {
-        let text = format!(
-            "the account has {RELATIONSHIPS_MAX} relationships (RELATIONSHIPS_MAX); delete some first"
-        );
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::too_many_relationships(&RELATIONSHIPS_MAX));
     }
     let row = Relationship { id, created_at: work.at(), ..new.clone() };
     for place in places(&row) {
@@ -124,4 +118,18 @@ fn judge(work: &mut Work<'_, '_>, known: &Relationship) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Derives the stored ID. The hashed names are replicated state and must never change.
+fn id_of(relationship: &Relationship) -> String {
+    let side = |side: &Side| match side.kind {
+        Kind::Source => format!("Source\0{}", side.id),
+        Kind::Image => format!("Image\0{}", side.id),
+    };
+    let relation = match relationship.relation {
+        Relation::Contains => "Contains",
+        Relation::ContainedBy => "ContainedBy",
+    };
+    let (source, target) = (side(&relationship.source), side(&relationship.target));
+    uuid_of(&format!("relationship\0{source}\0{relation}\0{target}"))
 }

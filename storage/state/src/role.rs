@@ -8,9 +8,10 @@ use crate::{access, group, own_role, provider};
 use kedge_artifact::time::Timestamp;
 use kedge_model::account::{Account, Grant, Role, User};
 use kedge_model::limits::ROLE_MEMBERS_MAX;
+use kedge_model::message;
 use kedge_model::own_role::AnyRole;
 use kedge_model::rejection::RejectionCode;
-use kedge_model::role::{Answer, Change, Held, Profile, RoleMember};
+use kedge_model::role::{Answer, Change, FOREVER, Held, Profile, RoleMember};
 use kedge_model::tokens::{AccountName, Caller};
 use kedge_storage::keyspaces::{KeyReader, Keyspace};
 use kedge_storage::kv::View;
@@ -151,27 +152,31 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
 fn existing(work: &Work<'_, '_>, name: &str) -> Result<User> {
     match row::get::<User>(&work.txn, at::user(name))? {
         Some(user) => Ok(user),
-        None => reject(RejectionCode::UserNotFound, "User not found"),
+        None => reject(RejectionCode::UserNotFound, message::user_not_found()),
     }
 }
 
 fn grant(work: &mut Work<'_, '_>, member: RoleMember) -> Result<Answer> {
     let RoleMember { account, role, .. } = &member;
     if row::get::<Account>(&work.txn, at::account(account))?.is_none() {
-        return reject(RejectionCode::AccountNotFound, "Account not found");
+        return reject(RejectionCode::AccountNotFound, message::account_not_found());
     }
     let mut user = existing(work, &member.user)?;
     if member.end() <= work.at() {
-        return reject(RejectionCode::Invalid, "the role would have ended already");
+        return reject(RejectionCode::Invalid, message::grant_expiry_in_past());
     }
     covered(work, account, &(*role).into(), member.end())?;
+    // A grant replaces the existing one, so an earlier expiry revokes the rest of it.
+    if let Some(end) = direct_end(work, &user, account, *role)? {
+        may_revoke(work, account, &(*role).into(), end)?;
+    }
     let known =
         row::page::<RoleMember>(&work.txn, at::role_members(account), None, ROLE_MEMBERS_MAX)?;
     if known.len() == ROLE_MEMBERS_MAX {
-        let ended: Vec<_> = known.into_iter().filter(|(_, row)| row.end() <= work.at()).collect();
+        let now = work.guarded_at()?;
+        let ended: Vec<_> = known.into_iter().filter(|(_, row)| row.end() <= now).collect();
         if ended.is_empty() {
-            let text = format!("the account has {ROLE_MEMBERS_MAX} members (ROLE_MEMBERS_MAX)");
-            return reject(RejectionCode::Limit, text);
+            return reject(RejectionCode::Limit, message::too_many_role_members(&ROLE_MEMBERS_MAX));
         }
         for (_, row) in ended {
             remove(work, &row.user, &row.account, row.role)?;
@@ -201,13 +206,38 @@ pub(crate) fn covered(
             continue;
         }
         let role = role.as_str();
-        let text = format!(
-            "Not authorized. Only who has all permissions of the role {role} may do this; you do not \
-             have {permission} in {account} for so long"
+        return reject(
+            RejectionCode::Forbidden,
+            message::role_exceeds_caller(&role, &permission, &account),
         );
-        return reject(RejectionCode::Forbidden, text);
     }
     Ok(())
+}
+
+/// Refuses to revoke a grant that lasts until `end` unless the caller could grant it again. Otherwise
+/// a temporary administrator could demote the owner and then pass [`outranks`].
+pub(crate) fn may_revoke(
+    work: &Work<'_, '_>,
+    account: &AccountName,
+    role: &AnyRole,
+    end: Timestamp,
+) -> Result<()> {
+    let until = if work.knows(access::STRICT_LEVEL) { end } else { work.at() };
+    covered(work, account, role, until)
+}
+
+/// Returns the expiry of a role that was granted to the user directly, not through a group.
+fn direct_end(
+    work: &Work<'_, '_>,
+    user: &User,
+    account: &AccountName,
+    role: Role,
+) -> Result<Option<Timestamp>> {
+    if user.roles.iter().any(|grant| grant.account == *account && grant.role == role) {
+        return Ok(Some(FOREVER));
+    }
+    let member = row::get::<RoleMember>(&work.txn, at::role_member(account, &user.name, role))?;
+    Ok(member.map(|member| member.end()))
 }
 
 /// Refuses a caller who has less than a user in that user's own account.
@@ -231,19 +261,17 @@ fn revoke(
     role: Role,
 ) -> Result<Answer> {
     let mut user = existing(work, name)?;
-    let was_first = take_first(&mut user, account, role);
-    if was_first {
+    let Some(end) = direct_end(work, &user, account, role)? else {
+        return reject(
+            RejectionCode::RoleMemberNotFound,
+            message::grant_not_found(&name, &role.as_str(), &account),
+        );
+    };
+    if take_first(&mut user, account, role) {
         user.last_updated = work.at();
         row::put(&mut work.txn, at::user(name), &user)?;
     }
-    let key = at::role_member(account, name, role);
-    let is_there = row::get::<RoleMember>(&work.txn, key)?.is_some();
-    if !was_first && !is_there {
-        let text = format!("{name} has not the role {} in {account}", role.as_str());
-        return reject(RejectionCode::RoleMemberNotFound, text);
-    }
-    // Whoever manages users must not keep an owner out.
-    covered(work, account, &role.into(), work.at())?;
+    may_revoke(work, account, &role.into(), end)?;
     remove(work, name, account, role)?;
     Ok(Answer::Revoked)
 }

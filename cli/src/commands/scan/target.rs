@@ -20,7 +20,7 @@ use kedge_layers::layer::Limits;
 use kedge_registry::{Client, Options};
 use kedge_sbom::{Document, DocumentInfo};
 use kedge_source::{
-    AnalyzeOptions, DirectorySource, DockerArchiveSource, ImageSource, NoCache, Progress,
+    AnalyzeOptions, DirectorySource, DockerArchiveSource, Engine, ImageSource, NoCache, Progress,
     ProgressSink, RegistrySource, TargetAnalysis, TargetSpec, open_local,
 };
 use std::collections::BTreeMap;
@@ -29,6 +29,9 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+
+/// The problem code for a single file that no cataloger reads.
+pub(crate) const NOT_RECOGNIZED: &str = "file_not_recognized";
 
 /// Flags about the target.
 #[derive(Debug, Clone, Args)]
@@ -168,10 +171,45 @@ pub(crate) fn locate(text: &str) -> Result<Located, Failure> {
         return Ok(Located::Sbom(path.to_owned(), name.to_owned()));
     }
     let path = Path::new(text);
-    if path.is_file() && is_sbom(path) {
+    if path.is_file() && (is_sbom(path) || has_sbom_name(path)) {
         return Ok(Located::Sbom(path.to_owned(), text.to_owned()));
     }
     Ok(Located::Content(TargetSpec::parse(text)?))
+}
+
+/// Like [`open`], but reads a bare image name from the local Docker daemon if it has that image. A
+/// daemon that cannot be queried is an error: the registry may have an older image of that name.
+pub(crate) async fn open_preferring_docker(
+    ui: Ui,
+    text: &str,
+    located: Located,
+    flags: &TargetFlags,
+) -> Result<Content, Failure> {
+    let name = match &located {
+        Located::Content(TargetSpec::Registry(reference)) if !text.starts_with("registry:") => {
+            reference.to_string()
+        }
+        Located::Content(_) | Located::Sbom(..) => return open(ui, located, flags).await,
+    };
+    let hint = format!("to scan the image in the registry, use registry:{text}");
+    let surroundings = environment::surroundings();
+    if environment::get("DOCKER_HOST").is_some() && surroundings.docker_sockets.is_empty() {
+        let what =
+            format!("cannot look for {text} in Docker: DOCKER_HOST is not a unix:// address");
+        return Err(
+            Failure::error(what).hint(format!("scan the output of 'docker save', or, {hint}"))
+        );
+    }
+    let is_local = surroundings.has_image(Engine::Docker, text).await;
+    if !is_local.map_err(|error| Failure::from(error).hint(hint))? {
+        return open(ui, located, flags).await;
+    }
+    let spec = TargetSpec::Engine { engine: Engine::Docker, name: text.to_owned() };
+    let mut content = open(ui, Located::Content(spec), flags).await?;
+    // Policy mappings, VEX products and reports must not depend on where the image was found.
+    content.info.name.clone_from(&name);
+    content.name = name;
+    Ok(content)
 }
 
 /// Reads a target and analyses it.
@@ -232,7 +270,7 @@ fn not_recognized(path: &Path, sbom: &Sbom) -> Option<Problem> {
     let is_list = read.is_some_and(|read| !matches!(read, Selected::Binary));
     (sbom.packages.is_empty() && !is_list).then(|| {
         let what = "no image, list of packages or program that is known";
-        Problem::error("file_not_recognized", name, what)
+        Problem::error(NOT_RECOGNIZED, name, what)
     })
 }
 
@@ -245,6 +283,14 @@ fn is_sbom(path: &Path) -> bool {
         let head = head[..count].trim_ascii_start();
         head.starts_with(b"{") || head.starts_with(b"<?xml") || head.starts_with(b"SPDXVersion:")
     })
+}
+
+/// Returns true for names such as `app.cdx.json`. If such a file is damaged, that is an error and not
+/// a target without packages.
+fn has_sbom_name(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let selected = Selection::all().select(&name, 0o644, 1);
+    matches!(selected, Some(Selected::Whole { cataloger, .. }) if cataloger.name == "sbom-file")
 }
 
 fn document(path: &Path, name: &str) -> Result<Content, Failure> {

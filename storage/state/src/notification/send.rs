@@ -10,6 +10,7 @@ use kedge_model::limits::{
     DELIVERIES_KEPT_MAX, DELIVERIES_OF_ENDPOINT_MAX, DELIVERIES_TAKEN_MAX, ERROR_BYTES_MAX,
     LEASE_MS_MAX, PAGE_ROWS_MAX,
 };
+use kedge_model::message;
 use kedge_model::notification::{
     Answer, Attempt, Delivery, DeliveryState, Endpoint, EndpointState, LastAnswer, Outcome, Sent,
 };
@@ -171,7 +172,7 @@ fn wait_for_switch(
     let now = work.at();
     // A digest may be older than that when it is due for the first time.
     let since = *delivery.tried_at.get_or_insert(now);
-    if now <= since.plus_ms(TRIED_MS) {
+    if work.guarded_at()? <= since.plus_ms(TRIED_MS) {
         return hold_back(work, &mut delivery, now.plus_ms(OFF_MS));
     }
     delivery.last = Some(Attempt { at: now, answer: "the endpoint is switched off".to_owned() });
@@ -190,8 +191,10 @@ fn end(work: &mut Work<'_, '_>, delivery: &mut Delivery, state: DeliveryState) -
 
 pub(super) fn report(work: &mut Work<'_, '_>, outcomes: &[Outcome]) -> Result<Answer> {
     if outcomes.len() > DELIVERIES_TAKEN_MAX {
-        let text = format!("over {DELIVERIES_TAKEN_MAX} outcomes (DELIVERIES_TAKEN_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(
+            RejectionCode::Limit,
+            message::outcome_batch_too_large(&DELIVERIES_TAKEN_MAX),
+        );
     }
     for outcome in outcomes {
         let (account, number) = &outcome.delivery;
@@ -216,7 +219,7 @@ fn told(work: &mut Work<'_, '_>, mut delivery: Delivery, outcome: &Outcome) -> R
     let mut state = state.unwrap_or_default();
     let (rested_until, is_taken) = (state.rests_until, outcome.result == Sent::Delivered);
     let turn = fares(&mut state, (now, delivery.due_at), outcome.result);
-    match again(&delivery, &state, now, outcome.result) {
+    match again(&delivery, &state, (now, work.guarded_at()?), outcome.result) {
         Some(due) => {
             delivery.state = DeliveryState::Waiting;
             move_to(work, &mut delivery, due)?;
@@ -290,7 +293,7 @@ fn fares(
 fn again(
     delivery: &Delivery,
     state: &EndpointState,
-    now: Timestamp,
+    (now, guarded): (Timestamp, Timestamp),
     result: Sent,
 ) -> Option<Timestamp> {
     if matches!(result, Sent::Delivered | Sent::Refused) {
@@ -300,7 +303,9 @@ fn again(
     // What is wrong with its endpoint says nothing about the message: it waits as long as the others.
     let due = if is_broken(state) { state.rests_until } else { now.plus_ms(pause) };
     let tried = delivery.tried_at.unwrap_or(now);
-    (due <= tried.plus_ms(TRIED_MS)).then_some(due)
+    // A clock jump does not count as time spent retrying.
+    let deadline = tried.plus_ms(TRIED_MS).plus_ms(now.0.saturating_sub(guarded.0));
+    (due <= deadline).then_some(due)
 }
 
 /// Sends now what waited for the end of an endpoint's rest. What there is no room for in one command goes when
@@ -347,22 +352,31 @@ fn announce(
     state: &EndpointState,
     turn: Turn,
 ) -> Result<()> {
-    let (kind, level, what) = match turn {
-        Turn::Broken => ("user.notification.endpoint.failed", EventLevel::Error, "does not answer"),
-        Turn::Mended => ("user.notification.endpoint.restored", EventLevel::Info, "answers again"),
-        Turn::GivenUp => {
-            ("user.notification.message.failed", EventLevel::Error, "did not take a message")
-        }
-    };
     let name = if endpoint.description.is_empty() { &endpoint.id } else { &endpoint.description };
     let said = state.last.as_ref().filter(|last| !last.is_taken);
     let said = said.map_or(String::new(), |last| format!(": {}", last.text));
-    let message = format!("the notification endpoint {name} {what}{said}");
+    let (kind, level, message) = match turn {
+        Turn::Broken => (
+            "user.notification.endpoint.failed",
+            EventLevel::Error,
+            message::endpoint_failed(name, &said),
+        ),
+        Turn::Mended => (
+            "user.notification.endpoint.restored",
+            EventLevel::Info,
+            message::endpoint_restored(name, &said),
+        ),
+        Turn::GivenUp => (
+            "user.notification.message.failed",
+            EventLevel::Error,
+            message::delivery_failed(name, &said),
+        ),
+    };
     let draft = Draft {
         kind,
         level,
         resource: (ENDPOINT, &endpoint.id),
-        message: &message,
+        message,
         details: vec![("kind".to_owned(), endpoint.target.kind().as_str().to_owned())],
         service: "notifications",
     };
@@ -375,13 +389,12 @@ pub(super) fn resend(
     numbers: &[u64],
 ) -> Result<Answer> {
     if numbers.len() > PAGE_ROWS_MAX {
-        let text = format!("over {PAGE_ROWS_MAX} messages (PAGE_ROWS_MAX)");
-        return reject(RejectionCode::Limit, text);
+        return reject(RejectionCode::Limit, message::delivery_batch_too_large(&PAGE_ROWS_MAX));
     }
     let (now, mut count) = (work.at(), 0);
     for number in numbers {
         let Some(mut delivery) = query::delivery(&work.txn, account, *number)? else {
-            return reject(RejectionCode::DeliveryNotFound, "there is no such message");
+            return reject(RejectionCode::DeliveryNotFound, message::delivery_not_found());
         };
         if !delivery.state.is_final() {
             continue;
