@@ -137,15 +137,15 @@ fn tried(work: &mut Work<'_, '_>, registry: &Registry, failure: Option<&Failure>
             let message = crate::apply::cut(&failure.message, ERROR_BYTES_MAX);
             let failure = Failure { code: crate::apply::cut(&failure.code, 64), message };
             let since = before.as_ref().map_or(work.at(), |before| before.since);
-            let told = message::registry_login_failed(&name, &failure.message);
+            let text = message::registry_login_failed(&name, &failure.message);
             let row = Trouble { of: registry.last_updated, since, failure };
             row::put(&mut work.txn, key, &row)?;
-            ("user.registry.login.failed", EventLevel::Error, told)
+            ("user.registry.login.failed", EventLevel::Error, text)
         }
         (Some(_), None) => {
             row::delete(&mut work.txn, key)?;
-            let told = message::registry_login_restored(&name);
-            ("user.registry.login.restored", EventLevel::Info, told)
+            let text = message::registry_login_restored(&name);
+            ("user.registry.login.restored", EventLevel::Info, text)
         }
     };
     if before.is_some() && failure.is_some() {
