@@ -89,8 +89,6 @@ pub struct PeerOptions {
     pub name: String,
     /// Addresses to try when no known one answers.
     pub seeds: Vec<String>,
-    /// Version of the program, for people.
-    pub version: String,
     /// Nodes that know it are let in without a token.
     pub secret: Option<ClusterSecret>,
     /// A new node that knows the secret takes the place of the member at its address after so long a silence.
@@ -127,6 +125,8 @@ pub struct Options {
     pub peering: Peering,
     /// Newest cluster version the program knows; another one in tests of upgrades.
     pub level: u32,
+    /// Release and commit of the program, shown in the cluster status.
+    pub version: String,
 }
 
 impl Options {
@@ -146,6 +146,7 @@ impl Options {
             timing: Timing::default(),
             peering: Peering::Alone,
             level: LEVEL,
+            version: env!("CARGO_PKG_VERSION").to_owned(),
         }
     }
 }

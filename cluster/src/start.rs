@@ -81,7 +81,7 @@ pub fn start(options: Options) -> BoxFuture<'static, Result<Handle, StartError>>
         let blob_options = BlobOptions::new(Arc::clone(&options.clock));
         let inner = Inner {
             identity,
-            version: version(&options.peering),
+            version: options.version.clone(),
             level: options.level,
             is_drill,
             lifecycle: Lifecycle::new(run),
@@ -217,13 +217,6 @@ fn transport(peering: &Peering, peered: Option<&Peered>) -> Arc<dyn Transport> {
         (Peering::Virtual { transport, .. }, _) => Arc::clone(transport),
         (Peering::Listen(_), Some(peered)) => Arc::clone(&peered.transport) as Arc<dyn Transport>,
         (Peering::Alone | Peering::Listen(_), _) => Arc::new(NoPeers),
-    }
-}
-
-fn version(peering: &Peering) -> String {
-    match peering {
-        Peering::Alone | Peering::Virtual { .. } => env!("CARGO_PKG_VERSION").to_owned(),
-        Peering::Listen(options) => options.version.clone(),
     }
 }
 

@@ -425,7 +425,6 @@ mod tests {
                 advertise: String::new(),
                 name: String::new(),
                 seeds: Vec::new(),
-                version: "0.1.0".to_owned(),
                 secret: None,
                 replace_after: std::time::Duration::ZERO,
                 cluster: None,

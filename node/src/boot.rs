@@ -203,13 +203,13 @@ pub(crate) fn cluster_options(config: &Config) -> Result<kedge_cluster::Options>
     options.engine = Engine::Sled { cache_bytes: config.store.cache_mib << 20 };
     options.disk_reserve_bytes = config.store.disk_reserve_mib << 20;
     options.snapshot_every_entries = config.store.snapshot_every_entries;
+    crate::VERSION.clone_into(&mut options.version);
     if let Some(listen) = config.peer_listen_address()? {
         options.peering = Peering::Listen(PeerOptions {
             listen,
             advertise: config.cluster.advertise.clone(),
             name: config.cluster.name.clone(),
             seeds: config.cluster.seeds.clone(),
-            version: crate::VERSION.to_owned(),
             secret: meeting::secret(config)?,
             replace_after: Duration::from_secs(config.cluster.replace_after_s),
             cluster: belonging::cluster(config),

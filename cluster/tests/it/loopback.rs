@@ -22,7 +22,6 @@ pub(crate) fn peer_options(listen: SocketAddr) -> PeerOptions {
         advertise: String::new(),
         name: String::new(),
         seeds: Vec::new(),
-        version: "1".to_owned(),
         secret: None,
         replace_after: Duration::ZERO,
         cluster: None,

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use kedge_cluster::offline::inspect::Inspection;
-use kedge_cluster::options::{PeerOptions, Peering};
+use kedge_cluster::options::Peering;
 use kedge_cluster::status::ClusterStatus;
 use kedge_cluster::{Engine, Handle, Options};
 use kedge_model::cluster::LEVEL_FIRST;
@@ -20,8 +20,8 @@ use crate::loopback::{found, free_address, join, peer_options, until};
 const LATER: u32 = LEVEL_FIRST + 3;
 
 async fn up(dir: &Path, listen: SocketAddr, level: u32) -> Handle {
-    let peers = PeerOptions { version: format!("0.{level}"), ..peer_options(listen) };
-    start(Options { peering: Peering::Listen(peers), level, ..options(dir, Engine::Memory) }).await
+    let (peering, version) = (Peering::Listen(peer_options(listen)), format!("0.{level}"));
+    start(Options { peering, level, version, ..options(dir, Engine::Memory) }).await
 }
 
 /// What a person does who finalizes an upgrade.

@@ -17,11 +17,13 @@ fn the_minor_version_is_the_cluster_version() {
 
 #[tokio::test]
 async fn cluster_status_shows_the_commit_of_each_node() {
-    let node = TestNode::start().await;
     let expected = match env!("KEDGE_BUILD_COMMIT") {
         "unknown" => env!("CARGO_PKG_VERSION").to_owned(),
         commit => format!("{}+{commit}", env!("CARGO_PKG_VERSION")),
     };
     let has_commit = |status: &serde_json::Value| status["nodes"][0]["version"] == expected;
-    node.admin.until("/kedge/v1/cluster/status", has_commit).await;
+    for peer_listen in ["127.0.0.1:0", ""] {
+        let node = TestNode::start_with(|config| config.cluster.listen = peer_listen.into()).await;
+        node.admin.until("/kedge/v1/cluster/status", has_commit).await;
+    }
 }
