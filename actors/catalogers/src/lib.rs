@@ -14,6 +14,7 @@ mod bitnami;
 mod blank;
 mod brew;
 mod cargo_lock;
+pub mod chisel;
 mod cocoapods;
 mod conan;
 mod conan_lock;
@@ -25,10 +26,12 @@ mod cpe;
 #[cfg(test)]
 mod damaged;
 mod dart;
+pub mod declaration;
 pub mod development;
 pub mod distro;
 mod dotnet;
 mod dpkg;
+pub mod evidence;
 mod gem;
 mod gemfile;
 mod gguf;
@@ -82,6 +85,7 @@ pub use marks::may_be_metadata;
 pub use package_files::is_package_file;
 pub use selection::{BINARY, BINARY_ABOUT, Choice, Selection, SelectionError};
 
+use crate::declaration::Declaration;
 use crate::development::Purpose;
 use crate::limits::{NEED_BYTES_MAX, NEEDS_MAX, OWNED_FILE_BYTES, PATH_BYTES_MAX};
 use kedge_artifact::distro::Distro;
@@ -122,8 +126,8 @@ pub struct Found {
     /// Packages that the file names without a version. `version_not_exact` is no gap when all of them
     /// are installed.
     pub unversioned: Vec<Unversioned>,
-    /// The file counts only where no other file of its folder lists packages of the same kind.
-    pub is_last_resort: bool,
+    /// What counts only if no other file covers this one; see [`evidence`].
+    pub declaration: Option<Box<Declaration>>,
     /// What the packages are for, when the file says something of it.
     pub purpose: Option<Box<Purpose>>,
 }
@@ -311,11 +315,13 @@ pub struct Cataloger {
 pub const CATALOGERS: &[Cataloger] = &[
     dpkg::CATALOGER,
     apk::CATALOGER,
+    chisel::CATALOGER,
     distro::CATALOGER,
     python::CATALOGER,
     python::egg::CATALOGER,
     python::lock::CATALOGER,
     python::pipfile::CATALOGER,
+    python::vendored::CATALOGER,
     python::requirements::CATALOGER,
     python::setup::CATALOGER,
     node::CATALOGER,
@@ -385,10 +391,33 @@ pub const CATALOGERS: &[Cataloger] = &[
 /// A cataloger of many files at once.
 pub type CatalogAll = fn(files: &[Captured<'_>]) -> Vec<Found>;
 
-/// Catalogers whose files take versions from each other, by name: those of one layer are read together.
-pub const TOGETHER: [(&str, CatalogAll); 2] = [
-    (java::pom::CATALOGER.name, java::pom::catalog_all),
-    (dotnet::props::CATALOGER.name, dotnet::props::catalog_all),
+/// A cataloger whose files depend on each other, so that those of one layer are read together.
+pub struct Group {
+    /// Name of the cataloger.
+    pub name: &'static str,
+    /// Reads all files.
+    pub catalog_all: CatalogAll,
+    /// Paths of further files, of any name, that a file refers to.
+    pub includes: fn(file: Captured<'_>) -> Vec<String>,
+}
+
+/// Every [`Group`].
+pub const GROUPS: [Group; 3] = [
+    Group {
+        name: java::pom::CATALOGER.name,
+        catalog_all: java::pom::catalog_all,
+        includes: |_| Vec::new(),
+    },
+    Group {
+        name: dotnet::props::CATALOGER.name,
+        catalog_all: dotnet::props::catalog_all,
+        includes: |_| Vec::new(),
+    },
+    Group {
+        name: python::requirements::CATALOGER.name,
+        catalog_all: python::includes::catalog_all,
+        includes: python::includes::includes,
+    },
 ];
 
 /// Who reads a file.
@@ -426,4 +455,4 @@ pub fn version() -> String {
 }
 
 /// Raised when the reading of layers or the squash changes what comes out.
-pub const FACTS_VERSION: u32 = 7;
+pub const FACTS_VERSION: u32 = 8;

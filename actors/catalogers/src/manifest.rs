@@ -1,16 +1,17 @@
-//! Manifests of projects whose lock files do not tell what is asked for development only: `Cargo.toml`,
-//! `Gemfile` (`gems.rb`), `mix.exs`, `pyproject.toml`. They name no packages of their own here: the lock
-//! file beside them does.
+//! Project manifests. They add no packages while a lock file covers them (see [`crate::declaration`]).
+//! `Cargo.toml`, `Gemfile`, `mix.exs` and `pyproject.toml` also say which locked packages only
+//! development needs.
 //!
 //! Sources: doc.rust-lang.org/cargo "Specifying Dependencies"; bundler.io "Gemfile"; hexdocs.pm/mix
 //! "Mix.Tasks.Deps"; PEP 621, PEP 735, python-poetry.org "Dependency groups", pdm-project.org.
 //! `Gemfile` and `mix.exs` are programs: what is not written plainly is asked for to run.
 
 use crate::development::{Asked, Purpose};
+use crate::evidence::{self, Match, Role, is_in_installed_package};
 use crate::limits::MANIFEST_BYTES_MAX;
 use crate::listing::{self, json};
 use crate::places::file_name;
-use crate::{Captured, Cataloger, Found, Reads, Want};
+use crate::{Captured, Cataloger, Found, Reads, Want, declaration};
 use kedge_artifact::package::PackageKind;
 use kedge_sbom::development::is_group;
 use std::borrow::Cow;
@@ -19,10 +20,32 @@ use toml::{Table, Value};
 /// The row of the table.
 pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "manifest",
-    about: "what lock files beside them are for: Cargo.toml, Gemfile, gems.rb, mix.exs, pyproject.toml",
+    about: "project manifests such as Cargo.toml, Gemfile, pyproject.toml, build.gradle, composer.json",
     reads: Reads::Declared,
-    version: 1,
-    endings: &["cargo.toml", "gemfile", "gems.rb", "mix.exs", "pyproject.toml"],
+    version: 2,
+    endings: &[
+        ".toml",
+        "gemfile",
+        "gems.rb",
+        "mix.exs",
+        "pipfile",
+        ".json",
+        ".jsonc",
+        ".in",
+        ".gradle",
+        ".gradle.kts",
+        "build.sbt",
+        "ivy.xml",
+        "deps.edn",
+        "project.clj",
+        "rebar.config",
+        "pubspec.yaml",
+        "package.swift",
+        "podfile",
+        ".cabal",
+        "conanfile.py",
+        "cpanfile",
+    ],
     wants,
     catalog,
 };
@@ -30,20 +53,20 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
 /// Dependencies of one project; the longest lists known have some hundred.
 const ASKED_MAX: usize = 10_000;
 
+/// Manifests with a cataloger of their own come earlier in the table.
 fn wants(path: &str, _mode: u32, _size: u64) -> Want {
-    let name = file_name(path);
-    let known = ["Cargo.toml", "Gemfile", "gems.rb", "mix.exs", "pyproject.toml"].contains(&name);
-    // Installed packages come with the manifests of their authors.
-    let is_installed = ["registry/src/", "/gems/", "deps/", "site-packages/"]
-        .iter()
-        .any(|folder| path.contains(folder));
-    match known && !is_installed {
+    let is_manifest = |found: Match<'_>| matches!(found.evidence.role, Role::Manifest(..));
+    let has_own = matches!(file_name(path), "package.json" | "pom.xml" | "setup.py" | "setup.cfg")
+        || path.ends_with("proj");
+    match !has_own
+        && evidence::find(path).is_some_and(is_manifest)
+        && !is_in_installed_package(path)
+    {
         true => Want::Whole { bytes_max: MANIFEST_BYTES_MAX },
         false => Want::No,
     }
 }
 
-/// A broken manifest hides no package: the lock file lists them all, and all are judged then.
 fn catalog(file: Captured<'_>) -> Found {
     let mut project = String::new();
     let toml = || listing::toml(file.bytes).unwrap_or_default();
@@ -56,12 +79,14 @@ fn catalog(file: Captured<'_>) -> Found {
         }
         "pyproject.toml" => python(&toml()),
         "mix.exs" => mix(&json::text(file.bytes)),
-        _ => bundler(&json::text(file.bytes)),
+        "Gemfile" | "gems.rb" => bundler(&json::text(file.bytes)),
+        _ => Vec::new(),
     };
     asked.truncate(ASKED_MAX);
+    let declaration = declaration::of(file, &asked).into_field();
     let purpose = Purpose { asked, project, ..Purpose::default() };
-    let is_told = purpose != Purpose::default();
-    Found { purpose: is_told.then(|| Box::new(purpose)), ..Found::default() }
+    let purpose = (purpose != Purpose::default()).then(|| Box::new(purpose));
+    Found { purpose, declaration, ..Found::default() }
 }
 
 /// Tables of `[dependencies]` and the like, also those of one platform.

@@ -123,8 +123,16 @@ pub(crate) fn of_found(found: &Found) -> usize {
     let unversioned = found.unversioned.iter().map(|package| text(&package.name));
     let asked = purpose.iter().flat_map(|purpose| &purpose.asked);
     let asked = asked.flat_map(|one| one.any_of.iter().chain([&one.version]));
+    let declared = found.declaration.as_deref().map_or(0, |declaration| {
+        let names =
+            declaration.required.iter().chain([&declaration.project]).map(|name| text(name));
+        FOUND_BYTES
+            + names.sum::<usize>()
+            + 2 * declaration.pinned.iter().map(of_package).sum::<usize>()
+    });
     // The squash works on copies of the packages.
     FOUND_BYTES
+        + declared
         + 2 * packages
         + owned.sum::<usize>()
         + asked.map(|one| text(one)).sum::<usize>()

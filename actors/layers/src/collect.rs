@@ -12,7 +12,7 @@ use crate::limits::{
 use crate::linked::{Linked, Reading};
 use crate::links;
 use crate::lists::drop_repeated_lists;
-use crate::projects::Projects;
+use crate::projects::{Include, Projects};
 use crate::sink::Sink;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::image::FileKind;
@@ -417,6 +417,23 @@ impl Collector {
             self.over = Some(error);
         } else {
             self.problems.push(problem);
+        }
+    }
+
+    /// The files that others refer to. A source that can read them passes each to
+    /// [`Collector::include`] and asks again; in a stream they are gone, and become gaps.
+    pub fn includes(&mut self) -> Vec<Include> {
+        let mut includes = self.projects.includes(&self.entries);
+        includes.retain(|it| self.catalogers.select(&it.path, 0o644, it.size).is_none());
+        includes
+    }
+
+    /// Takes the content of an included file.
+    pub fn include(&mut self, include: &Include, bytes: Vec<u8>) {
+        self.capture = None;
+        match self.held.hold(bytes.len() as u64) {
+            Ok(()) => self.projects.add(include.group, include.row, None, bytes),
+            Err(error) => self.over = Some(error),
         }
     }
 

@@ -3,7 +3,7 @@
 use crate::links::split;
 use crate::stack::Stack;
 use kedge_artifact::package::PackageKind;
-use kedge_catalogers::{is_package_file, snap};
+use kedge_catalogers::{chisel, is_package_file, snap};
 
 /// Where the package databases of a running system are. One under another root (a chroot inside
 /// the image) does not say what is installed in this image.
@@ -34,6 +34,10 @@ impl Databases {
         }
     }
 
+    pub(crate) fn has_dpkg_status(&self) -> bool {
+        self.dpkg_status.is_some()
+    }
+
     /// Whether a file at `path` may say which files a package of this image owns.
     pub(crate) fn lists(&self, kind: PackageKind, path: &str) -> bool {
         let beside = kind == PackageKind::Deb && split(path).0 == self.dpkg_lists;
@@ -51,7 +55,8 @@ impl Databases {
                 || directory.strip_suffix("/status.d") == Some(self.dpkg_directory.as_str())
                 || directory.strip_prefix(DPKG_DIRECTORY) == Some("/status.d")
                 || self.dpkg_status.as_deref() == Some(path)
-                || self.dpkg_status.is_none() && snap::is_of_root(path);
+                || self.dpkg_status.is_none()
+                    && (snap::is_of_root(path) || path == chisel::MANIFEST);
         }
         // The other catalogers know their places; their links lead from one to the other.
         kind != PackageKind::Apk || self.apk.iter().any(|known| known == path)

@@ -13,7 +13,6 @@ use crate::owners::owners;
 use crate::purls::os_purl;
 use crate::relations::{self, Seen};
 use crate::repositories::Repositories;
-use crate::resort::leave_out_last_resorts;
 use crate::stack::{Place, Visible};
 use kedge_artifact::distro::Distro;
 use kedge_artifact::image::FileKind;
@@ -21,7 +20,7 @@ use kedge_artifact::package::{LICENSES_MAX, LOCATIONS_MAX};
 use kedge_artifact::package::{Location, Package, PackageId, PackageKind};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::Relationship;
-use kedge_catalogers::{Selected, is_package_file, jvm, nix, sbom_file};
+use kedge_catalogers::{Selected, chisel, is_package_file, jvm, nix, sbom_file};
 use std::collections::BTreeMap;
 
 impl<'a> Squash<'a> {
@@ -33,8 +32,8 @@ impl<'a> Squash<'a> {
     ) -> (Vec<Package>, Vec<Relationship>) {
         let databases = Databases::of(&self.stack);
         let (os, mut others, mut files) = self.sightings(&databases);
-        leave_out_last_resorts(&mut others, &files);
         self.mark_development(&mut others, &files);
+        let leftovers = self.account(&mut others, self.is_directory && distro.is_none());
         sbom_file::keep_unseen(&mut others, |sighting| &sighting.package);
         jvm::keep_undescribed(&mut others, |sighting| &sighting.package, |it| &it.path);
         self.name_archives(&mut others);
@@ -52,9 +51,10 @@ impl<'a> Squash<'a> {
         }
         let unread: Vec<String> = self.stack.unread().map(|seen| seen.path.to_string()).collect();
         let evidence = others.iter().map(|seen| &seen.path).chain(&unread).map(String::as_str);
-        let evidence = evidence.collect();
+        let evidence = evidence.chain(leftovers.iter().map(|it| it.path.as_str())).collect();
         let owners = owners(&self.stack, &merged, &files, &evidence, &databases, going_on);
         self.state_unread(&owners);
+        self.report(leftovers, &owners);
         noted::leave_out_installed(&mut others, &merged, &owners);
         for sighting in others {
             let owner = owners.get(&sighting.path).cloned();
@@ -115,6 +115,11 @@ impl<'a> Squash<'a> {
             if facts.found.packages.is_empty() || self.is_second_name(visible, &named) {
                 continue;
             }
+            // The dpkg status lists the same packages, and their sources too.
+            if visible.path == chisel::MANIFEST && databases.has_dpkg_status() {
+                self.problems.retain(|it| it.place.get(1..) != Some(chisel::MANIFEST));
+                continue;
+            }
             let captured = self.stack.read_path(visible.place);
             let mut history = History::default();
             let mut foreign = false;
@@ -129,7 +134,7 @@ impl<'a> Squash<'a> {
                     true => history.origin(self.layers, visible, &package),
                     false => visible.place,
                 };
-                self.locate(&mut package, visible, captured, place);
+                self.locate(&mut package, &visible.path, captured, place);
                 let path = visible.path.to_string();
                 let sighting = Sighting { package, path, origin: Some((file, row)) };
                 if sighting.package.kind.is_os() { &mut os } else { &mut others }.push(sighting);
@@ -172,7 +177,7 @@ impl<'a> Squash<'a> {
         let mut found: Vec<Sighting> = named
             .filter(|(_, seen)| directory(seen))
             .take(PACKAGES_PER_LAYER_MAX + 1)
-            .map(|(package, seen)| self.sighting(package, seen))
+            .map(|(package, seen)| self.sighting(package, &seen.path, seen.place))
             .collect();
         if found.len() > PACKAGES_PER_LAYER_MAX {
             found.pop();
@@ -183,9 +188,9 @@ impl<'a> Squash<'a> {
     }
 
     /// A package that an entry is by itself, and not by what was found in it.
-    fn sighting(&self, mut package: Package, visible: &Visible<'_>) -> Sighting {
-        self.locate(&mut package, visible, "", visible.place);
-        Sighting { package, path: visible.path.to_string(), origin: None }
+    pub(crate) fn sighting(&self, mut package: Package, path: &str, place: Place) -> Sighting {
+        self.locate(&mut package, path, "", place);
+        Sighting { package, path: path.to_owned(), origin: None }
     }
 
     /// Gives Java archives the names that Maven repositories in the image have for them.
@@ -195,7 +200,9 @@ impl<'a> Squash<'a> {
             repositories.rename(sighting);
         }
         let named = repositories.named(&self.stack, &mut self.problems);
-        others.extend(named.into_iter().map(|(package, seen)| self.sighting(package, seen)));
+        others.extend(
+            named.into_iter().map(|(package, it)| self.sighting(package, &it.path, it.place)),
+        );
     }
 
     /// A hard link beside a visible target adds a name and no program, unless a later layer put
@@ -222,9 +229,9 @@ impl<'a> Squash<'a> {
         target.is_some_and(|target| self.stack.content(target.place) == content)
     }
 
-    fn locate(&self, package: &mut Package, visible: &Visible<'_>, captured: &str, place: Place) {
+    fn locate(&self, package: &mut Package, path: &str, captured: &str, place: Place) {
         let layer = self.layers[usize::from(place.0)].diff_id;
-        let here = format!("/{}", visible.path);
+        let here = format!("/{path}");
         if package.locations.is_empty() {
             package.locations.push(Location { path: here, layer });
             return;

@@ -1,43 +1,87 @@
-//! Files that are read together once all of a layer are there, because they take versions from each
-//! other.
+//! Files that are read together once a layer is complete, because they depend on each other.
 
 use crate::entries::EntryTable;
 use kedge_artifact::digest::Digest;
-use kedge_catalogers::{Captured, Cataloger, Found, TOGETHER};
+use kedge_artifact::image::FileKind;
+use kedge_catalogers::limits::MANIFEST_BYTES_MAX;
+use kedge_catalogers::{Captured, Cataloger, Found, GROUPS};
+use std::collections::{HashMap, HashSet};
 
 /// One such file.
 struct Project {
-    /// Its place in [`TOGETHER`].
+    /// Index into [`GROUPS`].
     group: usize,
     row: u32,
     digest: Option<Digest>,
     bytes: Vec<u8>,
 }
 
+/// A file that another refers to, and that no cataloger selects by its name.
+#[derive(Debug)]
+pub struct Include {
+    pub(crate) group: usize,
+    pub(crate) row: u32,
+    /// Path without leading slash.
+    pub path: String,
+    /// Size in bytes.
+    pub size: u64,
+}
+
 /// The files of one layer.
 #[derive(Default)]
-pub(crate) struct Projects(Vec<Project>);
+pub(crate) struct Projects {
+    files: Vec<Project>,
+    /// How many of `files` were searched for includes.
+    searched: usize,
+}
 
 impl Projects {
-    /// Which group a cataloger's files are read in, if they are.
+    /// The group of a cataloger, if it has one.
     pub(crate) fn group(cataloger: &Cataloger) -> Option<usize> {
-        TOGETHER.iter().position(|(name, _)| *name == cataloger.name)
+        GROUPS.iter().position(|group| group.name == cataloger.name)
     }
 
-    /// Keeps a file for the end.
+    /// Keeps a file until the layer is complete.
     pub(crate) fn add(&mut self, group: usize, row: u32, digest: Option<Digest>, bytes: Vec<u8>) {
-        self.0.push(Project { group, row, digest, bytes });
+        self.files.push(Project { group, row, digest, bytes });
     }
 
-    /// What is in all of them: row, digest and what was found.
+    /// The regular files that those added since the last call refer to, and that are not here yet.
+    pub(crate) fn includes(&mut self, entries: &EntryTable) -> Vec<Include> {
+        let mut groups = HashMap::new();
+        for file in &self.files[self.searched..] {
+            let captured = Captured { path: entries.get(file.row).path, bytes: &file.bytes };
+            let paths = (GROUPS[file.group].includes)(captured);
+            groups.extend(paths.into_iter().map(|path| (path, file.group)));
+        }
+        self.searched = self.files.len();
+        if groups.is_empty() {
+            return Vec::new();
+        }
+        let known: HashSet<u32> = self.files.iter().map(|file| file.row).collect();
+        let includes = entries.iter().zip(0..).filter_map(|(entry, row)| {
+            let (path, group) = groups.remove_entry(entry.path)?;
+            let is_readable = entry.kind == FileKind::File && entry.size <= MANIFEST_BYTES_MAX;
+            (is_readable && !known.contains(&row)).then_some(Include {
+                group,
+                row,
+                path,
+                size: entry.size,
+            })
+        });
+        includes.collect()
+    }
+
+    /// Reads all files; returns the row, digest and content of each.
     pub(crate) fn read(self, entries: &EntryTable) -> Vec<(u32, Option<Digest>, Found)> {
-        let mut read = Vec::with_capacity(self.0.len());
-        for (group, (_, catalog_all)) in TOGETHER.iter().enumerate() {
-            let projects: Vec<&Project> = self.0.iter().filter(|one| one.group == group).collect();
+        let mut read = Vec::with_capacity(self.files.len());
+        for (index, group) in GROUPS.iter().enumerate() {
+            let projects: Vec<&Project> =
+                self.files.iter().filter(|it| it.group == index).collect();
             let files = projects
                 .iter()
                 .map(|one| Captured { path: entries.get(one.row).path, bytes: &one.bytes });
-            let found = catalog_all(&files.collect::<Vec<_>>());
+            let found = (group.catalog_all)(&files.collect::<Vec<_>>());
             read.extend(projects.iter().zip(found).map(|(it, found)| (it.row, it.digest, found)));
         }
         read

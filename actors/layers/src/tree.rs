@@ -1,7 +1,6 @@
 //! The squash: facts of all layers to one SBOM. Facts are a few thousand keys; no tree of files
 //! is built.
 
-use crate::databases::{APK_DATABASES, DPKG_STATUS};
 use crate::excluded::Excluded;
 use crate::extras::{self, ExtrasOptions};
 use crate::layer::LayerFacts;
@@ -13,11 +12,11 @@ use kedge_artifact::digest::Digest;
 use kedge_artifact::distro::Distro;
 use kedge_artifact::extras::{AlteredFile, Extras};
 use kedge_artifact::image::{FileEntry, FileKind, Layer, Platform};
-use kedge_artifact::package::{Package, PackageId, PackageKind};
+use kedge_artifact::package::PackageId;
 use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::{Generator, SBOM_SCHEMA, Sbom, Target, TargetKind};
 use kedge_catalogers::binary::UserClassifiers;
-use kedge_catalogers::{Found, Selected, Selection, VERSION_NOT_EXACT, distro};
+use kedge_catalogers::{Selected, Selection, distro};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
@@ -135,8 +134,7 @@ pub fn squash_while(
     squash.keep_layer_problems();
     let (packages, relationships) = squash.packages(distro.as_ref(), going_on);
     going()?;
-    squash.find_versions(&packages);
-    squash.state_gaps(&packages, distro.as_ref());
+    squash.account_for_os(&packages, distro.as_ref(), image.platform.as_ref());
     let is_listed = squash.may_list_files();
     let files = if options.files && is_listed { squash.files() } else { Vec::new() };
     let (extras, altered) = squash.extras(options, image.config.is_some());
@@ -266,68 +264,6 @@ impl<'a> Squash<'a> {
             let visible = self.stack.open(path)?;
             self.stack.facts(visible.place)?.found.distro.clone()
         })
-    }
-
-    /// A list without versions hides nothing when all that it names is installed beside it.
-    fn find_versions(&mut self, packages: &[Package]) {
-        let files = self.stack.visible().iter().filter_map(|visible| {
-            let found = &self.stack.facts(visible.place)?.found;
-            (!found.unversioned.is_empty()).then(|| (format!("/{}", visible.path), found))
-        });
-        let files: Vec<(String, &Found)> = files.collect();
-        if files.is_empty() {
-            return;
-        }
-        let plain = |name: &str| name.to_ascii_lowercase().replace(['_', '.'], "-");
-        let known: HashSet<(PackageKind, String)> =
-            packages.iter().map(|package| (package.kind, plain(&package.name))).collect();
-        for (place, found) in files {
-            let mut named = found.unversioned.iter();
-            if named.all(|package| known.contains(&(package.kind, plain(&package.name)))) {
-                self.problems.retain(|it| it.code != VERSION_NOT_EXACT || it.place != place);
-            }
-        }
-    }
-
-    /// Says aloud what is missing, so that nothing is called clean because it was not seen.
-    fn state_gaps(&mut self, packages: &[Package], distro: Option<&Distro>) {
-        if self.stack.visible().is_empty() {
-            self.problems.push(Problem::info("image_empty", "", "the image has no files"));
-        }
-        for path in [DPKG_STATUS].into_iter().chain(APK_DATABASES) {
-            let Some(visible) = self.stack.open(path) else { continue };
-            let entry = self.stack.entry(visible.place);
-            let what = match entry.kind {
-                FileKind::File | FileKind::Hardlink => {
-                    let size = entry.size > 0 || entry.kind == FileKind::Hardlink;
-                    if !size || self.stack.facts(visible.place).is_some() {
-                        continue;
-                    }
-                    "package database was not read"
-                }
-                FileKind::Directory | FileKind::Symlink | FileKind::Special => {
-                    "package database is not a regular file"
-                }
-            };
-            self.problems.push(Problem::degraded(
-                "package_database_not_read",
-                format!("/{path}"),
-                what,
-            ));
-        }
-        if packages.iter().any(|package| package.kind.is_os()) {
-            return;
-        }
-        self.problems.push(match distro {
-            // Somebody deleted the database, or nobody can read it: what the distribution brought is
-            // there all the same.
-            Some(distro) => {
-                let what =
-                    "a distribution without a package database: what it brought is not known";
-                Problem::degraded("package_database_missing", distro.label(), what)
-            }
-            None => Problem::info("no_os_packages", "", "no OS packages found"),
-        });
     }
 
     /// Says which links lead to content that nobody read under their names. What a package manager

@@ -183,6 +183,22 @@ pub fn read(bytes: &[u8]) -> Result<Sbom, SbomError> {
     Ok(read_document(bytes)?.sbom)
 }
 
+/// Like [`read`], for a document that stands for a target in gates. One without packages is far more
+/// often the output of a failed tool than the description of an empty target, so it gets a gap.
+///
+/// # Errors
+/// As [`read_document`].
+pub fn import(bytes: &[u8]) -> Result<Sbom, SbomError> {
+    let mut sbom = read(bytes)?;
+    if sbom.packages.is_empty() {
+        let what = "the SBOM lists no packages; check the step that generated it";
+        sbom.problems.push(kedge_artifact::problem::Problem::degraded("sbom_empty", "", what));
+        sbom.problems.sort();
+        sbom.problems.dedup();
+    }
+    Ok(sbom)
+}
+
 /// Writes a document of any format.
 #[must_use]
 pub fn write(sbom: &Sbom, format: Format, info: &DocumentInfo) -> Vec<u8> {

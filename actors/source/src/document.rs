@@ -145,7 +145,10 @@ pub(crate) fn assemble(
         encoding: layer.encoding(),
         diff_id: Some(*diff_id),
     };
-    let layers = manifest.layers.iter().zip(&image_config.diff_ids).map(layer).collect();
+    // Registries usually lack the foreign base layers of Windows, and the system in them is a gap anyway.
+    let is_windows = image_config.platform().os == "windows";
+    let layers = manifest.layers.iter().zip(&image_config.diff_ids);
+    let layers = layers.filter(|(layer, _)| !(is_windows && layer.foreign)).map(layer).collect();
     Ok(Image {
         kind: TargetKind::Image,
         manifest: Some(document),

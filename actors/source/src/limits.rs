@@ -138,3 +138,6 @@ pub const RANGE_GAP_BYTES_MAX: u64 = 128 << 10;
 
 /// Such requests under way.
 pub const RANGES_AHEAD: usize = 4;
+
+/// Length of a chain of files that include each other (`-r base.txt`); real ones have up to four.
+pub const INCLUDE_DEPTH_MAX: usize = 16;

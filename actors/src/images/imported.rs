@@ -62,7 +62,7 @@ fn refused(what: &str, error: &dyn std::error::Error) -> Fault {
 /// Converts an SBOM to the native format, which is a JSON object. An error is returned as the JSON
 /// array `[code, message]`.
 pub(crate) fn parse_in_child(bytes: Vec<u8>) -> Vec<u8> {
-    let sbom = kedge_sbom::read(&bytes);
+    let sbom = kedge_sbom::import(&bytes);
     drop(bytes);
     match sbom {
         Ok(sbom) => native::to_bytes(&sbom),

@@ -474,3 +474,28 @@ fn paths_are_left_out_on_request() {
     assert!(run.stdout.contains("CVE-2030-0001") && !run.stdout.contains("PYSEC"), "{run:?}");
     assert_eq!(home.run(&["scan", "app.tar", "--exclude", "a["]).code, 64);
 }
+
+#[test]
+fn a_file_with_the_name_of_an_sbom_never_passes_without_packages() {
+    let home = scanned();
+    for (name, text) in
+        [("bom.xml", ""), ("app.spdx", "INFO done"), ("sbom-app.json", "<html>502</html>")]
+    {
+        fs::write(home.path(name), text).unwrap();
+        let run = home.run(&["scan", name, "--fail-on", "high"]);
+        assert!(run.code == 1 && run.stderr.contains("[sbom_unreadable]"), "{run:?}");
+    }
+    fs::write(home.path("out"), "\u{feff}{\"bomFormat\": \"CycloneDX\", \"specVersion\": \"1.6\"}")
+        .unwrap();
+    let run = home.run(&["scan", "out", "--fail-on", "high"]);
+    assert!(run.code == 1 && run.stderr.contains("--allow-incomplete=sbom_empty"), "{run:?}");
+}
+
+#[test]
+fn a_lock_file_is_scanned_by_its_path() {
+    let home = scanned();
+    let lock = r#"{"lockfileVersion": 3, "packages": {"node_modules/ms": {"version": "2.1.3"}}}"#;
+    fs::write(home.path("package-lock.json"), lock).unwrap();
+    let sbom = home.ok(&["sbom", "generate", "package-lock.json", "-o", "cyclonedx-json"]).stdout;
+    assert!(sbom.contains("pkg:npm/ms@2.1.3"), "{sbom}");
+}

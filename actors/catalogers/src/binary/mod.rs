@@ -35,7 +35,7 @@ use super::Found;
 use std::sync::Arc;
 
 /// Raised when the output for the same input changes, or a classifier does.
-pub const VERSION: u32 = 9;
+pub const VERSION: u32 = 10;
 
 /// Evidence of a program that a package note names.
 pub const ELF_NOTE: &str = "elf-note";
@@ -167,8 +167,8 @@ impl BinaryScanner {
         };
         found.packages.extend(self.classify.into_iter().flat_map(|classify| classify.finish()));
         // Who knows the program better has its name and its CPE.
-        if found.packages.is_empty() {
-            found.packages.extend(self.product.and_then(|product| product.finish()));
+        if let Some(product) = self.product.filter(|_| found.packages.is_empty()) {
+            product.finish(&self.path, &mut found);
         }
         found
     }

@@ -4,8 +4,10 @@
 //! zeros up to a multiple of four bytes. The resource is found by its own key, wherever the linker put it.
 
 use super::limits::{PRODUCT_INFO_BYTES_MAX, PRODUCT_TEXT_UNITS_MAX};
+use crate::declaration::Declaration;
 use crate::octets::{Order, u16_at, u32_at};
-use crate::{blank, cpe};
+use crate::places::file_name;
+use crate::{Found, blank, cpe, dotnet};
 use kedge_artifact::package::{Package, PackageDetails, PackageKind};
 use kedge_artifact::purl::{PurlParts, build};
 use memchr::memmem;
@@ -31,10 +33,12 @@ pub(super) struct Product {
     /// The last bytes before the mark is found, what is behind it from then on.
     bytes: Vec<u8>,
     is_found: bool,
+    /// It is a .NET assembly.
+    is_managed: bool,
 }
 
 impl Product {
-    /// `None` for what is no Windows program, and for .NET assemblies, whose packages are in lists.
+    /// `None` if the file is not a Windows program or a .NET assembly.
     pub(super) fn of(head: &[u8]) -> Option<Box<Self>> {
         let header =
             u32_at(head, 0x3c, Order::Little).filter(|_| head.starts_with(b"MZ"))? as usize;
@@ -46,7 +50,7 @@ impl Product {
         };
         // The fifteenth directory is the header of the .NET runtime.
         let runtime = u32_at(head, directories.checked_add(14 * 8)?, Order::Little);
-        (runtime.unwrap_or(0) == 0).then(Box::default)
+        Some(Box::new(Self { is_managed: runtime.unwrap_or(0) != 0, ..Self::default() }))
     }
 
     /// Takes the next bytes.
@@ -77,8 +81,39 @@ impl Product {
         self.bytes.extend_from_slice(&chunk[..chunk.len().min(room)]);
     }
 
-    /// The file is complete: the product, when it has a name and a version.
-    pub(super) fn finish(self) -> Option<Package> {
+    /// Adds what the resource says, once the file is complete.
+    pub(super) fn finish(self, path: &str, found: &mut Found) {
+        if self.is_managed {
+            found.declaration = self.assembly(path).into_field();
+        } else {
+            found.packages.extend(self.program());
+        }
+    }
+
+    /// A NuGet package is usually named after its assembly, and the SDK writes its version to
+    /// `ProductVersion`. Resource and reference assemblies contain no code.
+    fn assembly(&self, path: &str) -> Declaration {
+        let has_code = !path.ends_with(".resources.dll")
+            && !path.split('/').any(|part| matches!(part, "ref" | "refint" | "refs"));
+        let package = || {
+            let file = self.text("OriginalFilename").filter(|_| self.is_found);
+            let file = file.unwrap_or_else(|| file_name(path).to_owned());
+            let name = file.strip_suffix(".dll").or(file.strip_suffix(".exe")).unwrap_or(&file);
+            let versions =
+                ["ProductVersion", "FileVersion"].into_iter().filter_map(|key| self.text(key));
+            let mut versions = versions.filter(|_| self.is_found);
+            versions.find_map(|version| {
+                let version = version.split(['+', ' ']).next()?;
+                // NuGet drops a fourth number that is zero.
+                let short = version.strip_suffix(".0").filter(|it| it.split('.').count() == 3);
+                dotnet::listed(name, short.unwrap_or(version))
+            })
+        };
+        let pinned: Vec<Package> = package().into_iter().filter(|_| has_code).collect();
+        Declaration { is_partial: has_code && pinned.is_empty(), pinned, ..Declaration::default() }
+    }
+
+    fn program(&self) -> Option<Package> {
         let product = self.text("ProductName").filter(|_| self.is_found)?;
         let version = self.text("ProductVersion").or_else(|| self.text("FileVersion"))?;
         // `1, 0, 0, 1` is an old way to write it.
@@ -165,6 +200,19 @@ mod tests {
         let other = [("ProductName", "Acme® Web Server™"), ("FileVersion", "1, 2, 0, 9")];
         let found = read(&program(&other, 0), 4096);
         assert_eq!(found.packages[0].purl, "pkg:generic/Acme-Web-Server@1.2.0.9");
+    }
+
+    #[test]
+    fn an_assembly_declares_its_nuget_package() {
+        let declared = |texts: &[(&str, &str)]| read(&program(texts, 1), 4096).declaration.unwrap();
+        let texts =
+            [("OriginalFilename", "Newtonsoft.Json.dll"), ("ProductVersion", "12.0.3+7c3d7f8")];
+        assert_eq!(declared(&texts).pinned[0].purl, "pkg:nuget/Newtonsoft.Json@12.0.3");
+        assert_eq!(
+            declared(&[("FileVersion", "2.0.8.0")]).pinned[0].purl,
+            "pkg:nuget/tool-7@2.0.8"
+        );
+        assert!(declared(&[]).is_partial);
     }
 
     #[test]

@@ -1,8 +1,7 @@
 //! .NET packages: what programs were published with (`*.deps.json`) and what projects lock and
 //! declare.
 //!
-//! Version resources of `.dll` and `.exe` files are not read: they name a file or a product and no
-//! package of NuGet, and scanners that take them for one list the start programs of pip.
+//! An assembly that no `*.deps.json` covers is named by its version resource (`binary/product.rs`).
 
 pub(super) mod assets;
 pub(super) mod config;
@@ -16,7 +15,7 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 
 /// A package of NuGet; `None` when name or version cannot be one.
-fn listed(name: &str, version: &str) -> Option<Package> {
+pub(crate) fn listed(name: &str, version: &str) -> Option<Package> {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
     let number = |byte: u8| byte.is_ascii_alphanumeric() || b".+-".contains(&byte);
     let usable = name.len() <= 256

@@ -8,6 +8,7 @@
 //! floating versions are counted as left out.
 
 use super::listed;
+use crate::declaration::Declaration;
 use crate::listing::xml::{self, Element};
 use crate::listing::{self, Listing, json, limits::TEXT_BYTES_MAX};
 use crate::places::file_name;
@@ -21,7 +22,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     about: ".NET packages of projects: *.csproj, *.fsproj, *.vbproj, Directory.Build.props, \
             *Packages.props",
     reads: Reads::Declared,
-    version: 2,
+    version: 3,
     endings: &ENDINGS,
     wants,
     catalog,
@@ -226,7 +227,11 @@ impl<'a> Tree<'a> {
             };
             lock.put(Package { development, ..package });
         }
-        lock.finish()
+        // The references are only the direct dependencies.
+        let is_partial =
+            !document.is_of_tests && document.items.iter().any(|item| item.usage == Use::Reference);
+        let declaration = Declaration { is_partial, ..Declaration::default() };
+        Found { declaration: declaration.into_field(), ..lock.finish() }
     }
 
     /// What the folders above say of the version of a package.

@@ -1,35 +1,43 @@
 //! Gradle's lock files: `gradle.lockfile` and `buildscript-gradle.lockfile`, and the older
 //! `gradle/dependency-locks/*.lockfile` of one configuration each.
+//! `gradle/verification-metadata.xml` also lists every resolved library.
 //!
 //! Format: docs.gradle.org, "Locking Versions": `group:artifact:version=configurations`, one a line,
 //! `empty=` for configurations without dependencies.
 
 use super::listed;
-use crate::listing::{Listing, json, limits::TEXT_BYTES_MAX};
-use crate::places::file_name;
+use crate::listing::{Listing, json, limits::TEXT_BYTES_MAX, malformed, xml};
+use crate::places::{file_name, is_named};
 use crate::{Captured, Cataloger, Found, Reads, Want};
 use kedge_artifact::package::Package;
 
 /// The row of the table.
 pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "gradle-lock",
-    about: "Java libraries locked by Gradle: *gradle.lockfile, gradle/dependency-locks/*.lockfile",
+    about: "Java libraries locked by Gradle: *gradle.lockfile, gradle/dependency-locks/*.lockfile, \
+            gradle/verification-metadata.xml",
     reads: Reads::Declared,
-    version: 2,
-    endings: &[".lockfile"],
+    version: 3,
+    endings: &[".lockfile", "verification-metadata.xml"],
     wants,
     catalog,
 };
 
+const VERIFICATION: &str = "gradle/verification-metadata.xml";
+
 fn wants(path: &str, _mode: u32, _size: u64) -> Want {
     let wanted = path.ends_with(".lockfile")
         && (matches!(file_name(path), "gradle.lockfile" | "buildscript-gradle.lockfile")
-            || path.contains("gradle/dependency-locks/"));
+            || path.contains("gradle/dependency-locks/"))
+        || is_named(path, VERIFICATION);
     if wanted { Want::Whole { bytes_max: TEXT_BYTES_MAX } } else { Want::No }
 }
 
 fn catalog(file: Captured<'_>) -> Found {
     let content = json::text(file.bytes);
+    if is_named(file.path, VERIFICATION) {
+        return verified(file.path, &content);
+    }
     let mut lock = Listing::of(file.path);
     let own = file_name(file.path).trim_end_matches(".lockfile");
     for line in content.lines().map(str::trim) {
@@ -49,6 +57,24 @@ fn catalog(file: Captured<'_>) -> Found {
                 lock.put(Package { development, ..package });
             }
             None => lock.degraded("gradle_lock_line_malformed", format_args!("line {line:?}")),
+        }
+    }
+    lock.finish()
+}
+
+/// Format: docs.gradle.org, "Verifying dependencies". A component with only a POM or module file is a
+/// parent, a platform or a version that lost conflict resolution.
+fn verified(path: &str, content: &str) -> Found {
+    let root = match xml::document(content) {
+        Ok(root) => root,
+        Err(what) => return malformed(path, "gradle_verification_malformed", what),
+    };
+    let mut lock = Listing::new(path, "gradle_verification_malformed");
+    for component in root.all("components").flat_map(|list| list.all("component")) {
+        let mut files = component.all("artifact").filter_map(|it| it.attribute("name"));
+        if files.any(|name| !name.ends_with(".pom") && !name.ends_with(".module")) {
+            let field = |name| component.attribute(name).unwrap_or_default();
+            lock.add(listed(field("group"), field("name"), field("version")));
         }
     }
     lock.finish()

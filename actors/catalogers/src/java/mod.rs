@@ -469,7 +469,7 @@ fn package(
 }
 
 /// A package that a file names by its coordinates; `None` when they cannot be some.
-fn listed(group: &str, artifact: &str, version: &str) -> Option<Package> {
+pub(crate) fn listed(group: &str, artifact: &str, version: &str) -> Option<Package> {
     // What Maven allows in identifiers.
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
     let usable =

@@ -239,6 +239,17 @@ impl Listing {
         self.left_out += 1;
     }
 
+    /// The file refers to another that is not in the scanned tree.
+    pub(super) fn missing_include(&mut self, name: &str, development: bool) {
+        let (code, name) = ("include_not_read", super::places::without_user(name));
+        let message =
+            format!("it includes {name:?}, which was not read; scan a directory with both");
+        match development {
+            true => self.problems.info(code, cut(message, MESSAGE_BYTES_MAX)),
+            false => self.degraded(code, message),
+        }
+    }
+
     /// Packages of the file may be missing.
     pub(super) fn degraded(&mut self, code: &str, message: impl Display) {
         self.problems.degraded(code, cut(message.to_string(), MESSAGE_BYTES_MAX));

@@ -12,6 +12,7 @@ pub(super) mod pnpm;
 pub(super) mod yarn;
 
 use self::names::{Source, installed, is_name};
+use crate::declaration::{Declaration, Usage, is_exact};
 use crate::development::{Asked, Purpose};
 use crate::limits::MANIFEST_BYTES_MAX;
 use crate::listing::json;
@@ -28,7 +29,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "node",
     about: "installed Node modules: package.json",
     reads: Reads::Installed,
-    version: 4,
+    version: 5,
     endings: &["package.json"],
     wants,
     catalog,
@@ -54,10 +55,10 @@ fn catalog(file: Captured<'_>) -> Found {
             let asked = if is_project { asked(&manifest) } else { Vec::new() };
             let purpose =
                 (!asked.is_empty()).then(|| Box::new(Purpose { asked, ..Purpose::default() }));
-            let Some(package) = package(&manifest, file.path) else {
-                return Found { purpose, ..Found::default() };
-            };
-            Found { packages: vec![package], needs: needs(&manifest), purpose, ..Found::default() }
+            let declaration = is_project.then(|| declaration(&manifest).into_field()).flatten();
+            let found = Found { purpose, declaration, ..Found::default() };
+            let Some(package) = package(&manifest, file.path) else { return found };
+            Found { packages: vec![package], needs: needs(&manifest), ..found }
         }
         Err(error) if is_installed_module(file.path) => {
             let place = format!("/{}", file.path);
@@ -66,7 +67,8 @@ fn catalog(file: Captured<'_>) -> Found {
             Found { problems: vec![problem], ..Found::default() }
         }
         // Broken manifests are popular test fixtures; they are no installed module.
-        Err(_) => Found::default(),
+        Err(_) if file.path.contains("node_modules/") => Found::default(),
+        Err(_) => Found { declaration: Declaration::partial().into_field(), ..Found::default() },
     }
 }
 
@@ -148,6 +150,27 @@ fn asked(manifest: &Manifest<'_>) -> Vec<Asked> {
     asked
 }
 
+/// Peer dependencies are the user's to install, and local paths are part of the project.
+fn declaration(manifest: &Manifest<'_>) -> Declaration {
+    let project = text::cut(&manifest.text("name").unwrap_or_default());
+    let mut declaration = Declaration { project, ..Declaration::default() };
+    for (list, usage) in [
+        ("dependencies", Usage::Required),
+        ("optionalDependencies", Usage::Conditional),
+        ("devDependencies", Usage::Development),
+    ] {
+        for (name, range) in json::strings(manifest.0.get(list).copied()) {
+            if !names::is_folder(&range) && !range.starts_with(['.', '/']) {
+                let (name, range) = names::aliased(&range).unwrap_or((&name, &range));
+                let version = range.trim().trim_start_matches(['=', 'v']);
+                let pinned = names::listed(name, version, &Source::default());
+                declaration.add(name, usage, pinned.filter(|_| is_exact(version, 3)));
+            }
+        }
+    }
+    declaration
+}
+
 fn url(repository: &Value) -> Option<String> {
     repository.as_str().or_else(|| repository.get("url")?.as_str()).map(str::to_owned)
 }
@@ -223,9 +246,9 @@ mod tests {
             assert_eq!(read("app/node_modules/a/package.json", text), Found::default(), "{text}");
         }
         for text in [r#"{"name":5,"version":"1"}"#, r#"{"name":"../x","version":"1"}"#] {
-            assert_eq!(read("app/package.json", text), Found::default(), "{text}");
+            assert_eq!(read("app/package.json", text).packages, [], "{text}");
         }
-        assert_eq!(read("a/test/fixtures/package.json", "{"), Found::default());
+        assert_eq!(read("a/test/fixtures/package.json", "{").problems, []);
     }
 
     #[test]

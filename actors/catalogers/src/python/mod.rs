@@ -9,14 +9,16 @@
 
 pub(super) mod egg;
 mod groups;
+pub(super) mod includes;
 pub(super) mod lock;
 mod names;
 pub(super) mod pipfile;
 pub(super) mod requirements;
 pub(super) mod setup;
+pub(super) mod vendored;
 
 use self::names::{installed, is_name};
-pub(super) use self::names::{listed, requirement_name};
+pub(super) use self::names::{listed, pinned_requirement, requirement_name};
 pub(super) use self::requirements::requirement;
 use crate::limits::MANIFEST_BYTES_MAX;
 use crate::text::{self, Stanza};

@@ -44,6 +44,35 @@ pub(crate) fn requirement_name(requirement: &str) -> Option<String> {
     is_name(name).then(|| python_name(name))
 }
 
+/// The distribution that a requirement pins: `name[extra]==1.0`, or the path or URL of a wheel or a
+/// source archive. Markers and options after it are ignored.
+pub(crate) fn pinned_requirement(requirement: &str) -> Option<Package> {
+    let requirement = requirement.split(" --").next()?.split(';').next()?.trim();
+    if let Some(package) = of_archive(requirement) {
+        return Some(package);
+    }
+    let end = requirement.bytes().position(|byte| !is_name_byte(byte))?;
+    let (name, rest) = (&requirement[..end], requirement[end..].trim_start());
+    let extras = rest.strip_prefix('[').and_then(|extras| extras.split_once(']'));
+    listed(name, pinned(extras.map_or(rest, |(_, specifier)| specifier))?, &[])
+}
+
+/// File names of PEP 427 and PEP 625: `name-1.0-py3-none-any.whl`, `name-1.0.tar.gz`.
+fn of_archive(location: &str) -> Option<Package> {
+    let path = location.split(['#', '?']).next()?;
+    let file = path.rsplit(['/', '\\', ' ', '@']).next()?.replace("%2B", "+");
+    let (name, version) = match file.strip_suffix(".whl") {
+        Some(stem) => {
+            let mut parts = stem.split('-');
+            (parts.next()?, parts.next()?)
+        }
+        // Archives of a repository are named after a tag or branch, not after a distribution.
+        None if path.contains("/archive/") => return None,
+        None => file.strip_suffix(".tar.gz")?.rsplit_once('-')?,
+    };
+    listed(name, version, &[]).filter(|_| version.starts_with(|c: char| c.is_ascii_digit()))
+}
+
 /// Whether a marker speaks of extras: such a requirement counts only when somebody asks for it.
 pub(super) fn asks_extra(marker: &str) -> bool {
     let words = |c: char| !(c.is_ascii_alphanumeric() || c == '_');

@@ -1,14 +1,10 @@
-//! `requirements*.txt` of pip: only what is pinned with `==`; the rest is no package but a wish,
-//! and is counted.
+//! pip's requirements files. Only exact versions become packages; the rest is counted.
 //!
-//! Format: pip's documentation, "Requirements File Format". Options (`-r other.txt`, `--hash`,
-//! `-e`) are passed over: another file of requirements is read for itself. Written on Windows,
-//! such files are often UTF-16.
+//! Format: pip's documentation, "Requirements File Format". Files written on Windows are often UTF-16.
 
-use super::names::{is_name, listed, pinned};
-use crate::development;
+use super::names::{pinned_requirement, requirement_name};
 use crate::listing::{Listing, json, limits::TEXT_BYTES_MAX};
-use crate::places::file_name;
+use crate::places::{file_name, without_user};
 use crate::{Captured, Cataloger, Found, Reads, Want};
 use kedge_artifact::package::{Package, PackageKind};
 use std::borrow::Cow;
@@ -16,42 +12,56 @@ use std::borrow::Cow;
 /// The row of the table.
 pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "python-requirements",
-    about: "Python distributions pinned for pip: *requirements*.txt, requirements/*.txt",
+    about: "Python distributions pinned for pip: requirements*.txt, requirements*.lock, requirements/*.txt",
     reads: Reads::Declared,
-    version: 2,
-    endings: &[".txt"],
+    version: 3,
+    endings: &[".txt", ".lock", ".pip", ".frozen"],
     wants,
     catalog,
 };
 
 fn wants(path: &str, _mode: u32, _size: u64) -> Want {
-    let wanted = path.ends_with(".txt") && {
-        let name = file_name(path);
-        let folder = path[..path.len() - name.len()].trim_end_matches('/');
-        // `requires.txt` and the like of installed distributions have other forms.
-        name.contains("requirements") || file_name(folder) == "requirements"
-    };
-    if wanted { Want::Whole { bytes_max: TEXT_BYTES_MAX } } else { Want::No }
+    if has_own_name(path) { Want::Whole { bytes_max: TEXT_BYTES_MAX } } else { Want::No }
+}
+
+/// Returns true if the name shows that this is a requirements file. `requires.txt` of installed
+/// distributions has another format, and Helm's `requirements.lock` is YAML.
+pub(super) fn has_own_name(path: &str) -> bool {
+    let name = file_name(path);
+    let Some((stem, ending)) = name.rsplit_once('.') else { return false };
+    let is_ending = |it: &&str| ending.eq_ignore_ascii_case(it);
+    if !["txt", "lock", "pip", "frozen"].iter().any(is_ending) {
+        return false;
+    }
+    let folder = file_name(path[..path.len() - name.len()].trim_end_matches('/'));
+    let stem = stem.to_ascii_lowercase();
+    stem.contains("requirement")
+        || stem.split(['-', '_', '.']).any(|word| word == "reqs")
+        || matches!(folder, "requirements" | "requirements.d" | "reqs")
 }
 
 fn catalog(file: Captured<'_>) -> Found {
-    let content = decoded(file.bytes);
-    let mut lock = Listing::of(file.path);
-    let development = development::is_named_so(file_name(file.path));
-    let mut joined = String::new();
-    for line in content.lines() {
-        // A backslash joins lines before anything else is looked at.
-        match line.strip_suffix('\\') {
-            Some(part) => joined.push_str(part),
-            None if joined.is_empty() => requirement(&mut lock, line, development),
-            None => {
-                joined.push_str(line);
-                requirement(&mut lock, &std::mem::take(&mut joined), development);
-            }
+    super::includes::catalog_all(&[file]).pop().unwrap_or_default()
+}
+
+/// The lines without comments, and joined where they end in a backslash. As in pip, a line that is
+/// only a comment is never continued.
+pub(super) fn logical_lines(bytes: &[u8]) -> Vec<String> {
+    let content = decoded(bytes);
+    if content.starts_with("dependencies:") {
+        return Vec::new();
+    }
+    let (mut lines, mut joined) = (Vec::new(), String::new());
+    for line in content.lines().chain([""]) {
+        let line = if line.trim_start().starts_with('#') { "" } else { line };
+        joined.push_str(line.strip_suffix('\\').unwrap_or(line));
+        if !line.ends_with('\\') {
+            let line = uncommented(&joined).trim();
+            lines.extend((!line.is_empty()).then(|| line.to_owned()));
+            joined.clear();
         }
     }
-    requirement(&mut lock, &joined, development);
-    lock.finish()
+    lines
 }
 
 fn decoded(bytes: &[u8]) -> Cow<'_, str> {
@@ -78,25 +88,16 @@ pub(crate) fn requirement(lock: &mut Listing, line: &str, development: bool) {
     if line.is_empty() || is_folder(line) {
         return;
     }
-    // Options of one requirement stand behind it: `a==1 --hash=sha256:…`.
+    if let Some(package) = pinned_requirement(line) {
+        return lock.put(Package { development, ..package });
+    }
     let line = line.split(" --").next().unwrap_or(line);
     let line = line.split(';').next().unwrap_or(line).trim();
-    let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
-    let end = line.find(|c| !plain(c)).unwrap_or(line.len());
-    let (name, rest) = line.split_at(end);
-    if !is_name(name) || rest.starts_with(['/', ':', '\\']) {
-        // A path or a URL, which tells no version.
-        return lock.without_version_of(PackageKind::Python, line, development);
-    }
-    let rest = rest.trim_start();
-    let specifier = match rest.strip_prefix('[').and_then(|extras| extras.split_once(']')) {
-        Some((_, specifier)) => specifier,
-        None => rest,
-    };
-    match pinned(specifier).and_then(|version| listed(name, version, &[])) {
-        Some(package) => lock.put(Package { development, ..package }),
-        None => lock.without_version_of(PackageKind::Python, name, development),
-    }
+    let end = line.find(|c: char| !c.is_ascii_alphanumeric() && !"._-".contains(c));
+    let (name, rest) = line.split_at(end.unwrap_or(line.len()));
+    let is_location = requirement_name(name).is_none() || rest.starts_with(['/', ':', '\\', '+']);
+    let shown = if is_location { without_user(line) } else { name.to_owned() };
+    lock.without_version_of(PackageKind::Python, &shown, development);
 }
 
 /// Whether a text names a folder beside the file: code of the project itself, which needs no version.
@@ -136,13 +137,14 @@ mod tests {
                 "pkg:pypi/pyyaml@6.0.1",
                 "pkg:pypi/local-build@1.0%2Bcu118",
                 "pkg:pypi/zope-interface@6.2",
+                "pkg:pypi/other@2.0",
             ]
         );
-        assert_eq!(codes(&found), ["version_not_exact"]);
+        assert_eq!(codes(&found), ["include_not_read", "version_not_exact"]);
         assert!(
-            found.problems[0].message.starts_with("7 entries"),
+            found.problems[1].message.starts_with("6 entries"),
             "{}",
-            found.problems[0].message
+            found.problems[1].message
         );
         survives(bytes, |bytes| read("requirements-dev.txt", bytes));
     }

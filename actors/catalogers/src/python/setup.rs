@@ -1,29 +1,26 @@
-//! What `setup.py` and `setup.cfg` pin with `==`. Both say what a distribution may run with, and not what
-//! is installed: they count only where nothing else in the folder lists packages, and what they do not
-//! pin is no gap.
+//! The dependencies that `setup.py` and `setup.cfg` declare.
 //!
 //! Format: setuptools' documentation, "Keywords" and "Configuring setuptools using setup.cfg files". A
-//! `setup.py` is a program, of which only plain lists of texts are read.
+//! `setup.py` is a program, of which only plain lists of strings are read.
 
-use super::names::{asks_extra, listed, pinned, requirement_name};
-use crate::listing::{Listing, json, limits::TEXT_BYTES_MAX};
+use crate::declaration::{Declaration, Usage, python};
+use crate::listing::{json, limits::TEXT_BYTES_MAX};
 use crate::places::file_name;
 use crate::{Captured, Cataloger, Found, Reads, Want};
-use kedge_artifact::package::Package;
 
 /// The row of the table.
 pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "python-setup",
-    about: "Python distributions pinned in setup.py or setup.cfg, where nothing beside them lists any",
+    about: "Python distributions pinned in setup.py or setup.cfg, where no lock file covers them",
     reads: Reads::Declared,
-    version: 1,
+    version: 2,
     endings: &["setup.py", "setup.cfg"],
     wants,
     catalog,
 };
 
-/// Lists of requirements, and whether they are for development.
-const LISTS: [(&str, bool); 2] = [("install_requires", false), ("tests_require", true)];
+const LISTS: [(&str, Usage); 2] =
+    [("install_requires", Usage::Required), ("tests_require", Usage::Development)];
 
 fn wants(path: &str, _mode: u32, _size: u64) -> Want {
     match matches!(file_name(path), "setup.py" | "setup.cfg") && !path.contains("site-packages/") {
@@ -34,20 +31,19 @@ fn wants(path: &str, _mode: u32, _size: u64) -> Want {
 
 fn catalog(file: Captured<'_>) -> Found {
     let content = json::text(file.bytes);
-    let mut lock = Listing::of(file.path);
-    for (list, development) in LISTS {
+    let mut declaration = Declaration::default();
+    for (list, usage) in LISTS {
         let requirements = match file.path.ends_with(".cfg") {
-            true => of_settings(&content, list),
+            true => Some(of_settings(&content, list))
+                .filter(|lines| !lines.iter().any(|line| line.trim_start().starts_with("file:"))),
             false => of_program(&content, list),
         };
-        for requirement in requirements {
-            if let Some(package) = package(requirement) {
-                lock.put(Package { development, ..package });
-            }
+        declaration.is_partial |= requirements.is_none() && usage == Usage::Required;
+        for requirement in requirements.unwrap_or_default() {
+            python::add(&mut declaration, requirement, usage);
         }
     }
-    let found = lock.finish();
-    Found { is_last_resort: !found.packages.is_empty(), ..found }
+    Found { declaration: declaration.into_field(), ..Found::default() }
 }
 
 /// The indented lines behind `install_requires =`, or what stands on the same line.
@@ -62,66 +58,93 @@ fn of_settings<'a>(content: &'a str, list: &str) -> Vec<&'a str> {
     std::iter::once(first).chain(lines.take_while(is_inside)).collect()
 }
 
-/// The texts of `install_requires=[…]`.
-fn of_program<'a>(content: &'a str, list: &str) -> Vec<&'a str> {
-    let mut texts = Vec::new();
-    let starts = content.match_indices(list).map(|(at, _)| content[at + list.len()..].trim_start());
-    let Some(list) = starts.filter_map(|rest| rest.strip_prefix('=')).next() else { return texts };
-    let Some(mut rest) = list.trim_start().strip_prefix(['[', '(']) else { return texts };
-    while let Some(at) = rest.find(['"', '\'', '#', ']', ')']) {
-        let (sign, behind) = rest[at..].split_at(1);
-        match sign {
-            "#" => rest = behind.split_once('\n').map_or("", |(_, next)| next),
-            "\"" | "'" => {
-                let Some((text, next)) = behind.split_once(sign) else { break };
-                texts.push(text);
-                rest = next;
-            }
-            _ => break,
-        }
+/// The strings of `install_requires=[…]`, also through one variable. `None` if the list is computed.
+fn of_program<'a>(content: &'a str, list: &str) -> Option<Vec<&'a str>> {
+    let mut values = assigned(content, list).peekable();
+    if values.peek().is_none() {
+        return Some(Vec::new());
     }
-    texts
+    let value = values.next()?;
+    let end = value.find(|c: char| !c.is_ascii_alphanumeric() && c != '_')?;
+    match value.split_at(end) {
+        ("", _) => strings(value),
+        (name, rest) if rest.trim_start().starts_with([',', ')']) => {
+            strings(assigned(content, name).next()?)
+        }
+        _ => None,
+    }
 }
 
-fn package(requirement: &str) -> Option<Package> {
-    let requirement = requirement.split('#').next().unwrap_or(requirement).trim();
-    let (requirement, marker) = requirement.split_once(';').unwrap_or((requirement, ""));
-    let specifier = requirement.find("==").map(|at| &requirement[at..])?;
-    let name = requirement_name(requirement).filter(|_| !asks_extra(marker))?;
-    // `a>=1,==1.2` and the like are no pins.
-    let between = requirement.get(name.len()..requirement.len() - specifier.len())?.trim();
-    let is_alone = between.is_empty() || between.starts_with('[') && between.ends_with(']');
-    pinned(specifier).filter(|_| is_alone).and_then(|version| listed(&name, version, &[]))
+/// The text after each `name =` or `"name":` outside comments.
+fn assigned<'a>(content: &'a str, name: &str) -> impl Iterator<Item = &'a str> {
+    content.match_indices(name).filter_map(move |(at, name)| {
+        let line = content[..at].rsplit('\n').next().unwrap_or_default();
+        let is_word = !line.ends_with(|c: char| c.is_ascii_alphanumeric() || c == '_');
+        let rest = content[at + name.len()..].trim_start_matches(['"', '\'']).trim_start();
+        (is_word && !line.contains('#')).then_some(rest.strip_prefix(['=', ':'])?.trim_start())
+    })
+}
+
+/// The items of a list literal that has only strings and is not added to another.
+fn strings(value: &str) -> Option<Vec<&str>> {
+    let (mut texts, mut rest) = (Vec::new(), value.strip_prefix(['[', '('])?);
+    loop {
+        rest = rest.trim_start_matches(|c: char| c.is_whitespace() || c == ',');
+        let (sign, behind) = rest.split_at_checked(1)?;
+        let (text, next) = match sign {
+            "]" | ")" => return (!behind.trim_start().starts_with('+')).then_some(texts),
+            "#" => ("", behind.split_once('\n')?.1),
+            "\"" | "'" => behind.split_once(sign)?,
+            _ => return None,
+        };
+        texts.push(text);
+        rest = next;
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::listing::testing::{purls, survives};
+    use crate::listing::testing::{found_in, survives};
 
-    fn read(path: &str, text: &str) -> Found {
-        assert_ne!(wants(path, 0o644, text.len() as u64), Want::No, "{path}");
-        catalog(Captured { path, bytes: text.as_bytes() })
+    fn read(path: &str, text: &str) -> Declaration {
+        found_in(&CATALOGER, path, text).declaration.map(|it| *it).unwrap_or_default()
+    }
+
+    fn pins(declaration: &Declaration) -> Vec<String> {
+        let pins = declaration.pinned.iter();
+        pins.map(|it| format!("{}{}", it.purl, if it.development { "*" } else { "" })).collect()
     }
 
     #[test]
     fn pins_of_a_program() {
         let text = "from setuptools import setup\n# install_requires: see below\nsetup(\n    name='app',\n\
                     \x20   install_requires=[\n        'Requests==2.31.0',\n        \"urllib3[socks] == \
-                    1.26.4; python_version > '3'\",\n        # 'old==1.0',\n        'idna>=2,<4',\n        \
-                    'six>=1,==1.16.0',\n    ],\n    tests_require=['pytest==7.4.0'],\n    \
+                    1.26.4; python_version > '3'\",\n        # 'old==1.0',\n        'idna>=2,<4',\n    \
+                    ],\n    tests_require=['pytest==7.4.0'],\n    \
                     extras_require={'x': ['extra==1.0']},\n)\n";
         let found = read("app/setup.py", text);
         let expected =
-            ["pkg:pypi/requests@2.31.0", "pkg:pypi/urllib3@1.26.4", "pkg:pypi/pytest@7.4.0"];
-        assert_eq!(purls(&found), expected);
-        let development: Vec<bool> = found.packages.iter().map(|it| it.development).collect();
-        assert_eq!(development, [false, false, true]);
-        assert!(found.is_last_resort && found.problems.is_empty());
+            ["pkg:pypi/requests@2.31.0", "pkg:pypi/urllib3@1.26.4", "pkg:pypi/pytest@7.4.0*"];
+        assert_eq!(pins(&found), expected);
+        assert_eq!(
+            (found.required, found.is_partial),
+            (vec!["requests".into(), "idna".into()], false)
+        );
         survives(text.as_bytes(), |bytes| catalog(Captured { path: "setup.py", bytes }));
-        for text in ["", "setup(install_requires=read('x'))", "setup(install_requires=['a==1"] {
-            assert_eq!(read("setup.py", text), Found::default(), "{text}");
+    }
+
+    #[test]
+    fn a_variable_is_followed_and_a_computed_list_is_partial() {
+        let variable = "DEPS = ['jinja2==2.10']\nsetup(install_requires=DEPS)";
+        assert_eq!(pins(&read("setup.py", variable)), ["pkg:pypi/jinja2@2.10"]);
+        for list in ["read('x')", "['a'] + more", "[it for it in lines]", "UNKNOWN", "['a==1"] {
+            assert!(
+                read("setup.py", &format!("setup(install_requires={list})")).is_partial,
+                "{list}"
+            );
         }
+        assert_eq!(read("setup.py", "setup(name='a')"), Declaration::default());
     }
 
     #[test]
@@ -130,6 +153,7 @@ mod tests {
                     idna\n\n    # none\n    flask == 2.0.1  # why\npackages = find:\n[options.x]\na = \
                     b==1\n";
         let found = read("setup.cfg", text);
-        assert_eq!(purls(&found), ["pkg:pypi/requests@2.31.0", "pkg:pypi/flask@2.0.1"]);
+        assert_eq!(pins(&found), ["pkg:pypi/requests@2.31.0", "pkg:pypi/flask@2.0.1"]);
+        assert!(read("setup.cfg", "[options]\ninstall_requires = file: deps.txt\n").is_partial);
     }
 }

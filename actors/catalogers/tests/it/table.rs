@@ -9,12 +9,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// What catalogers share; no rows.
-const HELPERS: [&str; 17] = [
+const HELPERS: [&str; 19] = [
     "lib",
     "blank",
     "cpe",
     "damaged",
+    "declaration",
     "development",
+    "evidence",
     "limits",
     "listing",
     "marks",

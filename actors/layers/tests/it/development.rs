@@ -81,12 +81,12 @@ fn what_is_installed_is_judged_as_installed() {
 }
 
 #[test]
-fn what_setup_pins_counts_alone() {
+fn pins_of_setup_count_unless_the_project_locks_the_package() {
     let setup = "setup(install_requires=['a==1.0', 'b==1.0'])\n";
     let read = |files: &[(&str, &str)]| packages(TargetKind::Directory, files);
     assert_eq!(read(&[("app/setup.py", setup)]), "a 1.0, b 1.0");
     let files = [("app/setup.py", setup), ("app/requirements.txt", "a==1.1\n")];
-    assert_eq!(read(&files), "a 1.1");
+    assert_eq!(read(&files), "a 1.1, b 1.0");
     let files = [("app/setup.py", setup), ("other/requirements.txt", "a==1.1\n")];
     assert_eq!(read(&files), "a 1.0, a 1.1, b 1.0");
 }

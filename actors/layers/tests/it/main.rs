@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "the helpers of tests stand outside of test functions")]
 
 mod catalogue;
+mod coverage;
 mod development;
 mod extras;
 mod joined;

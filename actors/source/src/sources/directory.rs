@@ -4,7 +4,7 @@
 //! the kernel makes up are left out at the root of a running system.
 
 use crate::error::TargetError;
-use crate::limits::DIRECTORY_DEPTH_MAX;
+use crate::limits::{DIRECTORY_DEPTH_MAX, INCLUDE_DEPTH_MAX};
 use crate::source::{Cancel, Image, ImageSource, LayerInput, LayerSource};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
@@ -108,6 +108,7 @@ fn walk(
     };
     if found.is_dir() {
         walker.tree()?;
+        walker.includes();
     } else {
         // A single file may be named through a link; what it leads to is meant.
         walker.entry(root, &found)?;
@@ -148,6 +149,20 @@ impl Walker<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Reads the files that others refer to. The collector reports those that it does not get.
+    fn includes(&mut self) {
+        for _ in 0..INCLUDE_DEPTH_MAX {
+            for include in self.collector.includes() {
+                let path = self.root.join(&include.path);
+                let file = std::fs::symlink_metadata(&path).and_then(|found| open(&path, &found));
+                let mut bytes = Vec::new();
+                if file.and_then(|file| file.take(include.size).read_to_end(&mut bytes)).is_ok() {
+                    self.collector.include(&include, bytes);
+                }
+            }
+        }
     }
 
     fn children(&self, directory: &Path) -> io::Result<Vec<PathBuf>> {
@@ -200,13 +215,7 @@ impl Walker<'_> {
     }
 
     fn body(&mut self, path: &Path, found: &Metadata) -> io::Result<()> {
-        let file = File::open(path)?;
-        let opened = file.metadata()?;
-        // Somebody may have put a link in the file's place since it was looked at.
-        if (opened.dev(), opened.ino()) != (found.dev(), found.ino()) {
-            return Err(io::Error::other("the file changed while it was read"));
-        }
-        let mut left = file.take(found.len());
+        let mut left = open(path, found)?.take(found.len());
         loop {
             if self.cancel.is_set() {
                 return Err(io::Error::other("cancelled"));
@@ -230,6 +239,16 @@ impl Walker<'_> {
         let place = self.shown(path);
         self.collector.problem(Problem::degraded("file_not_read", place, error.to_string()));
     }
+}
+
+/// Opens a file, unless a link has replaced it since `found` was read.
+fn open(path: &Path, found: &Metadata) -> io::Result<File> {
+    let file = File::open(path)?;
+    let opened = file.metadata()?;
+    if (opened.dev(), opened.ino()) != (found.dev(), found.ino()) {
+        return Err(io::Error::other("the file changed while it was read"));
+    }
+    Ok(file)
 }
 
 fn kind(found: &Metadata) -> FileKind {

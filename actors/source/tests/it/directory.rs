@@ -83,3 +83,26 @@ async fn what_is_not_there_is_named() {
     assert_eq!(error.code(), "target_unreadable");
     assert!(error.to_string().contains("/nowhere/at/all"));
 }
+
+#[tokio::test]
+async fn included_requirements_are_read_under_any_name_but_not_outside_the_tree() {
+    let outside = tempfile::tempdir().unwrap();
+    let root = outside.path().join("project");
+    write(outside.path(), "private.txt", b"private==1.0");
+    write(
+        &root,
+        "requirements.txt",
+        b"-r deps/base.txt\n-c pins\nflask\n-r ../private.txt\n-r link",
+    );
+    write(&root, "deps/base.txt", b"urllib3==1.26.4\n-r ../more\n-r ../requirements.txt");
+    write(&root, "more", b"idna");
+    write(&root, "pins", b"flask==2.0.1\nidna==2.8\nunused==1.0");
+    write(&root, "notes.txt", b"unrelated==1.0");
+    symlink("../private.txt", root.join("link")).unwrap();
+    let got = run(DirectorySource::new(root)).await.unwrap();
+    assert_eq!(package_names(&got), ["flask", "idna", "urllib3"]);
+    let sbom = &got.analysis.sbom;
+    assert_eq!(sbom.packages[2].locations[0].path, "/deps/base.txt");
+    let gaps: Vec<_> = sbom.problems.iter().filter(|problem| problem.is_gap()).collect();
+    assert!(!gaps.is_empty() && gaps.iter().all(|gap| gap.code == "include_not_read"), "{gaps:?}");
+}

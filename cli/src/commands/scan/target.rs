@@ -12,13 +12,13 @@ use clap::Args;
 use kedge_artifact::image::{Platform, PlatformError};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::Sbom;
-use kedge_catalogers::{Choice, Selected, Selection};
+use kedge_catalogers::{Choice, Selected, Selection, evidence};
 use kedge_egress::Network;
 use kedge_layers::excluded::Excluded;
 use kedge_layers::extras::{ExtrasOptions, ExtrasSpec};
 use kedge_layers::layer::Limits;
 use kedge_registry::{Client, Options};
-use kedge_sbom::{Document, DocumentInfo};
+use kedge_sbom::{Document, DocumentInfo, SbomError};
 use kedge_source::{
     AnalyzeOptions, DirectorySource, DockerArchiveSource, Engine, ImageSource, NoCache, Progress,
     ProgressSink, RegistrySource, TargetAnalysis, TargetSpec, open_local,
@@ -171,7 +171,10 @@ pub(crate) fn locate(text: &str) -> Result<Located, Failure> {
         return Ok(Located::Sbom(path.to_owned(), name.to_owned()));
     }
     let path = Path::new(text);
-    if path.is_file() && (is_sbom(path) || has_sbom_name(path)) {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    // Manifests and lock files begin like SBOM documents too.
+    let has_cataloger = evidence::find(&name).is_some();
+    if path.is_file() && !has_cataloger && (is_sbom(path) || has_sbom_name(&name)) {
         return Ok(Located::Sbom(path.to_owned(), text.to_owned()));
     }
     Ok(Located::Content(TargetSpec::parse(text)?))
@@ -266,7 +269,7 @@ async fn tag_inside(spec: &TargetSpec) -> Option<String> {
 /// A single file that no cataloger reads, and no program that is known: nobody looked inside.
 fn not_recognized(path: &Path, sbom: &Sbom) -> Option<Problem> {
     let name = path.file_name()?.to_string_lossy();
-    let read = Selection::all().select(&name, 0o644, path.metadata().ok()?.len());
+    let read = Selection::directory().select(&name, 0o644, path.metadata().ok()?.len());
     let is_list = read.is_some_and(|read| !matches!(read, Selected::Binary));
     (sbom.packages.is_empty() && !is_list).then(|| {
         let what = "no image, list of packages or program that is known";
@@ -280,21 +283,29 @@ fn is_sbom(path: &Path) -> bool {
     let mut head = [0; 64];
     let read = std::fs::File::open(path).and_then(|mut file| file.read(&mut head));
     read.is_ok_and(|count| {
-        let head = head[..count].trim_ascii_start();
-        head.starts_with(b"{") || head.starts_with(b"<?xml") || head.starts_with(b"SPDXVersion:")
+        // Without byte order marks and the zeros of UTF-16, these beginnings are ASCII.
+        let is_mark = |byte: &&u8| matches!(byte, 0xef | 0xbb | 0xbf | 0xff | 0xfe);
+        let is_wide = head.starts_with(b"\xff\xfe") || head.starts_with(b"\xfe\xff");
+        let head = head[..count].iter().skip_while(is_mark).filter(|byte| !is_wide || **byte != 0);
+        let head: Vec<u8> = head.copied().collect();
+        let beginnings = ["{", "<?xml", "<bom", "SPDXVersion:"];
+        beginnings.iter().any(|text| head.trim_ascii_start().starts_with(text.as_bytes()))
     })
 }
 
-/// Returns true for names such as `app.cdx.json`. If such a file is damaged, that is an error and not
-/// a target without packages.
-fn has_sbom_name(path: &Path) -> bool {
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let selected = Selection::all().select(&name, 0o644, 1);
-    matches!(selected, Some(Selected::Whole { cataloger, .. }) if cataloger.name == "sbom-file")
+/// Returns true for names such as `app.cdx.json`, `bom.xml` and `app.spdx`. If such a file is damaged,
+/// that is an error and not a target without packages.
+fn has_sbom_name(name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    let stem = name.strip_suffix(".json").or_else(|| name.strip_suffix(".xml"));
+    let is_word =
+        |word: &str| matches!(word, "sbom" | "bom" | "cdx" | "cyclonedx" | "spdx" | "syft");
+    name.ends_with(".spdx") || stem.is_some_and(|stem| stem.split(['.', '-', '_']).any(is_word))
 }
 
 fn document(path: &Path, name: &str) -> Result<Content, Failure> {
-    let sbom = read_sbom(path)?;
+    let bytes = input::document(path)?;
+    let sbom = kedge_sbom::import(&bytes).map_err(|error| unreadable(path, &error))?;
     let info = DocumentInfo { name: name.to_owned(), created: None, digest: None };
     let (name, notes) = (name.to_owned(), Vec::new());
     Ok(Content { name, tag: None, kind: "sbom", sbom, info, analysis: None, notes })
@@ -308,14 +319,13 @@ pub(crate) fn read_sbom(path: &Path) -> Result<Sbom, Failure> {
 /// Reads a document of any known format.
 pub(crate) fn read_document(path: &Path) -> Result<Document, Failure> {
     let bytes = input::document(path)?;
-    kedge_sbom::read_document(&bytes).map_err(|error| {
-        let place = if path == Path::new("-") {
-            "standard input".into()
-        } else {
-            path.display().to_string()
-        };
-        Failure::error(format!("{place}: {error}")).code("sbom_unreadable")
-    })
+    kedge_sbom::read_document(&bytes).map_err(|error| unreadable(path, &error))
+}
+
+fn unreadable(path: &Path, error: &SbomError) -> Failure {
+    let place =
+        if path == Path::new("-") { "standard input".into() } else { path.display().to_string() };
+    Failure::error(format!("{place}: {error}")).code("sbom_unreadable")
 }
 
 /// Networks inside of companies (RFC 1918, 6598 and 4193).

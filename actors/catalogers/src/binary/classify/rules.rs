@@ -228,7 +228,11 @@ impl Classifiers {
     /// The rules for a file of this name, in order.
     pub(super) fn of_name(&self, file_name: &str) -> Vec<usize> {
         let mut found = self.exact.get(file_name).cloned().unwrap_or_default();
-        let globs = self.globs.iter().filter(|(glob, _)| matches(glob, file_name));
+        let original = without_hashes(file_name);
+        let is_match = |glob: &str| {
+            matches(glob, file_name) || original.as_ref().is_some_and(|name| matches(glob, name))
+        };
+        let globs = self.globs.iter().filter(|(glob, _)| is_match(glob));
         found.extend(globs.map(|(_, index)| *index));
         found.sort_unstable();
         found.dedup();
@@ -244,6 +248,18 @@ impl Classifiers {
     pub(super) fn rule(&self, index: usize) -> Option<&Rule> {
         self.rules.get(index)
     }
+}
+
+/// The name that a library had before auditwheel bundled it: `libavutil-cba138de.so.60` was
+/// `libavutil.so.60`. `None` if the name has no such hash.
+fn without_hashes(file_name: &str) -> Option<String> {
+    let (stem, ending) = file_name.split_once('.')?;
+    let is_hash = |text: &str| text.len() == 8 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let mut original = stem;
+    while let Some((name, _)) = original.rsplit_once('-').filter(|(_, hash)| is_hash(hash)) {
+        original = name;
+    }
+    (original != stem).then(|| format!("{original}.{ending}"))
 }
 
 fn rule(row: Row) -> Result<Rule, String> {

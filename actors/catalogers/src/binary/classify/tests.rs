@@ -23,6 +23,15 @@ const EXAMPLES: &[(&str, &str, &[u8], &str)] = &[
     ("ruby", "libruby.so.3.2", b"\0ruby 3.2.1 (2023-02-08 revision 31819e82c8) ", "3.2.1"),
     ("ruby", "ruby", b"\0ruby 2.7.7p221 (2022-11-24 revision", "2.7.7p221"),
     ("julia", "libjulia-internal.so", b"__init__\x001.9.3\0verify", "1.9.3"),
+    ("julia", "libjulia-internal.so.1.12.5", b"__init__\x001.12.5\0branch\0", "1.12.5"),
+    ("ffmpeg", "libavutil-cba138de.so.60.26.103", b"\0FFmpeg version 8.1.2\0", "8.1.2"),
+    ("bundled-openssl", "libcrypto-fb8d5b21.so.3", b"\0OpenSSL 3.5.8 25 Aug 2026\0", "3.5.8"),
+    ("bundled-libpng", "libpng16-1d1ba958.so.16.58.0", b"\0libpng version 1.6.58\n", "1.6.58"),
+    ("bundled-libtiff", "libtiff-20b7e810.so.6.3.0", b"\0LIBTIFF, Version 4.7.2\n", "4.7.2"),
+    ("bundled-libvpx", "libvpx-e67815b1.so.12.1.0", b"\0WebM Project VP8 Decoder v1.17.0\0", "1.17.0"),
+    ("bundled-openjpeg", "libopenjp2-e530e1bf.so.2.5.4", b"\x002.5.4\0", "2.5.4"),
+    ("bundled-xz", "liblzma-de26b416.so.5.8.4", b"\x005.8.4\0", "5.8.4"),
+    ("bundled-zstd", "libzstd-40ad5e7e.so.1.5.7", b"\x001.5.7\0", "1.5.7"),
     ("swipl", "swipl", b"/src/swipl-9.1.16/src/x.c", "9.1.16"),
     ("erlang", "erlexec", b"\0/usr/src/otp_src_25.3.2.6/erts/", "25.3.2.6"),
     ("erlang", "beam.smp", b"\x0026.1.2\0\0\0Erlang/OTP %s", "26.1.2"),
@@ -165,7 +174,7 @@ fn what_is_compiled_in_is_in_order_and_has_its_version() {
     assert_eq!(built_in().names().count(), set.names().count());
 }
 
-const DATA_DIGEST: &str = "b980fbec3f69";
+const DATA_DIGEST: &str = "58640f12b1f6";
 
 #[test]
 fn every_example_has_its_version() {

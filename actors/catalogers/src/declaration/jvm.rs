@@ -1,0 +1,154 @@
+//! Build files of Gradle and sbt. They are programs, so only plainly written coordinates are read, and
+//! any dependency makes the declaration partial.
+//!
+//! Sources: docs.gradle.org, "Declaring Dependencies" and "Version Catalogs"; scala-sbt.org, "Library
+//! dependencies".
+
+use super::{Declaration, Usage, is_exact, table};
+use crate::java::listed;
+use regex::Regex;
+use std::collections::HashMap;
+use std::sync::LazyLock;
+use toml::{Table, Value};
+
+fn regex(pattern: &str) -> Regex {
+    Regex::new(pattern).expect("the pattern is valid")
+}
+
+/// A configuration and its argument: `implementation("g:a:1")`, `testImplementation libs.junit`.
+static GRADLE_DEPENDENCY: LazyLock<Regex> = LazyLock::new(|| {
+    regex(concat!(
+        r#"(?m)(?:^|[{;])[ \t]*"?([A-Za-z]*(?:[iI]mplementation|[aA]pi|[cC]ompile(?:Only)?"#,
+        r#"|[rR]untime(?:Only)?|Library)|classpath)"?(?:[ \t]*\([ \t\r\n]*|[ \t]+)([A-Za-z"'\[][^\n;]*)"#
+    ))
+});
+
+/// `group: 'g', name: 'a', version: '1'`, with `=` in Kotlin.
+static GRADLE_NAMED: LazyLock<Regex> = LazyLock::new(|| {
+    regex(
+        r#"group *[:=] *["']([^"']+)["'], *name *[:=] *["']([^"']+)["'](?:, *version *[:=] *["']([^"']+))?"#,
+    )
+});
+
+static ASSIGNMENT: LazyLock<Regex> =
+    LazyLock::new(|| regex(r#"([A-Za-z_][A-Za-z0-9_]*) *:?= *["']([0-9][^"'$\n]*)["']"#));
+
+/// `"g" %% "a" % "1" % Test`; the version may be a variable.
+static SBT_DEPENDENCY: LazyLock<Regex> = LazyLock::new(|| {
+    regex(r#""([^"\n]+)" *(%{1,3}) *"([^"\n]+)" *% *"?([A-Za-z0-9_.+-]+)"?( *% *"?[A-Za-z]+)?"#)
+});
+
+/// The text without its comment lines.
+fn code(text: &str) -> String {
+    let is_comment =
+        |line: &&str| ["//", "/*", "*"].iter().any(|it| line.trim_start().starts_with(it));
+    text.lines().filter(|line| !is_comment(line)).collect::<Vec<_>>().join("\n")
+}
+
+/// Variables that are assigned a version once, or always the same.
+fn variables(code: &str) -> HashMap<&str, &str> {
+    let mut values = HashMap::new();
+    for (_, [name, value]) in ASSIGNMENT.captures_iter(code).map(|found| found.extract()) {
+        let known = values.entry(name).or_insert(value);
+        if *known != value {
+            *known = "";
+        }
+    }
+    values
+}
+
+fn add(declaration: &mut Declaration, [group, artifact, version]: [&str; 3], usage: Usage) {
+    let pinned = listed(group, artifact, version).filter(|_| is_exact(version, 1));
+    declaration.add(&format!("{group}:{artifact}"), usage, pinned);
+}
+
+pub(super) fn gradle(text: &str) -> Declaration {
+    let code = code(text);
+    let variables = variables(&code);
+    let mut declaration = Declaration::default();
+    for (_, [configuration, argument]) in
+        GRADLE_DEPENDENCY.captures_iter(&code).map(|it| it.extract())
+    {
+        let local = ["project", "files", "fileTree", "gradleApi", "localGroovy", "sourceSets"];
+        if local.iter().any(|word| argument.starts_with(word)) {
+            continue;
+        }
+        let is_development = configuration == "classpath"
+            || configuration.starts_with("test")
+            || configuration.contains("Test");
+        let usage = if is_development { Usage::Development } else { Usage::Required };
+        declaration.has_development |= is_development;
+        declaration.is_partial |= !is_development;
+        let resolved = |version: &str| match version.strip_prefix('$') {
+            Some(name) => variables.get(name.trim_matches(['{', '}'])).unwrap_or(&"").to_string(),
+            None => version.split('@').next().unwrap_or(version).trim_end_matches('!').to_owned(),
+        };
+        if let Some(named) = GRADLE_NAMED.captures(argument) {
+            let version = resolved(named.get(3).map_or("", |version| version.as_str()));
+            add(&mut declaration, [&named[1], &named[2], &version], usage);
+            continue;
+        }
+        // `platform("g:a:1")` names a list of versions, not a library.
+        let texts = argument.split(['"', '\'']).skip(1).step_by(2);
+        for coordinates in texts.filter(|_| argument.starts_with(['"', '\'', '['])) {
+            if let [group, artifact, version, ..] = coordinates.split(':').collect::<Vec<_>>()[..] {
+                add(&mut declaration, [group, artifact, &resolved(version)], usage);
+            }
+        }
+    }
+    declaration
+}
+
+/// A catalog does not say which libraries are used, or for what, so all of them count.
+pub(super) fn version_catalog(catalog: &Table) -> Declaration {
+    fn plain(version: &Value) -> Option<&str> {
+        let rich =
+            || ["strictly", "require", "prefer"].iter().find_map(|key| version.get(key)?.as_str());
+        version.as_str().or_else(rich)
+    }
+    let mut declaration = Declaration::default();
+    for (_, library) in table(catalog, &["libraries"]).into_iter().flatten() {
+        declaration.is_partial = true;
+        let field = |key: &str| library.get(key)?.as_str();
+        let mut parts = library.as_str().or_else(|| field("module")).unwrap_or_default().split(':');
+        let (group, artifact) = (field("group").or(parts.next()), field("name").or(parts.next()));
+        let stated = library.get("version").and_then(|version| match version.get("ref") {
+            Some(name) => plain(table(catalog, &["versions"])?.get(name.as_str()?)?),
+            None => plain(version),
+        });
+        if let (Some(group), Some(artifact), Some(version)) =
+            (group, artifact, parts.next().or(stated))
+        {
+            add(&mut declaration, [group, artifact, version], Usage::Required);
+        }
+    }
+    declaration
+}
+
+pub(super) fn sbt(text: &str) -> Declaration {
+    let code = code(text);
+    let variables = variables(&code);
+    // `%%` appends the binary version of Scala: `_2.13`, `_3`.
+    let scala = variables.get("scalaVersion").and_then(|version| {
+        let mut parts = version.split('.');
+        match (parts.next()?, parts.next()?) {
+            ("2", minor) => Some(format!("_2.{minor}")),
+            (major, _) => Some(format!("_{major}")),
+        }
+    });
+    let is_partial = code.contains("libraryDependencies");
+    let mut declaration = Declaration { is_partial, ..Declaration::default() };
+    for found in SBT_DEPENDENCY.captures_iter(&code) {
+        let suffix = match &found[2] {
+            "%" => Some(""),
+            "%%" => scala.as_deref(),
+            _ => None,
+        };
+        let Some(suffix) = suffix else { continue };
+        let version = variables.get(&found[4]).copied().unwrap_or(&found[4]);
+        let is_test = found.get(5).is_some_and(|it| it.as_str().to_lowercase().ends_with("test"));
+        let usage = if is_test { Usage::Development } else { Usage::Required };
+        add(&mut declaration, [&found[1], &format!("{}{suffix}", &found[3]), version], usage);
+    }
+    declaration
+}

@@ -1,0 +1,238 @@
+//! What a project's manifest declares. It is used only where no lock file covers the manifest.
+
+mod jvm;
+pub(crate) mod python;
+
+use crate::listing::{self, Listed, json};
+use crate::places::file_name;
+use crate::{Captured, blank, text};
+use kedge_artifact::package::{Package, PackageKind};
+use serde::{Deserialize, Serialize};
+use toml::{Table, Value};
+
+/// Direct dependencies kept of one manifest; the longest known lists have several hundred.
+const DEPENDENCIES_MAX: usize = 10_000;
+
+/// The dependencies that a file names without listing all that they lead to.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Declaration {
+    /// The name under which other projects of the workspace depend on this one.
+    pub project: String,
+    /// Names of the dependencies that are always needed at run time.
+    pub required: Vec<String>,
+    /// Dependencies with an exact version.
+    pub pinned: Vec<Package>,
+    /// There are run-time dependencies that `required` does not name.
+    pub is_partial: bool,
+    /// There are dependencies that only some platforms or features need.
+    pub has_conditional: bool,
+    /// There are development dependencies.
+    pub has_development: bool,
+}
+
+/// When a dependency is needed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Usage {
+    /// At run time.
+    Required,
+    /// At run time on some platforms, so a lock file need not list it.
+    Conditional,
+    /// For tests or tools.
+    Development,
+}
+
+impl Declaration {
+    /// A manifest whose dependencies cannot be listed by reading it.
+    pub(crate) fn partial() -> Self {
+        Self { is_partial: true, ..Self::default() }
+    }
+
+    /// Returns true if the project needs other packages at run time.
+    #[must_use]
+    pub fn has_run_time_dependencies(&self) -> bool {
+        self.is_partial || self.has_conditional || !self.required.is_empty()
+    }
+
+    /// Adds a dependency, with its package if the version is exact.
+    pub(crate) fn add(&mut self, name: &str, usage: Usage, pinned: Option<Package>) {
+        if self.required.len().max(self.pinned.len()) >= DEPENDENCIES_MAX {
+            self.is_partial = true;
+            return;
+        }
+        match usage {
+            Usage::Required => self.required.push(text::cut(name)),
+            Usage::Conditional => self.has_conditional = true,
+            Usage::Development => self.has_development = true,
+        }
+        let development = usage == Usage::Development;
+        self.pinned.extend(pinned.map(|package| Package { development, ..package }));
+    }
+
+    /// The value for [`Found::declaration`](crate::Found::declaration).
+    pub(crate) fn into_field(self) -> Option<Box<Self>> {
+        (self != Self::default()).then(|| Box::new(self))
+    }
+}
+
+/// Manifests that are programs or have no reader: a file name or ending, and texts that begin a
+/// dependency in them.
+const MARKERS: [(&str, &[&str]); 12] = [
+    ("deno.json", &["npm:", "jsr:"]),
+    ("deno.jsonc", &["npm:", "jsr:"]),
+    ("ivy.xml", &["<dependency "]),
+    ("deps.edn", &[":mvn/version", ":git/"]),
+    ("project.clj", &[":dependencies"]),
+    ("rebar.config", &["{deps"]),
+    ("pubspec.yaml", &["\ndependencies:"]),
+    ("Package.swift", &[".package("]),
+    ("Podfile", &["pod '", "pod \""]),
+    (".cabal", &["build-depends"]),
+    ("conanfile.py", &["requires"]),
+    ("cpanfile", &["requires"]),
+];
+
+/// Reads a manifest that has no cataloger of its own. `asked` are its dependencies with their use,
+/// where the caller has parsed them.
+pub(crate) fn of(file: Captured<'_>, asked: &[crate::development::Asked]) -> Declaration {
+    let (name, text) = (file_name(file.path), json::text(file.bytes));
+    let toml = |read: fn(&Table) -> Declaration| {
+        listing::toml(file.bytes).map_or_else(|_| Declaration::partial(), |table| read(&table))
+    };
+    match name {
+        "Cargo.toml" => toml(cargo),
+        "pyproject.toml" => toml(python::pyproject),
+        "Pipfile" => toml(python::pipfile),
+        "composer.json" => composer(&text),
+        "Gemfile" | "gems.rb" => gemfile(&text, asked),
+        "mix.exs" => mix(&text, asked),
+        "build.gradle" | "build.gradle.kts" => jvm::gradle(&text),
+        "build.sbt" => jvm::sbt(&text),
+        _ if name.ends_with(".versions.toml") => toml(jvm::version_catalog),
+        _ if name.ends_with(".in") => python::requirements_input(name, &text),
+        _ => {
+            let text = text.to_ascii_lowercase().replace("{deps, []}", "");
+            let markers = MARKERS.iter().filter(|(ending, _)| name.ends_with(ending));
+            let is_partial = markers.flat_map(|(_, it)| *it).any(|marker| text.contains(marker));
+            Declaration { is_partial, ..Declaration::default() }
+        }
+    }
+}
+
+/// The table at a path of keys.
+fn table<'t>(root: &'t Table, path: &[&str]) -> Option<&'t Table> {
+    path.iter().try_fold(root, |table, key| table.get(*key)?.as_table())
+}
+
+/// The version of `name = "1.0"` or `name = { version = "1.0" }`.
+fn version_of(dependency: &Value) -> Option<&str> {
+    dependency.as_str().or_else(|| dependency.get("version")?.as_str())
+}
+
+/// Returns true for a version of at least `numbers` parts, without operators or wildcards.
+pub(crate) fn is_exact(version: &str, numbers: usize) -> bool {
+    let is_number = |part: &&str| part.starts_with(|c: char| c.is_ascii_digit());
+    version.split('.').take_while(is_number).count() >= numbers
+        && version.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_+".contains(&byte))
+        && !version.ends_with(['+', '.'])
+        && !version.ends_with(".x")
+}
+
+/// In Cargo, `1.2.3` is a range and `=1.2.3` is exact.
+fn cargo(manifest: &Table) -> Declaration {
+    let project = table(manifest, &["package"]).and_then(|it| it.get("name")?.as_str());
+    let project = text::cut(project.unwrap_or_default());
+    let mut declaration = Declaration { project, ..Declaration::default() };
+    let targets = table(manifest, &["target"]).into_iter().flatten();
+    for holder in targets.filter_map(|(_, target)| target.as_table()).chain([manifest]) {
+        for (list, usage) in [
+            ("dependencies", Usage::Required),
+            ("build-dependencies", Usage::Required),
+            ("dev-dependencies", Usage::Development),
+        ] {
+            let dependencies = table(holder, &[list]).into_iter().flatten();
+            for (name, dependency) in dependencies.filter(|(_, it)| it.get("path").is_none()) {
+                let name = dependency.get("package").and_then(Value::as_str).unwrap_or(name);
+                let version = version_of(dependency).and_then(|it| it.trim().strip_prefix('='));
+                let version = version.map(str::trim).filter(|version| is_exact(version, 3));
+                let pinned =
+                    version.and_then(|it| blank::with_purl(PackageKind::Rust, name, it, &[]));
+                // The workspace may rename the crate, and its lock file lists it in any case.
+                let is_inherited = dependency.get("workspace").is_some();
+                let is_conditional = is_inherited && usage == Usage::Required;
+                declaration.add(
+                    name,
+                    if is_conditional { Usage::Conditional } else { usage },
+                    pinned,
+                );
+            }
+        }
+    }
+    declaration
+}
+
+fn composer(text: &str) -> Declaration {
+    let Ok(manifest) = serde_json::from_str::<serde_json::Value>(text) else {
+        return Declaration::partial();
+    };
+    let project = text::cut(manifest["name"].as_str().unwrap_or_default());
+    let mut declaration = Declaration { project, ..Declaration::default() };
+    for (list, usage) in [("require", Usage::Required), ("require-dev", Usage::Development)] {
+        for (name, version) in manifest[list].as_object().into_iter().flatten() {
+            let name = &name.to_ascii_lowercase();
+            // `php` and `ext-json` are requirements on the platform.
+            let Some((namespace, bare)) = name.split_once('/') else { continue };
+            let version = version.as_str().unwrap_or_default().trim_start_matches(['=', 'v']);
+            let kind = PackageKind::Composer;
+            let listed = Listed { kind, namespace, bare, name, version, qualifiers: &[] };
+            declaration.add(name, usage, listed.package().filter(|_| is_exact(version, 3)));
+        }
+    }
+    declaration
+}
+
+fn usage_of(asked: &crate::development::Asked) -> Usage {
+    if asked.development { Usage::Development } else { Usage::Required }
+}
+
+/// `gem "rails", "7.0.4"` and `"= 7.0.4"` are exact.
+fn gemfile(text: &str, asked: &[crate::development::Asked]) -> Declaration {
+    let lines = text.lines().map(str::trim);
+    let is_partial =
+        lines.clone().any(|line| line.starts_with("gemspec") || line.starts_with("eval"));
+    let mut declaration = Declaration { is_partial, ..Declaration::default() };
+    let gems = lines.filter(|line| line.starts_with("gem ") || line.starts_with("gem("));
+    let versions: std::collections::HashMap<&str, &str> = gems
+        .filter_map(|line| match line.split(['"', '\'']).collect::<Vec<_>>()[..] {
+            [_, name, comma, version, ..] if comma.trim() == "," => Some((name, version)),
+            _ => None,
+        })
+        .collect();
+    for gem in asked {
+        let name = gem.any_of[0].as_str();
+        let version = versions.get(name).map(|version| version.trim_start_matches(['=', ' ']));
+        let version = version.filter(|version| is_exact(version, 1));
+        let pinned = version.and_then(|it| blank::with_purl(PackageKind::Gem, name, it, &[]));
+        declaration.add(name, usage_of(gem), pinned);
+    }
+    declaration
+}
+
+/// Other tuples in a `mix.exs` look like dependencies, so only those with a version or an address count.
+fn mix(text: &str, asked: &[crate::development::Asked]) -> Declaration {
+    let mut declaration = Declaration::default();
+    let tuples = text.split("{:").skip(1).filter_map(|tuple| tuple.split_once(','));
+    let sources: std::collections::HashMap<&str, &str> =
+        tuples.map(|(name, rest)| (name, rest.trim_start())).collect();
+    for dependency in asked {
+        let name = dependency.any_of[0].as_str();
+        let Some(source) = sources.get(name) else { continue };
+        if let Some(rest) = source.strip_prefix('"') {
+            let version = rest.split('"').next().unwrap_or_default().trim_start_matches(['=', ' ']);
+            let pinned = blank::with_purl(PackageKind::Hex, name, version, &[]);
+            declaration.add(name, usage_of(dependency), pinned.filter(|_| is_exact(version, 3)));
+        } else if source.starts_with("git") && !dependency.development {
+            declaration.add(name, Usage::Conditional, None);
+        }
+    }
+    declaration
+}

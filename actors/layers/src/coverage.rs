@@ -1,0 +1,324 @@
+//! Accounts for every piece of [evidence](kedge_catalogers::evidence) in a target. Each is read, is
+//! covered by another file, or is left over and reported.
+
+use crate::databases::{APK_DATABASES, DPKG_STATUS};
+use crate::links::split;
+use crate::locks::{Locks, project_of, upward};
+use crate::merged::Sighting;
+use crate::stack::Place;
+use crate::tree::Squash;
+use kedge_artifact::distro::Distro;
+use kedge_artifact::image::{FileKind, Platform};
+use kedge_artifact::package::{Package, PackageId, PackageKind};
+use kedge_artifact::problem::Problem;
+use kedge_catalogers::declaration::Declaration;
+use kedge_catalogers::evidence::{self, Evidence, Role};
+use kedge_catalogers::{Found, Selected, VERSION_NOT_EXACT};
+use std::collections::{BTreeMap, HashMap, HashSet};
+
+const DATABASE_NOT_READ: &str = "package_database_not_read";
+const OS_NOT_SUPPORTED: &str = "os_not_supported";
+
+/// A visible file that matches the table.
+struct Item<'a> {
+    path: String,
+    place: Place,
+    evidence: &'static Evidence,
+    /// Bytes of `path` that are the directory of its project.
+    root_bytes: usize,
+    found: Option<&'a Found>,
+    /// A cataloger selected it. That cataloger reports what it cannot read.
+    is_read: bool,
+}
+
+impl Item<'_> {
+    fn root(&self) -> &str {
+        &self.path[..self.root_bytes]
+    }
+
+    fn declaration(&self) -> Option<&Declaration> {
+        self.found?.declaration.as_deref()
+    }
+
+    fn has_packages(&self) -> bool {
+        self.found.is_some_and(|found| !found.packages.is_empty())
+    }
+
+    fn leftover(&self, code: &'static str, is_gap: bool, cause: &str) -> Option<Leftover> {
+        let message = match self.evidence.remedy {
+            "" => cause.to_owned(),
+            remedy => format!("{cause}; {remedy}"),
+        };
+        let is_gap = is_gap && !evidence::is_for_development(&self.path);
+        Some(Leftover { path: self.path.clone(), code, message, is_gap })
+    }
+}
+
+/// Evidence that is neither read nor covered, unless a package turns out to own the file.
+pub(crate) struct Leftover {
+    /// Path without leading slash.
+    pub(crate) path: String,
+    code: &'static str,
+    message: String,
+    is_gap: bool,
+}
+
+/// What the files of a target cover.
+#[derive(Default)]
+struct Cover<'i> {
+    locks: Locks,
+    /// Kind and directory of the lock files that were read.
+    read_locks: HashSet<(PackageKind, &'i str)>,
+    /// Directories with a `*.deps.json`.
+    assembly_lists: HashSet<&'i str>,
+    /// The target is a project's source tree, not an image or a root file system.
+    is_project: bool,
+}
+
+impl<'a> Squash<'a> {
+    /// Finds the evidence that is left over, and adds to `sightings` the packages that uncovered files
+    /// declare.
+    pub(crate) fn account(
+        &mut self,
+        sightings: &mut Vec<Sighting>,
+        is_project: bool,
+    ) -> Vec<Leftover> {
+        let items = self.items();
+        let cover = self.cover(&items, sightings, is_project);
+        self.find_versions(sightings, &cover);
+        let mut leftovers = Vec::new();
+        for item in &items {
+            let (leftover, is_declaration_used) = outcome(item, &cover);
+            leftovers.extend(leftover);
+            let declared = item.declaration().filter(|_| is_declaration_used);
+            let pinned = declared.iter().flat_map(|declaration| &declaration.pinned);
+            for package in pinned.filter(|it| !cover.locks.is_listed_in(item.root(), it)) {
+                let development =
+                    package.development || is_project && evidence::is_for_development(&item.path);
+                let package = Package { development, ..package.clone() };
+                sightings.push(self.sighting(package, &item.path, item.place));
+            }
+        }
+        leftovers
+    }
+
+    fn items(&self) -> Vec<Item<'a>> {
+        let items = self.stack.visible().iter().filter_map(|visible| {
+            let matched = evidence::find(&visible.path)?;
+            let is_installed = match matched.evidence.role {
+                Role::Assembly | Role::AssemblyList | Role::BundledLibrary => false,
+                _ => evidence::is_in_installed_package(&visible.path),
+            };
+            let entry = self.stack.entry(self.stack.content(visible.place));
+            let is_lock_link = entry.kind == FileKind::Symlink
+                && matches!(matched.evidence.role, Role::LockFile(_));
+            if is_installed || !(entry.kind == FileKind::File && entry.size > 0 || is_lock_link) {
+                return None;
+            }
+            let place = self.stack.open(&visible.path).map_or(visible.place, |file| file.place);
+            let selected = self.catalogers.select(&visible.path, 0o644, entry.size);
+            Some(Item {
+                path: visible.path.to_string(),
+                place,
+                evidence: matched.evidence,
+                root_bytes: matched.root.len(),
+                found: self.stack.facts(place).map(|facts| &facts.found),
+                is_read: selected.is_some_and(|it| !matches!(it, Selected::Binary)),
+            })
+        });
+        items.collect()
+    }
+
+    fn cover<'i>(
+        &self,
+        items: &'i [Item<'_>],
+        sightings: &[Sighting],
+        is_project: bool,
+    ) -> Cover<'i> {
+        let mut cover = Cover { is_project, ..Cover::default() };
+        let damaged: HashSet<&str> = self
+            .problems
+            .iter()
+            .filter(|it| it.is_gap())
+            .filter_map(|it| it.place.get(1..))
+            .collect();
+        let mut has_manifests = false;
+        for item in items {
+            match item.evidence.role {
+                // An empty lock file covers nothing. One that is damaged or unread is reported itself.
+                Role::LockFile(kind)
+                    if item.has_packages() || !item.is_read || damaged.contains(&*item.path) =>
+                {
+                    cover.locks.add_lock_file(kind, item.root());
+                    cover.read_locks.extend(item.is_read.then_some((kind, item.root())));
+                    if item.path.ends_with("verification-metadata.xml") {
+                        cover.locks.add_lock_of_tree(kind, item.root());
+                    }
+                }
+                Role::Manifest(kind, _) => {
+                    has_manifests |= item.declaration().is_some();
+                    cover.locks.add_project(kind, item.declaration().map_or("", |it| &it.project));
+                }
+                Role::AssemblyList if item.is_read => {
+                    cover.assembly_lists.insert(item.root());
+                }
+                _ => {}
+            }
+        }
+        if has_manifests || self.problems.iter().any(|it| it.code == VERSION_NOT_EXACT) {
+            cover.locks.add_packages(sightings);
+        }
+        cover
+    }
+
+    /// A list without versions hides nothing if all that it names is locked or installed. In a
+    /// project, Python packages count only for their own directory and those below.
+    fn find_versions(&mut self, sightings: &[Sighting], cover: &Cover<'_>) {
+        if !self.problems.iter().any(|problem| problem.code == VERSION_NOT_EXACT) {
+            return;
+        }
+        let key = |kind, name: &str| (kind, name.to_ascii_lowercase().replace(['_', '.'], "-"));
+        let anywhere: HashSet<_> =
+            sightings.iter().map(|it| key(it.package.kind, &it.package.name)).collect();
+        let stack = &self.stack;
+        self.problems.retain(|problem| {
+            let path = problem.place.trim_start_matches('/');
+            let file = stack.find(path).filter(|_| problem.code == VERSION_NOT_EXACT);
+            let Some(facts) = file.and_then(|file| stack.facts(file.place)) else { return true };
+            let names = &facts.found.unversioned;
+            names.is_empty()
+                || !names.iter().all(|it| {
+                    match cover.is_project && it.kind == PackageKind::Python {
+                        true => cover.locks.has_package(it.kind, project_of(path), &it.name),
+                        false => anywhere.contains(&key(it.kind, &it.name)),
+                    }
+                })
+        });
+    }
+
+    /// Reports the leftovers that no package owns: each gap, and one remark per message.
+    pub(crate) fn report(&mut self, leftovers: Vec<Leftover>, owners: &HashMap<String, PackageId>) {
+        let mut remarks: BTreeMap<(&str, String), (String, usize)> = BTreeMap::new();
+        for Leftover { path, code, message, is_gap } in leftovers {
+            if owners.contains_key(&path) {
+                continue;
+            }
+            match is_gap {
+                true => self.problems.push(Problem::degraded(code, format!("/{path}"), message)),
+                false => remarks.entry((code, message)).or_insert((path, 0)).1 += 1,
+            }
+        }
+        for ((code, message), (path, count)) in remarks {
+            let more = if count > 1 { format!(" ({count} such files)") } else { String::new() };
+            self.problems.push(Problem::info(code, format!("/{path}"), message + &more));
+        }
+    }
+
+    /// Reports an operating system whose packages are unknown.
+    pub(crate) fn account_for_os(
+        &mut self,
+        packages: &[Package],
+        distro: Option<&Distro>,
+        platform: Option<&Platform>,
+    ) {
+        if self.stack.visible().is_empty() {
+            self.problems.push(Problem::info("image_empty", "", "the image has no files"));
+        }
+        // The table sees only regular files under these names, and links may lead elsewhere.
+        for path in [DPKG_STATUS].into_iter().chain(APK_DATABASES) {
+            let Some(visible) = self.stack.open(path) else { continue };
+            let entry = self.stack.entry(visible.place);
+            let what = match entry.kind {
+                FileKind::File if entry.size == 0 => continue,
+                FileKind::File | FileKind::Hardlink
+                    if self.stack.facts(visible.place).is_some() =>
+                {
+                    continue;
+                }
+                FileKind::File | FileKind::Hardlink => "package database was not read",
+                FileKind::Directory | FileKind::Symlink | FileKind::Special => {
+                    "package database is not a regular file"
+                }
+            };
+            self.problems.push(Problem::degraded(DATABASE_NOT_READ, format!("/{path}"), what));
+        }
+        if let Some(os) = platform.map(|it| it.os.as_str()).filter(|os| is_unsupported(os)) {
+            self.problems.retain(|problem| problem.code != OS_NOT_SUPPORTED);
+            let what = format!("no feed covers {os}, so the operating system was not checked");
+            self.problems.push(Problem::degraded(OS_NOT_SUPPORTED, os, what));
+        } else if !packages.iter().any(|package| package.kind.is_os()) {
+            let what = "a distribution without a package database: what it brought is not known";
+            self.problems.push(match distro {
+                Some(distro) => Problem::degraded("package_database_missing", distro.label(), what),
+                None => Problem::info("no_os_packages", "", "no OS packages found"),
+            });
+        }
+    }
+}
+
+fn is_unsupported(os: &str) -> bool {
+    matches!(os, "windows" | "freebsd" | "netbsd" | "openbsd" | "solaris" | "illumos" | "darwin")
+}
+
+/// What is left over of an item, and whether the packages that it declares count.
+fn outcome(item: &Item<'_>, cover: &Cover<'_>) -> (Option<Leftover>, bool) {
+    let is_project = cover.is_project;
+    let leftover = match item.evidence.role {
+        Role::Manifest(kind, place) => {
+            let declaration = item.declaration();
+            let needs = declaration.is_some_and(Declaration::has_run_time_dependencies);
+            let has_any = needs || declaration.is_some_and(|it| it.has_development);
+            if item.is_read && !has_any
+                || cover.locks.cover((kind, place), item.root(), declaration)
+            {
+                return (None, false);
+            }
+            let cause =
+                "no lock file, so version ranges and indirect dependencies were not checked";
+            return (item.leftover("lock_file_missing", is_project && needs, cause), is_project);
+        }
+        Role::Assembly => {
+            let is_listed = upward(split(&item.path).0).any(|at| cover.assembly_lists.contains(at));
+            let Some(declaration) = item.declaration().filter(|_| !is_listed) else {
+                return (None, false);
+            };
+            let leftover = match declaration.is_partial {
+                true => {
+                    item.leftover("assembly_not_identified", true, "a .NET assembly has no version")
+                }
+                false => {
+                    let cause =
+                        "the NuGet package is inferred from the assembly's name and version";
+                    item.leftover("assembly_inferred", false, cause)
+                }
+            };
+            return (leftover, true);
+        }
+        _ if item.is_read || item.has_packages() => None,
+        Role::LockFile(kind) if cover.read_locks.contains(&(kind, item.root())) => None,
+        Role::LockFile(_) if item.evidence.remedy.is_empty() => {
+            let cause =
+                "its cataloger is off, as by default in images; add `--catalogers +declared`";
+            item.leftover("lock_file_not_read", false, cause)
+        }
+        Role::LockFile(_) => item.leftover("lock_file_not_read", is_project, "unsupported format"),
+        Role::PackageDatabase => {
+            item.leftover(DATABASE_NOT_READ, true, "package database was not read")
+        }
+        Role::Windows => item.leftover(OS_NOT_SUPPORTED, true, "no feed covers Windows"),
+        role @ (Role::ApplicationArchive | Role::PackageArchive | Role::Archive) => {
+            let is_output = ["dist", "build", "target", "pkg", "bin", "obj"]
+                .iter()
+                .any(|name| item.path.split('/').any(|part| part == *name));
+            let is_gap = role == Role::ApplicationArchive
+                || role == Role::PackageArchive && is_project && !is_output;
+            item.leftover("archive_not_read", is_gap, "the archive was not opened")
+        }
+        Role::BundledLibrary | Role::SystemLibrary => {
+            let cause = "no package database lists the library, and its version was not recognized";
+            item.leftover("library_not_identified", false, cause)
+        }
+        Role::AssemblyList => None,
+    };
+    (leftover, false)
+}

@@ -1,0 +1,364 @@
+//! Every kind of evidence ends as read, covered or reported.
+
+use crate::support::{deb, image, module, tar};
+use kedge_artifact::image::Platform;
+use kedge_artifact::sbom::{Sbom, TargetKind};
+use kedge_catalogers::Selection;
+use kedge_catalogers::evidence::{self, EVIDENCE, Role};
+use kedge_layers::decode::Encoding;
+use kedge_layers::layer::{Expected, Limits, read_layer};
+use kedge_layers::tree::{ImageInfo, SquashOptions, squash};
+use std::sync::Arc;
+
+type Files<'a> = &'a [(&'a str, &'a str)];
+
+fn analyze(info: &ImageInfo, files: Files<'_>) -> Sbom {
+    let mut layer = tar();
+    for (path, text) in files {
+        layer.file(path, text);
+    }
+    let is_image = info.kind == TargetKind::Image;
+    let catalogers = if is_image { Selection::installed() } else { Selection::directory() };
+    let limits = Limits { catalogers, ..Limits::default() };
+    let facts = read_layer(&layer.end()[..], Encoding::Plain, &Expected::default(), &limits);
+    let options = SquashOptions { catalogers, ..SquashOptions::default() };
+    squash(info, &[Arc::new(facts.unwrap())], &options).unwrap().sbom
+}
+
+fn project(files: Files<'_>) -> Sbom {
+    analyze(&ImageInfo { kind: TargetKind::Directory, ..image() }, files)
+}
+
+fn gaps(sbom: &Sbom) -> Vec<String> {
+    let gaps = sbom.problems.iter().filter(|problem| problem.is_gap());
+    gaps.map(|problem| format!("{} {}", problem.code, problem.place)).collect()
+}
+
+fn has_remark(sbom: &Sbom, code: &str) -> bool {
+    sbom.problems.iter().any(|problem| problem.code == code && !problem.is_gap())
+}
+
+/// Names and versions, with a star for development packages.
+fn packages(sbom: &Sbom) -> String {
+    let rows = sbom.packages.iter().map(|package| {
+        let star = if package.development { "*" } else { "" };
+        format!("{} {}{star}", package.name, package.version)
+    });
+    rows.collect::<Vec<_>>().join(", ")
+}
+
+const NONE: [&str; 0] = [];
+
+const GRADLE: &str = "ext.textVersion = '1.9'\ndependencies {\n  implementation 'org.apache.logging.log4j:log4j-core:2.14.1'\n  \
+    api \"org.apache.commons:commons-text:${textVersion}\"\n  // api 'old:old:1'\n  \
+    runtimeOnly group: 'org.yaml', name: 'snakeyaml', version: '1.26'\n  implementation 'a:floating:1.+'\n  \
+    implementation platform('b:bom:1')\n  testImplementation('junit:junit:4.12')\n}\n";
+
+/// A manifest of every kind, and the packages that it pins.
+const MANIFESTS: &[(&str, &str, &str)] = &[
+    (
+        "package.json",
+        r#"{"dependencies": {"lodash": "4.17.20", "ms": "^2.1.3", "a": "1.x", "b": "npm:qs@6.5.1"},
+            "devDependencies": {"jest": "29.0.0"}}"#,
+        "jest 29.0.0*, lodash 4.17.20, qs 6.5.1",
+    ),
+    ("deno.json", r#"{"imports": {"chalk": "npm:chalk@5"}}"#, ""),
+    (
+        "pyproject.toml",
+        "[project]\ndependencies = ['Django[argon2]==3.2.0', 'idna>=2']\n[dependency-groups]\ndev = ['black==24.1']",
+        "black 24.1*, django 3.2.0",
+    ),
+    (
+        "pyproject.toml",
+        "[tool.poetry.dependencies]\npython = '3.9'\nflask = '2.0.1'\nrich = '^13'",
+        "flask 2.0.1",
+    ),
+    ("pyproject.toml", "[project]\ndynamic = ['dependencies']", ""),
+    ("pyproject.toml", "[project", ""),
+    (
+        "Pipfile",
+        "[packages]\nrequests = '==2.25.0'\nsix = '*'\nrich = {version = '==13.0.0'}",
+        "requests 2.25.0, rich 13.0.0",
+    ),
+    ("setup.py", "REQUIRES = ['jinja2==2.10']\nsetup(install_requires=REQUIRES)", "jinja2 2.10"),
+    ("setup.py", "setup(install_requires=load())", ""),
+    ("requirements.in", "-c constraints.txt\nflask\nurllib3==1.26.4  # pinned", "urllib3 1.26.4"),
+    (
+        "build.gradle",
+        GRADLE,
+        "junit:junit 4.12*, org.apache.commons:commons-text 1.9, org.apache.logging.log4j:log4j-core 2.14.1, \
+         org.yaml:snakeyaml 1.26",
+    ),
+    ("build.gradle.kts", "dependencies { implementation(libs.log4j.core) }", ""),
+    (
+        "gradle/libs.versions.toml",
+        "[versions]\nlog4j = '2.14.1'\n[libraries]\ncore = { module = 'org.apache.logging.log4j:log4j-core', \
+         version.ref = 'log4j' }\nguava = 'com.google.guava:guava:30.0-jre'\nmanaged = { module = 'a:b' }\n\
+         text = { group = 'org.apache.commons', name = 'commons-text', version = { strictly = '1.9' } }",
+        "com.google.guava:guava 30.0-jre, org.apache.commons:commons-text 1.9, \
+         org.apache.logging.log4j:log4j-core 2.14.1",
+    ),
+    (
+        "build.sbt",
+        "scalaVersion := \"2.13.8\"\nval akka = \"10.2.6\"\nlibraryDependencies ++= Seq(\n\"com.typesafe.akka\" %% \
+         \"akka-http\" % akka,\n\"junit\" % \"junit\" % \"4.12\" % Test)",
+        "com.typesafe.akka:akka-http_2.13 10.2.6, junit:junit 4.12*",
+    ),
+    ("deps.edn", "{:deps {ring/ring {:mvn/version \"1.9.0\"}}}", ""),
+    (
+        "Gemfile",
+        "gem 'rails', '7.0.4'\ngem \"puma\", \"~> 6.0\"\ngem 'rack', '= 2.2.3'",
+        "rack 2.2.3, rails 7.0.4",
+    ),
+    ("Gemfile", "source 'https://gems.example'\ngemspec", ""),
+    ("Cargo.toml", "[dependencies]\ntime = '=0.1.43'\nserde = '1.0.100'", "time 0.1.43"),
+    (
+        "composer.json",
+        r#"{"require": {"php": "8.1.0", "twig/twig": "3.3.0", "a/b": "^1"}}"#,
+        "twig/twig 3.3.0",
+    ),
+    (
+        "App.csproj",
+        r#"<Project><ItemGroup><PackageReference Include="Serilog" Version="2.10.0"/></ItemGroup></Project>"#,
+        "Serilog 2.10.0",
+    ),
+    ("mix.exs", "[{:plug, \"1.3.0\"}, {:jason, \"~> 1.0\"}]", "plug 1.3.0"),
+    ("rebar.config", "{deps, [cowboy]}.", ""),
+    ("pubspec.yaml", "name: app\ndependencies:\n  http: ^1.0.0\n", ""),
+    (
+        "Package.swift",
+        "dependencies: [.package(url: \"https://git.example/a\", from: \"1.0.0\")]",
+        "",
+    ),
+    ("Podfile", "pod 'Alamofire', '~> 5.0'", ""),
+    ("app.cabal", "library\n  Build-Depends: base", ""),
+    ("conanfile.py", "requires = \"zlib/1.2.11\"", ""),
+    ("cpanfile", "requires 'Plack';", ""),
+];
+
+#[test]
+fn a_manifest_without_a_lock_file_gives_its_exact_versions_and_a_gap() {
+    for (name, text, pinned) in MANIFESTS {
+        let path = format!("app/{name}");
+        let sbom = project(&[(&path, text)]);
+        assert_eq!(packages(&sbom), *pinned, "{name}");
+        assert_eq!(gaps(&sbom), [format!("lock_file_missing /{path}")]);
+        let remedy = evidence::find(name).unwrap().evidence.remedy;
+        assert!(sbom.problems.iter().any(|problem| problem.message.ends_with(remedy)), "{name}");
+    }
+    // The cataloger of pom.xml has its own tests.
+    let is_manifest = |row: &&evidence::Evidence| matches!(row.role, Role::Manifest(..));
+    for row in EVIDENCE.iter().filter(is_manifest).filter(|row| row.patterns != ["pom.xml"]) {
+        let is_of_row = |name| evidence::find(name).unwrap().evidence.patterns == row.patterns;
+        assert!(
+            MANIFESTS.iter().any(|(name, ..)| is_of_row(name)),
+            "no test for {:?}",
+            row.patterns
+        );
+    }
+}
+
+#[test]
+fn a_manifest_is_no_gap_in_an_image_an_installed_package_or_test_data() {
+    for (name, text, _) in MANIFESTS {
+        let in_image = analyze(&image(), &[(&format!("app/{name}"), text)]);
+        assert!(gaps(&in_image).is_empty() && has_remark(&in_image, "lock_file_missing"), "{name}");
+        assert_eq!(packages(&in_image), "", "{name}");
+        for directory in ["vendor/a/b", "node_modules/a/lib", "tests/fixtures"] {
+            let sbom = project(&[(&format!("{directory}/{name}"), text)]);
+            assert_eq!(gaps(&sbom), NONE, "{directory}/{name}");
+        }
+    }
+}
+
+#[test]
+fn a_manifest_without_run_time_dependencies_is_no_gap() {
+    for file in [
+        ("package.json", r#"{"type": "module"}"#),
+        (
+            "package.json",
+            r#"{"devDependencies": {"prettier": "^3"}, "dependencies": {"a": "file:../a"}}"#,
+        ),
+        ("pyproject.toml", "[tool.ruff]\nline-length = 100"),
+        ("setup.cfg", "[flake8]\nmax-line-length = 100"),
+        ("Cargo.toml", "[workspace]\nmembers = ['a']"),
+        (
+            "build.gradle",
+            "dependencies {\n  implementation project(':core')\n  testImplementation libs.junit\n}",
+        ),
+        ("composer.json", r#"{"require": {"php": ">=8", "ext-json": "*"}}"#),
+        ("rebar.config", "{deps, []}."),
+    ] {
+        assert_eq!(gaps(&project(&[file])), NONE, "{file:?}");
+    }
+}
+
+const NPM_LOCK: &str =
+    r#"{"lockfileVersion": 3, "packages": {"node_modules/lodash": {"version": "4.17.21"}}}"#;
+const NEEDS_LODASH: &str = r#"{"dependencies": {"lodash": "4.17.20"}}"#;
+
+#[test]
+fn a_lock_file_covers_its_project_and_workspaces_but_not_a_neighbor() {
+    let lock = ("shop/package-lock.json", NPM_LOCK);
+    let beside = project(&[lock, ("shop/package.json", NEEDS_LODASH)]);
+    assert_eq!((packages(&beside).as_str(), gaps(&beside).len()), ("lodash 4.17.21", 0));
+    let member =
+        ("shop/packages/ui/package.json", r#"{"dependencies": {"lodash": "^4", "core": "*"}}"#);
+    let sibling = ("shop/packages/core/package.json", r#"{"name": "core"}"#);
+    assert_eq!(gaps(&project(&[lock, member, sibling])), NONE);
+    let unlisted = ("shop/tools/package.json", r#"{"dependencies": {"ms": "^2"}}"#);
+    let neighbor = ("blog/package.json", NEEDS_LODASH);
+    assert_eq!(
+        gaps(&project(&[lock, unlisted, neighbor])),
+        ["lock_file_missing /blog/package.json", "lock_file_missing /shop/tools/package.json"]
+    );
+    let empty = project(&[("yarn.lock", "# yarn lockfile v1\n"), ("package.json", NEEDS_LODASH)]);
+    assert_eq!(gaps(&empty), ["lock_file_missing /package.json"]);
+}
+
+#[test]
+fn installed_packages_and_requirements_cover_a_manifest() {
+    let lodash = module("lodash", "4.17.21");
+    let installed = [("package.json", NEEDS_LODASH), ("node_modules/lodash/package.json", &lodash)];
+    assert_eq!(gaps(&project(&installed)), NONE);
+    let manifest =
+        ("api/pyproject.toml", "[project]\ndependencies = ['Flask', 'colorama; os_name==\"nt\"']");
+    let metadata = "api/.venv/lib/python3.12/site-packages/flask-3.0.0.dist-info/METADATA";
+    assert_eq!(gaps(&project(&[manifest, (metadata, "Name: Flask\nVersion: 3.0.0\n")])), NONE);
+    assert_eq!(gaps(&project(&[manifest, ("api/requirements.lock", "flask==3.0.0")])), NONE);
+    assert_eq!(gaps(&project(&[manifest, ("api/requirements.txt", "pytest==8.0.0")])).len(), 1);
+    let computed = ("setup.py", "setup(install_requires=open('requirements.txt').readlines())");
+    assert_eq!(gaps(&project(&[computed, ("requirements.txt", "flask==3.0.0")])), NONE);
+    assert_eq!(gaps(&project(&[computed, ("requirements-dev.txt", "pytest==8.0.0")])).len(), 1);
+}
+
+#[test]
+fn a_pin_in_one_service_does_not_cover_another() {
+    let files = [("a/requirements.txt", "flask==3.0.0"), ("b/requirements.txt", "flask")];
+    assert_eq!(gaps(&project(&files)), ["version_not_exact /b/requirements.txt"]);
+}
+
+#[test]
+fn gradle_is_covered_by_lock_files_or_verification_metadata() {
+    let catalog = ("gradle/libs.versions.toml", "[libraries]\nunused = 'a:unused:1.0'");
+    let (app, web) = (("app/build.gradle", GRADLE), ("web/build.gradle", GRADLE));
+    let lock = ("app/gradle.lockfile", "org.yaml:snakeyaml:2.0=runtimeClasspath");
+    let locked = project(&[catalog, app, lock]);
+    assert_eq!((packages(&locked).as_str(), gaps(&locked).len()), ("org.yaml:snakeyaml 2.0", 0));
+    assert_eq!(gaps(&project(&[catalog, app, lock, web])), ["lock_file_missing /web/build.gradle"]);
+    let metadata = r#"<verification-metadata><components>
+        <component group="org.yaml" name="snakeyaml" version="2.0"><artifact name="snakeyaml-2.0.jar"/></component>
+        <component group="org.junit" name="junit-bom" version="5.9.0"><artifact name="junit-bom-5.9.0.pom"/></component>
+        </components></verification-metadata>"#;
+    let verified = project(&[catalog, app, web, ("gradle/verification-metadata.xml", metadata)]);
+    assert_eq!(
+        (packages(&verified).as_str(), gaps(&verified).len()),
+        ("org.yaml:snakeyaml 2.0", 0)
+    );
+}
+
+#[test]
+fn a_lock_file_without_a_reader_is_a_gap_unless_another_is_beside_it() {
+    let unsupported =
+        |row: &&evidence::Evidence| matches!(row.role, Role::LockFile(_)) && !row.remedy.is_empty();
+    for name in EVIDENCE.iter().filter(unsupported).flat_map(|row| row.patterns) {
+        assert_eq!(gaps(&project(&[(name, "x")])), [format!("lock_file_not_read /{name}")]);
+    }
+    let files =
+        [("bun.lockb", "x"), ("package.json", NEEDS_LODASH), ("package-lock.json", NPM_LOCK)];
+    assert_eq!(gaps(&project(&files[..2])), ["lock_file_not_read /bun.lockb"]);
+    assert_eq!(gaps(&project(&files)), NONE);
+    let in_image = analyze(&image(), &files[1..]);
+    assert!(gaps(&in_image).is_empty() && has_remark(&in_image, "lock_file_not_read"));
+}
+
+#[test]
+fn requirements_include_and_constrain_each_other() {
+    let sbom = project(&[
+        (
+            "requirements.txt",
+            "# comment \\\nidna==2.8\n-r requirements/test.txt\n-c requirements/../reqs/pins.txt\nFlask",
+        ),
+        (
+            "requirements/test.txt",
+            "https://files.example/six-1.15.0-py2.py3-none-any.whl#sha256=00",
+        ),
+        ("reqs/pins.txt", "flask==2.0.1"),
+        ("Requirements-Dev.txt", "-r requirements.txt\n-r gone.txt\npytest==8.0.0"),
+    ]);
+    assert_eq!(packages(&sbom), "flask 2.0.1, idna 2.8, pytest 8.0.0*, six 1.15.0");
+    assert_eq!(gaps(&sbom), NONE);
+    for line in
+        ["-r gone.txt", "--requirement=../up.txt", "-rhttps://user:secret@files.example/r.txt"]
+    {
+        let sbom = project(&[("requirements.txt", line)]);
+        assert_eq!(gaps(&sbom), ["include_not_read /requirements.txt"], "{line}");
+        assert!(!format!("{:?}", sbom.problems).contains("secret"));
+    }
+}
+
+#[test]
+fn archives_that_are_not_opened() {
+    for (path, is_gap_in_project, is_gap_in_image) in [
+        ("opt/app/resources/app.asar", true, true),
+        ("wheels/urllib3-1.26.4-py2.py3-none-any.whl", true, false),
+        ("libs/okhttp.aar", true, false),
+        ("dist/shop-1.0-py3-none-any.whl", false, false),
+        ("data/export.tar.gz", false, false),
+    ] {
+        let files = [(path, "PK")];
+        for (sbom, is_gap) in
+            [(project(&files), is_gap_in_project), (analyze(&image(), &files), is_gap_in_image)]
+        {
+            let problem =
+                sbom.problems.iter().find(|it| it.code == "archive_not_read").expect(path);
+            assert_eq!(problem.is_gap(), is_gap, "{path}");
+        }
+    }
+}
+
+#[test]
+fn a_file_that_a_package_owns_is_covered() {
+    let status = deb("editor", "1.0");
+    let paths = ["usr/share/editor/app.asar", "usr/lib/libssl.so.3"];
+    let list = format!("/{}\n/{}\n", paths[0], paths[1]);
+    let files = [
+        ("var/lib/dpkg/status", status.as_str()),
+        (paths[0], "x"),
+        (paths[1], "x"),
+        ("var/lib/dpkg/info/editor.list", &list),
+    ];
+    assert_eq!(analyze(&image(), &files).problems, []);
+    let unowned = analyze(&image(), &files[..3]);
+    assert_eq!(gaps(&unowned), [format!("archive_not_read /{}", paths[0])]);
+    assert!(has_remark(&unowned, "library_not_identified"));
+}
+
+#[test]
+fn an_unrecognized_library_in_a_wheel_is_a_remark() {
+    let sbom = analyze(&image(), &[("usr/lib/site-packages/av.libs/libx264-3d1f6fe9.so.165", "x")]);
+    assert!(gaps(&sbom).is_empty() && has_remark(&sbom, "library_not_identified"));
+}
+
+#[test]
+fn a_package_database_without_a_reader_is_a_gap() {
+    for path in [
+        "var/db/xbps/pkgdb-0.38.plist",
+        "var/db/pkg/local.sqlite",
+        "mnt/root/var/lib/rpm/rpmdb.sqlite",
+    ] {
+        let sbom = analyze(&image(), &[(path, "x")]);
+        assert_eq!(gaps(&sbom), [format!("package_database_not_read /{path}")]);
+    }
+}
+
+#[test]
+fn windows_is_a_gap_by_its_platform_or_its_files() {
+    let files = [("Files/Windows/System32/kernel32.dll", "MZ")];
+    let platform = Some("windows/amd64".parse::<Platform>().unwrap());
+    for files in [&files[..], &[("Files/app/readme", "x")]] {
+        let sbom = analyze(&ImageInfo { platform: platform.clone(), ..image() }, files);
+        assert_eq!(gaps(&sbom), ["os_not_supported windows"]);
+    }
+    assert_eq!(gaps(&project(&files)), [format!("os_not_supported /{}", files[0].0)]);
+}
