@@ -299,10 +299,10 @@ pub fn is_in_installed_package(path: &str) -> bool {
         || has("/deps/") && matches!(file_name(path), "mix.exs" | "rebar.config" | "package.json")
 }
 
-/// Returns true if the file is test data, an example or documentation, and so not part of the product.
+/// Returns true if the file is test data, an example, a template or documentation, and so not part of the product.
 #[must_use]
 pub fn is_for_development(path: &str) -> bool {
-    const NAMES: [&str; 17] = [
+    const NAMES: [&str; 19] = [
         "__fixtures__",
         "__tests__",
         "doc",
@@ -313,7 +313,9 @@ pub fn is_for_development(path: &str) -> bool {
         "fixture",
         "fixtures",
         "fuzz",
+        "playground",
         "samples",
+        "templates",
         "test",
         "test-data",
         "test-fixtures",
@@ -321,7 +323,10 @@ pub fn is_for_development(path: &str) -> bool {
         "testdata",
         "tests",
     ];
-    directories(path).any(|directory| NAMES.iter().any(|it| directory.eq_ignore_ascii_case(it)))
+    directories(path).any(|directory| {
+        directory.starts_with("template-")
+            || NAMES.iter().any(|it| directory.eq_ignore_ascii_case(it))
+    })
 }
 
 fn directories(path: &str) -> impl Iterator<Item = &str> {

@@ -135,6 +135,12 @@ pub struct Found {
 /// Code of the problem that a file names packages without a version.
 pub const VERSION_NOT_EXACT: &str = "version_not_exact";
 
+/// Code of the remark in place of [`VERSION_NOT_EXACT`] when only development needs the packages.
+pub const DEVELOPMENT_VERSION_NOT_EXACT: &str = "development_version_not_exact";
+
+/// Code of the remark in place of another gap that concerns only development.
+pub const DEVELOPMENT_NOT_READ: &str = "development_not_read";
+
 /// A package of which a file tells no version.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Unversioned {

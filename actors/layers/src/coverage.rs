@@ -13,7 +13,9 @@ use kedge_artifact::package::{Package, PackageId, PackageKind};
 use kedge_artifact::problem::Problem;
 use kedge_catalogers::declaration::Declaration;
 use kedge_catalogers::evidence::{self, Evidence, Role};
-use kedge_catalogers::{Found, Selected, VERSION_NOT_EXACT};
+use kedge_catalogers::{
+    DEVELOPMENT_NOT_READ, DEVELOPMENT_VERSION_NOT_EXACT, Found, Selected, VERSION_NOT_EXACT,
+};
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 const DATABASE_NOT_READ: &str = "package_database_not_read";
@@ -49,8 +51,11 @@ impl Item<'_> {
             "" => cause.to_owned(),
             remedy => format!("{cause}; {remedy}"),
         };
-        let is_gap = is_gap && !evidence::is_for_development(&self.path);
-        Some(Leftover { path: self.path.clone(), code, message, is_gap })
+        let path = self.path.clone();
+        Some(match is_gap && evidence::is_for_development(&path) {
+            true => Leftover { path, code: DEVELOPMENT_NOT_READ, message, is_gap: false },
+            false => Leftover { path, code, message, is_gap },
+        })
     }
 }
 
@@ -86,6 +91,9 @@ impl<'a> Squash<'a> {
         let items = self.items();
         let cover = self.cover(&items, sightings, is_project);
         self.find_versions(sightings, &cover);
+        if is_project {
+            self.excuse_test_data();
+        }
         let mut leftovers = Vec::new();
         for item in &items {
             let (leftover, is_declaration_used) = outcome(item, &cover);
@@ -165,7 +173,7 @@ impl<'a> Squash<'a> {
                 _ => {}
             }
         }
-        if has_manifests || self.problems.iter().any(|it| it.code == VERSION_NOT_EXACT) {
+        if has_manifests || self.problems.iter().any(is_inexact) {
             cover.locks.add_packages(sightings);
         }
         cover
@@ -174,7 +182,7 @@ impl<'a> Squash<'a> {
     /// A list without versions hides nothing if all that it names is locked or installed. In a
     /// project, Python packages count only for their own directory and those below.
     fn find_versions(&mut self, sightings: &[Sighting], cover: &Cover<'_>) {
-        if !self.problems.iter().any(|problem| problem.code == VERSION_NOT_EXACT) {
+        if !self.problems.iter().any(is_inexact) {
             return;
         }
         let key = |kind, name: &str| (kind, name.to_ascii_lowercase().replace(['_', '.'], "-"));
@@ -183,7 +191,7 @@ impl<'a> Squash<'a> {
         let stack = &self.stack;
         self.problems.retain(|problem| {
             let path = problem.place.trim_start_matches('/');
-            let file = stack.find(path).filter(|_| problem.code == VERSION_NOT_EXACT);
+            let file = stack.find(path).filter(|_| is_inexact(problem));
             let Some(facts) = file.and_then(|file| stack.facts(file.place)) else { return true };
             let names = &facts.found.unversioned;
             names.is_empty()
@@ -194,6 +202,20 @@ impl<'a> Squash<'a> {
                     }
                 })
         });
+    }
+
+    /// Test data is often damaged or unpinned on purpose.
+    fn excuse_test_data(&mut self) {
+        let problems = self.problems.iter_mut().filter(|it| it.is_gap());
+        for problem in problems.filter(|it| evidence::is_for_development(&it.place)) {
+            let code = match problem.code.as_str() {
+                VERSION_NOT_EXACT => DEVELOPMENT_VERSION_NOT_EXACT,
+                "include_not_read" => DEVELOPMENT_NOT_READ,
+                code if code.ends_with("_malformed") => DEVELOPMENT_NOT_READ,
+                _ => continue,
+            };
+            *problem = Problem::info(code, &*problem.place, &*problem.message);
+        }
     }
 
     /// Reports the leftovers that no package owns: each gap, and one remark per message.
@@ -256,6 +278,10 @@ impl<'a> Squash<'a> {
     }
 }
 
+fn is_inexact(problem: &Problem) -> bool {
+    matches!(problem.code.as_str(), VERSION_NOT_EXACT | DEVELOPMENT_VERSION_NOT_EXACT)
+}
+
 fn is_unsupported(os: &str) -> bool {
     matches!(os, "windows" | "freebsd" | "netbsd" | "openbsd" | "solaris" | "illumos" | "darwin")
 }
@@ -275,7 +301,9 @@ fn outcome(item: &Item<'_>, cover: &Cover<'_>) -> (Option<Leftover>, bool) {
             }
             let cause =
                 "no lock file, so version ranges and indirect dependencies were not checked";
-            return (item.leftover("lock_file_missing", is_project && needs, cause), is_project);
+            let code =
+                if is_project && !needs { DEVELOPMENT_NOT_READ } else { "lock_file_missing" };
+            return (item.leftover(code, is_project && needs, cause), is_project);
         }
         Role::Assembly => {
             let is_listed = upward(split(&item.path).0).any(|at| cover.assembly_lists.contains(at));

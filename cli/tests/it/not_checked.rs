@@ -157,6 +157,8 @@ fn ordinary_directories_pass() {
             "lib/.venv/lib/python3.12/site-packages/flask_login-0.6.3.dist-info/METADATA",
             "Metadata-Version: 2.1\nName: Flask-Login\nVersion: 0.6.3\n",
         ),
+        ("app/requirements-dev.txt", "pytest\n"),
+        ("tests/fixtures/package-lock.json", "{"),
         ("model.gguf", "not a model"),
         ("README.md", "# App\n"),
     ];
@@ -171,6 +173,10 @@ fn ordinary_directories_pass() {
     let accepted =
         ["scan", "dir:tree", "--fail-on", "low", "--allow-incomplete=advisory_data_missing"];
     home.ok(&accepted);
+    let with_development = home.ok(&["scan", "dir:tree", "--dev", "-q", "-o", "json"]).json();
+    for code in ["version_not_exact", "development_not_read"] {
+        assert!(codes(&with_development).contains(&code), "{with_development}");
+    }
 }
 
 /// Without the catalogue no finding is known to be exploited.

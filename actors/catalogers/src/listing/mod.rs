@@ -8,7 +8,10 @@ pub(super) mod xml;
 use self::limits::{MESSAGE_BYTES_MAX, NEEDS_MAX, PACKAGES_MAX, TOML_MARKS_MAX, UNVERSIONED_MAX};
 use super::development::{DEPENDENCIES_CUT, Purpose};
 use super::octets::{FileProblems, cut};
-use super::{Found, Need, Provided, Unversioned, VERSION_NOT_EXACT};
+use super::{
+    DEVELOPMENT_NOT_READ, DEVELOPMENT_VERSION_NOT_EXACT, Found, Need, Provided, Unversioned,
+    VERSION_NOT_EXACT,
+};
 use super::{blank, text};
 use kedge_artifact::package::{Package, PackageKind};
 use kedge_artifact::problem::Problem;
@@ -245,7 +248,7 @@ impl Listing {
         let message =
             format!("it includes {name:?}, which was not read; scan a directory with both");
         match development {
-            true => self.problems.info(code, cut(message, MESSAGE_BYTES_MAX)),
+            true => self.problems.info(DEVELOPMENT_NOT_READ, cut(message, MESSAGE_BYTES_MAX)),
             false => self.degraded(code, message),
         }
     }
@@ -267,7 +270,9 @@ impl Listing {
             );
             match self.misses_running {
                 true => self.degraded(VERSION_NOT_EXACT, message),
-                false => self.problems.info(VERSION_NOT_EXACT, cut(message, MESSAGE_BYTES_MAX)),
+                false => self
+                    .problems
+                    .info(DEVELOPMENT_VERSION_NOT_EXACT, cut(message, MESSAGE_BYTES_MAX)),
             }
         }
         // Some names tell nothing of the rest.

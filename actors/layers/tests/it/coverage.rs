@@ -233,6 +233,20 @@ fn installed_packages_and_requirements_cover_a_manifest() {
 }
 
 #[test]
+fn what_only_development_lacks_is_a_remark() {
+    for (path, text, code) in [
+        ("requirements-dev.txt", "pytest", "development_version_not_exact"),
+        ("docs/requirements.txt", "sphinx", "development_version_not_exact"),
+        ("tests/fixtures/go.mod", "not a module", "development_not_read"),
+        ("examples/web/package.json", NEEDS_LODASH, "development_not_read"),
+        ("package.json", r#"{"devDependencies": {"jest": "^29"}}"#, "development_not_read"),
+    ] {
+        let sbom = project(&[(path, text)]);
+        assert!(gaps(&sbom).is_empty() && has_remark(&sbom, code), "{path}: {:?}", sbom.problems);
+    }
+}
+
+#[test]
 fn a_pin_in_one_service_does_not_cover_another() {
     let files = [("a/requirements.txt", "flask==3.0.0"), ("b/requirements.txt", "flask")];
     assert_eq!(gaps(&project(&files)), ["version_not_exact /b/requirements.txt"]);

@@ -22,7 +22,7 @@ use kedge_artifact::extras::{State, analyzer};
 use kedge_artifact::finding::{Finding, Matches, Suppressed};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::reference::Reference;
-use kedge_catalogers::VERSION_NOT_EXACT;
+use kedge_catalogers::{DEVELOPMENT_NOT_READ, DEVELOPMENT_VERSION_NOT_EXACT, VERSION_NOT_EXACT};
 use kedge_feeds::dataset::Dataset;
 use kedge_feeds::published::Registry;
 use kedge_matcher::{MatchOptions, find_matches};
@@ -418,7 +418,7 @@ fn not_known(args: &ScanArgs, content: &Content, dataset: &Dataset) -> Vec<Probl
         gaps.extend(secrets_not_searched(content));
     }
     if args.dev {
-        gaps.extend(development_without_version(content));
+        gaps.extend(development_gaps(content));
     }
     gaps
 }
@@ -436,11 +436,17 @@ fn secrets_not_searched(content: &Content) -> Option<Problem> {
     }
 }
 
-/// Packages without a version are no gap while only development needs them and nobody asks for those.
-fn development_without_version(content: &Content) -> Vec<Problem> {
-    let problems = content.sbom.problems.iter();
-    let remarks = problems.filter(|problem| problem.code == VERSION_NOT_EXACT && !problem.is_gap());
-    remarks.map(|it| Problem::degraded(&it.code, &*it.place, &*it.message)).collect()
+/// The remarks that become gaps when development packages are asked for.
+fn development_gaps(content: &Content) -> Vec<Problem> {
+    let gaps = content.sbom.problems.iter().filter_map(|remark| {
+        let code = match remark.code.as_str() {
+            DEVELOPMENT_VERSION_NOT_EXACT => VERSION_NOT_EXACT,
+            DEVELOPMENT_NOT_READ => DEVELOPMENT_NOT_READ,
+            _ => return None,
+        };
+        Some(Problem::degraded(code, &*remark.place, &*remark.message))
+    });
+    gaps.collect()
 }
 
 /// Whether the result passes what was asked for.

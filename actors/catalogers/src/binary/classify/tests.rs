@@ -32,6 +32,13 @@ const EXAMPLES: &[(&str, &str, &[u8], &str)] = &[
     ("bundled-openjpeg", "libopenjp2-e530e1bf.so.2.5.4", b"\x002.5.4\0", "2.5.4"),
     ("bundled-xz", "liblzma-de26b416.so.5.8.4", b"\x005.8.4\0", "5.8.4"),
     ("bundled-zstd", "libzstd-40ad5e7e.so.1.5.7", b"\x001.5.7\0", "1.5.7"),
+    ("node", "libnode.so.147", b"https://nodejs.org/download/release/v26.10.0/node-v26.10.0.tar.gz", "26.10.0"),
+    ("perl", "libperl.so", b"\0%s\0v5.44.0\0panic", "5.44.0"),
+    ("redis", "redis-server", b"db%d_%s:\x008.8.01779748437046690297\0", "8.8.0"),
+    ("redis", "redis-server", b"A7.0.151790282056000000000\0", "7.0.15"),
+    ("valkey", "valkey-server", b"\0valkey9.1.01779220030030d80890\0", "9.1.0"),
+    ("mongodb", "mongod", b"Windows\x008.3.7\0\0nogitversion\0tcmalloc-google", "8.3.7"),
+    ("haproxy", "haproxy", b"\0 version 2.6.12-1+deb12u4, released 2026/10/17", "2.6.12"),
     ("swipl", "swipl", b"/src/swipl-9.1.16/src/x.c", "9.1.16"),
     ("erlang", "erlexec", b"\0/usr/src/otp_src_25.3.2.6/erts/", "25.3.2.6"),
     ("erlang", "beam.smp", b"\x0026.1.2\0\0\0Erlang/OTP %s", "26.1.2"),
@@ -174,7 +181,7 @@ fn what_is_compiled_in_is_in_order_and_has_its_version() {
     assert_eq!(built_in().names().count(), set.names().count());
 }
 
-const DATA_DIGEST: &str = "58640f12b1f6";
+const DATA_DIGEST: &str = "f44151394634";
 
 #[test]
 fn every_example_has_its_version() {
