@@ -51,6 +51,9 @@ pub struct Purpose {
     /// What packages may need beside: an extra that somebody may ask for. No edge of the SBOM, but a way
     /// by which running a program may lead to a package.
     pub may_need: Vec<Need>,
+    /// Patterns for the directories of the project's [workspace members](crate::workspace).
+    #[serde(default)]
+    pub workspaces: Vec<String>,
 }
 
 fn has_all_edges(found: &Found) -> bool {

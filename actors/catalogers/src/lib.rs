@@ -78,6 +78,7 @@ mod text;
 mod vcpkg;
 mod vcpkg_manifest;
 mod wordpress;
+pub mod workspace;
 pub mod yaml;
 
 pub use java::skim::{Contents, Skim};
@@ -318,6 +319,7 @@ pub const CATALOGERS: &[Cataloger] = &[
     chisel::CATALOGER,
     distro::CATALOGER,
     python::CATALOGER,
+    python::direct_url::CATALOGER,
     python::egg::CATALOGER,
     python::lock::CATALOGER,
     python::pipfile::CATALOGER,
@@ -455,4 +457,4 @@ pub fn version() -> String {
 }
 
 /// Raised when the reading of layers or the squash changes what comes out.
-pub const FACTS_VERSION: u32 = 8;
+pub const FACTS_VERSION: u32 = 9;

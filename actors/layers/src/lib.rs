@@ -36,6 +36,7 @@ mod numbers;
 mod owners;
 mod packages;
 pub mod projects;
+mod provenance;
 mod purls;
 mod relations;
 mod repositories;

@@ -2,6 +2,7 @@
 
 use crate::relations::Seen;
 use kedge_artifact::package::{Package, PackageDetails, PackageId, PackageKind};
+use kedge_artifact::provenance::Provenance;
 use std::collections::BTreeMap;
 
 /// A package as one file states it, on its way to be merged with others.
@@ -33,6 +34,10 @@ pub(crate) fn add(
     if let (PackageKind::Rust, Some(origin)) = (package.kind, &package.origin) {
         owner_text.push('@');
         owner_text.push_str(origin);
+    }
+    // The project's own code must not hide a registry package of the same name and version.
+    if matches!(package.kind, PackageKind::Npm | PackageKind::Python) {
+        owner_text.push_str(Provenance::of(&package.purl).as_str());
     }
     package.id =
         PackageId::derive(package.kind, &package.name, &package.version, &arch, &owner_text);

@@ -32,11 +32,13 @@ pub fn clean(version: &str) -> &str {
     version.split_once('+').map_or(version, |(bare, _)| bare)
 }
 
-/// True for a pseudo version without a base tag (`v0.0.0-20210101000000-abcdefabcdef`): what the
-/// toolchain writes for a module that has no tag, so it says nothing about a release.
+/// True for a pseudo version without a base tag (`v0.0.0-20210101000000-abcdefabcdef`, or
+/// `v2.0.0-…` for a `/v2` module): what the toolchain writes for a module that has no tag, so it says
+/// nothing about a release.
 #[must_use]
 pub fn is_untagged_pseudo(version: &str) -> bool {
-    let Some(rest) = clean(version).strip_prefix("0.0.0-") else {
+    let after_major = clean(version).trim_start_matches(|c: char| c.is_ascii_digit());
+    let Some(rest) = after_major.strip_prefix(".0.0-") else {
         return false;
     };
     match rest.split_once('-') {

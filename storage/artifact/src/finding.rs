@@ -66,6 +66,18 @@ impl Finding {
         let mut ids = self.aliases.iter().chain(&self.cves).chain([&self.vulnerability]);
         ids.any(|known| known.eq_ignore_ascii_case(id))
     }
+
+    /// Returns true if the package is known malware.
+    #[must_use]
+    pub fn is_malware(&self) -> bool {
+        self.aliases.iter().chain([&self.vulnerability]).any(|id| is_malware_id(id))
+    }
+}
+
+/// Returns true for the ID of a record in OpenSSF's database of malicious packages.
+#[must_use]
+pub fn is_malware_id(id: &str) -> bool {
+    id.starts_with("MAL-")
 }
 
 /// A score that orders findings, and the points that it is the sum of. `kedge-matcher` computes it

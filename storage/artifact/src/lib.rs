@@ -19,6 +19,7 @@ pub mod name_set;
 pub mod not_checked;
 pub mod package;
 pub mod problem;
+pub mod provenance;
 pub mod purl;
 pub mod reference;
 pub mod sbom;

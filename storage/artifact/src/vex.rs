@@ -9,6 +9,10 @@ use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::fmt::Debug;
 
+/// Code of the remark whose place is the package URL of the application or image that an imported SBOM
+/// describes. A statement about that product applies to the whole SBOM.
+pub const SBOM_DESCRIBES: &str = "sbom_describes";
+
 /// One statement: these vulnerabilities, in these products, have this status.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Statement {

@@ -252,10 +252,29 @@ fn complete(modules: &mut Vec<Module>, program: &str, linker_flags: &str) {
         };
         modules.insert(0, main);
     }
-    let unversioned = modules.iter_mut().find(|module| module.main && module.version == DEVEL);
-    if let (Some(main), Some(version)) = (unversioned, linked_version(linker_flags)) {
+    if let Some(main) = modules.iter_mut().find(|module| module.main)
+        && let Some(version) = linked_version(linker_flags)
+        && (main.version == DEVEL || supersedes_pseudo(&version, &main.version))
+    {
         main.version = version;
     }
+}
+
+/// Since Go 1.24 a build from an untagged commit has a pseudo-version (`v2.0.0-DATE-COMMIT`,
+/// `v1.2.4-0.DATE-COMMIT`), which is a lower bound of the release. A linked version below that bound, or
+/// `0.0.0`, is a placeholder or the version of something else.
+fn supersedes_pseudo(linked: &str, version: &str) -> bool {
+    let mut tail = version.split('+').next().unwrap_or(version).rsplit(['-', '.']);
+    let mut has = |length: usize, is_digit: fn(&u8) -> bool| {
+        tail.next().is_some_and(|it| it.len() == length && it.as_bytes().iter().all(is_digit))
+    };
+    let is_pseudo = has(12, u8::is_ascii_hexdigit) && has(14, u8::is_ascii_digit);
+    let numbers = |version: &str| -> [u64; 3] {
+        let core = version.trim_start_matches('v').split(['-', '+']).next().unwrap_or_default();
+        let mut parts = core.split('.').map(|part| part.parse().unwrap_or(0));
+        std::array::from_fn(|_| parts.next().unwrap_or(0))
+    };
+    is_pseudo && numbers(linked) >= numbers(version) && numbers(linked) != [0; 3]
 }
 
 /// The version that the linker was told to write into a variable (`-X main.version=1.2.3`): what a
@@ -354,5 +373,25 @@ mod tests {
         assert_eq!(build(list, &mut problems).modules[0].version, "v3.2.1");
         let stated = list.replace("(devel)", "v9.9.9");
         assert_eq!(build(&stated, &mut problems).modules[0].version, "v9.9.9");
+    }
+
+    #[test]
+    fn the_linked_release_replaces_a_pseudo_version() {
+        let untagged = "v2.0.0-20251210145848-0123456789ab";
+        let tagged = "v1.2.4-0.20251210145848-0123456789ab+dirty";
+        let first = "v0.0.0-20251210145848-0123456789ab";
+        for (version, linked, expected) in [
+            (untagged, "2.11.32", "v2.11.32"),
+            (untagged, "1.9.0", untagged),
+            (tagged, "v1.3.0", "v1.3.0"),
+            (tagged, "v1.2.3", tagged),
+            (first, "0.0.0-dev", first),
+            ("v1.2.3", "v1.3.0", "v1.2.3"),
+        ] {
+            let main = Module { version: version.into(), main: true, ..Module::default() };
+            let mut modules = vec![main];
+            complete(&mut modules, "", &format!("-s -X main.version={linked}"));
+            assert_eq!(modules[0].version, expected);
+        }
     }
 }

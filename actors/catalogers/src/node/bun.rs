@@ -10,6 +10,7 @@ use crate::listing::limits::{LOCK_BYTES_MAX, NEEDS_MAX};
 use crate::listing::{self, Listing, json};
 use crate::{Captured, Cataloger, Found, Reads, Want};
 use kedge_artifact::package::PackageKind;
+use kedge_artifact::provenance::Provenance;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use std::borrow::Cow;
@@ -20,7 +21,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "bun-lock",
     about: "Node modules locked by Bun: bun.lock",
     reads: Reads::Declared,
-    version: 2,
+    version: 3,
     endings: &["bun.lock"],
     wants,
     catalog,
@@ -138,7 +139,8 @@ fn package<'a>(
         }
         return None;
     }
-    let Some(package) = listed(name, &version, &Source::default()) else {
+    let provenance = if own.is_some() { Provenance::Local } else { Provenance::Registry };
+    let Some(package) = listed(name, &version, &Source::own(provenance)) else {
         lock.degraded("bun_lock_entry_malformed", format_args!("entry {ident:?}"));
         return None;
     };
@@ -207,7 +209,7 @@ mod tests {
         assert_eq!(
             purls(&found),
             [
-                "pkg:npm/%40acme/ui@0.2.0",
+                "pkg:npm/%40acme/ui@0.2.0?repository_url=local",
                 "pkg:npm/ansi-regex@5.0.1",
                 "pkg:npm/string-width@5.1.2",
                 "pkg:npm/ansi-regex@6.0.1",

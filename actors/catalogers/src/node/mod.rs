@@ -16,10 +16,11 @@ use crate::declaration::{Declaration, Usage, is_exact};
 use crate::development::{Asked, Purpose};
 use crate::limits::MANIFEST_BYTES_MAX;
 use crate::listing::json;
-use crate::text;
 use crate::{Captured, Cataloger, Found, Need, Reads, Want};
+use crate::{text, workspace};
 use kedge_artifact::package::{Package, PackageDetails, PackageKind};
 use kedge_artifact::problem::Problem;
+use kedge_artifact::provenance::Provenance;
 use serde_json::Value;
 use serde_json::value::RawValue;
 use std::collections::{BTreeSet, HashMap};
@@ -29,7 +30,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "node",
     about: "installed Node modules: package.json",
     reads: Reads::Installed,
-    version: 5,
+    version: 6,
     endings: &["package.json"],
     wants,
     catalog,
@@ -53,8 +54,10 @@ fn catalog(file: Captured<'_>) -> Found {
             let manifest = Manifest(fields);
             let is_project = !file.path.contains("node_modules/");
             let asked = if is_project { asked(&manifest) } else { Vec::new() };
-            let purpose =
-                (!asked.is_empty()).then(|| Box::new(Purpose { asked, ..Purpose::default() }));
+            let workspaces = manifest.0.get("workspaces").copied().filter(|_| is_project);
+            let workspaces = workspace::patterns(workspaces);
+            let purpose = (!asked.is_empty() || !workspaces.is_empty())
+                .then(|| Box::new(Purpose { asked, workspaces, ..Purpose::default() }));
             let declaration = is_project.then(|| declaration(&manifest).into_field()).flatten();
             let found = Found { purpose, declaration, ..Found::default() };
             let Some(package) = package(&manifest, file.path) else { return found };
@@ -102,7 +105,8 @@ fn package(manifest: &Manifest<'_>, path: &str) -> Option<Package> {
     let name = json::string(Some(*manifest.0.get("name")?)).unwrap_or_default();
     // Node finds a module by its folder, whatever it calls itself.
     let name = if is_name(&name) { name.as_ref() } else { module(path)? };
-    let package = installed(name, &json::written(version), &Source::default())?;
+    let source = Source::own(provenance(manifest, path));
+    let package = installed(name, &json::written(version), &source)?;
     let homepage = manifest.text("homepage").or_else(|| url(&manifest.value("repository")?));
     Some(Package {
         licenses: licenses(manifest),
@@ -110,6 +114,25 @@ fn package(manifest: &Manifest<'_>, path: &str) -> Option<Package> {
         details: PackageDetails::Npm { homepage: text::cut(&homepage.unwrap_or_default()) },
         ..package
     })
+}
+
+/// The author of a registry package controls its manifest, so no field counts inside `node_modules`.
+fn provenance(manifest: &Manifest<'_>, path: &str) -> Provenance {
+    if is_installed_module(path) {
+        return Provenance::Registry;
+    }
+    // VS Code, "Extension Manifest": both fields are required.
+    let is_extension = manifest.0.contains_key("publisher")
+        && manifest.value("engines").is_some_and(|engines| engines.get("vscode").is_some());
+    if is_extension {
+        return Provenance::Local;
+    }
+    // npm refuses to publish a private package.
+    let is_private = manifest.0.get("private").is_some_and(|raw| raw.get() == "true");
+    match is_private && !path.contains("node_modules/") {
+        true => Provenance::Source,
+        false => Provenance::Registry,
+    }
 }
 
 /// What it needs when it runs. Optional and peer dependencies count: an edge to what is not there

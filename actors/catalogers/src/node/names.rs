@@ -4,6 +4,7 @@ use crate::listing::Listed;
 use crate::places::{vcs_url, without_user};
 use crate::text;
 use kedge_artifact::package::{Package, PackageDetails, PackageKind};
+use kedge_artifact::provenance::Provenance;
 
 /// npm's own bound.
 const NAME_BYTES_MAX: usize = 214;
@@ -41,6 +42,11 @@ impl Source {
     /// A registry that is not npm's and has packages of its own.
     pub(super) fn registry(url: &'static str) -> Self {
         Self { registry: url, ..Self::default() }
+    }
+
+    /// A directory of the project.
+    pub(super) fn own(provenance: Provenance) -> Self {
+        Self::registry(provenance.as_str())
     }
 
     /// What a `resolved` address tells: `git+ssh://…#commit`, an archive anywhere, or

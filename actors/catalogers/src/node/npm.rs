@@ -9,9 +9,10 @@ use super::names::{Source, aliased, is_folder, is_own_lock, is_version, listed};
 use crate::listing::limits::{LOCK_BYTES_MAX, NEEDS_MAX, ROWS_MAX};
 use crate::listing::{self, Listing, json};
 use crate::places::file_name;
-use crate::text;
 use crate::{Captured, Cataloger, Found, Reads, Want};
+use crate::{text, workspace};
 use kedge_artifact::package::PackageKind;
+use kedge_artifact::provenance::Provenance;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use std::borrow::Cow;
@@ -22,7 +23,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "npm-lock",
     about: "Node modules locked by npm: package-lock.json, npm-shrinkwrap.json",
     reads: Reads::Declared,
-    version: 2,
+    version: 3,
     endings: &["package-lock.json", "npm-shrinkwrap.json"],
     wants,
     catalog,
@@ -78,6 +79,8 @@ struct Entry<'a> {
     peer_dependencies: Option<&'a RawValue>,
     #[serde(borrow)]
     requires: Option<&'a RawValue>,
+    #[serde(borrow)]
+    workspaces: Option<&'a RawValue>,
 }
 
 /// What is in one place.
@@ -125,6 +128,9 @@ impl<'a> Reader<'a> {
 
     /// Versions 2 and 3.
     fn flat(&mut self, packages: json::Rows<'a>, project: Option<&json::Text<'a>>) {
+        let root = packages.0.iter().find(|(place, _)| place.is_empty());
+        let root = root.and_then(|(_, raw)| json::member::<Entry<'a>>(raw));
+        let workspaces = workspace::patterns(root.and_then(|root| root.workspaces));
         for (place, raw) in packages.0 {
             let entry = json::member::<Entry<'a>>(raw);
             let Some(entry) = entry.filter(|_| place.len() <= PLACE_BYTES_MAX) else {
@@ -149,7 +155,14 @@ impl<'a> Reader<'a> {
                 }
                 continue;
             };
-            let index = self.package(name, version, &entry);
+            let provenance = if place.contains("node_modules/") {
+                Provenance::Registry
+            } else if !place.is_empty() && workspace::includes(&workspaces, &place) {
+                Provenance::Local
+            } else {
+                Provenance::Source
+            };
+            let index = self.package(name, version, &entry, provenance);
             let asks = [entry.dependencies, entry.optional_dependencies, entry.peer_dependencies];
             self.put(index, place, asks);
         }
@@ -176,7 +189,7 @@ impl<'a> Reader<'a> {
             // The address of a repository tells no version.
             match is_version(version) {
                 true => {
-                    let index = self.package(real, version, &entry);
+                    let index = self.package(real, version, &entry, Provenance::Registry);
                     self.put(index, Cow::Owned(place.clone()), [entry.requires, None, None]);
                 }
                 false if is_folder(version) => {}
@@ -188,12 +201,18 @@ impl<'a> Reader<'a> {
     }
 
     fn lock_root(&mut self, name: &str, version: &str) {
-        if let Some(package) = listed(name, version, &Source::default()) {
+        if let Some(package) = listed(name, version, &Source::own(Provenance::Source)) {
             self.lock.add(package);
         }
     }
 
-    fn package(&mut self, name: &str, version: &str, entry: &Entry<'a>) -> Option<u32> {
+    fn package(
+        &mut self,
+        name: &str,
+        version: &str,
+        entry: &Entry<'a>,
+        provenance: Provenance,
+    ) -> Option<u32> {
         let source = json::string(entry.resolved).map(|url| Source::resolved(&url));
         let Some(mut package) = listed(name, version, &source.unwrap_or_default()) else {
             self.malformed(name);
@@ -202,6 +221,7 @@ impl<'a> Reader<'a> {
         if let Some(license) = json::string(entry.license) {
             text::push_license(&mut package.licenses, &license);
         }
+        provenance.record(&mut package.purl);
         package.development = entry.dev;
         self.lock.add(package)
     }
@@ -285,14 +305,14 @@ mod tests {
         assert_eq!(
             purls(&found),
             [
-                "pkg:npm/shop@1.0.0",
+                "pkg:npm/shop@1.0.0?repository_url=source",
                 "pkg:npm/%40acme/ui@2.1.0",
                 "pkg:npm/ansi-regex@5.0.1",
                 "pkg:npm/string-width@5.1.2",
                 "pkg:npm/forked@0.2.0?vcs_url=git%2Bssh:%2F%2Fgithub.com%2Facme%2Fforked.git%40abc123",
                 "pkg:npm/strip-ansi@7.1.0",
                 "pkg:npm/ansi-regex@6.0.1",
-                "pkg:npm/helper@0.0.1",
+                "pkg:npm/helper@0.0.1?repository_url=local",
             ]
         );
         assert_eq!(
@@ -319,7 +339,7 @@ mod tests {
         assert_eq!(
             purls(&found),
             [
-                "pkg:npm/legacy@0.9.0",
+                "pkg:npm/legacy@0.9.0?repository_url=source",
                 "pkg:npm/debug@2.6.9",
                 "pkg:npm/ms@2.0.0",
                 "pkg:npm/ms@2.1.3",

@@ -10,9 +10,11 @@ use super::names::{Source, is_folder, is_own_lock, is_version, listed, split};
 use crate::development::{self, Asked};
 use crate::listing::limits::{LOCK_BYTES_MAX, NEEDS_MAX};
 use crate::listing::{self, Listing, json};
+use crate::workspace::PATTERNS_MAX;
 use crate::yaml::{self, Yaml};
 use crate::{Captured, Cataloger, Found, Reads, Want};
 use kedge_artifact::package::PackageKind;
+use kedge_artifact::provenance::Provenance;
 use std::collections::HashMap;
 
 /// The row of the table.
@@ -20,7 +22,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "pnpm-lock",
     about: "Node modules locked by pnpm: pnpm-lock.yaml",
     reads: Reads::Declared,
-    version: 3,
+    version: 4,
     endings: &["pnpm-lock.yaml"],
     wants,
     catalog,
@@ -55,7 +57,13 @@ fn catalog(file: Captured<'_>) -> Found {
         let reader = Reader { lock: &mut lock, slashed, keys: HashMap::new(), asked: &mut asked };
         reader.read(document);
     }
-    development::mark(lock.finish(), &asked)
+    let mut found = development::mark(lock.finish(), &asked);
+    let importers = documents.iter().filter_map(|it| it.get("importers")).flat_map(Yaml::entries);
+    let members = importers.map(|(directory, _)| directory.to_string()).filter(|it| it != ".");
+    for member in members.take(PATTERNS_MAX) {
+        found.purpose.get_or_insert_default().workspaces.push(member);
+    }
+    found
 }
 
 /// pnpm 11 and later put a document in front that locks pnpm itself, for all systems there are.
@@ -166,6 +174,7 @@ fn source(entry: &Yaml<'_>) -> Source {
     match (resolution.field("repo"), resolution.field("commit"), resolution.field("tarball")) {
         (Some(url), Some(commit), _) => Source::git(url, commit),
         (_, _, Some(url)) => Source::resolved(url),
+        _ if resolution.get("directory").is_some() => Source::own(Provenance::Source),
         _ => Source::default(),
     }
 }

@@ -4,13 +4,14 @@
 //! both an entry is keyed by all descriptors (`name@range`) that it answers, which is how edges are
 //! resolved. What the project itself asks for is in the `package.json` beside the file.
 
-use super::names::{Source, aliased, is_own_lock, is_version, listed, split};
+use super::names::{Source, aliased, is_folder, is_own_lock, is_version, listed, split};
 use crate::development;
 use crate::listing::limits::{LOCK_BYTES_MAX, NEEDS_MAX};
 use crate::listing::{self, Listing, json};
 use crate::yaml::{self, Yaml};
 use crate::{Captured, Cataloger, Found, Reads, Want};
 use kedge_artifact::package::PackageKind;
+use kedge_artifact::provenance::Provenance;
 use std::borrow::Cow;
 use std::collections::HashMap;
 
@@ -19,7 +20,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "yarn-lock",
     about: "Node modules locked by Yarn 1 to 4: yarn.lock",
     reads: Reads::Declared,
-    version: 3,
+    version: 4,
     endings: &["yarn.lock"],
     wants,
     catalog,
@@ -144,7 +145,11 @@ impl Reader {
         if entry.version.is_empty() {
             return self.lock.without_version(PackageKind::Npm, name);
         }
-        let Some(package) = listed(name, &entry.version, &Source::resolved(&entry.resolved)) else {
+        let source = match is_folder(range) {
+            true => Source::own(Provenance::Source),
+            false => Source::resolved(&entry.resolved),
+        };
+        let Some(package) = listed(name, &entry.version, &source) else {
             return self.malformed(first);
         };
         let Some(index) = self.lock.add(package) else { return };

@@ -12,6 +12,7 @@ use crate::listing::{self, Listing, limits::TOML_BYTES_MAX};
 use crate::places::{file_name, vcs_url, without_user};
 use crate::{Captured, Cataloger, Found, Reads, Want};
 use kedge_artifact::package::{Package, PackageKind};
+use kedge_artifact::provenance::Provenance;
 use kedge_sbom::python_name;
 use std::collections::HashMap;
 use toml::{Table, Value};
@@ -21,7 +22,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "python-lock",
     about: "locked Python distributions: poetry.lock, uv.lock, *.py.lock, pdm.lock, pylock.toml",
     reads: Reads::Declared,
-    version: 2,
+    version: 3,
     endings: &[".lock", ".toml"],
     wants,
     catalog,
@@ -64,12 +65,13 @@ fn catalog(file: Captured<'_>) -> Found {
     let mut lock = Listing::of(file.path);
     let name = file_name(file.path);
     let defaults = groups::texts(document.get("default-groups"));
+    let members = groups::texts(document.get("manifest").and_then(|it| it.get("members")));
     let mut by_name: HashMap<String, Vec<u32>> = HashMap::new();
     let mut indexes = Vec::with_capacity(rows.len());
     for row in rows {
         let index = row.as_table().and_then(|row| {
             let development = groups::is_of_development(name, row, &defaults);
-            package(&mut lock, row, development)
+            package(&mut lock, row, development, provenance(row, &members))
         });
         if let Some((index, name)) = &index {
             let known = by_name.entry(name.clone()).or_default();
@@ -96,7 +98,25 @@ fn text<'a>(table: &'a Table, key: &str) -> Option<&'a str> {
     table.get(key)?.as_str()
 }
 
-fn package(lock: &mut Listing, row: &Table, development: bool) -> Option<(u32, String)> {
+/// `members` are the names of a uv workspace's members.
+fn provenance(row: &Table, members: &[&str]) -> Provenance {
+    // PDM's `path` may also name an archive that was downloaded from an index.
+    let is_archive = |path: &str| [".whl", ".tar.gz", ".zip"].iter().any(|it| path.ends_with(it));
+    if !is_folder(row) || text(row, "path").is_some_and(is_archive) {
+        Provenance::Registry
+    } else if text(row, "name").is_some_and(|name| members.contains(&name)) {
+        Provenance::Local
+    } else {
+        Provenance::Source
+    }
+}
+
+fn package(
+    lock: &mut Listing,
+    row: &Table,
+    development: bool,
+    provenance: Provenance,
+) -> Option<(u32, String)> {
     let Some(name) = text(row, "name") else {
         lock.degraded("python_lock_entry_malformed", "a package without a name");
         return None;
@@ -108,7 +128,11 @@ fn package(lock: &mut Listing, row: &Table, development: bool) -> Option<(u32, S
         return None;
     };
     let source = source(row);
-    let qualifiers = [("vcs_url", source.vcs.as_str()), ("download_url", source.download.as_str())];
+    let qualifiers = [
+        ("vcs_url", source.vcs.as_str()),
+        ("download_url", source.download.as_str()),
+        ("repository_url", provenance.as_str()),
+    ];
     let Some(package) = listed(name, version, &qualifiers) else {
         lock.degraded("python_lock_entry_malformed", format_args!("a package named {name:?}"));
         return None;
@@ -271,7 +295,7 @@ mod tests {
         assert_eq!(
             purls(&found),
             [
-                "pkg:pypi/app@0.1.0",
+                "pkg:pypi/app@0.1.0?repository_url=source",
                 "pkg:pypi/idna@3.7",
                 "pkg:pypi/idna@3.10",
                 "pkg:pypi/tool@2.0?vcs_url=git%2Bhttps:%2F%2Fexample.org%2Ftool%40abcdef0",

@@ -3,10 +3,9 @@
 //! Formats: packaging.python.org "Core metadata specifications" (all versions), PEP 503 (names),
 //! PEP 508 (`Requires-Dist`), PEP 639 (`License-Expression`).
 //!
-//! `direct_url.json` is a file of its own beside the metadata and is not read: a distribution that
-//! was installed from a repository is listed like one from an index. SBOM files below
-//! `*.dist-info/sboms` (PEP 770) are read by the cataloger of embedded SBOMs.
+//! SBOM files below `*.dist-info/sboms` (PEP 770) are read by the cataloger of embedded SBOMs.
 
+pub(super) mod direct_url;
 pub(super) mod egg;
 mod groups;
 pub(super) mod includes;

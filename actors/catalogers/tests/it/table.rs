@@ -9,7 +9,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// What catalogers share; no rows.
-const HELPERS: [&str; 19] = [
+const HELPERS: [&str; 20] = [
     "lib",
     "blank",
     "cpe",
@@ -28,6 +28,7 @@ const HELPERS: [&str; 19] = [
     "stated",
     "terms",
     "text",
+    "workspace",
     "yaml",
 ];
 

@@ -9,6 +9,7 @@ mod extras;
 mod joined;
 mod layers;
 mod links;
+mod provenance;
 mod relations;
 mod selection;
 mod served;

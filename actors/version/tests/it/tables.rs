@@ -138,6 +138,7 @@ fn parts_that_callers_cut_off() {
     assert!(go::is_untagged_pseudo("v0.0.0-20210101000000-abcdefabcdef"));
     assert!(!go::is_untagged_pseudo("v1.2.3-0.20210101000000-abcdefabcdef"));
     assert!(!go::is_untagged_pseudo("v0.0.0-rc1"));
+    assert!(go::is_untagged_pseudo("v2.0.0-20210101000000-abcdefabcdef"));
     for good in ["0.0.0", "1.2.3-0.a-b.9+00.x", "1.0.0--"] {
         assert_eq!(semver::validate_strict(good), Ok(()), "{good}");
     }
