@@ -1,8 +1,11 @@
 //! What a package URL alone tells of a package.
 
+use crate::limits::SBOM_PURL_BYTES_MAX;
 use kedge_artifact::distro::Distro;
 use kedge_artifact::go::GoCode;
 use kedge_artifact::package::{Package, PackageDetails, PackageId, PackageKind, SourcePackage};
+use kedge_artifact::problem::Problem;
+use kedge_artifact::vex::SBOM_DESCRIBES;
 use packageurl::PackageUrl;
 use std::str::FromStr;
 
@@ -50,7 +53,9 @@ pub(super) fn from_purl(text: &str, distro: &mut Option<Distro>) -> Option<Packa
         }
     }
     if distro.is_none() {
-        *distro = distro_of(namespace, &qualifier("distro"));
+        // Docker Scout has qualifiers of its own.
+        let of_scout = || distro_of(scout_id(&qualifier("os_name")), &qualifier("os_version"));
+        *distro = distro_of(namespace, &qualifier("distro")).or_else(of_scout);
     }
     let mut package = bare(kind, full_name(kind, namespace, purl.name(), purl.subpath()), version);
     package.purl = if namespace == NO_AUTHOR { text.to_owned() } else { purl.to_string() };
@@ -63,6 +68,12 @@ pub(super) fn from_purl(text: &str, distro: &mut Option<Distro>) -> Option<Packa
         *module = labels.into_iter().find(|label| !label.is_empty());
     }
     Some(package)
+}
+
+/// The remark that keeps the package URL of the application or image that a document describes.
+pub(super) fn subject(purl: &str) -> Option<Problem> {
+    let is_usable = purl.len() <= SBOM_PURL_BYTES_MAX && PackageUrl::from_str(purl).is_ok();
+    is_usable.then(|| Problem::info(SBOM_DESCRIBES, purl, "the product that the SBOM describes"))
 }
 
 /// Stands for the author of a CPAN distribution while a purl without one is parsed.
@@ -111,11 +122,30 @@ fn full_name(kind: PackageKind, namespace: &str, name: &str, subpath: Option<&st
     if kind.is_os() || kind == PackageKind::Cpan || namespace.is_empty() {
         return name.to_owned();
     }
+    if kind == PackageKind::Swift && is_whole_repository(namespace, name) {
+        return namespace.trim_end_matches(".git").to_owned();
+    }
     // Some tools put the tail of a module path (`/v2`) into the subpath.
     match subpath {
         Some(tail) if kind == PackageKind::Go => format!("{namespace}/{name}/{tail}"),
         Some(_) | None if kind == PackageKind::Java => format!("{namespace}:{name}"),
         Some(_) | None => format!("{namespace}/{name}"),
+    }
+}
+
+/// Syft writes the whole address of a Swift repository as the namespace, and then repeats the name.
+fn is_whole_repository(namespace: &str, name: &str) -> bool {
+    // After the host and the owner: in `github.com/realm/realm` the name is not a repeat.
+    let last = namespace.split('/').skip(2).last();
+    namespace.ends_with(".git") || last.is_some_and(|last| last.eq_ignore_ascii_case(name))
+}
+
+/// The os-release ID for Docker Scout's `os_name`.
+fn scout_id(name: &str) -> &str {
+    match name {
+        "redhatlinux" => "rhel",
+        "amazonlinux" => "amzn",
+        other => other,
     }
 }
 
@@ -202,4 +232,40 @@ fn distro_of(namespace: &str, qualifier: &str) -> Option<Distro> {
         id_like: Vec::new(),
         pretty_name: format!("{id} {version}"),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::from_purl;
+
+    #[test]
+    fn swift_packages_are_named_by_their_repository() {
+        for (path, name) in [
+            ("github.com/acme/wire.git/wire", "github.com/acme/wire"),
+            ("github.com/acme/Wire/wire", "github.com/acme/Wire"),
+            ("github.com/acme/wire", "github.com/acme/wire"),
+            ("github.com/realm/realm", "github.com/realm/realm"),
+            ("gitlab.com/acme/group/wire", "gitlab.com/acme/group/wire"),
+        ] {
+            let package = from_purl(&format!("pkg:swift/{path}@2.4.0"), &mut None);
+            assert_eq!(package.unwrap().name, name);
+        }
+    }
+
+    #[test]
+    fn docker_scout_names_the_release_in_qualifiers() {
+        for (purl, label) in [
+            ("pkg:apk/alpine/a@1?os_name=alpine&os_version=3.22", Some("alpine:3.22")),
+            (
+                "pkg:deb/debian/a@1?os_distro=bookworm&os_name=debian&os_version=12",
+                Some("debian:12"),
+            ),
+            ("pkg:rpm/redhatlinux/a@1?os_name=redhatlinux&os_version=9", Some("rhel:9")),
+            ("pkg:apk/alpine/a@1?os_name=alpine", None),
+        ] {
+            let mut distro = None;
+            from_purl(purl, &mut distro).unwrap();
+            assert_eq!(distro.map(|distro| distro.label()).as_deref(), label);
+        }
+    }
 }

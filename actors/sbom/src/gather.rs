@@ -93,6 +93,7 @@ pub(super) struct Gathered {
     pub(super) tool: (String, String),
     /// What the document describes, as far as it says.
     pub(super) target: Option<Target>,
+    pub(super) subject: Option<Problem>,
     pub(super) info: DocumentInfo,
     /// Whether the document says when it was made.
     pub(super) dated: bool,
@@ -220,7 +221,7 @@ impl Gathered {
             );
             problems.push(Problem::degraded("package_not_identified", "", message));
         }
-        problems.extend(notes);
+        problems.extend(notes.into_iter().chain(self.subject.take()));
         problems.sort();
         problems.dedup();
         let target = self.target.take().unwrap_or_else(|| plain_target(TargetKind::Image));

@@ -49,7 +49,11 @@ pub fn touched(old: &Dataset, new: &Dataset) -> Result<Touched, DatasetError> {
     let found = difference(old, new, &mut |change| {
         let records = [change.before, change.after];
         let [before, after] = records.map(ratings);
-        if before != after && rated.len() <= TOUCHED_IDS {
+        // A rejection suppresses the findings of every record about the CVE.
+        let [was_rejected, is_rejected] = records.map(|record| {
+            record.is_some_and(|it| it.vulnerability.status == VulnerabilityStatus::Rejected)
+        });
+        if (before != after || was_rejected != is_rejected) && rated.len() <= TOUCHED_IDS {
             records.into_iter().flatten().for_each(|record| rated.extend(ids(record)));
         }
     })?;

@@ -105,13 +105,62 @@ const NAMES: usize = 16;
 /// Products and parts for one status.
 type Group = (Status, Vec<String>);
 
-pub(super) fn read(bom: Bom) -> Result<Vec<Statement>, super::Error> {
-    let mut known: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    let mut open: Vec<&Component> = bom.components.iter().chain(&bom.metadata.component).collect();
+/// The components of a CycloneDX SBOM, for statements that refer to them by BOM-Link
+/// (<https://cyclonedx.org/capabilities/bomlink/>).
+#[derive(Debug, Default)]
+pub struct Links {
+    /// `SERIAL/VERSION`.
+    document: String,
+    /// Package URLs and digests by `bom-ref`.
+    names: BTreeMap<String, Vec<String>>,
+}
+
+impl Links {
+    /// Reads an SBOM. Only CycloneDX in JSON, with a serial number, has links.
+    #[must_use]
+    pub fn of(sbom: &[u8]) -> Self {
+        #[derive(Deserialize)]
+        #[serde(rename_all = "camelCase")]
+        struct Linked {
+            serial_number: String,
+            version: Option<u64>,
+            #[serde(default, deserialize_with = "null_default")]
+            metadata: Metadata,
+            #[serde(default, deserialize_with = "null_default")]
+            components: Vec<Component>,
+        }
+        let sbom = sbom.strip_prefix(b"\xef\xbb\xbf").unwrap_or(sbom);
+        let Ok(sbom) = serde_json::from_slice::<Linked>(sbom) else { return Self::default() };
+        let serial = sbom.serial_number.trim_start_matches("urn:uuid:");
+        let names = by_reference(&sbom.components, &sbom.metadata).into_iter();
+        Self {
+            document: format!("{serial}/{}", sbom.version.unwrap_or(1)),
+            names: names.map(|(reference, names)| (reference.to_owned(), names)).collect(),
+        }
+    }
+
+    fn resolve(&self, link: &str) -> Option<&Vec<String>> {
+        let (document, reference) = link.strip_prefix("urn:cdx:")?.split_once('#')?;
+        let names = self.names.get(reference).or_else(|| self.names.get(&decoded(reference)));
+        names.filter(|_| document.eq_ignore_ascii_case(&self.document))
+    }
+}
+
+fn by_reference<'a>(
+    components: &'a [Component],
+    metadata: &'a Metadata,
+) -> BTreeMap<&'a str, Vec<String>> {
+    let mut known = BTreeMap::new();
+    let mut open: Vec<&Component> = components.iter().chain(&metadata.component).collect();
     while let Some(component) = open.pop() {
         open.extend(&component.components);
-        known.insert(&component.reference, names(component));
+        known.insert(component.reference.as_str(), names(component));
     }
+    known
+}
+
+pub(super) fn read(bom: Bom, links: &Links) -> Result<Vec<Statement>, super::Error> {
+    let known = by_reference(&bom.components, &bom.metadata);
     let subject = bom.metadata.component.as_ref();
     let whole = subject.map(names).unwrap_or_default();
     let contacts = bom.metadata.supplier.iter().chain(&bom.metadata.authors);
@@ -124,13 +173,14 @@ pub(super) fn read(bom: Bom) -> Result<Vec<Statement>, super::Error> {
         let mut groups: BTreeMap<Group, Vec<String>> = BTreeMap::new();
         for affects in &vulnerability.affects {
             let itself = subject.is_some_and(|subject| subject.reference == affects.reference);
-            let named = match known.get(affects.reference.as_str()) {
+            let reference = affects.reference.as_str();
+            let named = match known.get(reference).or_else(|| links.resolve(reference)) {
                 Some(names) if !names.is_empty() => names.clone(),
                 Some(_) | None => vec![linked(&affects.reference)],
             };
             for (status, named) in versions(status, named, &affects.versions) {
                 // What a BOM says of a component it says of it as a part of its own subject.
-                let (products, parts) = match itself || whole.is_empty() {
+                let (products, parts) = match itself || whole.is_empty() || named == whole {
                     true => (named, Vec::new()),
                     false => (whole.clone(), named),
                 };

@@ -14,7 +14,7 @@
 //! whole.
 
 use super::summary::{Fit, Misfit, Summary, Unusable};
-use super::{Error, Statement, Status, read_each};
+use super::{Error, Links, Statement, Status, read_each};
 use crate::limits::{VEX_STATEMENTS, VEX_STATEMENTS_OF_ONE};
 use kedge_artifact::time::Timestamp;
 use kedge_artifact::vex::{StatementError, StatementSource};
@@ -27,7 +27,7 @@ use std::sync::Arc;
 
 /// Version of the reader and of what it writes: raised when either changes, so that documents are
 /// read again.
-pub const INDEX_VERSION: u32 = 1;
+pub const INDEX_VERSION: u32 = 2;
 
 const MAGIC: [u8; 8] = *b"KEDGEVEX";
 const HEADER_BYTES: usize = 12;
@@ -290,8 +290,20 @@ impl Index {
     /// # Errors
     /// See [`super::read`].
     pub fn build_within(document: &[u8], statements_max: usize) -> Result<Self, Error> {
+        Self::build_with(document, &Links::default(), statements_max)
+    }
+
+    /// Reads a document whose BOM-Links refer to the SBOM of `links`.
+    ///
+    /// # Errors
+    /// See [`super::read`].
+    pub fn build_linked(document: &[u8], links: &Links) -> Result<Self, Error> {
+        Self::build_with(document, links, VEX_STATEMENTS)
+    }
+
+    fn build_with(document: &[u8], links: &Links, statements_max: usize) -> Result<Self, Error> {
         let mut builder = Builder::default();
-        read_each(document, &mut |statement| builder.add(statement, statements_max))?;
+        read_each(document, links, &mut |statement| builder.add(statement, statements_max))?;
         let (bytes, summary) = builder.finish()?;
         let end = bytes.len() - TAIL_BYTES;
         let table_bytes = number(&bytes, end).unwrap_or_default() as usize;

@@ -12,10 +12,12 @@ mod summary;
 mod write;
 
 use crate::{json, limits, text};
+use kedge_artifact::reference::Reference;
 use kedge_artifact::time::Timestamp;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
+pub use cyclonedx::Links;
 pub use index::{INDEX_VERSION, Index};
 pub use kedge_artifact::vex::{Statement, Status};
 pub use summary::{Misfit, Summary, Unusable};
@@ -97,7 +99,7 @@ impl Kind<'_> {
 /// When it is none, is over a limit, or has a statement that cannot be understood.
 pub fn read(bytes: &[u8]) -> Result<Vec<Statement>, Error> {
     let mut statements = Vec::new();
-    read_each(bytes, &mut |statement| {
+    read_each(bytes, &Links::default(), &mut |statement| {
         statements.push(statement);
         Ok(())
     })?;
@@ -109,7 +111,7 @@ fn check_size(bytes: &[u8], name: &'static str, limit: usize) -> Result<(), Erro
 }
 
 /// Reads a document statement by statement.
-fn read_each(bytes: &[u8], take: &mut Take<'_>) -> Result<(), Error> {
+fn read_each(bytes: &[u8], links: &Links, take: &mut Take<'_>) -> Result<(), Error> {
     check_size(bytes, "VEX_BYTES", limits::VEX_BYTES)?;
     let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
     let kind: Kind<'_> = serde_json::from_slice(bytes)?;
@@ -122,7 +124,7 @@ fn read_each(bytes: &[u8], take: &mut Take<'_>) -> Result<(), Error> {
     let statements = match kind {
         Kind { bom_format: Some(format), .. } if format == "CycloneDX" => {
             whole()?;
-            cyclonedx::read(serde_json::from_slice(bytes)?)?
+            cyclonedx::read(serde_json::from_slice(bytes)?, links)?
         }
         Kind { document: Some(document), .. } if document.get().contains("\"csaf_version\"") => {
             whole()?;
@@ -137,6 +139,11 @@ fn read_each(bytes: &[u8], take: &mut Take<'_>) -> Result<(), Error> {
 fn checked(mut statement: Statement) -> Result<Statement, Error> {
     let mut seen = std::collections::BTreeSet::new();
     statement.vulnerabilities.retain(|id| text::is_id(id) && seen.insert(id.clone()));
+    for product in &mut statement.products {
+        if let Some(name) = image_name(product) {
+            *product = name;
+        }
+    }
     for names in [&mut statement.products, &mut statement.subcomponents] {
         names.retain(|name| text::is_word(name, limits::URL_CHARS));
         names.sort_unstable();
@@ -155,6 +162,22 @@ fn checked(mut statement: Statement) -> Result<Statement, Error> {
     statement.author = text::line(&statement.author, limits::SUMMARY_CHARS);
     statement.document = text::line(&statement.document, limits::URL_CHARS);
     Ok(statement)
+}
+
+/// Converts an image reference to a name that is compared: `repository@sha256:…` to the digest, and
+/// `registry/repository:tag` to a package URL. Without a registry, `name:tag` could be any product ID.
+fn image_name(product: &str) -> Option<String> {
+    if product.starts_with("pkg:") {
+        return None;
+    }
+    let Reference { registry, repository, tag, digest } = product.parse().ok()?;
+    if let Some(digest) = digest {
+        return Some(digest.to_string());
+    }
+    let (host, path) = product.split_once('/')?;
+    let is_complete = (host.contains(['.', ':']) || host == "localhost") && path.contains(':');
+    let tag = tag.filter(|_| is_complete)?;
+    Some(format!("pkg:docker/{repository}@{tag}?repository_url={registry}"))
 }
 
 /// The first of `times` that is one.

@@ -74,3 +74,19 @@ fn another_kind_of_data_touches_everything() {
     assert_eq!(touched(&old, &new).unwrap(), Touched::default());
     assert!(is_touched(&Touched::default(), &ecosystem("npm"), "anything"));
 }
+
+#[test]
+fn rejecting_an_unrated_cve_touches_the_packages_of_other_feeds() {
+    let data = |status: &str| {
+        let mut builder = Builder::new(Vec::new()).unwrap();
+        add(&mut builder, "debian", "tracker/data/json", &testdata("debian.json"), 1);
+        let page = format!(
+            r#"{{"resultsPerPage": 1, "startIndex": 0, "totalResults": 1, "vulnerabilities":
+                [{{"cve": {{"id": "CVE-2030-5001", "vulnStatus": "{status}"}}}}]}}"#
+        );
+        add(&mut builder, "nvd", "rest/json/cves/2.0", page.as_bytes(), 1);
+        open(builder.finish(Timestamp(2)).unwrap().0)
+    };
+    let found = touched(&data("Received"), &data("Rejected")).unwrap();
+    assert!(found.names.contains("openssl"), "{found:?}");
+}

@@ -2,7 +2,7 @@
 
 use crate::support::testdata;
 use kedge_artifact::vex::StatementSource as _;
-use kedge_feeds::vex::{Error, Index, Misfit, Statement, Status, read};
+use kedge_feeds::vex::{Error, Index, Links, Misfit, Statement, Status, read};
 use proptest::prelude::*;
 
 fn statements(name: &str) -> Vec<Statement> {
@@ -203,4 +203,39 @@ fn indexes_have_limits_and_versions() {
     let mut newer = bytes;
     newer[8] += 1;
     assert!(Index::open(newer).is_none());
+}
+
+#[test]
+fn image_references_are_products() {
+    let by_digest = format!("registry.example.com/team/app@{DIGEST}");
+    for (product, name) in [
+        (by_digest.as_str(), DIGEST),
+        (DIGEST, DIGEST),
+        ("example.com/team/app:1", "pkg:docker/team/app@1?repository_url=example.com"),
+        ("example.com/team/app", "example.com/team/app"),
+        ("server:7", "server:7"),
+    ] {
+        let document = serde_json::json!({"@context": "https://openvex.dev/ns/v0.2.0", "statements":
+            [{"vulnerability": "CVE-2030-1", "status": "fixed", "products": [{"@id": product}]}]});
+        assert_eq!(read(document.to_string().as_bytes()).unwrap()[0].products, [name]);
+    }
+}
+
+#[test]
+fn a_bom_link_resolves_only_in_the_sbom_that_it_names() {
+    const SERIAL: &str = "3e671687-395b-41f5-a30f-a58921a69b79";
+    let sbom = serde_json::json!({"serialNumber": format!("urn:uuid:{SERIAL}"), "version": 2,
+        "metadata": {"component": {"bom-ref": "root", "purl": "pkg:npm/shop@1"}},
+        "components": [{"bom-ref": "left pad", "purl": "pkg:npm/left@1"}]});
+    let links = Links::of(sbom.to_string().as_bytes());
+    let products = |link: String| -> Vec<String> {
+        let document = serde_json::json!({"bomFormat": "CycloneDX", "vulnerabilities": [{
+            "id": "CVE-2030-1", "analysis": {"state": "not_affected"}, "affects": [{"ref": link}]}]});
+        let index = Index::build_linked(document.to_string().as_bytes(), &links).unwrap();
+        let statements = index.about("CVE-2030-1", &|_| true).unwrap();
+        statements.into_iter().flat_map(|statement| statement.products).collect()
+    };
+    assert_eq!(products(format!("urn:cdx:{SERIAL}/2#left%20pad")), ["pkg:npm/left@1"]);
+    assert_eq!(products(format!("urn:cdx:{SERIAL}/2#root")), ["pkg:npm/shop@1"]);
+    assert_eq!(products(format!("urn:cdx:{SERIAL}/1#root")), [""; 0]);
 }

@@ -5,7 +5,7 @@ use crate::census::Census;
 use crate::cyclonedx::bom::{DISTRO_REF, EXCLUDED};
 use crate::development::is_group;
 use crate::extras::{HEADER_PROPERTY, PACKAGE_PROPERTY};
-use crate::foreign::{release, with_capitals};
+use crate::foreign::{release, subject, with_capitals};
 use crate::gather::{Edge, Facts, Gathered, Stated, plain_target};
 use crate::licenses::of_expression;
 use crate::limits::SBOM_NESTING_MAX;
@@ -326,6 +326,7 @@ fn described(mut component: ComponentIn, gathered: &mut Gathered) -> Result<(), 
     let mut target = plain_target(kind);
     target.manifest = component.version.as_deref().and_then(|version| version.parse().ok());
     gathered.target = Some(target);
+    gathered.subject = component.purl.as_deref().and_then(subject);
     gathered.info.name = std::mem::take(&mut component.name);
     gathered.others.extend(component.bom_ref.take());
     components(component.components.take().unwrap_or_default(), gathered)

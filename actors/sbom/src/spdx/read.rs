@@ -4,7 +4,7 @@
 
 use crate::census::Census;
 use crate::extras::{HEADER_PROPERTY, PACKAGE_PROPERTY};
-use crate::foreign::{release, with_capitals};
+use crate::foreign::{release, subject, with_capitals};
 use crate::gather::{Edge, Facts, Gathered, Stated, plain_target};
 use crate::ids::Files;
 use crate::licenses::{NO_ASSERTION, NONE, of_expression};
@@ -186,6 +186,9 @@ pub(super) fn gather(mut document: DocumentIn, format: Format) -> Result<Documen
             let is_root = has_root && described.contains(&package.id);
             let mut stated = stated(package, &defined, &mut gathered);
             stated.is_frame |= is_root;
+            if is_root && described.len() == 1 {
+                gathered.subject = subject(&stated.purl);
+            }
             gathered.packages.push(stated);
         }
     }
@@ -267,6 +270,8 @@ fn take_target(package: PackageIn, gathered: &mut Gathered) {
     let mut target = plain_target(kind);
     target.manifest = package.version_info.and_then(|version| version.parse().ok());
     gathered.target = Some(target);
+    let purl = package.external_refs.iter().flatten().find(|it| it.reference_type == "purl");
+    gathered.subject = purl.and_then(|purl| subject(&purl.reference_locator));
     gathered.info.name = package.name;
     gathered.others.insert(short(&package.id));
 }
