@@ -39,6 +39,7 @@ impl<'a> Ledger<'a> {
     ) {
         let kind = kinds::of(package.kind);
         let scope = match kind.data {
+            Data::Distro if context.distro.is_some_and(|it| it.is_vendor_build(package)) => None,
             Data::Distro => return self.count_os(package, context),
             Data::Ecosystem(_) => kind.ecosystem(),
             Data::EcosystemOrCpe(..) if !context.lacks_ecosystem(package.kind) => kind.ecosystem(),

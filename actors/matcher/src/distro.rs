@@ -5,13 +5,14 @@
 
 use kedge_artifact::advisory::{AdvisorySource, EndOfLife, Scope};
 use kedge_artifact::distro::Distro;
-use kedge_artifact::package::PackageKind;
+use kedge_artifact::package::{Package, PackageKind};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::Sbom;
 use kedge_artifact::time::Timestamp;
 
-use crate::MatchOptions;
+use crate::channels::Channels;
 use crate::matchers::Role;
+use crate::{MatchOptions, vendor};
 
 /// The data chosen for the OS packages of one image.
 #[derive(Debug)]
@@ -27,8 +28,10 @@ pub(crate) struct Chosen {
     pub(crate) fetched: Option<Timestamp>,
     /// Where the upstream distribution discloses what this one has not fixed.
     pub(crate) disclosures: Option<(Scope, Timestamp)>,
-    /// Where the subscribed channels' fixes are.
-    pub(crate) channels: Vec<Scope>,
+    /// Where the fixes of support channels are.
+    pub(crate) channels: Channels,
+    /// Whether the distribution is only derived from the one that has the feed.
+    is_derivative: bool,
     /// Whether the feed names unfixed issues too, so that it can stand in for language feeds.
     pub(crate) complete: bool,
     /// Whether it is a feed of Alpine itself, which leaves unfixed issues to NVD.
@@ -39,13 +42,17 @@ pub(crate) struct Chosen {
 
 impl Chosen {
     /// Everything that is asked, and what part each plays; nothing without data.
-    pub(crate) fn scopes(&self) -> impl Iterator<Item = (&Scope, Role)> {
+    pub(crate) fn scopes(&self, package: &Package) -> impl Iterator<Item = (&Scope, Role)> {
         let base = self.fetched.map(|_| (&self.base, Role::Base));
         let everywhere = self.everywhere.iter().map(|scope| (scope, Role::Base));
         let disclosures = self.disclosures.iter().map(|(scope, _)| (scope, Role::Disclosure));
-        let channels = self.channels.iter().map(|scope| (scope, Role::Channel));
-        let rest = everywhere.chain(disclosures).chain(channels);
+        let rest = everywhere.chain(disclosures).chain(self.channels.scopes(package));
         base.into_iter().chain(rest.filter(|_| self.fetched.is_some()))
+    }
+
+    /// Returns true if the package comes from a vendor's repository and not from the distribution.
+    pub(crate) fn is_vendor_build(&self, package: &Package) -> bool {
+        package.kind == self.kind && vendor::is_vendor_build(package, self.is_derivative)
     }
 }
 
@@ -225,9 +232,7 @@ pub(crate) fn choose(
         problems.push(Problem::info("unfixed_issues_unknown", base.label(), message));
     }
     // Asked whether there is data or not: which scopes are asked must not depend on their content.
-    let channels = options.channels.iter();
-    let channels =
-        channels.flat_map(|channel| versions.iter().map(|v| scope(family.feed, v, channel)));
+    let channels = Channels::of(sbom, family.feed, &versions, options.extended_support);
     let is_alpine = family.feed == "alpine";
     // The distribution's own name first: CentOS ended years before RHEL.
     let names = [distro.id.as_str(), family.feed].into_iter();
@@ -236,7 +241,8 @@ pub(crate) fn choose(
         kind: family.kind,
         fetched,
         disclosures,
-        channels: channels.collect(),
+        channels,
+        is_derivative: !family.ids.contains(&distro.id.as_str()),
         // What is silent about unfixed issues cannot clear a language package by its silence.
         complete: family.complete && !fixed_only,
         is_alpine,
@@ -244,6 +250,12 @@ pub(crate) fn choose(
         ends: ends.into_iter().find_map(|(name, version)| source.end_of_life(name, version)),
         base,
     })
+}
+
+/// The number of the Debian or Ubuntu release with a codename.
+pub(crate) fn release_of_codename(codename: &str) -> Option<&'static str> {
+    let mut releases = DEBIAN_CODENAMES.iter().chain(&UBUNTU_CODENAMES);
+    releases.find(|(known, _)| *known == codename).map(|(_, release)| *release)
 }
 
 /// The family and the spellings of the release, the most precise first.

@@ -14,7 +14,7 @@ use crate::limits::REASONS_MAX;
 use crate::matchers::java::Evidence;
 use crate::matchers::{Context, Lookup};
 use crate::row::{self, Numbers, Place, Reading, Undecided, Unfit, Versions};
-use crate::run::{Planned, Run, Setting, planned};
+use crate::run::{Planned, REJECTED, Run, Setting, planned};
 
 impl Matching<'_> {
     /// Why the vulnerability `id` is not reported: of `package` (its name, source name, id or package
@@ -140,7 +140,7 @@ impl About<'_> {
         let found = found.map(|finding| {
             let why = &finding.why;
             let fits = format!("{} is in {}", why.compared_version, why.range);
-            match self.is_left_out(&finding.package) {
+            match self.is_left_out(&finding.package) && !finding.is_malware() {
                 false => (ReasonKind::Reported, finding, format!("it is reported: {fits}")),
                 true => {
                     let text = format!("not judged, because only development needs it: {fits}");
@@ -275,6 +275,7 @@ fn about_package(kind: ReasonKind, package: &Package, text: String) -> Reason {
 fn kind_of(taken: &Suppressed) -> ReasonKind {
     match taken.rule.as_str() {
         "not_affected" => ReasonKind::NotAffected,
+        REJECTED => ReasonKind::Rejected,
         "under_investigation" => ReasonKind::UnderInvestigation,
         "owned_by_os_package" => ReasonKind::OwnedByOsPackage,
         "other_platform" => ReasonKind::OtherPlatform,

@@ -8,20 +8,18 @@ use kedge_artifact::package::Package;
 use kedge_version::{EpochPolicy, Options, ranges};
 
 use crate::examine::Hit;
-use crate::ids;
 use crate::limits::FIXES_TRIED;
+use crate::matchers::Role;
+use crate::{ids, vendor};
 
-/// The speaker's fix; a related record's or a subscribed channel's when the speaker has none.
+/// A subscribed channel's fix, which keeps the system on its release; else that of the first record, else
+/// that of a related record.
 pub(crate) fn of(
     package: &Package,
     cluster: &[&Hit<'_>],
     channel: &[Hit<'_>],
     same: &[String],
 ) -> Fix {
-    let own = fix_of(cluster[0], package);
-    if own.state == FixState::Fixed {
-        return own;
-    }
     let channel = channel
         .iter()
         .filter(|hit| ids::spoken_of(hit.vulnerability()).any(|id| same.contains(id)))
@@ -30,6 +28,7 @@ pub(crate) fn of(
     if let Some(fix) = channel {
         return fix;
     }
+    let own = fix_of(cluster[0], package);
     // A distribution's "will not fix" stands, whatever upstream did; silence does not.
     if own.state != FixState::Unknown {
         return own;
@@ -41,7 +40,8 @@ pub(crate) fn of(
 /// A row's fix with the versions that help.
 fn fix_of(hit: &Hit<'_>, package: &Package) -> Fix {
     // NVD knows the versions of the project and none of a distribution's packages.
-    if hit.lookup.rule == MatchRule::Cpe && package.kind.is_os() {
+    let is_upstream = || hit.lookup.role == Role::Base && vendor::is_vendor_build(package, false);
+    if hit.lookup.rule == MatchRule::Cpe && package.kind.is_os() && !is_upstream() {
         return Fix::default();
     }
     let mut fix = hit.affected().fix.clone();

@@ -2,6 +2,7 @@
 
 use kedge_artifact::finding::MatchRule;
 use kedge_artifact::package::{Family, Package, PackageKind};
+use kedge_artifact::provenance::Provenance;
 
 use crate::dedupe::Draft;
 use crate::distro::Chosen;
@@ -29,6 +30,11 @@ impl Judge<'_> {
     /// The code of the rule that takes the match back, and a sentence for people.
     pub(crate) fn suppress(&self, draft: &Draft) -> Option<(&'static str, String)> {
         let (package, examined, finding) = (self.package, self.examined, &draft.finding);
+        if finding.is_malware() && Provenance::of(&package.purl) == Provenance::Source {
+            let reason =
+                "the package comes from Git or a directory, and the malware from a registry";
+            return Some(("not_from_registry", reason.to_owned()));
+        }
         if settles(&examined.not_affected, draft) {
             let reason = format!("the vendor says that {} is not affected", package.name);
             return Some(("not_affected", reason));
@@ -38,7 +44,7 @@ impl Judge<'_> {
             return Some(("under_investigation", reason));
         }
         if settles(&examined.channel_fixed, draft) {
-            let reason = "fixed by a subscribed support channel".to_owned();
+            let reason = "the installed version has the fix of a support channel".to_owned();
             return Some(("fixed_in_channel", reason));
         }
         if let Some(absent) = self.by_code(draft) {
@@ -77,6 +83,11 @@ impl Judge<'_> {
     fn by_owner(&self, draft: &Draft) -> Option<(&'static str, String)> {
         let package = self.package;
         let (owner, verdicts) = self.owner?;
+        // The distribution did not patch a vendor's build, and NVD may not know the owner.
+        if self.distro.is_some_and(|distro| distro.is_vendor_build(owner)) {
+            let reason = || format!("it is reported for {}, which owns it", owner.name);
+            return settles(&verdicts.open, draft).then(|| ("owned_by_os_package", reason()));
+        }
         if package.kind.family() == Family::Program {
             let reason = format!("a program of {} {}, which is matched", owner.name, owner.version);
             return Some(("owned_by_os_package", reason));

@@ -14,9 +14,11 @@
 
 pub mod limits;
 
+mod channels;
 mod distro;
 mod matchers;
 mod support;
+mod vendor;
 
 mod cpe;
 mod row;
@@ -27,6 +29,7 @@ mod ids;
 
 mod dedupe;
 mod fix;
+mod malware;
 mod rating;
 pub mod risk;
 mod severity;
@@ -55,13 +58,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub use again::Touched;
+pub use channels::has_extended_support;
+pub use matchers::kinds::is_same_name;
 pub use names::{is_in_range, names};
 pub use run::GO_BY_VERSION;
 pub use shelf::Shelf;
+pub use vendor::has_vendor_builds;
 
 /// Version of the matching rules. Raised when the same inputs would give another result; part of
 /// the key of cached results.
-pub const RULES_VERSION: &str = "10";
+pub const RULES_VERSION: &str = "11";
 
 /// Choices of the caller.
 #[derive(Debug, Clone, Default)]
@@ -71,9 +77,10 @@ pub struct MatchOptions {
     pub by_cve: bool,
     /// What a missing rpm epoch means.
     pub rpm_epoch: EpochPolicy,
-    /// Support channels that the system subscribes to (`esm`, `eus`): their fixes count.
-    pub channels: Vec<String>,
-    /// Match packages too that are needed for development only.
+    /// Whether the system subscribes to its distribution's extended support (EUS, ESM, LTSS). `None`
+    /// detects it from the packages.
+    pub extended_support: Option<bool>,
+    /// Match development packages against every advisory, and not only against malware.
     pub development: bool,
     /// Ask NVD for issues that Alpine has not fixed, which Alpine's own feed does not list.
     pub nvd_for_alpine: bool,

@@ -48,3 +48,7 @@ pub const STATEMENTS_HELD_MAX: usize = 200_000;
 
 /// Fixed versions that are checked for being vulnerable in another series. Records have a handful.
 pub const FIXES_TRIED: usize = 16;
+
+/// Dependency edges followed for one SBOM to find the applications that VEX statements name. A large monorepo
+/// has 50,000 edges, and a hundred statements about its applications.
+pub const VEX_EDGES_FOLLOWED_MAX: usize = 20_000_000;

@@ -7,7 +7,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-use kedge_artifact::advisory::{Advisory, AdvisorySource, Scope, Severity, SeverityRank};
+use kedge_artifact::advisory::{
+    Advisory, AdvisorySource, Scope, Severity, SeverityRank, VulnerabilityStatus,
+};
 use kedge_artifact::finding::Finding;
 use kedge_artifact::problem::Problem;
 
@@ -18,11 +20,18 @@ use crate::shelf::{self, Shelf};
 /// Who scores every CVE.
 const NVD: &str = "nvd";
 
+/// What all records together state about one CVE.
+#[derive(Debug, Default)]
+pub(crate) struct Assessment {
+    severities: Vec<Severity>,
+    is_rejected: bool,
+}
+
 /// Asks for ratings by CVE and remembers the answers while one SBOM is matched.
 pub(crate) struct Ratings<'a> {
     source: &'a dyn AdvisorySource,
     shelf: &'a Shelf,
-    known: HashMap<String, Arc<Vec<Severity>>>,
+    known: HashMap<String, Arc<Assessment>>,
     pub(crate) problems: BTreeSet<Problem>,
 }
 
@@ -41,7 +50,7 @@ impl<'a> Ratings<'a> {
         }
         let mut lent: Vec<Severity> = Vec::new();
         for cve in &finding.cves {
-            lent.extend(self.of(cve).iter().cloned());
+            lent.extend(self.of(cve).severities.iter().cloned());
         }
         if lent.is_empty() {
             return;
@@ -54,7 +63,7 @@ impl<'a> Ratings<'a> {
         finding.severity = severity::decide(&mut finding.severities);
     }
 
-    fn of(&mut self, cve: &str) -> Arc<Vec<Severity>> {
+    fn of(&mut self, cve: &str) -> Arc<Assessment> {
         if let Some(known) = self.known.get(cve) {
             return Arc::clone(known);
         }
@@ -66,18 +75,37 @@ impl<'a> Ratings<'a> {
             self.problems.insert(Problem::degraded("severity_lookups_truncated", "", message));
             return Arc::default();
         }
-        let (source, problems) = (self.source, &mut self.problems);
-        let rating = self.shelf.ratings(cve, || match source.by_id(cve) {
-            Ok(records) => (statements(records), true),
-            Err(error) => {
-                let code = "advisory_data_unreadable";
-                problems.insert(Problem::error(code, cve, error.to_string()));
-                (Vec::new(), false)
-            }
-        });
+        let rating = self.read(cve);
         self.known.insert(cve.to_owned(), Arc::clone(&rating));
         rating
     }
+
+    /// Returns true if the finding has CVEs and all of them were rejected. Feeds lag behind rejections.
+    pub(crate) fn is_rejected(&mut self, finding: &Finding) -> bool {
+        !finding.cves.is_empty() && finding.cves.iter().all(|cve| self.read(cve).is_rejected)
+    }
+
+    fn read(&mut self, cve: &str) -> Arc<Assessment> {
+        let (source, problems) = (self.source, &mut self.problems);
+        self.shelf.ratings(cve, || match source.by_id(cve) {
+            Ok(records) => {
+                let is_rejected = is_rejected(cve, &records);
+                (Assessment { severities: statements(records), is_rejected }, true)
+            }
+            Err(error) => {
+                let code = "advisory_data_unreadable";
+                problems.insert(Problem::error(code, cve, error.to_string()));
+                (Assessment::default(), false)
+            }
+        })
+    }
+}
+
+/// Only NVD decides: a distribution may keep the rejection of a CVE that was published again.
+fn is_rejected(cve: &str, records: &[Advisory]) -> bool {
+    records.iter().map(|advisory| &advisory.vulnerability).any(|record| {
+        record.id == cve && record.driver == NVD && record.status == VulnerabilityStatus::Rejected
+    })
 }
 
 /// What records that speak for everybody say.

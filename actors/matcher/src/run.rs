@@ -18,11 +18,14 @@ use crate::limits::{FINDINGS_MAX, PROBLEMS_MAX};
 use crate::matchers::go::Inside;
 use crate::matchers::{self, CPE, Context, Plan, kinds};
 use crate::rating::Ratings;
+use crate::shelf::Shelf;
 use crate::vex::Statements;
-use crate::{Matching, RULES_VERSION, dedupe, support};
+use crate::{Matching, RULES_VERSION, dedupe, malware, support};
 
 /// Code of the remark that findings in Go modules go by the version alone.
 pub const GO_BY_VERSION: &str = "go_matched_by_version";
+/// Code of the rule that suppresses the findings of rejected CVEs.
+pub(crate) const REJECTED: &str = "rejected";
 /// Code of the remark that packages were left out on purpose.
 const DEVELOPMENT_NOT_MATCHED: &str = "development_not_matched";
 
@@ -114,6 +117,7 @@ pub(crate) fn planned<'a>(sbom: &'a Sbom, context: &'a Context<'a>) -> Vec<Plann
 /// Matching of one SBOM on its way.
 pub(crate) struct Run<'a> {
     source: &'a dyn AdvisorySource,
+    shelf: &'a Shelf,
     splits: bool,
     context: &'a Context<'a>,
     examiner: Examiner<'a>,
@@ -137,6 +141,7 @@ impl<'a> Run<'a> {
         let Matching { sbom, source, options, shelf } = *matching;
         Self {
             source,
+            shelf,
             splits: options.by_cve,
             context,
             examiner: Examiner::new(source, shelf, options),
@@ -182,7 +187,11 @@ impl<'a> Run<'a> {
         owner: Option<&'a Package>,
         plan: &Plan<'_>,
     ) {
-        if plan.lookups.is_empty() {
+        // Malware runs when it is installed, so it also counts in development packages.
+        let only_malware = self.context.leaves_out(package);
+        let is_asked =
+            |lookup| !only_malware || malware::may_apply(lookup, self.source, self.shelf);
+        if !plan.lookups.iter().any(is_asked) {
             return;
         }
         if self.room() == 0 {
@@ -190,8 +199,13 @@ impl<'a> Run<'a> {
             return;
         }
         self.examiner.is_owned = owner.is_some();
-        let examined = self.examiner.examine(package, &plan.lookups, self.context);
+        let mut examined = self.examiner.examine(package, &plan.lookups, self.context);
+        if let Some(distro) = self.context.distro {
+            examined.channel_hits.retain(|hit| distro.channels.is_available(hit.lookup.scope));
+        }
         let mut drafts = dedupe::drafts(package, &examined, self.splits, &mut self.examiner);
+        malware::rate(&mut drafts, &examined);
+        drafts.retain(|draft| !only_malware || draft.finding.is_malware());
         if drafts.len() > self.room() {
             drafts.truncate(self.room());
             self.left_out += 1;
@@ -211,7 +225,10 @@ impl<'a> Run<'a> {
             if let Some(statements) = &mut self.statements {
                 draft.finding.vex = statements.about(&draft.finding, &draft.same, package);
             }
-            match judge.suppress(&draft) {
+            let is_rejected =
+                !draft.finding.is_malware() && self.ratings.is_rejected(&draft.finding);
+            let rejected = is_rejected.then(|| (REJECTED, "the CVE was rejected".to_owned()));
+            match rejected.or_else(|| judge.suppress(&draft)) {
                 None => self.findings.push(draft.finding),
                 Some((rule, reason)) => self.suppressed.push(Suppressed {
                     finding: draft.finding,
@@ -240,7 +257,7 @@ impl<'a> Run<'a> {
         problems.extend_from_slice(before);
         problems.extend(self.examiner.problems);
         problems.extend(self.ratings.problems);
-        problems.extend(self.statements.into_iter().flat_map(|statements| statements.problems));
+        problems.extend(self.statements.into_iter().flat_map(Statements::into_problems));
         if self.left_out > 0 {
             let message = format!(
                 "more findings than the limit FINDINGS_MAX ({FINDINGS_MAX}): {} packages were not \

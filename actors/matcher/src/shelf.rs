@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use kedge_artifact::advisory::{
-    AdvisorySource, Affected, Candidate, Level, Link, Scope, Severity, SourceError, Vulnerability,
+    AdvisorySource, Affected, Candidate, Level, Link, Scope, SourceError, Vulnerability,
     VulnerabilityStatus,
 };
 use kedge_artifact::problem::Problem;
@@ -18,6 +18,7 @@ use crate::limits::{
     VERSIONS_PLACED_MAX,
 };
 use crate::matchers::Lookup;
+use crate::rating::Assessment;
 use crate::row::{Numbers, Place, Reading, Undecided, Versions};
 
 /// Keeps what was read from one generation of advisory data. Cheap to share between threads; a new
@@ -31,7 +32,7 @@ pub struct Shelf {
 struct Held {
     generation: String,
     rows: Recent<Scope, Arc<Rows>>,
-    ratings: Recent<(), Arc<Vec<Severity>>>,
+    ratings: Recent<(), Arc<Assessment>>,
 }
 
 /// The rows of one name that may count, and what went wrong when they were read.
@@ -164,12 +165,12 @@ impl Shelf {
         rows
     }
 
-    /// What other records say about the severity of a CVE, from the shelf or by `ask`.
+    /// What other records say about a CVE, from the shelf or by `ask`.
     pub(crate) fn ratings(
         &self,
         cve: &str,
-        ask: impl FnOnce() -> (Vec<Severity>, bool),
-    ) -> Arc<Vec<Severity>> {
+        ask: impl FnOnce() -> (Assessment, bool),
+    ) -> Arc<Assessment> {
         if let Some(known) = self.with(|held| held.ratings.get(&(), cve)) {
             return known;
         }

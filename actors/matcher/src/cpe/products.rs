@@ -14,7 +14,9 @@ const PRODUCTS: &[(&str, &[&str])] = &[
     ("bzip2", &["bzip:bzip2"]),
     ("c-ares", &["c-ares:c-ares", "c-ares_project:c-ares"]),
     ("cairo", &["cairographics:cairo"]),
+    ("containerd.io", &["linuxfoundation:containerd"]),
     ("coreutils", &["gnu:coreutils"]),
+    ("couchdb", &["apache:couchdb"]),
     ("cpio", &["gnu:cpio"]),
     ("cups", &["apple:cups", "openprinting:cups"]),
     ("curl", &["haxx:curl", "haxx:libcurl"]),
@@ -22,7 +24,9 @@ const PRODUCTS: &[(&str, &[&str])] = &[
     ("dbus", &["freedesktop:dbus"]),
     ("dhcp", &["isc:dhcp"]),
     ("dnsmasq", &["thekelleys:dnsmasq", "dnsmasq:dnsmasq"]),
+    ("docker-ce", &["docker:docker", "mobyproject:moby"]),
     ("e2fsprogs", &["e2fsprogs_project:e2fsprogs"]),
+    ("elasticsearch", &["elastic:elasticsearch"]),
     ("expat", &["libexpat_project:libexpat"]),
     ("file", &["file_project:file"]),
     ("fontconfig", &["fontconfig_project:fontconfig"]),
@@ -45,9 +49,11 @@ const PRODUCTS: &[(&str, &[&str])] = &[
     ("grub2", &["gnu:grub2"]),
     ("gzip", &["gnu:gzip"]),
     ("harfbuzz", &["harfbuzz_project:harfbuzz"]),
+    ("httpd", &["apache:http_server"]),
     ("icu", &["icu-project:international_components_for_unicode"]),
     ("jansson", &["jansson_project:jansson"]),
     ("jq", &["jqlang:jq", "jq_project:jq"]),
+    ("kibana", &["elastic:kibana"]),
     ("krb5", &["mit:kerberos_5"]),
     ("less", &["greenwoodsoftware:less", "gnu:less"]),
     ("libcap", &["libcap_project:libcap"]),
@@ -63,8 +69,11 @@ const PRODUCTS: &[(&str, &[&str])] = &[
     ("libyaml", &["pyyaml:libyaml"]),
     ("linux", &["linux:linux_kernel"]),
     ("lz4", &["lz4_project:lz4"]),
+    ("mariadb", &["mariadb:mariadb"]),
+    ("mongodb-org", &["mongodb:mongodb"]),
     ("musl", &["musl-libc:musl"]),
     ("mysql", &["oracle:mysql"]),
+    ("mysql-community", &["oracle:mysql", "oracle:mysql_server"]),
     ("ncurses", &["gnu:ncurses"]),
     ("net-snmp", &["net-snmp:net-snmp"]),
     ("nettle", &["nettle_project:nettle"]),
@@ -76,7 +85,9 @@ const PRODUCTS: &[(&str, &[&str])] = &[
     ("pango", &["gnome:pango"]),
     ("patch", &["gnu:patch"]),
     ("pcre2", &["pcre:pcre2"]),
+    ("php", &["php:php"]),
     ("poppler", &["freedesktop:poppler"]),
+    ("postgresql", &["postgresql:postgresql"]),
     ("python", &["python:python"]),
     ("redis", &["redis:redis"]),
     ("rsync", &["samba:rsync"]),
@@ -109,6 +120,10 @@ pub(super) fn of(package: &str) -> Vec<String> {
     };
     known(&name)
         .or_else(|| known(without_release(&name)))
+        // Remi's software collections: `php83-php`.
+        .or_else(|| {
+            known(without_release(name.strip_suffix("-php")?)).filter(|_| name.starts_with("php"))
+        })
         .unwrap_or_else(|| vec![format!("{name}:{name}"), format!("{name}_project:{name}")])
 }
 

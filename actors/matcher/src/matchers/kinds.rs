@@ -166,6 +166,12 @@ pub(crate) fn scheme_of(kind: PackageKind) -> Scheme {
     of(kind).scheme
 }
 
+/// Returns true if two names are the same package in the ecosystem of `kind`, as `Jinja2` and `jinja2` are.
+#[must_use]
+pub fn is_same_name(kind: PackageKind, a: &str, b: &str) -> bool {
+    of(kind).spell(a) == of(kind).spell(b)
+}
+
 /// The ecosystems as scopes, made once.
 static ECOSYSTEMS: LazyLock<Vec<Option<Scope>>> = LazyLock::new(|| {
     let scope = |kind: &Kind| match kind.data {

@@ -19,6 +19,7 @@ use kedge_artifact::advisory::{AdvisorySource, Level, Scope};
 use kedge_artifact::finding::MatchRule;
 use kedge_artifact::package::{Family, Package, PackageId, PackageKind};
 use kedge_artifact::problem::{Problem, ProblemSeverity};
+use kedge_artifact::provenance::Provenance;
 use kedge_artifact::sbom::Sbom;
 use kedge_version::Scheme;
 
@@ -79,7 +80,7 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// Whether the package is not matched, because only development needs it.
+    /// Whether the package is matched only against malware, because only development needs it.
     pub(crate) const fn leaves_out(&self, package: &Package) -> bool {
         package.development && !self.matches_development
     }
@@ -178,7 +179,12 @@ impl<'a> Plan<'a> {
         let is_unknown = self.unasked.as_ref().is_some_and(|(scope, name)| {
             source.candidates(scope, name).is_ok_and(|rows| rows.is_empty())
         });
-        if is_owned || is_unknown {
+        let is_in_nvd = |lookup: &Lookup<'_>| {
+            lookup.rule == MatchRule::Cpe
+                && source.rows(lookup.scope, &lookup.name).is_ok_and(|rows| !rows.is_empty())
+        };
+        let is_vendor_build = matches!(self.unasked, Some((Scope::Distro { .. }, _)));
+        if is_owned || is_unknown || is_vendor_build && self.lookups.iter().any(is_in_nvd) {
             problem.severity = ProblemSeverity::Info;
         }
         Some(problem)
@@ -187,8 +193,10 @@ impl<'a> Plan<'a> {
 
 /// Plans the lookups of a package by its kind.
 pub(crate) fn plan<'a>(package: &'a Package, context: &'a Context<'a>) -> Plan<'a> {
-    if context.leaves_out(package) {
-        return Plan::none();
+    // Crates have their own remark.
+    if package.kind != PackageKind::Rust && Provenance::of(&package.purl) == Provenance::Local {
+        let what = "a workspace member or editor extension is not the public package of its name";
+        return Plan::problem(Problem::info("local_package", place(package), what));
     }
     let plan = (kinds::of(package.kind).plan)(package, context);
     match context.cpes.and_then(|all| all.get(&package.id)) {

@@ -8,8 +8,10 @@ use std::borrow::Cow;
 use kedge_artifact::advisory::Level;
 use kedge_artifact::finding::MatchRule;
 use kedge_artifact::package::Package;
+use kedge_artifact::problem::Problem;
 
-use super::{Context, Lookup, Plan, Role, cpe, kinds, without_version};
+use super::{Context, Lookup, Plan, Role, cpe, kinds, place, without_version};
+use crate::distro::Chosen;
 
 pub(super) fn plan<'a>(package: &'a Package, context: &'a Context<'a>) -> Plan<'a> {
     plan_versions(package, context, Cow::Borrowed(&package.version))
@@ -40,6 +42,9 @@ pub(super) fn plan_versions<'a>(
     if package.version.trim().is_empty() {
         return Plan::problem(without_version(package));
     }
+    if chosen.is_vendor_build(package) {
+        return plan_upstream(package, chosen);
+    }
     let mut plan = Plan::none();
     let name = source_name(package);
     let source_rule = match name == package.name {
@@ -47,7 +52,7 @@ pub(super) fn plan_versions<'a>(
         false => MatchRule::DistroSource,
     };
     let scheme = kinds::scheme_of(package.kind);
-    for (scope, role) in chosen.scopes() {
+    for (scope, role) in chosen.scopes(package) {
         let asks = [
             (package.name.as_str(), Level::Binary, binary.clone(), MatchRule::Distro),
             (name, Level::Source, Cow::Borrowed(source_version(package)), source_rule),
@@ -66,4 +71,16 @@ pub(super) fn plan_versions<'a>(
         plan.lookups.extend(cpe::questions(package, kinds::Naming::Upstream, Role::Disclosure));
     }
     plan
+}
+
+/// A vendor's build is compared with NVD by its upstream version. If NVD does not know the product, it is a gap
+/// when the distribution has advisories for its name.
+fn plan_upstream<'a>(package: &'a Package, chosen: &'a Chosen) -> Plan<'a> {
+    let what = "the package is from a vendor's repository, so the distribution's advisories do not apply; \
+                it is checked only if NVD knows the product, which a correction can name by CPE";
+    Plan {
+        lookups: cpe::questions(package, kinds::Naming::Upstream, Role::Base),
+        problem: Some(Problem::degraded("vendor_package", place(package), what)),
+        unasked: Some((&chosen.base, Cow::Borrowed(source_name(package)))),
+    }
 }

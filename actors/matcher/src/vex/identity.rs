@@ -1,9 +1,11 @@
 //! Package URLs compared as products of VEX documents.
 
+use kedge_artifact::distro::Distro;
 use kedge_artifact::package::{Package, PackageKind};
 use kedge_version::Scheme;
 use packageurl::PackageUrl;
 
+use super::release::{self, Release};
 use crate::matchers::kinds;
 use crate::row::canonical;
 
@@ -12,6 +14,7 @@ use crate::row::canonical;
 pub(super) struct Identity {
     purl: PackageUrl<'static>,
     kind: Option<PackageKind>,
+    release: Release,
 }
 
 impl Identity {
@@ -22,12 +25,13 @@ impl Identity {
         }
         let purl: PackageUrl<'static> = text.parse().ok()?;
         let kind = PackageKind::of_purl_type(purl.ty());
-        Some(Self { purl, kind })
+        Some(Self { release: Release::of(&purl, None), purl, kind })
     }
 
     /// A package under its own name, and under that of its source: distributions speak of sources.
-    pub(super) fn of(package: &Package) -> Vec<Self> {
-        let Some(own) = Self::parse(&package.purl) else { return Vec::new() };
+    pub(super) fn of(package: &Package, distro: Option<&Distro>) -> Vec<Self> {
+        let Some(mut own) = Self::parse(&package.purl) else { return Vec::new() };
+        own.release = Release::of(&own.purl, distro.filter(|_| package.kind.is_os()));
         let source = package.source.as_ref().and_then(|source| {
             let mut purl = PackageUrl::new(own.purl.ty().to_owned(), source.name.clone()).ok()?;
             if let Some(namespace) = own.purl.namespace() {
@@ -39,9 +43,15 @@ impl Identity {
                 let value = if key == "arch" { SOURCE.into() } else { value.to_string() };
                 purl.add_qualifier(key.to_string(), value).ok()?;
             }
-            Some(Self { purl, kind: own.kind })
+            Some(Self { purl, kind: own.kind, release: own.release.clone() })
         });
         [Some(own), source].into_iter().flatten().collect()
+    }
+
+    /// The digest in the package URL of an image.
+    pub(super) fn digest(&self) -> Option<&str> {
+        let is_image = matches!(self.purl.ty(), "oci" | "docker");
+        self.purl.version().filter(|version| is_image && version.starts_with("sha256:"))
     }
 
     /// Whether a statement about `self` is one about `other`. What `self` leaves out is not asked
@@ -51,12 +61,22 @@ impl Identity {
         // The namespace of a distribution's package is the distribution, and some leave it out. In
         // a language it is part of the name.
         let of_distro = self.kind.is_some_and(PackageKind::is_os);
-        let namespaces =
-            own.namespace() == other_purl.namespace() || (of_distro && own.namespace().is_none());
+        let namespaces = match (own.namespace(), other_purl.namespace()) {
+            (None, _) if of_distro => true,
+            (Some(a), Some(b)) if of_distro => release::canonical(a) == release::canonical(b),
+            (a, b) => a == b,
+        };
         let version = match (own.version(), other_purl.version()) {
             (None | Some(""), _) => true,
             (Some(_), None) => false,
-            (Some(version), Some(installed)) => self.is_same_version(version, installed),
+            (Some(version), Some(installed)) => {
+                let (epoch, version) = self.split_epoch(version);
+                let (installed_epoch, installed) = other.split_epoch(installed);
+                // Package URLs of RPM packages often omit the epoch.
+                let is_omitted = epoch.is_none() && self.kind == Some(PackageKind::Rpm);
+                (is_omitted || epoch.unwrap_or("0") == installed_epoch.unwrap_or("0"))
+                    && self.is_same_version(version, installed)
+            }
         };
         let qualifiers = own.qualifiers().iter().all(|(key, value)| {
             let theirs = other_purl.qualifiers().get(key);
@@ -67,7 +87,19 @@ impl Identity {
             && namespaces
             && version
             && qualifiers
+            && self.release.agrees(&other.release)
             && own.subpath().is_none_or(|path| other_purl.subpath() == Some(path))
+    }
+
+    /// The epoch, from the version or from the qualifier that Trivy writes, and the rest of the version.
+    fn split_epoch<'a>(&'a self, version: &'a str) -> (Option<&'a str>, &'a str) {
+        if !matches!(self.kind, Some(PackageKind::Deb | PackageKind::Rpm)) {
+            return (None, version);
+        }
+        match version.split_once(':') {
+            Some((epoch, rest)) => (Some(epoch), rest),
+            None => (self.purl.qualifiers().get("epoch").map(AsRef::as_ref), version),
+        }
     }
 
     fn is_same_version(&self, version: &str, installed: &str) -> bool {
@@ -82,11 +114,10 @@ impl Identity {
 const SOURCE: &str = "source";
 
 fn is_same_value(key: &str, a: &str, b: &str) -> bool {
-    let longer = |a: &str, b: &str| a.strip_prefix(b).is_some_and(|rest| rest.starts_with('.'));
     match key {
         "arch" => architecture(a) == architecture(b),
-        // `debian-12` is what `debian-12.5` is a point release of.
-        "distro" => a == b || longer(a, b) || longer(b, a),
+        // Compared as a `Release`.
+        "distro" | "os_name" | "os_version" | "os_distro" => true,
         "repository_url" => place(a) == place(b),
         _ => a == b,
     }

@@ -5,21 +5,25 @@
 //! program that contains it. Of several the newest counts. "Not affected" and "fixed" take a match
 //! back; the other two are shown beside it. OpenVEX 0.2.0, "Status labels", has their meaning.
 
+mod applications;
 mod identity;
 mod names;
+mod release;
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use kedge_artifact::distro::Distro;
 use kedge_artifact::finding::Finding;
 use kedge_artifact::package::{Package, PackageDetails, PackageId, PackageKind};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::{RelationshipKind, Sbom};
 use kedge_artifact::time::Timestamp;
-use kedge_artifact::vex::{Remark, Statement, StatementSource, Status};
+use kedge_artifact::vex::{Remark, SBOM_DESCRIBES, Statement, StatementSource, Status};
 
 use crate::MatchOptions;
-use crate::limits::STATEMENTS_HELD_MAX;
+use crate::limits::{STATEMENTS_HELD_MAX, VEX_EDGES_FOLLOWED_MAX};
+use applications::Applications;
 use identity::Identity;
 use names::Names;
 
@@ -34,13 +38,15 @@ pub(crate) struct Statements<'a> {
     /// Digests and package URLs of what the SBOM describes.
     target: Vec<String>,
     target_identities: Vec<Identity>,
+    distro: Option<&'a Distro>,
+    applications: Applications<'a>,
     packages: HashMap<&'a PackageId, &'a Package>,
     /// What contains a package: archives, and the programs that Go modules were linked into.
     containers: HashMap<&'a PackageId, Vec<&'a PackageId>>,
     /// Package URLs of packages, taken apart.
     identities: HashMap<&'a PackageId, Arc<[Identity]>>,
     /// What could not be used.
-    pub(crate) problems: Vec<Problem>,
+    problems: Vec<Problem>,
 }
 
 /// A statement with its package URLs taken apart.
@@ -60,6 +66,7 @@ impl Said {
 
 /// A package, what owns it and what contains it.
 struct Around {
+    id: PackageId,
     own: Arc<[Identity]>,
     owner: Option<Arc<[Identity]>>,
     containers: Vec<Arc<[Identity]>>,
@@ -97,19 +104,38 @@ impl<'a> Statements<'a> {
                 containers.entry(&edge.to).or_default().push(&edge.from);
             }
         }
-        let target: Vec<String> = digests.chain(options.products.iter().cloned()).collect();
+        let described = sbom.problems.iter().filter(|problem| problem.code == SBOM_DESCRIBES);
+        let products = options.products.iter().chain(described.map(|problem| &problem.place));
+        let mut target: Vec<String> = digests.chain(products.cloned()).collect();
+        let target_identities: Vec<Identity> =
+            target.iter().filter_map(|name| Identity::parse(name)).collect();
+        target.extend(target_identities.iter().filter_map(Identity::digest).map(str::to_owned));
         Some(Self {
             sources: &options.vex,
             said: HashMap::new(),
             held: 0,
             names: Names::of(sbom, &target),
             target,
-            target_identities: options.products.iter().filter_map(|p| Identity::parse(p)).collect(),
+            target_identities,
+            distro: sbom.distro.as_ref(),
+            applications: Applications::of(sbom),
             packages,
             containers,
             identities: HashMap::new(),
             problems: Vec::new(),
         })
+    }
+
+    /// Returns the reasons why statements were not applied.
+    pub(crate) fn into_problems(mut self) -> Vec<Problem> {
+        if self.applications.is_exhausted() {
+            let message = format!(
+                "some statements about applications were not applied: more dependencies than the limit \
+                 VEX_EDGES_FOLLOWED_MAX ({VEX_EDGES_FOLLOWED_MAX})"
+            );
+            self.problems.push(Problem::info("vex_not_heeded", "", message));
+        }
+        self.problems
     }
 
     /// What is said of a finding. `same` are the names of its vulnerability. When it groups several
@@ -187,6 +213,7 @@ impl<'a> Statements<'a> {
         let is_whole = || {
             self.is_target(&said.statement.products, &said.products)
                 || around.is_within(&said.products)
+                || self.applications.are_only_users(&said.products, &around.id)
         };
         (said.parts.is_empty() || around.is_within(&said.parts)) && is_whole()
     }
@@ -209,6 +236,7 @@ impl<'a> Statements<'a> {
             None => Arc::default(),
         });
         Around {
+            id: package.id.clone(),
             containers: containers.collect(),
             own: self.identity(package),
             owner: owner.map(|owner| self.identity(owner)),
@@ -216,7 +244,7 @@ impl<'a> Statements<'a> {
     }
 
     fn identity(&mut self, package: &'a Package) -> Arc<[Identity]> {
-        let parsed = || Identity::of(package).into();
+        let parsed = || Identity::of(package, self.distro).into();
         Arc::clone(self.identities.entry(&package.id).or_insert_with(parsed))
     }
 }

@@ -206,14 +206,14 @@ fn subscribed_channels_change_fixes_but_disclose_nothing() {
         row("ubuntu:18.04+esm", "x", "CVE-3").fixed("1-1+esm3"),
     ]);
     let sbom = sbom(distro("ubuntu", "18.04"), vec![package(Deb, "x", "1-1+esm2")]);
-    let options = MatchOptions { channels: vec!["esm".into()], ..MatchOptions::default() };
-    let result = find_matches(&sbom, &feed, &options);
+    let result = find_matches(&sbom, &feed, &MatchOptions::default());
     assert_eq!(found(&result), ["CVE-2 x"]);
     assert_eq!(result.findings[0].fix.state, FixState::Fixed);
     assert_eq!(result.findings[0].fix.versions, ["1-1+esm3"]);
     assert_eq!(suppressed(&result), ["fixed_in_channel CVE-1 x"]);
     // Without the subscription the base alone speaks.
-    let result = find_matches(&sbom, &feed, &MatchOptions::default());
+    let options = MatchOptions { extended_support: Some(false), ..MatchOptions::default() };
+    let result = find_matches(&sbom, &feed, &options);
     assert_eq!(found(&result), ["CVE-1 x", "CVE-2 x"]);
     assert_eq!(result.findings[1].fix.state, FixState::WontFix);
 }

@@ -1,6 +1,7 @@
 //! The matching rules against an in-memory source of advisories.
 
 mod again;
+mod channels;
 mod classes;
 mod coverage;
 mod cpe;
@@ -11,8 +12,11 @@ mod explain;
 mod fixture;
 mod go_code;
 mod languages;
+mod malware;
 mod ownership;
+mod rejected;
 mod robust;
 mod rpm;
 mod support;
+mod vendor;
 mod vex;

@@ -5,9 +5,10 @@ use kedge_artifact::finding::Matches;
 use kedge_artifact::go::GoCode;
 use kedge_artifact::package::PackageKind::{Deb, Go, Java, Npm, Python};
 use kedge_artifact::package::{Package, PackageDetails};
+use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::{Relationship, RelationshipKind, Sbom};
 use kedge_artifact::time::Timestamp;
-use kedge_artifact::vex::{Statement, StatementError, StatementSource, Status};
+use kedge_artifact::vex::{SBOM_DESCRIBES, Statement, StatementError, StatementSource, Status};
 use kedge_matcher::{MatchOptions, find_matches};
 use std::sync::Arc;
 
@@ -258,4 +259,75 @@ fn findings_stay_when_statements_cannot_be_read() {
     };
     check(vec![Arc::clone(&clears)], 0, 0);
     check(vec![clears, Arc::new(Broken)], 1, 2);
+}
+
+#[test]
+fn releases_and_epochs_are_compared_in_the_spellings_of_other_tools() {
+    let feed = feed(vec![row("debian:12", "git", "CVE-1")]);
+    // An imported SBOM may name the release only once, outside of the package URLs.
+    for purl in
+        ["pkg:deb/debian/git@1:2.39-1?distro=debian-12", "pkg:deb/debian/git@2.39-1?epoch=1"]
+    {
+        let git = with_purl(package(Deb, "git", "1:2.39-1"), purl);
+        let sbom = sbom(distro("debian", "12"), vec![git]);
+        for (rest, applies) in [
+            ("@2.39-1?distro=debian-12.5&epoch=1", true),
+            ("@1:2.39-1?distro=12.5", true),
+            ("?distro=bookworm", true),
+            ("?distro=debian", true),
+            ("?os_distro=bookworm&os_name=debian&os_version=12", true),
+            ("@2.39-1?epoch=2", false),
+            ("@2.39-1", false),
+            ("?distro=debian-11", false),
+            ("?distro=11.9", false),
+            ("?distro=bullseye", false),
+            ("?distro=ubuntu-12", false),
+            ("?os_name=debian&os_version=11", false),
+        ] {
+            let result = run(&sbom, &feed, vec![clears(&[&format!("pkg:deb/debian/git{rest}")])]);
+            assert_eq!(result.findings.is_empty(), applies, "{purl} {rest}");
+        }
+    }
+}
+
+fn clears_lodash_in(sbom: &Sbom, product: &str) -> bool {
+    let statement =
+        Statement { subcomponents: vec!["pkg:npm/lodash".into()], ..clears(&[product]) };
+    run(sbom, &lodash_feed(), vec![statement]).findings.is_empty()
+}
+
+#[test]
+fn the_subject_of_an_imported_sbom_is_a_product() {
+    let describing =
+        |purl: &str| Sbom { problems: vec![Problem::info(SBOM_DESCRIBES, purl, "")], ..lodash() };
+    let shop = describing("pkg:npm/shop@1.0.0");
+    assert!(clears_lodash_in(&shop, "pkg:npm/shop"));
+    assert!(!clears_lodash_in(&shop, "pkg:npm/shop@2.0.0"));
+    assert!(!clears_lodash_in(&shop, "pkg:npm/other"));
+    let digest = Digest::of(b"index").to_string();
+    assert!(clears_lodash_in(&describing(&format!("pkg:oci/app@{digest}")), &digest));
+}
+
+#[test]
+fn an_application_covers_a_library_that_no_other_one_uses() {
+    let project = |edges: &[(&str, &str)]| {
+        let mut sbom = lodash();
+        for name in ["shop", "admin"] {
+            let purl = format!("pkg:npm/{name}@1.0.0?repository_url=source");
+            sbom.packages.push(with_purl(package(Npm, name, "1.0.0"), &purl));
+        }
+        sbom.packages.push(package(Npm, "express", "4.0.0"));
+        let id = |name: &str| kedge_artifact::package::PackageId(name.into());
+        for (from, to) in edges {
+            let kind = RelationshipKind::DependsOn;
+            sbom.relationships.push(Relationship { from: id(from), to: id(to), kind });
+        }
+        sbom
+    };
+    let edges =
+        [("express", "lodash"), ("lodash", "express"), ("shop", "express"), ("admin", "lodash")];
+    assert!(clears_lodash_in(&project(&edges[..3]), "pkg:npm/shop"));
+    assert!(!clears_lodash_in(&project(&edges[..3]), "pkg:npm/admin"));
+    assert!(!clears_lodash_in(&project(&edges[..2]), "pkg:npm/shop"), "a cycle without it");
+    assert!(!clears_lodash_in(&project(&edges), "pkg:npm/shop"), "admin uses it too");
 }

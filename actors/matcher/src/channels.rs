@@ -1,0 +1,128 @@
+//! Support channels: RHEL EUS and E4S, Ubuntu ESM and FIPS, SUSE LTSS.
+//!
+//! A channel's fix that is installed counts without a subscription, because a version shows which stream a
+//! build belongs to. A fix that is not installed is recommended only to subscribers.
+
+use std::collections::BTreeMap;
+
+use kedge_artifact::advisory::Scope;
+use kedge_artifact::package::{Package, PackageKind};
+use kedge_artifact::sbom::Sbom;
+
+use crate::matchers::Role;
+
+/// Red Hat's streams for one minor release. They share the release's builds.
+const RHEL_MINOR: [&str; 5] = ["eus", "e4s", "aus", "tus", "eus-long-life"];
+
+const UBUNTU_FIPS: [&str; 3] = ["fips-updates", "fips", "fips-preview"];
+
+/// The channels of one image.
+#[derive(Debug, Default)]
+pub(crate) struct Channels {
+    /// Channels for every package.
+    general: Vec<Scope>,
+    /// Whether the fixes of `general` are available to the system.
+    is_subscribed: bool,
+    /// Channels for Ubuntu's FIPS builds.
+    fips: Vec<Scope>,
+    /// Channels for RHEL builds, by the minor release (`9.4`) in their version.
+    by_minor: BTreeMap<String, Vec<Scope>>,
+}
+
+/// Returns true if the packages of an SBOM show a subscription to Ubuntu Pro or SUSE LTSS.
+#[must_use]
+pub fn has_extended_support(sbom: &Sbom) -> bool {
+    sbom.packages.iter().any(|package| {
+        let is_esm = || ["+esm", "~esm"].iter().any(|mark| package.version.contains(mark));
+        package.kind == PackageKind::Deb && is_esm()
+            || package.kind == PackageKind::Rpm && package.name == "sles-ltss-release"
+    })
+}
+
+impl Channels {
+    /// `versions` are the spellings of the release in `feed`, the most precise first.
+    pub(crate) fn of(sbom: &Sbom, feed: &str, versions: &[String], setting: Option<bool>) -> Self {
+        if setting == Some(false) {
+            return Self::default();
+        }
+        let scopes = |versions: &[String], channels: &[&str]| -> Vec<Scope> {
+            let scope = |channel: &str, version: &String| Scope::Distro {
+                id: feed.to_owned(),
+                version: version.clone(),
+                channel: channel.to_owned(),
+            };
+            channels.iter().flat_map(|it| versions.iter().map(|v| scope(it, v))).collect()
+        };
+        let is_subscribed = setting.unwrap_or_else(|| has_extended_support(sbom));
+        let mut channels = Self { is_subscribed, ..Self::default() };
+        match (feed, versions) {
+            ("ubuntu", _) => {
+                channels.fips = scopes(versions, &UBUNTU_FIPS);
+                channels.general = scopes(versions, if is_subscribed { &["esm"] } else { &[] });
+            }
+            ("sles", _) => channels.general = scopes(versions, &["ltss"]),
+            ("rhel", [minors @ .., major]) => {
+                // ELS continues the last minor release, and only releases 7 and older have had it.
+                if is_subscribed || major.parse::<u32>().is_ok_and(|major| major <= 7) {
+                    channels.general = scopes(std::slice::from_ref(major), &["els"]);
+                }
+                if is_subscribed {
+                    channels.general.extend(scopes(minors, &RHEL_MINOR));
+                }
+                let built_for = sbom.packages.iter().filter_map(minor_release);
+                for minor in built_for.filter(|it| it.split('.').next() == Some(major)) {
+                    let streams = |minor: &String| scopes(std::slice::from_ref(minor), &RHEL_MINOR);
+                    channels.by_minor.entry(minor).or_insert_with_key(streams);
+                }
+            }
+            _ => {}
+        }
+        channels
+    }
+
+    /// The scopes that a package is looked up in.
+    pub(crate) fn scopes(&self, package: &Package) -> Vec<(&Scope, Role)> {
+        let minor = (!self.by_minor.is_empty()).then(|| minor_release(package)).flatten();
+        let own = minor.as_ref().and_then(|minor| self.by_minor.get(minor)).into_iter().flatten();
+        // A build for a later minor release has a higher version than an earlier stream's fix, with or
+        // without that fix.
+        let general = self.general.iter().filter(|scope| !is_before(scope, minor.as_deref()));
+        let all = general.chain(own.filter(|scope| !self.general.contains(scope)));
+        let mut scopes: Vec<_> = all.map(|scope| (scope, Role::Channel)).collect();
+        // `2.fips.1` sorts after every regular revision `2.N`, so only the channel can show a missing fix.
+        for scope in self.fips.iter().filter(|_| is_fips(package)) {
+            scopes.extend([(scope, Role::Base), (scope, Role::Channel)]);
+        }
+        scopes
+    }
+
+    /// Returns true if the system can install the fixes of a channel.
+    pub(crate) fn is_available(&self, scope: &Scope) -> bool {
+        self.fips.contains(scope) || self.is_subscribed && self.general.contains(scope)
+    }
+}
+
+fn is_fips(package: &Package) -> bool {
+    let source = package.source.as_ref().map_or("", |source| &source.name);
+    package.version.to_ascii_lowercase().contains("fips") || source.ends_with("-fips")
+}
+
+/// `9.4` of `2.9.13-6.el9_4.3` and of `1.20.1-1.module+el9.4.0+2+ab`.
+fn minor_release(package: &Package) -> Option<String> {
+    let (_, release) =
+        package.version.rsplit_once('-').filter(|_| package.kind == PackageKind::Rpm)?;
+    let (tag, separator) = match release.split_once("+el") {
+        Some((_, tag)) => (tag, '.'),
+        None => (release.split_once(".el")?.1, '_'),
+    };
+    let (major, rest) = tag.split_once(separator)?;
+    let minor = rest.split(|c: char| !c.is_ascii_digit()).next()?;
+    Some(format!("{}.{}", major.parse::<u8>().ok()?, minor.parse::<u8>().ok()?))
+}
+
+/// Returns true if a scope is for an earlier minor release than `minor`.
+fn is_before(scope: &Scope, minor: Option<&str>) -> bool {
+    let Scope::Distro { version, .. } = scope else { return false };
+    let number = |release: &str| release.split_once('.')?.1.parse::<u8>().ok();
+    number(version).zip(minor.and_then(number)).is_some_and(|(stream, build)| stream < build)
+}

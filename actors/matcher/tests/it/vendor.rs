@@ -1,0 +1,93 @@
+//! OS packages from a vendor's own repository.
+
+use kedge_artifact::distro::Distro;
+use kedge_artifact::finding::Matches;
+use kedge_artifact::package::PackageKind::{Deb, Npm, Rpm};
+use kedge_artifact::package::{Package, PackageDetails};
+
+use crate::fixture::*;
+
+fn deb(name: &str, version: &str, maintainer: &str) -> Package {
+    Package { origin: Some(maintainer.into()), ..package(Deb, name, version) }
+}
+
+fn gaps(result: &Matches) -> Vec<&str> {
+    result.problems.iter().filter(|it| it.is_gap()).map(|it| it.code.as_str()).collect()
+}
+
+fn data() -> Feed {
+    feed(vec![
+        row("debian:12", "nginx", "CVE-distro"),
+        row("debian:12", "tool", "CVE-distro"),
+        row("rhel:9", "nginx", "CVE-distro"),
+        row("cpe", "f5:nginx", "CVE-old").fixed("1.26.0"),
+        row("cpe", "f5:nginx", "CVE-new").fixed("1.27.1"),
+        row("cpe", "php:php", "CVE-php").fixed("8.3.9"),
+        row("npm", "tool", "GHSA-1"),
+    ])
+}
+
+#[test]
+fn a_vendor_build_is_matched_by_its_upstream_version() {
+    for (version, maintainer) in [
+        ("1.27.0-2~bookworm", "A <a@example.com>"),
+        ("1.27.0-2", "NGINX Packaging <a@example.com>"),
+        ("1.27.0-1.pgdg120+1", "Debian PostgreSQL Maintainers <team@tracker.debian.org>"),
+    ] {
+        let result =
+            matches(distro("debian", "12"), vec![deb("nginx", version, maintainer)], &data());
+        assert_eq!((found(&result), gaps(&result)), (vec!["CVE-new nginx".to_owned()], vec![]));
+        assert_eq!(result.findings[0].fix.versions, ["1.27.1"]);
+    }
+    let remi = source(package(Rpm, "php83-php-cli", "8.3.8-1.el9.remi"), "php83-php", None);
+    assert_eq!(
+        found(&matches(distro("rhel", "9.4"), vec![remi], &data())),
+        ["CVE-php php83-php-cli"]
+    );
+}
+
+#[test]
+fn builds_of_the_distribution_keep_its_advisories() {
+    for (version, maintainer) in [
+        ("1.22.1-9+deb12u1", "A <a@nvidia.com>"),
+        ("1.26.0-1~bpo12+1", "A <a@example.com>"),
+        ("1.0+0~20240101-1", "A <a@example.com>"),
+        ("1.0-0ubuntu1~jammy1", "Ubuntu Developers <devel@lists.ubuntu.com>"),
+    ] {
+        let result =
+            matches(distro("debian", "12"), vec![deb("nginx", version, maintainer)], &data());
+        assert_eq!((found(&result), gaps(&result)), (vec!["CVE-distro nginx".to_owned()], vec![]));
+    }
+}
+
+#[test]
+fn the_vendor_tag_counts_where_that_of_the_distribution_is_known() {
+    let run = |id: &str, vendor: &str| {
+        let details = PackageDetails::Rpm { epoch: None, module: None, vendor: vendor.into() };
+        let nginx = Package { details, ..package(Rpm, "nginx", "1.27.0-1.el9") };
+        let release = distro(id, "9").map(|it| Distro { id_like: vec!["rhel".into()], ..it });
+        found(&matches(release, vec![nginx], &data()))
+    };
+    assert_eq!(run("rhel", "Acme"), ["CVE-new nginx"]);
+    for (id, vendor) in [("rhel", "Red Hat, Inc."), ("rhel", ""), ("eurolinux", "EuroLinux")] {
+        assert_eq!(run(id, vendor), ["CVE-distro nginx"]);
+    }
+}
+
+#[test]
+fn a_product_that_only_the_distribution_knows_is_a_gap() {
+    let run = |name: &str, feed: &Feed| {
+        matches(distro("debian", "12"), vec![deb(name, "2.0.0-1~bookworm", "A")], feed)
+    };
+    assert_eq!(gaps(&run("tool", &data())), ["vendor_package"]);
+    assert_eq!(gaps(&run("in-house", &data())), [""; 0]);
+    let without_nvd = feed(vec![row("debian:12", "nginx", "CVE-distro")]);
+    assert_eq!(gaps(&run("nginx", &without_nvd)), ["nvd_data_missing", "vendor_package"]);
+}
+
+#[test]
+fn a_vendor_build_does_not_hide_the_packages_that_it_owns() {
+    let owned = owned_by(package(Npm, "tool", "2.0.0"), "suite");
+    let packages = vec![deb("suite", "2.0.0-1~bookworm", "A"), owned];
+    assert_eq!(found(&matches(distro("debian", "12"), packages, &data())), ["GHSA-1 tool"]);
+}
