@@ -10,6 +10,7 @@ mod fixtures;
 mod help;
 mod install;
 mod local;
+mod matching;
 mod node;
 mod not_checked;
 mod prefer_docker;

@@ -15,6 +15,7 @@ use kedge_api::anchore::vulnerabilities::{
 use kedge_api::kedge::findings::{self as api, ImageFindings};
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::enrichment::KEV_MISSING;
+use kedge_artifact::finding::is_malware_id;
 use kedge_artifact::not_checked::{NotChecked, not_checked};
 use kedge_artifact::problem::Problem;
 use kedge_client::{Client, Query, put};
@@ -35,7 +36,7 @@ pub(crate) struct VulnArgs {
     /// Only this severity or worse
     #[arg(long, value_name = "SEVERITY", value_parser = severity)]
     severity: Option<SeverityRank>,
-    /// Only what an update fixes
+    /// Only what an update fixes, and malware
     #[arg(long)]
     only_fixed: bool,
     /// Exit with 2 when a vulnerability has this severity or worse
@@ -69,7 +70,7 @@ pub(crate) async fn run(session: &Session, args: VulnArgs) -> Result<Exit, Failu
     rows.retain(|row| {
         row.vuln != NOT_CHECKED
             && args.severity.is_none_or(|least| rank(row) >= least)
-            && (!args.only_fixed || row.fix != kedge_api::NONE_TEXT)
+            && (!args.only_fixed || row.fix != kedge_api::NONE_TEXT || is_malware_id(&row.vuln))
     });
     rows.sort_by(|a, b| {
         let key = |row: &ImagePackageVulnerability| std::cmp::Reverse(rank(row));

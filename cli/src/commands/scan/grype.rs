@@ -141,7 +141,7 @@ impl Condition {
     fn holds(&self, finding: &Finding) -> bool {
         match self {
             Self::Vulnerability(id, aliases) => aliases.name(id, finding),
-            Self::FixState(word) => word == fix_word(finding),
+            Self::FixState(word) => word == fix_word(finding) && !finding.is_malware(),
             Self::Name(name) => name.is_match(package_name(finding)),
             Self::Version(version) => *version == finding.package_version,
             Self::Type(word) => word == kedge_sbom::syft_words(finding.package_kind).0,

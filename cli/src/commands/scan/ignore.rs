@@ -2,13 +2,16 @@
 //!
 //! ```text
 //! CVE-2030-1 openssl until=2030-06-30  # not reachable, see ticket 12
+//! CVE-2030-2,CVE-2030-3 Jinja2,lodash@4.17.20
 //! ```
 
 use super::grype;
 use crate::exit::Failure;
 use crate::{Session, input, text};
 use kedge_artifact::finding::{Finding, Matches, Suppressed};
+use kedge_artifact::package::PackageKind;
 use kedge_artifact::time::Timestamp;
+use kedge_matcher::is_same_name;
 use std::path::{Path, PathBuf};
 
 /// Read without being named, when it is in the folder where the command runs.
@@ -17,13 +20,19 @@ const USUAL_FILE: &str = ".kedgeignore";
 /// Lines of one file: thousands are a policy, and belong into one.
 const LINES_MAX: usize = 10_000;
 
-/// One line.
+/// IDs and packages in one line: every ID is combined with every package.
+const LINE_ITEMS_MAX: usize = 100;
+
+/// Unused entries that a warning lists; a file that many images share has hundreds.
+const UNUSED_SHOWN_MAX: usize = 10;
+
+/// One ID of a line.
 #[derive(Debug, PartialEq, Eq)]
 struct Entry {
     line: usize,
     id: String,
-    /// Only in the package of this name.
-    package: Option<String>,
+    /// Only in these packages; empty for all.
+    packages: Vec<String>,
     until: Option<Timestamp>,
     reason: String,
 }
@@ -84,6 +93,7 @@ impl IgnoreFile {
             let place = format!("{}:{}", self.name, entry.line);
             session.ui.warn(&format!("{place}: {} is past its date and not ignored", entry.id));
         }
+        self.warn_unused(session, &valid, matches);
         let mut kept = Vec::new();
         for finding in std::mem::take(&mut matches.findings) {
             let entry = valid.iter().find(|entry| entry.is_about(&finding));
@@ -100,49 +110,116 @@ impl IgnoreFile {
         }
         matches.findings = kept;
     }
+
+    /// An entry for a finding that VEX or another file suppresses counts as used.
+    fn warn_unused(&self, session: &Session, entries: &[&Entry], matches: &Matches) {
+        let all = || matches.findings.iter().chain(matches.suppressed.iter().map(|it| &it.finding));
+        let mut unused = Vec::new();
+        for entry in entries.iter().filter(|entry| !all().any(|finding| entry.is_about(finding))) {
+            let Entry { line, id, packages, .. } = entry;
+            match matches.findings.iter().find(|finding| finding.is_about(id)) {
+                Some(finding) => session.ui.warn(&format!(
+                    "{}:{line}: unused entry: {id} is reported for {} {}, not for {}",
+                    self.name,
+                    finding.package_name,
+                    finding.package_version,
+                    packages.join(", ")
+                )),
+                None => unused.push(format!("{id} (line {line})")),
+            }
+        }
+        let rules = self.rules.iter().filter(|rule| !all().any(|finding| rule.is_about(finding)));
+        unused.extend(rules.map(|rule| format!("rule {}", rule.number)));
+        if !unused.is_empty() {
+            let more = unused.len().saturating_sub(UNUSED_SHOWN_MAX);
+            let more = if more == 0 { String::new() } else { format!(" and {more} more") };
+            unused.truncate(UNUSED_SHOWN_MAX);
+            let (name, unused) = (&self.name, unused.join(", "));
+            session
+                .ui
+                .warn(&format!("{name}: unused entries, which match no finding: {unused}{more}"));
+        }
+    }
 }
 
 impl Entry {
     fn is_about(&self, finding: &Finding) -> bool {
-        let named = self.package.as_ref().is_none_or(|name| *name == finding.package_name);
-        named && finding.is_about(&self.id)
+        finding.is_about(&self.id)
+            && (self.packages.is_empty() || self.packages.iter().any(|it| is_package(it, finding)))
     }
+}
+
+/// Accepts the name in any spelling of its ecosystem, the source package, a Maven artifact without its group
+/// and a package URL; each with an optional `@VERSION`.
+fn is_package(given: &str, finding: &Finding) -> bool {
+    if given.starts_with("pkg:") {
+        let rest = finding.purl.strip_prefix(given);
+        return rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['@', '?', '#']));
+    }
+    let (kind, own) = (finding.package_kind, finding.package_name.as_str());
+    let version = given.strip_suffix(&finding.package_version);
+    let name = version.and_then(|it| it.strip_suffix('@')).unwrap_or(given);
+    let artifact = own.split_once(':').filter(|_| kind == PackageKind::Java).map(|(_, it)| it);
+    let mut names = [own, &finding.why.searched_name].into_iter().chain(artifact);
+    names.any(|known| is_same_name(kind, known, name))
+}
+
+/// Returns true for `CVE-2030-1`, `GHSA-…`, `UBUNTU-CVE-…` and the like, and false for Perl's `DBD-SQLite`.
+fn is_id(word: &str) -> bool {
+    let Some((prefix, rest)) = word.split_once('-') else { return false };
+    let is_numbered = rest.starts_with(|c: char| c.is_ascii_digit()) || rest.starts_with("CVE-");
+    ["CVE", "GHSA"].iter().any(|known| known.eq_ignore_ascii_case(prefix))
+        || is_numbered && prefix.len() > 1 && prefix.bytes().all(|byte| byte.is_ascii_uppercase())
 }
 
 /// All entries, or the number of the first line that is none and what is wrong with it.
 fn parse(content: &str) -> Result<Vec<Entry>, String> {
     let mut entries = Vec::new();
-    for (index, whole) in content.lines().enumerate() {
+    for (index, text) in content.lines().enumerate() {
         let line = index + 1;
-        if line > LINES_MAX {
-            return Err(format!("{line}: more than {LINES_MAX} lines (LINES_MAX); use a policy"));
+        entries.extend(parse_line(line, text).map_err(|what| format!("{line}: {what}"))?);
+        if line.max(entries.len()) > LINES_MAX {
+            return Err(format!(
+                "{line}: more than {LINES_MAX} lines or IDs (LINES_MAX); use a policy"
+            ));
         }
-        let (text, reason) = whole.split_once('#').unwrap_or((whole, ""));
-        let mut words = text.split_whitespace();
-        let Some(id) = words.next() else { continue };
-        let mut entry = Entry {
-            line,
-            id: id.to_owned(),
-            package: None,
-            until: None,
-            reason: reason.trim().to_owned(),
-        };
-        for word in words {
-            // The second form is that of `.trivyignore`.
-            match word.strip_prefix("until=").or_else(|| word.strip_prefix("exp:")) {
-                Some(date) => {
-                    let end = format!("{date}T00:00:00Z").parse();
-                    let end =
-                        end.map_err(|_| format!("{line}: '{date}' is no date like 2030-12-31"));
-                    entry.until = Some(end?);
-                }
-                None if entry.package.is_none() => entry.package = Some(word.to_owned()),
-                None => return Err(format!("{line}: '{word}' is too much; a reason follows a #")),
-            }
-        }
-        entries.push(entry);
     }
     Ok(entries)
+}
+
+fn parse_line(line: usize, whole: &str) -> Result<Vec<Entry>, String> {
+    let (text, reason) = whole.split_once('#').unwrap_or((whole, ""));
+    let (mut ids, mut packages, mut until) = (Vec::new(), Vec::new(), None);
+    for item in text.split(',') {
+        for (index, word) in item.split_whitespace().enumerate() {
+            // The second form is that of `.trivyignore`.
+            if let Some(date) = word.strip_prefix("until=").or_else(|| word.strip_prefix("exp:")) {
+                let end = format!("{date}T00:00:00Z").parse();
+                until = Some(end.map_err(|_| format!("'{date}' is no date like 2030-12-31"))?);
+            } else if packages.is_empty() && (ids.is_empty() || is_id(word)) {
+                ids.push(word);
+            } else if is_id(word) {
+                return Err(format!("'{word}' follows a package; put it on a line of its own"));
+            } else if packages.is_empty() || index == 0 {
+                packages.push(word.to_owned());
+            } else {
+                return Err(format!("'{word}' is too much; a reason follows a #"));
+            }
+        }
+        if ids.len() + packages.len() > LINE_ITEMS_MAX {
+            return Err(format!(
+                "more than {LINE_ITEMS_MAX} IDs and packages (LINE_ITEMS_MAX); split the line"
+            ));
+        }
+    }
+    let entry = |id: &str| Entry {
+        line,
+        id: id.to_owned(),
+        packages: packages.clone(),
+        until,
+        reason: reason.trim().to_owned(),
+    };
+    Ok(ids.into_iter().map(entry).collect())
 }
 
 #[cfg(test)]
@@ -157,7 +234,7 @@ mod tests {
         let entry = |line, id: &str, package: Option<&str>, dated: bool, reason: &str| Entry {
             line,
             id: id.into(),
-            package: package.map(str::to_owned),
+            packages: package.map(str::to_owned).into_iter().collect(),
             until: dated.then(|| "2030-01-02T00:00:00Z".parse().unwrap()),
             reason: reason.into(),
         };

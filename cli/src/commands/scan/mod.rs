@@ -86,7 +86,7 @@ pub(crate) struct ScanArgs {
     /// are read. Repeatable
     #[arg(long, value_name = "FILE")]
     ignore_file: Vec<PathBuf>,
-    /// Only findings that an update fixes; the others count as suppressed
+    /// Show only findings that an update fixes, and malware; the others count as suppressed
     #[arg(long)]
     only_fixed: bool,
     /// Suppress findings by fix state: fixed, not-fixed, wont-fix, deferred, unknown
@@ -98,6 +98,9 @@ pub(crate) struct ScanArgs {
     /// Judge packages too that only development needs
     #[arg(long)]
     dev: bool,
+    /// Override the detection of extended support (RHEL EUS and E4S, Ubuntu ESM, SUSE LTSS)
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", require_equals = true)]
+    extended_support: Option<bool>,
     /// Also list what was suppressed, and by which rule
     #[arg(long)]
     show_suppressed: bool,
@@ -146,9 +149,9 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
     let policy = policy_document(session, &args)?.map(Policy::new);
     args.target_flags.package_files |=
         policy.as_ref().is_some_and(|policy| policy.document().needs_checksums());
-    let statements = vex::Documents::read(session, &args.vex)?;
-    let ignored = IgnoreFile::read_all(session, &args.ignore_file)?;
     let located = target::locate(&args.target)?;
+    let statements = vex::Documents::read(session, &args.vex, &located)?;
+    let ignored = IgnoreFile::read_all(session, &args.ignore_file)?;
     let dataset = Arc::new(args.database.open()?);
     let built = dataset.manifest().built;
     let detail = format!(
@@ -169,6 +172,7 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
         vex: statements.sources(),
         products: vex::products(&content),
         development: args.dev,
+        extended_support: args.extended_support,
         ..MatchOptions::default()
     };
     let published = published(policy.as_ref(), &dataset, &content)?;
@@ -273,7 +277,10 @@ async fn find(
 /// Moves what the flags filter to the suppressed ones, so that it can still be seen.
 fn filter(matches: &mut Matches, args: &ScanArgs) {
     let reason = |finding: &Finding| {
-        if args.ignore_states.contains(&finding.fix.state) {
+        // Malware has no fixed version: the fix is to remove it.
+        if finding.is_malware() {
+            None
+        } else if args.ignore_states.contains(&finding.fix.state) {
             let state = document::fix_word(finding.fix.state).replace('_', "-");
             Some(("ignored_state", format!("--ignore-states {state}")))
         } else if let Some(least) = args.severity.filter(|least| finding.severity < *least) {

@@ -1,13 +1,13 @@
 //! `kedgectl scan --vex`: statements about vulnerabilities, for one scan.
 
-use super::target::Content;
+use super::target::{Content, Located};
 use crate::exit::Failure;
 use crate::{Session, input, text};
 use kedge_artifact::finding::Matches;
 use kedge_artifact::problem::Problem;
 use kedge_artifact::reference::Reference;
 use kedge_artifact::vex::{StatementSource, image_products};
-use kedge_feeds::vex::{Index, Summary, Unusable};
+use kedge_feeds::vex::{Index, Links, Summary, Unusable};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -17,9 +17,20 @@ pub(crate) struct Documents(Vec<(String, Arc<Index>)>);
 
 impl Documents {
     /// Reads documents, before anything is pulled.
-    pub(crate) fn read(session: &Session, paths: &[PathBuf]) -> Result<Self, Failure> {
+    pub(crate) fn read(
+        session: &Session,
+        paths: &[PathBuf],
+        target: &Located,
+    ) -> Result<Self, Failure> {
+        // Standard input and pipes can be read only once.
+        let links = match target {
+            Located::Sbom(path, _) if !paths.is_empty() && path.is_file() => {
+                Links::of(&input::document(path)?)
+            }
+            Located::Sbom(..) | Located::Content(_) => Links::default(),
+        };
         let read = |path: &PathBuf| {
-            let index = read(path)?;
+            let index = read(path, &links)?;
             let Summary { statement_count, usable_count, unusable, .. } = index.summary();
             for unusable in unusable {
                 let total = text::count(
@@ -57,10 +68,11 @@ impl Documents {
     }
 }
 
-fn read(path: &Path) -> Result<Index, Failure> {
+fn read(path: &Path, links: &Links) -> Result<Index, Failure> {
     let bad =
         |what: String| Failure::error(format!("{}: {what}", path.display())).code("vex_invalid");
-    let index = Index::build(&input::document(path)?).map_err(|error| bad(error.to_string()))?;
+    let index = Index::build_linked(&input::document(path)?, links)
+        .map_err(|error| bad(error.to_string()))?;
     let summary = index.summary();
     if summary.usable_count > 0 {
         return Ok(index);
@@ -72,11 +84,23 @@ fn read(path: &Path) -> Result<Index, Failure> {
     }))
 }
 
-/// What statements may call the target, beside its digests.
+/// Returns the names of the target in statements, besides the digests in its SBOM.
 pub(crate) fn products(content: &Content) -> Vec<String> {
-    let reference: Option<Reference> =
-        content.name.parse().ok().filter(|_| content.kind == "image");
-    let Some(Reference { registry, repository, tag, .. }) = reference else { return Vec::new() };
-    let digest = content.sbom.target.manifest;
-    image_products(&registry, &repository, tag.as_deref(), digest.as_ref())
+    let index = content.analysis.as_ref().and_then(|analysis| analysis.index);
+    let mut products: Vec<String> = index.iter().map(ToString::to_string).collect();
+    let name = content.tag.as_ref().unwrap_or(&content.name);
+    if let Some(Reference { registry, repository, tag, .. }) =
+        name.parse().ok().filter(|_| content.kind == "image")
+    {
+        let digests = std::iter::once(content.sbom.target.manifest).chain(index.map(Some));
+        for digest in digests {
+            products.extend(image_products(
+                &registry,
+                &repository,
+                tag.as_deref(),
+                digest.as_ref(),
+            ));
+        }
+    }
+    products
 }
