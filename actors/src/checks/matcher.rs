@@ -299,7 +299,9 @@ impl Matcher {
     ) -> Result<(), Fault> {
         let (shared, shelf) = (Arc::clone(&self.shared), self.shelf(Some(&dataset)));
         let note = move || {
-            let (source, options) = (&*dataset, &MatchOptions::default());
+            // A subscription only adds lookups, so these cover every image with this SBOM.
+            let options = &MatchOptions { extended_support: Some(true), ..MatchOptions::default() };
+            let source = &*dataset;
             let matching = Matching { sbom: &sbom, source, options, shelf: &shelf };
             let lookups = matching.lookups();
             let keys = lookups.iter().map(|(scope, name)| lookup_key(scope, name));

@@ -28,6 +28,9 @@ use std::sync::Arc;
 
 pub use kedge_feeds::vex::{Summary, Unusable};
 
+/// The image annotation that overrides the detection of extended support: `true` or `false`.
+pub const EXTENDED_SUPPORT: &str = "kedge.extended_support";
+
 /// Everything that the documents of an account say.
 #[derive(Debug, Default, Clone)]
 pub struct Statements {
@@ -61,18 +64,32 @@ impl Statements {
         self.documents.values().any(|index| index.summary().names_repositories)
     }
 
-    /// The same for one image, which statements may call by the repositories of its tags.
+    /// The same for one image, which statements may call by its index and by the repositories of its tags.
     fn with_products(&self, image: &Image, older: &[TagSeen]) -> Arc<Self> {
-        let names = image.tags.iter().chain(older).flat_map(|seen| {
-            image_products(&seen.registry, &seen.repository, Some(&seen.tag), Some(&image.digest))
-        });
-        let products: Vec<String> = names.collect();
+        let index = Some(&image.parent_digest).filter(|index| **index != image.digest);
+        let mut products: Vec<String> = index.iter().map(ToString::to_string).collect();
+        let tags = if self.names_repositories() { image.tags.as_slice() } else { &[] };
+        for TagSeen { registry, repository, tag, .. } in tags.iter().chain(older) {
+            for digest in std::iter::once(&image.digest).chain(index) {
+                products.extend(image_products(registry, repository, Some(tag), Some(digest)));
+            }
+        }
         // In full, as that of the documents.
         let named = format!("{}\n{}", self.mark, products.join("\n"));
         let mark = Digest::of(named.as_bytes()).hex();
         let options = MatchOptions { products, ..self.options.clone() };
         Arc::new(self.with(mark, options))
     }
+}
+
+/// Applies the annotation [`EXTENDED_SUPPORT`] of an image.
+fn with_support(said: Arc<Statements>, image: &Image) -> Arc<Statements> {
+    let annotation = image.annotations.iter().find(|(key, _)| key == EXTENDED_SUPPORT);
+    let setting = annotation.and_then(|(_, value)| value.to_ascii_lowercase().parse::<bool>().ok());
+    let Some(setting) = setting else { return said };
+    let mark = Digest::of(format!("{}\n{EXTENDED_SUPPORT}={setting}", said.mark).as_bytes()).hex();
+    let options = MatchOptions { extended_support: Some(setting), ..said.options.clone() };
+    Arc::new(said.with(mark, options))
 }
 
 /// Why a document is not taken.
@@ -135,7 +152,7 @@ impl Shelf {
         shared: &Arc<Shared>,
         image: &Image,
     ) -> Result<Arc<Statements>, Fault> {
-        let said = self.in_documents(shared, image).await?;
+        let said = with_support(self.in_documents(shared, image).await?, image);
         corrections::beside(shared, exceptions::beside(shared, said, image)?, &image.account)
     }
 
@@ -146,7 +163,8 @@ impl Shelf {
     ) -> Result<Arc<Statements>, Fault> {
         let all = self.of(shared, &image.account).await?;
         if !all.names_repositories() {
-            return Ok(all);
+            let may_name_index = !all.documents.is_empty() && image.parent_digest != image.digest;
+            return Ok(if may_name_index { all.with_products(image, &[]) } else { all });
         }
         // Lists of images have what is in their own rows, which are full then.
         let older = match image.tags.len() == IMAGE_TAGS_MAX {

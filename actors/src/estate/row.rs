@@ -28,12 +28,16 @@ pub(crate) struct System {
     pub(crate) is_windows: bool,
     /// Whether the Go standard library is listed by itself: it is not looked for in programs then.
     pub(crate) has_go_stdlib: bool,
+    /// Whether its packages show a subscription to extended support.
+    pub(crate) has_extended_support: bool,
+    /// Gaps are recorded for a whole system, and only these images need NVD for their OS packages.
+    pub(crate) has_vendor_builds: bool,
 }
 
 impl Stored for Row {
     /// Raised with any change of the types in it, and of the terms that lead to it. The index is then made
     /// again: its folder has this number.
-    const VERSION: u8 = 3;
+    const VERSION: u8 = 4;
     const NAME: &'static str = "row of the estate";
 }
 
@@ -148,6 +152,8 @@ fn system(sbom: &Sbom) -> System {
         distro,
         is_windows: sbom.target.platform.as_ref().is_some_and(|p| p.os == "windows"),
         has_go_stdlib: sbom.packages.iter().any(is_stdlib),
+        has_extended_support: kedge_matcher::has_extended_support(sbom),
+        has_vendor_builds: kedge_matcher::has_vendor_builds(sbom),
     }
 }
 

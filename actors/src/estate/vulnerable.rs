@@ -140,10 +140,12 @@ pub(super) fn find_telling(
         systems.entry(&row.system).or_default().push(number);
     }
     let mut found: Vec<Found> = vec![Found { is_whole: true, ..Found::default() }; rows.len()];
-    let (options, shelf) = (MatchOptions::default(), Shelf::default());
+    let shelf = Shelf::default();
     let mut waiting: Vec<(&System, Vec<usize>)> = systems.into_iter().collect();
     while let Some((system, mut numbers)) = waiting.pop() {
         let sbom = sbom(system, numbers.iter().map(|number| (*number, &rows[*number])));
+        let extended_support = system.has_extended_support.then_some(true);
+        let options = MatchOptions { extended_support, ..MatchOptions::default() };
         let matches = Matching { sbom: &sbom, source, options: &options, shelf: &shelf }.find();
         if matches.problems.iter().any(|problem| GAPS.contains(&problem.code.as_str())) {
             // One image has no more than is taken, where many packages together may; and of data that cannot

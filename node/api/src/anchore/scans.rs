@@ -40,7 +40,7 @@ pub struct ScanQuery {
     pub policy_id: Option<String>,
     /// The tag to judge the SBOM as.
     pub tag: String,
-    /// Accepted; all data that there is of a distribution is used.
+    /// Whether fixes of EUS, E4S, ESM and LTSS count; detected from the packages when absent.
     #[serde(default, deserialize_with = "flag")]
     pub extended_support: Option<bool>,
 }
@@ -52,7 +52,7 @@ pub struct VulnerabilityScanQuery {
     /// Fill `description`.
     #[serde(default, deserialize_with = "flag")]
     pub include_vuln_description: Option<bool>,
-    /// Accepted; all data that there is of a distribution is used.
+    /// Whether fixes of EUS, E4S, ESM and LTSS count; detected from the packages when absent.
     #[serde(default, deserialize_with = "flag")]
     pub extended_support: Option<bool>,
 }

@@ -9,6 +9,7 @@ use crate::identity::Identity;
 use crate::limits::SCAN_PART_BYTES_MAX;
 use crate::upload::{DocumentUpload, Kind, Received, Turn, check_shape};
 use crate::vulnerabilities::{Chosen, Class, Selection, choose};
+use kedge_actors::checks::vex::EXTENDED_SUPPORT;
 use kedge_actors::images::contents::Contents;
 use kedge_actors::images::imported::{Papers, not_sent};
 use kedge_artifact::digest::Digest;
@@ -101,10 +102,12 @@ impl App {
         &self,
         identity: &Identity,
         upload: DocumentUpload,
+        extended_support: Option<bool>,
     ) -> Result<Scanned, AppError> {
         self.allow(identity, Permission::GetImage)?;
         let received = upload.finish().await?;
-        self.scan(identity, &received.turn, (received.bytes, Papers::default()), None).await
+        let documents = (received.bytes, Papers::default());
+        self.scan(identity, &received.turn, documents, (None, extended_support)).await
     }
 
     /// The vulnerabilities of an SBOM with what came beside it, and the verdict on both under a tag.
@@ -115,7 +118,7 @@ impl App {
         &self,
         identity: &Identity,
         upload: DocumentUpload,
-        (tag, policy): (&str, Option<&str>),
+        (tag, policy, extended_support): (&str, Option<&str>, Option<bool>),
         memory: &MemoryBudget,
     ) -> Result<(Scanned, Checked), AppError> {
         self.allow(identity, Permission::GetImageEvaluation)?;
@@ -124,7 +127,8 @@ impl App {
         let Received { bytes, digest, turn } = upload.finish().await?;
         let (sbom, contents) = turn.run(crate::blocking(move || read_parts(bytes))).await??;
         let papers = Papers { image: Some(digest), contents: Some(contents), ..Papers::default() };
-        let scanned = self.scan(identity, &turn, (sbom, papers), Some(&tag)).await?;
+        let scanned =
+            self.scan(identity, &turn, (sbom, papers), (Some(&tag), extended_support)).await?;
         drop(turn);
         let evaluator = self.system().evaluator();
         let judged =
@@ -138,7 +142,7 @@ impl App {
         identity: &Identity,
         turn: &Turn,
         (sbom, papers): (Vec<u8>, Papers),
-        tag: Option<&str>,
+        (tag, extended_support): (Option<&str>, Option<bool>),
     ) -> Result<Scanned, AppError> {
         let imports = self.system().imports();
         let sbom = self.parse_sbom(turn, sbom).await?;
@@ -152,6 +156,7 @@ impl App {
             tag: name.tag.unwrap_or_default(),
             detected_at: now,
         });
+        let support = extended_support.map(|it| (EXTENDED_SUPPORT.to_owned(), it.to_string()));
         let image = Image {
             account: identity.account.clone(),
             digest,
@@ -162,7 +167,7 @@ impl App {
             created_at: now,
             last_updated: now,
             analyzed_at: Some(now),
-            annotations: Vec::new(),
+            annotations: support.into_iter().collect(),
             dockerfile: None,
             platform: stored.platform,
             result: Some(stored.result),

@@ -62,7 +62,7 @@ async fn stateless_scan(
     let upload = receive(&server, &caller, Permission::GetImageEvaluation, request).await?;
     // Given back when the answer is written.
     let memory = server.app.verdict_memory();
-    let wanted = (query.tag.as_str(), query.policy_id.as_deref());
+    let wanted = (query.tag.as_str(), query.policy_id.as_deref(), query.extended_support);
     let (scanned, checked) = server.app.scan_and_judge(&caller, upload, wanted, &memory).await?;
     large(move || {
         let vuln_scan = report(&scanned, false);
@@ -78,7 +78,7 @@ async fn vulnerability_scan_sbom(
     request: Request,
 ) -> Result<Response, Failure> {
     let upload = receive(&server, &caller, Permission::GetImage, request).await?;
-    let scanned = server.app.scan_sbom(&caller, upload).await?;
+    let scanned = server.app.scan_sbom(&caller, upload, query.extended_support).await?;
     let described = query.include_vuln_description.unwrap_or(false);
     large(move || Ok(report(&scanned, described))).await
 }

@@ -15,6 +15,7 @@ mod cluster;
 mod contract;
 mod image_results;
 mod keys;
+mod matching;
 mod matrix;
 mod policies;
 mod privileges;

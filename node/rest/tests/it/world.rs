@@ -29,7 +29,7 @@ use kedge_storage::secrets::NodeKey;
 use prometheus_client::registry::Registry;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use tempfile::TempDir;
@@ -57,6 +57,8 @@ pub(crate) struct World {
     pub(crate) image: Digest,
     /// Milliseconds that the cluster's clock is ahead of the machine's.
     pub(crate) ahead: Arc<AtomicI64>,
+    /// The feed mirror, which is empty at first.
+    pub(crate) mirror: PathBuf,
     _dir: TempDir,
 }
 
@@ -346,7 +348,7 @@ impl World {
         system.register_metrics(&mut registry);
         let app = App::new(system, app_options).unwrap();
         let interface = Interface::new(app.clone(), registry, options);
-        Self { interface, app, image, ahead, _dir: dir }
+        Self { interface, app, image, ahead, mirror, _dir: dir }
     }
 
     pub(crate) fn call(&self, method: &str, path: &str) -> Call {
