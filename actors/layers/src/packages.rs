@@ -32,6 +32,7 @@ impl<'a> Squash<'a> {
     ) -> (Vec<Package>, Vec<Relationship>) {
         let databases = Databases::of(&self.stack);
         let (os, mut others, mut files) = self.sightings(&databases);
+        self.mark_provenance(&mut others);
         self.mark_development(&mut others, &files);
         let leftovers = self.account(&mut others, self.is_directory && distro.is_none());
         sbom_file::keep_unseen(&mut others, |sighting| &sighting.package);

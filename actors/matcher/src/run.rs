@@ -225,10 +225,13 @@ impl<'a> Run<'a> {
             if let Some(statements) = &mut self.statements {
                 draft.finding.vex = statements.about(&draft.finding, &draft.same, package);
             }
-            let is_rejected =
-                !draft.finding.is_malware() && self.ratings.is_rejected(&draft.finding);
-            let rejected = is_rejected.then(|| (REJECTED, "the CVE was rejected".to_owned()));
-            match rejected.or_else(|| judge.suppress(&draft)) {
+            // Last, because it reads NVD's record, and most suppressed findings never need that.
+            let rejected = || {
+                let is_rejected =
+                    !draft.finding.is_malware() && self.ratings.is_rejected(&draft.finding);
+                is_rejected.then(|| (REJECTED, "the CVE was rejected".to_owned()))
+            };
+            match judge.suppress(&draft).or_else(rejected) {
                 None => self.findings.push(draft.finding),
                 Some((rule, reason)) => self.suppressed.push(Suppressed {
                     finding: draft.finding,
