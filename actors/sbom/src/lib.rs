@@ -22,7 +22,7 @@ mod foreign;
 mod format;
 mod gather;
 mod ids;
-mod licenses;
+pub mod licenses;
 pub mod limits;
 pub mod merge;
 pub mod native;
@@ -34,6 +34,7 @@ mod syft;
 #[cfg(test)]
 pub(crate) mod testing;
 mod unstated;
+mod uri;
 pub mod validate;
 mod xml;
 
@@ -232,12 +233,10 @@ fn malformed(error: serde_json::Error) -> SbomError {
     SbomError::Malformed(error.to_string().chars().take(200).collect())
 }
 
-/// The web page of a package, when it is a plain address: the formats want URIs.
+/// The web page of a package, if the formats accept it as a URI.
 fn homepage(package: &Package) -> Option<&str> {
     let PackageDetails::Npm { homepage } = &package.details else { return None };
-    let plain = |c: char| c.is_ascii_graphic() && !"\"<>\\^`{|}[]%".contains(c);
-    let rest = homepage.strip_prefix("https://").or_else(|| homepage.strip_prefix("http://"))?;
-    (!rest.is_empty() && rest.chars().all(plain)).then_some(homepage)
+    (uri::web_address(homepage)? == homepage.as_str()).then_some(homepage)
 }
 
 /// The SHA-1 of a package's file, when it is known.

@@ -34,6 +34,9 @@ pub const SBOM_FILE_ID_BYTES_MAX: usize = 8 << 10;
 /// Bytes of a licence expression that is taken apart; a longer one is a name.
 pub const SBOM_LICENSE_BYTES_MAX: usize = 4 << 10;
 
+/// Nesting of parentheses in a license expression. A deeper expression is a list of names.
+pub const SBOM_LICENSE_DEPTH_MAX: usize = 32;
+
 /// Bytes of one text of a document in XML or tag-value: our own annotations of an image with many
 /// layers and problems stay under 1 MB.
 pub const SBOM_TEXT_BYTES_MAX: usize = 16 << 20;

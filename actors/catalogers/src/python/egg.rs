@@ -13,7 +13,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "python-egg",
     about: "Python distributions in one zipped file: *.egg",
     reads: Reads::Installed,
-    version: 1,
+    version: 2,
     endings: &[".egg"],
     wants,
     catalog,

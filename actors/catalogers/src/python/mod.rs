@@ -25,13 +25,14 @@ use crate::text::{self, Stanza};
 use crate::{Captured, Cataloger, Found, Need, Reads, Want};
 use kedge_artifact::package::{Package, PackageKind};
 use kedge_artifact::problem::Problem;
+use kedge_sbom::licenses::normal;
 
 /// The row of the table.
 pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "python",
     about: "installed Python distributions: METADATA, PKG-INFO",
     reads: Reads::Installed,
-    version: 2,
+    version: 3,
     endings: &[".dist-info/metadata", "pkg-info", ".egg-info"],
     wants,
     catalog,
@@ -130,12 +131,16 @@ fn licenses(stanza: &Stanza<'_>) -> Vec<String> {
     let name = stanza.get("license").filter(known);
     if let Some(name) = name.filter(|name| name.len() <= LICENSE_NAME_BYTES_MAX) {
         text::push_license(&mut licenses, name);
-        return licenses;
+        if normal(name).is_some() {
+            return licenses;
+        }
     }
+    // A vague field such as `GPL` must not hide a classifier that names the exact license.
+    let has_name = !licenses.is_empty();
     for classifier in stanza.all("classifier") {
         let Some(rest) = classifier.strip_prefix("License ::") else { continue };
         let last = rest.rsplit("::").next().unwrap_or("").trim();
-        if last != "OSI Approved" {
+        if last != "OSI Approved" && (!has_name || normal(last).is_some()) {
             text::push_license(&mut licenses, last);
         }
     }
@@ -191,6 +196,12 @@ mod tests {
              Classifier: License :: OSI Approved\n",
             &["BSD License"],
         );
+        let gpl = "GNU General Public License v3 (GPLv3)";
+        let with_field = |field: &str| {
+            format!("Name: x\nVersion: 1\nLicense: {field}\nClassifier: License :: {gpl}\n")
+        };
+        check(egg, &with_field("GPL"), &["GPL", gpl]);
+        check(egg, &with_field("GPLv3+"), &["GPLv3+"]);
         check(egg, "Name: x\nVersion: 1\n\nLicense: in the body\n", &[]);
         assert_eq!(wants("a/METADATA", 0, 1), Want::No);
         assert_eq!(wants("a/x.dist-info/RECORD", 0, 1), Want::No);

@@ -305,9 +305,11 @@ fn license_choice(found: &[String], version: CycloneDx) -> Vec<License> {
         return vec![License::Expression { expression, acknowledgement }];
     }
     let named = |text: &String| {
-        let normal = licenses::normal(text);
-        let id = normal.filter(|text| licenses::id(text).is_some());
-        let name = id.is_none().then(|| text.clone());
+        let text = licenses::with_ids(text);
+        let (id, name) = match licenses::id(&text) {
+            Some(_) => (Some(text), None),
+            None => (None, Some(text)),
+        };
         License::Named { license: LicenseName { id, name, acknowledgement } }
     };
     found.iter().map(named).collect()

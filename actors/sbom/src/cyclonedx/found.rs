@@ -119,9 +119,8 @@ fn vulnerability(findings: &[&Finding], told: Told) -> Value {
     if !advice.is_empty() {
         found["recommendation"] = advice.join("; ").into();
     }
-    let links = first.references.iter().map(|link| &link.url);
-    let links: Vec<Value> =
-        links.filter(|url| is_address(url)).map(|url| json!({"url": url})).collect();
+    let links = first.references.iter().filter_map(|link| crate::uri::web_address(&link.url));
+    let links: Vec<Value> = links.map(|url| json!({"url": url})).collect();
     if !links.is_empty() {
         found["advisories"] = links.into();
     }
@@ -149,11 +148,6 @@ fn advice(finding: &Finding) -> Option<String> {
         _ => format!(" (or {})", versions[1..].join(", ")),
     };
     Some(format!("Update {} to {first}{others}", finding.package_name))
-}
-
-fn is_address(url: &str) -> bool {
-    let rest = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://"));
-    rest.is_some_and(|rest| !rest.is_empty() && !rest.contains(|c: char| c.is_whitespace()))
 }
 
 fn rating(severity: &Severity) -> Value {

@@ -247,3 +247,38 @@ fn licences_that_changed() {
     six.licenses.clear();
     assert!(diff(&old, &new).is_empty(), "unknown is not another licence");
 }
+
+const PUBLIC_FORMATS: [Format; 5] = [
+    Format::CYCLONEDX,
+    Format::CycloneDxXml(kedge_sbom::CycloneDx::V1_6),
+    Format::SpdxJson,
+    Format::SpdxTagValue,
+    Format::Spdx3,
+];
+
+#[test]
+fn a_home_page_that_is_not_a_uri_is_omitted() {
+    use kedge_artifact::package::PackageDetails;
+    // kedge's own property repeats the text in any case, so compare the number of occurrences.
+    let count = |homepage: &str, format: Format| {
+        let mut sbom = sample();
+        sbom.packages[0].details = PackageDetails::Npm { homepage: homepage.into() };
+        String::from_utf8(write(&sbom, format, &info())).unwrap().matches(homepage).count()
+    };
+    for format in PUBLIC_FORMATS {
+        let valid = count("https://git.example.com:8443/gadget", format);
+        for invalid in ["https://git.example.com:team/gadget", "https://example.com/#a#b"] {
+            assert_eq!(count(invalid, format) + 1, valid, "{format:?} {invalid}");
+        }
+    }
+}
+
+#[test]
+fn licenses_beside_unknown_names_get_their_ids() {
+    let mut sbom = sample();
+    sbom.packages[0].licenses = vec!["AGPL-3+ or Custom".into(), "EUPL v1.2".into()];
+    for format in PUBLIC_FORMATS {
+        let text = String::from_utf8(write(&sbom, format, &info())).unwrap();
+        assert!(text.contains("AGPL-3.0-or-later OR ") && text.contains("EUPL-1.2"), "{format:?}");
+    }
+}

@@ -4,126 +4,35 @@
 //! meant, and becomes a reference to the text as found. Nothing found is "unknown"
 //! (`NOASSERTION`); "none" ([`NONE`]) is a statement that somebody made.
 
-use crate::limits::SBOM_LICENSE_BYTES_MAX;
+mod expression;
+mod names;
+
+pub use expression::{Expression, Term};
+
 use std::collections::{BTreeMap, HashMap};
-use std::sync::OnceLock;
 
 /// Nobody says anything.
 pub(super) const NO_ASSERTION: &str = "NOASSERTION";
 /// Somebody says that there is none. Kept among the licences of a package under this name.
 pub(super) const NONE: &str = "NONE";
 
-/// Names that mean exactly one SPDX licence: the short names of Debian's copyright format 1.0,
-/// Fedora's former short names, and common spellings that state name and version.
-const SAME: &[(&str, &str)] = &[
-    ("agpl-3", "AGPL-3.0-only"),
-    ("agpl-3+", "AGPL-3.0-or-later"),
-    ("apache 2.0", "Apache-2.0"),
-    ("apache license 2.0", "Apache-2.0"),
-    ("apache license, version 2.0", "Apache-2.0"),
-    ("apache software license 2.0", "Apache-2.0"),
-    ("apache-2", "Apache-2.0"),
-    ("asl 2.0", "Apache-2.0"),
-    ("expat", "MIT"),
-    ("gfdl-1.2", "GFDL-1.2-only"),
-    ("gfdl-1.2+", "GFDL-1.2-or-later"),
-    ("gfdl-1.3", "GFDL-1.3-only"),
-    ("gfdl-1.3+", "GFDL-1.3-or-later"),
-    ("gpl-1", "GPL-1.0-only"),
-    ("gpl-1+", "GPL-1.0-or-later"),
-    ("gpl-2", "GPL-2.0-only"),
-    ("gpl-2+", "GPL-2.0-or-later"),
-    ("gpl-3", "GPL-3.0-only"),
-    ("gpl-3+", "GPL-3.0-or-later"),
-    ("gplv2", "GPL-2.0-only"),
-    ("gplv2+", "GPL-2.0-or-later"),
-    ("gplv3", "GPL-3.0-only"),
-    ("gplv3+", "GPL-3.0-or-later"),
-    ("lgpl-2", "LGPL-2.0-only"),
-    ("lgpl-2+", "LGPL-2.0-or-later"),
-    ("lgpl-3", "LGPL-3.0-only"),
-    ("lgpl-3+", "LGPL-3.0-or-later"),
-    ("lgplv2", "LGPL-2.0-only"),
-    ("lgplv2+", "LGPL-2.0-or-later"),
-    ("lgplv3", "LGPL-3.0-only"),
-    ("lgplv3+", "LGPL-3.0-or-later"),
-    ("mit license", "MIT"),
-    ("the mit license", "MIT"),
-    ("mplv1.1", "MPL-1.1"),
-    ("mplv2.0", "MPL-2.0"),
-    ("python software foundation license version 2", "PSF-2.0"),
-    ("the apache license, version 2.0", "Apache-2.0"),
-    ("the apache software license, version 2.0", "Apache-2.0"),
-];
-
-/// Ids and exceptions in lower case, and how the list writes them.
-fn listed() -> &'static HashMap<String, &'static str> {
-    static IDS: OnceLock<HashMap<String, &'static str>> = OnceLock::new();
-    IDS.get_or_init(|| {
-        let licenses = spdx::identifiers::LICENSES.iter().map(|license| license.name);
-        let exceptions = spdx::identifiers::EXCEPTIONS.iter().map(|exception| exception.name);
-        licenses.chain(exceptions).map(|name| (name.to_ascii_lowercase(), name)).collect()
-    })
-}
-
 /// The SPDX id, when the text is exactly one licence.
 pub(super) fn id(text: &str) -> Option<&'static str> {
     spdx::license_id(text).filter(|id| id.name == text).map(|id| id.name)
 }
 
-/// Whether the text is an SPDX expression that needs nothing defined elsewhere.
-pub(super) fn is_expression(text: &str) -> bool {
-    text.len() <= SBOM_LICENSE_BYTES_MAX
-        && !text.contains("Ref-")
-        && spdx::Expression::parse(text).is_ok()
+/// The SPDX expression that a text certainly means, if every license in it is recognized. SBOMs and
+/// policy rules both use these IDs.
+#[must_use]
+pub fn normal(text: &str) -> Option<String> {
+    Expression::parse(text).write(&mut |_| None)
 }
 
-/// The SPDX expression that a text certainly means: ids as the list writes them, operators in
-/// upper case, `X/Y` as `X OR Y`, `GPL-2.0+` and the deprecated `GPL-2.0` as their successors.
-pub(super) fn normal(text: &str) -> Option<String> {
-    let text = text.trim();
-    if text.is_empty() || text.len() > SBOM_LICENSE_BYTES_MAX {
-        return None;
-    }
-    if let Some(id) = known(text) {
-        return Some(id);
-    }
-    let spaced = text.replace('(', " ( ").replace(')', " ) ").replace('/', " OR ");
-    let mut out = String::with_capacity(text.len());
-    for word in spaced.split_ascii_whitespace() {
-        let word = match word {
-            "(" | ")" => word.to_owned(),
-            word => match word.to_ascii_uppercase().as_str() {
-                operator @ ("AND" | "OR" | "WITH") => operator.to_owned(),
-                _ => known(word)?,
-            },
-        };
-        let glued = out.is_empty() || out.ends_with('(') || word == ")";
-        if !glued {
-            out.push(' ');
-        }
-        out.push_str(&word);
-    }
-    is_expression(&out).then_some(out)
-}
-
-/// One licence or exception.
-fn known(word: &str) -> Option<String> {
-    let lower = word.to_ascii_lowercase();
-    if let Some((_, same)) = SAME.iter().find(|(from, _)| *from == lower) {
-        return Some((*same).to_owned());
-    }
-    let (base, plus) = match lower.strip_suffix('+') {
-        Some(base) => (base, true),
-        None => (lower.as_str(), false),
-    };
-    let name = *listed().get(base)?;
-    let complete = name.ends_with("-only") || name.ends_with("-or-later");
-    // The GNU licences say "or later" in the id; the bare and `+` forms are deprecated.
-    if !complete && let Some(gnu) = spdx::gnu_license_id(name, plus) {
-        return Some(gnu.name.to_owned());
-    }
-    Some(if plus { format!("{name}+") } else { name.to_owned() })
+/// The text with SPDX IDs for the licenses that are recognized, and the others as written.
+pub(super) fn with_ids(text: &str) -> String {
+    let expression = Some(Expression::parse(text)).filter(Expression::has_id);
+    let written = expression.and_then(|it| it.write(&mut |name| Some(name.to_owned())));
+    written.unwrap_or_else(|| text.to_owned())
 }
 
 /// Longest readable part of a made-up reference.
@@ -161,9 +70,12 @@ impl References {
     }
 
     fn term(&mut self, license: &str) -> String {
-        if let Some(expression) = normal(license) {
-            return expression;
-        }
+        let expression = Some(Expression::parse(license)).filter(Expression::has_id);
+        let written = expression.and_then(|it| it.write(&mut |name| Some(self.reference(name))));
+        written.unwrap_or_else(|| self.reference(license))
+    }
+
+    fn reference(&mut self, license: &str) -> String {
         let plain = |c: char| if c.is_ascii_alphanumeric() || c == '.' { c } else { '-' };
         let readable: String = license.chars().take(REFERENCE_BYTES_MAX).map(plain).collect();
         let readable = readable.trim_matches('-').trim_start_matches("LicenseRef-");
@@ -218,6 +130,8 @@ mod tests {
         check(&["a b", "a-b"], "LicenseRef-a-b AND LicenseRef-a-b-d44362d67d92");
         check(&["LicenseRef-x"], "LicenseRef-x");
         check(&["BSD"], "LicenseRef-BSD");
+        check(&["GPL-3+ or Less, and X11"], "(GPL-3.0-or-later OR LicenseRef-Less) AND X11");
+        check(&["Terms and Conditions"], "LicenseRef-Terms-and-Conditions");
     }
 
     #[test]
@@ -244,6 +158,76 @@ mod tests {
         check("MIT AND", None);
         check(&"(".repeat(100_000), None);
         check("", None);
+    }
+
+    #[test]
+    fn spellings_full_names_classifiers_and_urls() {
+        for (text, expected) in [
+            ("GPL-3+", "GPL-3.0-or-later"),
+            ("GPL v2", "GPL-2.0-only"),
+            ("GPL (>= 2)", "GPL-2.0-or-later"),
+            ("GPL 2 or (at your option) any later version", "GPL-2.0-or-later"),
+            ("GFDL-NIV-1.3+", "GFDL-1.3-no-invariants-or-later"),
+            ("MIT + file LICENSE", "MIT"),
+            ("Apache Software License - Version 2.0", "Apache-2.0"),
+            ("Eclipse Public License - v 1.0", "EPL-1.0"),
+            ("GNU Library General Public License v2.1 or later", "LGPL-2.1-or-later"),
+            ("COMMON DEVELOPMENT AND DISTRIBUTION LICENSE (CDDL) Version 1.0", "CDDL-1.0"),
+            ("GNU Affero General Public License v3 or later (AGPLv3+)", "AGPL-3.0-or-later"),
+            ("License :: OSI Approved :: ISC License (ISCL)", "ISC"),
+            ("http://www.apache.org/licenses/LICENSE-2.0.txt", "Apache-2.0"),
+            ("https://www.gnu.org/licenses/old-licenses/lgpl-2.1.en.html", "LGPL-2.1-only"),
+            ("https://opensource.org/licenses/mit-license.php", "MIT"),
+            ("https://creativecommons.org/licenses/by-nc/4.0/legalcode", "CC-BY-NC-4.0"),
+            ("https://www.eclipse.org/legal/epl-v20.html or MIT", "EPL-2.0 OR MIT"),
+            ("MPL 2.0 or EPL 1.0", "MPL-2.0 OR EPL-1.0"),
+            ("GPL-2 | GPL-3", "GPL-2.0-only OR GPL-3.0-only"),
+            ("Expat or ISC, and GPL-3+", "(MIT OR ISC) AND GPL-3.0-or-later"),
+            ("Apache License, Version 2.0, MIT", "Apache-2.0 AND MIT"),
+            ("(GPLv2 or later) and zlib/libpng", "(GPL-2.0-or-later) AND Zlib"),
+            (
+                "GPL, Version 2, With Classpath Exception",
+                "GPL-2.0-only WITH Classpath-exception-2.0",
+            ),
+            ("GPL2 w/ CPE", "GPL-2.0-only WITH Classpath-exception-2.0"),
+            ("Apache-2.0 with LLVM exception", "Apache-2.0 WITH LLVM-exception"),
+        ] {
+            assert_eq!(normal(text).as_deref(), Some(expected), "{text}");
+            assert!(spdx::Expression::parse(expected).is_ok(), "{expected}");
+            assert_eq!(normal(expected).as_deref(), Some(expected));
+        }
+    }
+
+    #[test]
+    fn uncertain_names_are_not_mapped() {
+        for text in [
+            "BSD License",
+            "Apache Software License",
+            "GNU Lesser General Public License",
+            "https://www.gnu.org/licenses/gpl.html",
+            "https://example.com/licenses/MIT",
+            "UNLICENSED",
+            "Public Domain",
+            "MIT (modified)",
+            "MIT (GPL-3)",
+            "MIT-like",
+            "GPL (< 3)",
+            "OPL-1+",
+            "GPL-3+ with Bison exception",
+            "LLVM-exception",
+        ] {
+            assert_eq!(normal(text), None, "{text}");
+        }
+        assert_eq!(with_ids("Artistic or GPL-1+"), "Artistic OR GPL-1.0-or-later");
+        assert_eq!(with_ids("Terms and Conditions"), "Terms and Conditions");
+    }
+
+    #[test]
+    fn deep_nesting_is_a_list_of_names() {
+        let text = format!("{}MIT or GPL-3{}", "(".repeat(1000), ")".repeat(1000));
+        let expression = Expression::parse(&text);
+        let denied = expression.unavoidable(&|term| term.normalized == "GPL-3.0-only");
+        assert_eq!(denied.iter().map(|term| term.text).collect::<Vec<_>>(), ["GPL-3"]);
     }
 
     #[test]
