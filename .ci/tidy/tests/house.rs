@@ -174,6 +174,7 @@ fn engines_depend_on_a_short_list() {
         "crc32fast",
         "csv",
         "cvss",
+        "fancy-regex",
         "flate2",
         "globset",
         "hex",

@@ -19,6 +19,16 @@ pub fn guess(history: &[HistoryEntry]) -> String {
     out
 }
 
+/// Each `RUN` instruction of [`guess`], and the `created_by` of its history entry.
+#[must_use]
+pub fn runs(history: &[HistoryEntry]) -> Vec<(String, String)> {
+    let run = |entry: &HistoryEntry| {
+        let line = instruction(&entry.created_by).filter(|line| line.starts_with("RUN "))?;
+        Some((line, entry.created_by.clone()))
+    };
+    history.iter().filter_map(run).collect()
+}
+
 const INSTRUCTIONS: [&str; 17] = [
     "ADD",
     "ARG",
@@ -104,6 +114,14 @@ mod tests {
         check("bazel build ...", "# bazel build ...\n");
         check("", "");
         check("RUN /bin/sh -c a\n  b # buildkit", "RUN a \\\n  b\n");
+    }
+
+    #[test]
+    fn runs_keep_their_history_entries() {
+        let entries = ["/bin/sh -c #(nop) USER app", "|1 A=1 /bin/sh -c make", "ENV A=b", ""];
+        let history =
+            entries.map(|text| HistoryEntry { created_by: text.into(), ..HistoryEntry::default() });
+        assert_eq!(runs(&history), [("RUN make".to_owned(), entries[1].to_owned())]);
     }
 
     #[test]

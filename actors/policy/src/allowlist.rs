@@ -5,7 +5,7 @@ use crate::evaluation::AllowlistMatch;
 use crate::ids::{older_ids, vulnerability_id};
 use crate::items::{is_separator, is_vulnerability_id};
 use crate::limits::ALLOWANCES_KNOWN_MAX;
-use crate::pattern::{Expressions, Pattern};
+use crate::pattern::{Expressions, Overrun, Pattern};
 use kedge_artifact::finding::Finding;
 use kedge_artifact::time::Timestamp;
 use std::collections::HashMap;
@@ -36,6 +36,7 @@ struct OfGate<'a> {
     patterns: Vec<(usize, Pattern<'a>)>,
     /// What the patterns say of ids: many rules find the same things.
     known: HashMap<String, Option<usize>>,
+    overrun: Overrun,
 }
 
 impl<'a> Allowances<'a> {
@@ -101,6 +102,11 @@ impl<'a> Allowances<'a> {
         found
     }
 
+    /// Whether a pattern reached the backtracking limit. It did not accept that finding.
+    pub(crate) fn has_overrun(&self) -> bool {
+        self.gates.values().any(|gate| gate.overrun.occurred())
+    }
+
     /// How a finding names an item.
     pub(crate) fn named(&self, index: usize) -> AllowlistMatch {
         let item = &self.items[index];
@@ -127,7 +133,8 @@ impl OfGate<'_> {
         if let Some(known) = self.known.get(trigger_id) {
             return *known;
         }
-        let found = self.patterns.iter().find(|(_, pattern)| pattern.matches(trigger_id));
+        let found =
+            self.patterns.iter().find(|(_, pattern)| pattern.matches(trigger_id, &self.overrun));
         let found = found.map(|(index, _)| *index);
         if self.known.len() >= ALLOWANCES_KNOWN_MAX {
             self.known.clear();

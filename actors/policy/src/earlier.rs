@@ -1,10 +1,12 @@
-//! The language as programs of cluster versions 7 and 8 know it. They stop every image by a document that
+//! The language as programs of cluster versions 7 to 9 know it. They stop every image by a document that
 //! says more, so a cluster that still has some must not store one.
 
 use crate::allowlist::{is_pattern, trigger_ids};
 use crate::document::{ArtifactType, PolicyDocument, PolicyRule};
 use crate::gates::find;
 use crate::limits::ALLOWLIST_PATTERNS_MAX;
+use crate::params::Params;
+use crate::pattern::{Expressions, Overrun, REGEX_PREFIX, needs_python_syntax};
 use crate::validate::validate;
 
 /// Gate, some of its triggers, and parameters of each of them.
@@ -91,12 +93,43 @@ const ADDED_IN_8: &[Row] = &[
 /// when all nodes of a cluster of version `level` can use it.
 #[must_use]
 pub fn refusal(document: &PolicyDocument, level: u32) -> Option<(u32, String)> {
+    if level < 10
+        && let Some(raw) = python_expression(document)
+    {
+        let start: String = raw.chars().take(80).collect();
+        return Some((10, format!("the regular expression '{start}' in Python's syntax")));
+    }
     if level < 9
         && let Some(what) = needs_9(document)
     {
         return Some((9, what));
     }
     if level < 8 { needs_8(document).map(|what| (8, what)) } else { None }
+}
+
+/// The first regular expression that releases before version 10 cannot compile.
+fn python_expression(document: &PolicyDocument) -> Option<String> {
+    let images = document.allowlisted_images.iter().chain(&document.denylisted_images);
+    let items = document.allowlists.iter().flat_map(|list| &list.items);
+    let patterns = (document.mappings.iter())
+        .flat_map(|it| [&it.registry, &it.repository, &it.image.value])
+        .chain(images.flat_map(|it| [&it.registry, &it.repository, &it.image.value]))
+        .chain(document.source_mappings.iter().flat_map(|it| [&it.host, &it.repository]))
+        .chain(items.map(|item| &item.trigger_id))
+        .map(String::as_str);
+    let sbom_fields = document.sbom_mappings.iter().filter_map(|it| it.as_object()).flatten();
+    let mut expressions = patterns
+        .chain(sbom_fields.filter_map(|(_, value)| value.as_str()))
+        .filter_map(|pattern| pattern.strip_prefix(REGEX_PREFIX));
+    let in_rule = |rule: &PolicyRule| {
+        let trigger = find(&rule.gate)?.trigger(&rule.trigger)?;
+        let (none, overrun) = (Expressions::default(), Overrun::default());
+        let params = Params::new(rule, trigger, &none, &overrun);
+        params.regex_texts().find(|raw| needs_python_syntax(raw)).map(str::to_owned)
+    };
+    let mut rules = document.rule_sets.iter().flat_map(|set| &set.rules);
+    let in_pattern = expressions.find(|raw| needs_python_syntax(raw));
+    in_pattern.map(str::to_owned).or_else(|| rules.find_map(in_rule))
 }
 
 fn needs_9(document: &PolicyDocument) -> Option<String> {

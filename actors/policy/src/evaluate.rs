@@ -8,6 +8,7 @@ use crate::gates::vulnerabilities::Names;
 use crate::gates::{CannotEvaluate, RestsOn, Rule};
 use crate::limits::PROBLEMS_MAX;
 use crate::params::Params;
+use crate::pattern::Overrun;
 use crate::policy::{Policy, ReadyRule, Usable};
 use crate::sink::{Budget, Findings, LeftOut, Place, Sink};
 use kedge_artifact::not_checked::{NotChecked, not_checked};
@@ -42,10 +43,12 @@ pub fn evaluate_within(
         allowlists: &it.allowlist_ids,
         artifact: ArtifactType::Image,
     });
+    let has_overrun = selection.is_some_and(|selection| selection.has_overrun);
     let Judged { action: policy_action, findings, problems, unjudged } =
-        judge(budget, policy, rules, facts, now);
+        judge(budget, policy, rules, facts, now).stopped_if(has_overrun);
     let denied = selection.and_then(|found| document.denylisted_images.get(found.denied?));
     let allowed = selection.and_then(|found| document.allowlisted_images.get(found.allowed?));
+    let allowed = allowed.filter(|_| !has_overrun);
     let (final_action, final_action_reason) = match (denied, allowed) {
         (Some(_), _) => (Action::Stop, FinalReason::Denylisted),
         (None, Some(_)) => (Action::Go, FinalReason::Allowlisted),
@@ -81,11 +84,12 @@ pub fn evaluate_source(
     facts: &ImageFacts<'_>,
     now: Timestamp,
 ) -> (Evaluation, Option<SourceMappingRule>) {
-    let narrowed = crate::sboms::policy_for(policy, facts);
+    let overrun = Overrun::default();
+    let narrowed = crate::sboms::policy_for(policy, facts, &overrun);
     let artifact = if narrowed.is_some() { ArtifactType::Sbom } else { ArtifactType::Source };
     let policy = narrowed.as_ref().unwrap_or(policy);
     let document = policy.document();
-    let chosen = policy.usable.as_ref().and_then(|_| policy.select_source(facts));
+    let chosen = policy.usable.as_ref().and_then(|_| policy.select_source(facts, &overrun));
     let mapping = chosen.and_then(|index| document.source_mappings.get(index));
     let rules = mapping.map(|it| Mapped {
         rule_sets: &it.rule_set_ids,
@@ -93,7 +97,7 @@ pub fn evaluate_source(
         artifact,
     });
     let Judged { action, findings, problems, unjudged } =
-        judge(Budget::default(), policy, rules, facts, now);
+        judge(Budget::default(), policy, rules, facts, now).stopped_if(overrun.occurred());
     let evaluation = Evaluation {
         passed: action.passes(),
         final_action: action,
@@ -125,6 +129,21 @@ struct Judged<'a> {
     findings: Findings<'a>,
     problems: Vec<EvaluationProblem>,
     unjudged: Vec<Problem>,
+}
+
+impl Judged<'_> {
+    /// Stops the target if a mapping or image list reached the backtracking limit: other rules may apply,
+    /// or the image may be denied.
+    fn stopped_if(mut self, has_overrun: bool) -> Self {
+        if has_overrun {
+            let details =
+                format!("a mapping or image list cannot be evaluated: {}", Overrun::reason());
+            self.unjudged.push(Problem::error("policy_rule_not_judged", "", details.as_str()));
+            self.problems.push(EvaluationProblem::error("RuleEvaluationError", details));
+            self.action = Action::Stop;
+        }
+        self
+    }
 }
 
 fn judge<'a>(
@@ -223,11 +242,15 @@ impl Run<'_> {
         let place = Place { set, rule, gate, trigger };
         let mut sink = Sink::new(place, action, &mut self.findings);
         let (facts, now, names) = (self.facts, self.now, &self.names);
-        let params = Params::new(rule, trigger, &policy.expressions);
+        let overrun = Overrun::default();
+        let params = Params::new(rule, trigger, &policy.expressions, &overrun);
         let outcome = (trigger.check)(&Rule { facts, now, params, id: &rule.id, names }, &mut sink);
         sink.finish();
         for flaw in flaws {
             self.unjudged(&place, format!("cannot be evaluated completely: {flaw}"));
+        }
+        if overrun.occurred() {
+            self.unjudged(&place, format!("cannot be evaluated: {}", Overrun::reason()));
         }
         match outcome {
             Err(CannotEvaluate(reason)) => {
@@ -296,6 +319,11 @@ impl Run<'_> {
             let details = format!("{rule}{more}: {reason}");
             self.problems.push(EvaluationProblem::error("RuleEvaluationError", details));
         }
+        if self.findings.allowances.has_overrun() {
+            let details = format!("an allowlist item cannot be evaluated: {}", Overrun::reason());
+            self.problems.push(EvaluationProblem::error("AllowlistEvaluationError", details));
+        }
+        self.problems.append(&mut self.findings.remarks);
     }
 
     /// What analysis and matching did not look at is a problem of every evaluation of the image.

@@ -30,6 +30,9 @@ pub struct Dockerfile<'a> {
     pub text: &'a str,
     /// Where it came from.
     pub mode: DockerfileMode,
+    /// For a guessed Dockerfile: each `RUN` instruction of the text, and the `created_by` of its
+    /// history entry.
+    pub runs: &'a [(String, String)],
 }
 
 /// The facts about one image under one tag. A part that is `None` is unknown; rules that need it

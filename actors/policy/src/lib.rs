@@ -34,6 +34,7 @@ mod items;
 mod license;
 mod mapping;
 mod params;
+mod python_regex;
 mod sboms;
 mod sink;
 

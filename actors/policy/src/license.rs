@@ -1,5 +1,8 @@
 //! Licences as packages state them: names, and expressions of them (SPDX specification, annex "SPDX
 //! license expressions"; RPM packages write the operators in lower case).
+//!
+//! The IDs of findings depend on how this module splits a text, so it must not change. Matching by SPDX
+//! ID uses `kedge_sbom::licenses`.
 
 /// How deep parentheses may be nested; what is deeper counts as a list of names.
 const DEPTH_MAX: usize = 32;

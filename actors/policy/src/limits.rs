@@ -22,6 +22,11 @@ pub const PARAM_BYTES_MAX: usize = 64 << 10;
 pub const REGEX_BYTES_MAX: usize = 4 << 10;
 /// Bytes of a compiled regular expression: bounds what counted repetitions can make of it.
 pub const REGEX_PROGRAM_BYTES_MAX: usize = 1 << 20;
+/// Bytes of a compiled expression with look-around or backreferences, which consists of many programs.
+pub const REGEX_BACKTRACKING_BYTES_MAX: usize = 8 << 20;
+/// Backtracking steps of one match with such an expression. Ordinary expressions need a few steps for
+/// each byte of a path or Dockerfile line; the limit takes milliseconds.
+pub const REGEX_BACKTRACKS_MAX: usize = 200_000;
 /// Regular expressions of one policy that stay compiled: more than policies in use have, and with what
 /// each needs to search at most some 200 MB.
 pub const EXPRESSIONS_KEPT_MAX: usize = 64;

@@ -2,7 +2,7 @@
 
 use crate::document::{ImageRef, ImageRefKind, ImageSelectionRule, MappingRule};
 use crate::facts::ImageName;
-use crate::pattern::Expressions;
+use crate::pattern::{Expressions, Overrun};
 use kedge_artifact::reference::DEFAULT_REGISTRY;
 
 /// The first mapping that matches.
@@ -10,9 +10,10 @@ pub(crate) fn choose(
     mappings: &[MappingRule],
     expressions: &Expressions,
     name: &ImageName<'_>,
+    overrun: &Overrun,
 ) -> Option<usize> {
     mappings.iter().position(|rule| {
-        selects((&rule.registry, &rule.repository, &rule.image), expressions, name)
+        selects((&rule.registry, &rule.repository, &rule.image), expressions, name, overrun)
     })
 }
 
@@ -21,9 +22,10 @@ pub(crate) fn listed(
     rules: &[ImageSelectionRule],
     expressions: &Expressions,
     name: &ImageName<'_>,
+    overrun: &Overrun,
 ) -> Option<usize> {
     rules.iter().position(|rule| {
-        selects((&rule.registry, &rule.repository, &rule.image), expressions, name)
+        selects((&rule.registry, &rule.repository, &rule.image), expressions, name, overrun)
     })
 }
 
@@ -31,13 +33,11 @@ fn selects(
     (registry, repository, image): (&str, &str, &ImageRef),
     expressions: &Expressions,
     name: &ImageName<'_>,
+    overrun: &Overrun,
 ) -> bool {
     // `dockerhub` is an old name of Docker Hub that references still use.
     let registry = if registry == "dockerhub" { DEFAULT_REGISTRY } else { registry };
-    let matches = |pattern: &str, text: &str| {
-        // Validation refuses patterns that do not compile; one that slips through selects nothing.
-        expressions.pattern(pattern).is_ok_and(|pattern| pattern.matches(text))
-    };
+    let matches = |pattern: &str, text: &str| expressions.matches(pattern, text, overrun);
     if !matches(registry, name.registry) || !matches(repository, name.repository) {
         return false;
     }

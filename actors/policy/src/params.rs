@@ -3,7 +3,7 @@
 use crate::document::PolicyRule;
 use crate::gates::{Param, Trigger, Validator, modern};
 use crate::items::Items;
-use crate::pattern::{Expression, Expressions};
+use crate::pattern::{Expression, Expressions, Overrun};
 use std::borrow::Cow;
 use std::cmp::Ordering;
 
@@ -11,6 +11,7 @@ use std::cmp::Ordering;
 pub(crate) struct Params<'a> {
     values: Vec<(&'static Param, &'a str)>,
     expressions: &'a Expressions,
+    overrun: &'a Overrun,
 }
 
 impl<'a> Params<'a> {
@@ -20,6 +21,7 @@ impl<'a> Params<'a> {
         rule: &'a PolicyRule,
         trigger: &'static Trigger,
         expressions: &'a Expressions,
+        overrun: &'a Overrun,
     ) -> Self {
         let values = rule
             .params
@@ -27,7 +29,7 @@ impl<'a> Params<'a> {
             .filter(|param| !param.value.trim().is_empty())
             .filter_map(|param| Some((trigger.param(&param.name)?, param.value.trim())))
             .collect();
-        Self { values, expressions }
+        Self { values, expressions, overrun }
     }
 
     /// The text of a parameter.
@@ -89,8 +91,28 @@ impl<'a> Params<'a> {
     }
 
     /// A regular expression that matches at the start.
-    pub(crate) fn regex(&self, name: &str) -> Option<Result<Cow<'a, Expression>, String>> {
-        self.text(name).map(|raw| self.expressions.start(raw))
+    pub(crate) fn regex(&self, name: &str) -> Option<Result<RuleRegex<'a>, String>> {
+        self.text(name).map(|raw| self.compile(raw))
+    }
+
+    /// The values that are regular expressions.
+    pub(crate) fn regex_texts(&self) -> impl Iterator<Item = &'a str> {
+        let is_like = |check: &str| matches!(self.word(check), Some("like" | "not_like"));
+        let is_regex = move |param: &Param| match param.name {
+            "value" => is_like("check"),
+            "name" => is_like("name_comparison"),
+            _ => param.validator == Validator::Regex,
+        };
+        self.values.iter().filter(move |(param, _)| is_regex(param)).map(|(_, value)| *value)
+    }
+
+    fn compile(&self, raw: &str) -> Result<RuleRegex<'a>, String> {
+        Ok(RuleRegex { expression: self.expressions.start(raw)?, overrun: self.overrun })
+    }
+
+    /// Whether a match reached the backtracking limit, so that "no match" is not certain.
+    pub(crate) fn has_overrun(&self) -> bool {
+        self.overrun.occurred()
     }
 
     /// The text in the parameter `value`, or another, as a check needs it. `items` says what the
@@ -102,11 +124,28 @@ impl<'a> Params<'a> {
         items: Items,
     ) -> Result<TextValue<'a>, String> {
         let regex = match check {
-            "like" | "not_like" => Some(self.expressions.start(text)?),
+            "like" | "not_like" => Some(self.compile(text)?),
             _ => None,
         };
         let items = if matches!(check, "in" | "not_in") { items.split(text) } else { Vec::new() };
         Ok(TextValue { text, regex, items })
+    }
+}
+
+/// A regular expression of a rule. At the backtracking limit a text neither matches nor differs, and the
+/// rule is reported as not evaluated.
+pub(crate) struct RuleRegex<'a> {
+    expression: Cow<'a, Expression>,
+    overrun: &'a Overrun,
+}
+
+impl RuleRegex<'_> {
+    pub(crate) fn is_match(&self, text: &str) -> bool {
+        self.expression.test(text, self.overrun) == Some(true)
+    }
+
+    fn differs(&self, text: &str) -> bool {
+        self.expression.test(text, self.overrun) == Some(false)
     }
 }
 
@@ -169,7 +208,7 @@ pub(crate) const TEXT_CHECKS: &[&str] =
 pub(crate) fn text_check(check: &str, text: &str, value: &TextValue<'_>) -> bool {
     match check {
         "like" => value.regex.as_ref().is_some_and(|regex| regex.is_match(text)),
-        "not_like" => value.regex.as_ref().is_some_and(|regex| !regex.is_match(text)),
+        "not_like" => value.regex.as_ref().is_some_and(|regex| regex.differs(text)),
         "in" => value.items.contains(&text),
         "not_in" => !value.items.contains(&text),
         other => Comparison::parse(other).is_some_and(|c| c.holds(order(text, value.text))),
@@ -179,6 +218,6 @@ pub(crate) fn text_check(check: &str, text: &str, value: &TextValue<'_>) -> bool
 /// The value of a [`text_check`], compiled where the check needs it.
 pub(crate) struct TextValue<'a> {
     pub(crate) text: &'a str,
-    regex: Option<Cow<'a, Expression>>,
+    regex: Option<RuleRegex<'a>>,
     items: Vec<&'a str>,
 }

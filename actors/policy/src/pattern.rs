@@ -1,12 +1,17 @@
-//! Patterns of policy documents: wildcards, and regular expressions with a linear engine.
+//! Patterns of policy documents: wildcards and regular expressions. An expression runs on a linear
+//! engine unless it needs backtracking, which is limited.
 
-use crate::limits::{EXPRESSIONS_KEPT_MAX, REGEX_BYTES_MAX, REGEX_PROGRAM_BYTES_MAX};
+use crate::limits::{
+    EXPRESSIONS_KEPT_MAX, REGEX_BACKTRACKING_BYTES_MAX, REGEX_BACKTRACKS_MAX, REGEX_BYTES_MAX,
+    REGEX_PROGRAM_BYTES_MAX,
+};
 use regex::{Regex, RegexBuilder};
 use std::borrow::Cow;
+use std::cell::Cell;
 use std::collections::HashMap;
 
 /// Prefix that makes a pattern a regular expression.
-const REGEX_PREFIX: &str = "regexp:";
+pub(crate) const REGEX_PREFIX: &str = "regexp:";
 
 /// A pattern of a mapping, an image list or an allowlist item.
 #[derive(Debug, Clone)]
@@ -18,29 +23,65 @@ pub(crate) enum Pattern<'a> {
 }
 
 impl Pattern<'_> {
-    /// Whether the text matches.
-    pub(crate) fn matches(&self, text: &str) -> bool {
+    /// Whether the text is known to match.
+    pub(crate) fn matches(&self, text: &str, overrun: &Overrun) -> bool {
         match self {
             Self::Wildcard(pattern) => wildcard(pattern, text),
-            Self::Regex(regex) => regex.is_match(text),
+            Self::Regex(regex) => regex.test(text, overrun) == Some(true),
         }
+    }
+}
+
+/// Records that a match reached the backtracking limit. Its owner must report that, because the
+/// text may or may not match.
+#[derive(Debug, Default)]
+pub(crate) struct Overrun(Cell<bool>);
+
+impl Overrun {
+    pub(crate) fn occurred(&self) -> bool {
+        self.0.get()
+    }
+
+    /// The cause and the fix.
+    pub(crate) fn reason() -> String {
+        format!(
+            "a regular expression needs more than {REGEX_BACKTRACKS_MAX} backtracking steps \
+             (REGEX_BACKTRACKS_MAX); simplify it, or write it without look-around and backreferences"
+        )
     }
 }
 
 /// A regular expression that matches at the start of a text.
 #[derive(Debug, Clone)]
-pub(crate) struct Expression {
-    at_start: Regex,
-    /// The same at any place, when it begins with `.*`. From the start every byte of a text has to be
-    /// read; so the engine may look for `.pem` of `.*\.pem$` at the end, and most texts fail at once.
-    anywhere: Option<Regex>,
+pub(crate) enum Expression {
+    Linear {
+        at_start: Regex,
+        /// The same at any place, when it begins with `.*`. From the start every byte of a text has to be
+        /// read; so the engine may look for `.pem` of `.*\.pem$` at the end, and most texts fail at once.
+        anywhere: Option<Regex>,
+    },
+    Backtracking(Box<fancy_regex::Regex>),
 }
 
 impl Expression {
-    /// Whether the text matches.
-    pub(crate) fn is_match(&self, text: &str) -> bool {
-        self.anywhere.as_ref().is_none_or(|regex| regex.is_match(text))
-            && self.at_start.is_match(text)
+    /// Whether the text matches; `None` at the backtracking limit.
+    pub(crate) fn test(&self, text: &str, overrun: &Overrun) -> Option<bool> {
+        match self {
+            Self::Linear { at_start, anywhere } => Some(
+                anywhere.as_ref().is_none_or(|regex| regex.is_match(text))
+                    && at_start.is_match(text),
+            ),
+            Self::Backtracking(regex) => {
+                regex.is_match(text).inspect_err(|_| overrun.0.set(true)).ok()
+            }
+        }
+    }
+
+    const fn bytes_max(&self) -> usize {
+        match self {
+            Self::Linear { .. } => REGEX_PROGRAM_BYTES_MAX,
+            Self::Backtracking(_) => REGEX_BACKTRACKING_BYTES_MAX,
+        }
     }
 }
 
@@ -67,9 +108,14 @@ impl Expressions {
         }
     }
 
-    /// How many are kept.
-    pub(crate) fn count(&self) -> usize {
-        self.0.len()
+    /// Upper bound for the bytes of the kept programs.
+    pub(crate) fn bytes_max(&self) -> usize {
+        self.0.values().map(Expression::bytes_max).sum()
+    }
+
+    /// Whether a text is known to match a pattern. Validation rejects patterns that do not compile.
+    pub(crate) fn matches(&self, pattern: &str, text: &str, overrun: &Overrun) -> bool {
+        self.pattern(pattern).is_ok_and(|pattern| pattern.matches(text, overrun))
     }
 
     /// An expression that matches at the start of a text.
@@ -118,26 +164,73 @@ pub fn wildcard(pattern: &str, text: &str) -> bool {
 /// A regular expression that matches at the start of a text, like Python's `re.match`.
 ///
 /// # Errors
-/// When it is too long, too large when compiled, or uses what a linear engine cannot do
-/// (look-around, back-references).
+/// When it is too long, too large when compiled, or valid in neither Rust's nor Python's syntax.
 pub(crate) fn start_regex(raw: &str) -> Result<Expression, String> {
     if raw.len() > REGEX_BYTES_MAX {
         return Err(format!(
             "regular expression is longer than {REGEX_BYTES_MAX} bytes (REGEX_BYTES_MAX)"
         ));
     }
+    match linear(raw) {
+        Err(regex::Error::Syntax(_)) => {}
+        result => return result.map_err(|error| describe(&error)),
+    }
+    let translated = crate::python_regex::translate(raw);
+    match linear(&translated) {
+        Err(error @ regex::Error::Syntax(_)) => backtracking(&translated, &error),
+        result => result.map_err(|error| describe(&error)),
+    }
+}
+
+/// Whether an expression is valid only in Python's syntax, which older releases reject.
+pub(crate) fn needs_python_syntax(raw: &str) -> bool {
+    start_regex(raw).is_ok() && linear(raw).is_err()
+}
+
+fn anchored(raw: &str) -> String {
+    // In verbose mode a comment may run to the end and would swallow the closing parenthesis.
+    let end = "\n".repeat(usize::from(raw.contains("(?x")));
+    format!(r"\A(?:{raw}{end})")
+}
+
+fn linear(raw: &str) -> Result<Expression, regex::Error> {
     let build = |text: &str| {
         RegexBuilder::new(text)
             .size_limit(REGEX_PROGRAM_BYTES_MAX)
             .dfa_size_limit(REGEX_PROGRAM_BYTES_MAX)
             .build()
-            .map_err(|error| describe(&error))
     };
     // Compiled alone first, so that an unbalanced parenthesis cannot escape the group.
     let anywhere = Some(build(raw)?).filter(|_| raw.starts_with(".*"));
-    // In verbose mode a comment may run to the end and would swallow the closing parenthesis.
-    let end = "\n".repeat(usize::from(raw.contains("(?x")));
-    Ok(Expression { at_start: build(&format!(r"\A(?:{raw}{end})"))?, anywhere })
+    Ok(Expression::Linear { at_start: build(&anchored(raw))?, anywhere })
+}
+
+fn backtracking(raw: &str, linear_error: &regex::Error) -> Result<Expression, String> {
+    // Parsed alone first, so that an unbalanced parenthesis cannot escape the group.
+    if let Err(error) = fancy_regex::Expr::parse_tree(raw) {
+        // The linear engine's message is clearer, unless it is about a feature that we do support.
+        let message = describe(linear_error);
+        return Err(match message.contains("not supported") {
+            true => format!("not a regular expression: {error}"),
+            false => message,
+        });
+    }
+    // The library limits each program, and may compile one for every group, escape and alternative.
+    let programs = 1 + raw.matches(['(', '\\', '|']).count();
+    let bytes = (REGEX_BACKTRACKING_BYTES_MAX / programs).min(REGEX_PROGRAM_BYTES_MAX);
+    let regex = fancy_regex::RegexBuilder::new(&anchored(raw))
+        .backtrack_limit(REGEX_BACKTRACKS_MAX)
+        // Subroutine calls are inlined; all other syntax needs a few instructions for each byte.
+        .max_prog_size(8 * raw.len().max(8))
+        .delegate_size_limit(bytes)
+        .delegate_dfa_size_limit(bytes)
+        .build();
+    regex.map(|regex| Expression::Backtracking(Box::new(regex))).map_err(|error| {
+        format!(
+            "regular expression is not supported, or needs more than \
+             {REGEX_BACKTRACKING_BYTES_MAX} bytes (REGEX_BACKTRACKING_BYTES_MAX): {error}"
+        )
+    })
 }
 
 fn describe(error: &regex::Error) -> String {
@@ -156,6 +249,45 @@ fn describe(error: &regex::Error) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn is_match(expression: &Expression, text: &str) -> bool {
+        expression.test(text, &Overrun::default()).unwrap()
+    }
+
+    /// The expected values are those of Python's `re.match`, except in the row with Rust's classes.
+    #[test]
+    fn python_syntax_is_accepted() {
+        for (raw, matching, other, is_linear) in [
+            (r"(?!/usr/).*\.pem$", "/etc/a.pem", "/usr/a.pem", false),
+            (r".*(?<!\.pub)$", "/id_rsa", "/id_rsa.pub", false),
+            (r"(?i)(?=.*CURL).*\| *sh", "curl x | sh", "wget x | sh", false),
+            (r"(?P<q>['x]).*(?P=q)", "'a'", "'ax", false),
+            (r"(a|b)\1", "bb", "abb", false),
+            (r"(?!a)[[:digit:]{]\p{L}", "{é", "1{", false),
+            (r".*\${TOKEN}", "echo ${TOKEN}", "echo $TOKEN", true),
+            (r"{.*a{2}{x", "{aa{x", "{a{x", true),
+            (r"a{}", "a{}", "a", true),
+            (r"a{,2}b", "aab", "aaab", true),
+            (r"a\Z", "a", "ab", true),
+            (r"[[]a", "[a", "a", true),
+        ] {
+            let expression = start_regex(raw).unwrap_or_else(|error| panic!("{raw}: {error}"));
+            assert!(is_match(&expression, matching) && !is_match(&expression, other), "{raw}");
+            assert_eq!(matches!(expression, Expression::Linear { .. }), is_linear, "{raw}");
+            assert!(needs_python_syntax(raw), "{raw}");
+        }
+        assert!(!needs_python_syntax("a{2}") && !needs_python_syntax("("));
+    }
+
+    #[test]
+    fn the_backtracking_limit_is_above_long_lines_and_is_recorded() {
+        let line = "apt-get install -y curl && ".repeat(600);
+        assert!(!is_match(&start_regex("(?!#).*wget(?! -q)").unwrap(), &line));
+        let overrun = Overrun::default();
+        let exponential = start_regex("(a|b|ab)*(?=c)").unwrap();
+        assert_eq!(exponential.test(&"ab".repeat(40), &overrun), None);
+        assert!(overrun.occurred());
+    }
 
     #[test]
     fn wildcards() {
@@ -185,11 +317,11 @@ mod tests {
         expressions.keep_pattern("regexp:lib|usr");
         let pattern = expressions.pattern("regexp:lib|usr").unwrap();
         assert!(matches!(pattern, Pattern::Regex(Cow::Borrowed(_))), "compiled once");
-        assert!(pattern.matches("library"));
-        assert!(pattern.matches("usr/x"));
-        assert!(!pattern.matches("/usr"));
+        assert!(pattern.matches("library", &Overrun::default()));
+        assert!(pattern.matches("usr/x", &Overrun::default()));
+        assert!(!pattern.matches("/usr", &Overrun::default()));
         // A wildcard pattern takes special characters as they are.
-        assert!(!expressions.pattern("a.c").unwrap().matches("abc"));
+        assert!(!expressions.pattern("a.c").unwrap().matches("abc", &Overrun::default()));
     }
 
     #[test]
@@ -201,7 +333,7 @@ mod tests {
             (".*a|b", "b", true),
             (".*a|b", "xb", false),
         ] {
-            assert_eq!(start_regex(raw).unwrap().is_match(text), expect, "{raw} {text:?}");
+            assert_eq!(is_match(&start_regex(raw).unwrap(), text), expect, "{raw} {text:?}");
         }
     }
 
@@ -209,20 +341,22 @@ mod tests {
     fn expressions_beyond_the_limit_work_without_being_kept() {
         let mut expressions = Expressions::default();
         (0..=EXPRESSIONS_KEPT_MAX).for_each(|number| expressions.keep(&format!("a{number}$")));
-        assert_eq!(expressions.count(), EXPRESSIONS_KEPT_MAX);
+        assert_eq!(expressions.0.len(), EXPRESSIONS_KEPT_MAX);
         let last = format!("a{EXPRESSIONS_KEPT_MAX}$");
         let last = expressions.start(&last).unwrap();
-        assert!(matches!(last, Cow::Owned(_)) && last.is_match("a64"));
+        assert!(matches!(last, Cow::Owned(_)) && is_match(&last, "a64"));
     }
 
     #[test]
     fn hostile_expressions_are_refused_or_linear() {
         let evil = start_regex("(a+)+$").unwrap();
-        assert!(!evil.is_match(&format!("{}b", "a".repeat(50_000))));
+        assert!(!is_match(&evil, &format!("{}b", "a".repeat(50_000))));
         assert!(start_regex(&"a".repeat(1 << 20)).unwrap_err().contains("REGEX_BYTES_MAX"));
         let huge = "((a{100}){100}){100}";
         assert!(start_regex(huge).unwrap_err().contains("REGEX_PROGRAM_BYTES_MAX"));
-        assert!(start_regex("(?=a)b").unwrap_err().contains("look-around"));
+        let error = start_regex(&format!("(?={huge})")).unwrap_err();
+        assert!(error.contains("REGEX_BACKTRACKING_BYTES_MAX"), "{error}");
+        assert!(start_regex("(?=a))|(b").is_err());
         assert!(start_regex("a)|(b").is_err());
     }
 }

@@ -5,12 +5,11 @@ use crate::document::{PolicyDocument, PolicyRule};
 use crate::evaluation::{Action, EvaluationProblem};
 use crate::facts::{ImageFacts, ImageName};
 use crate::gates::ancestry::DENIED;
-use crate::gates::{Gate, Trigger, Validator, find};
+use crate::gates::{Gate, Trigger, find};
 use crate::items::Items;
-use crate::limits::REGEX_PROGRAM_BYTES_MAX;
 use crate::mapping::{choose, listed};
 use crate::params::Params;
-use crate::pattern::Expressions;
+use crate::pattern::{Expressions, Overrun};
 use crate::validate::{flawed_patterns, validate};
 use kedge_artifact::time::Timestamp;
 
@@ -100,6 +99,8 @@ pub struct Selection {
     pub(crate) mapping: Option<usize>,
     pub(crate) allowed: Option<usize>,
     pub(crate) denied: Option<usize>,
+    /// A pattern reached the backtracking limit, so the other fields may be wrong.
+    pub(crate) has_overrun: bool,
 }
 
 impl Policy {
@@ -138,7 +139,7 @@ impl Policy {
     #[must_use]
     pub fn expression_bytes_max(&self, threads: usize) -> usize {
         // The program, and as much again for each thread.
-        self.expressions.count() * (1 + threads) * REGEX_PROGRAM_BYTES_MAX
+        self.expressions.bytes_max() * (1 + threads)
     }
 
     /// Which mapping and which entries of the lists of images apply to an image, by its names.
@@ -151,18 +152,18 @@ impl Policy {
     #[must_use]
     pub fn select_name(&self, name: &ImageName<'_>) -> Selection {
         let (document, expressions) = (&self.document, &self.expressions);
+        let overrun = Overrun::default();
         Selection {
-            mapping: choose(&document.mappings, expressions, name),
-            allowed: listed(&document.allowlisted_images, expressions, name),
-            denied: listed(&document.denylisted_images, expressions, name),
+            mapping: choose(&document.mappings, expressions, name, &overrun),
+            allowed: listed(&document.allowlisted_images, expressions, name, &overrun),
+            denied: listed(&document.denylisted_images, expressions, name, &overrun),
+            has_overrun: overrun.occurred(),
         }
     }
 
     /// Which source mapping applies to a repository: the host is in the place of the registry.
-    pub(crate) fn select_source(&self, facts: &ImageFacts<'_>) -> Option<usize> {
-        let matches = |pattern: &str, text: &str| {
-            self.expressions.pattern(pattern).is_ok_and(|pattern| pattern.matches(text))
-        };
+    pub(crate) fn select_source(&self, facts: &ImageFacts<'_>, overrun: &Overrun) -> Option<usize> {
+        let matches = |pattern: &str, text: &str| self.expressions.matches(pattern, text, overrun);
         self.document.source_mappings.iter().position(|rule| {
             matches(&rule.host, facts.registry) && matches(&rule.repository, facts.repository)
         })
@@ -269,17 +270,9 @@ impl ReadyRule {
         let gate = find(&rule.gate)?;
         let trigger = gate.trigger(&rule.trigger)?;
         let action = Action::parse(&rule.action)?;
-        let none = Expressions::default();
-        let params = Params::new(rule, trigger, &none);
-        for param in trigger.params {
-            let is_compared =
-                param.name == "value" && matches!(params.word("check"), Some("like" | "not_like"));
-            if (param.validator == Validator::Regex || is_compared)
-                && let Some(raw) = params.text(param.name)
-            {
-                expressions.keep(raw);
-            }
-        }
+        let (none, overrun) = (Expressions::default(), Overrun::default());
+        let params = Params::new(rule, trigger, &none, &overrun);
+        params.regex_texts().for_each(|raw| expressions.keep(raw));
         let flaws = params.flaws().collect();
         Some(Self { index, gate, trigger, action, flaws })
     }

@@ -7,7 +7,7 @@
 use crate::document::{ArtifactType, PolicyDocument, SourceMappingRule};
 use crate::facts::ImageFacts;
 use crate::limits::{OBJECTS_MAX, VALIDATION_PROBLEMS_MAX};
-use crate::pattern::Expressions;
+use crate::pattern::{Expressions, Overrun};
 use crate::policy::Policy;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -124,13 +124,15 @@ pub(crate) fn flaws(
 /// The policy with the first mapping that fits an SBOM as its only source mapping, so that what this names
 /// is validated and judged like the rules for repositories. `None` for a repository, which has a host, and
 /// when no mapping fits.
-pub(crate) fn policy_for(policy: &Policy, facts: &ImageFacts<'_>) -> Option<Policy> {
+pub(crate) fn policy_for(
+    policy: &Policy,
+    facts: &ImageFacts<'_>,
+    overrun: &Overrun,
+) -> Option<Policy> {
     if !facts.registry.is_empty() || policy.usable.is_none() {
         return None;
     }
-    let matches = |pattern: &str, text: &str| {
-        policy.expressions.pattern(pattern).is_ok_and(|pattern| pattern.matches(text))
-    };
+    let matches = |pattern: &str, text: &str| policy.expressions.matches(pattern, text, overrun);
     let others = other_sets(policy.document());
     let (index, mapping) = mappings(policy.document()).find(|(_, mapping)| {
         let [name, version] = mapping.patterns();

@@ -3,7 +3,7 @@
 
 use crate::allowlist::Allowances;
 use crate::document::{PolicyRule, RuleSet};
-use crate::evaluation::{Action, AllowlistMatch, PolicyFinding};
+use crate::evaluation::{Action, AllowlistMatch, EvaluationProblem, PolicyFinding};
 use crate::gates::{Gate, Trigger};
 use crate::ids::{message_id, message_ids, vulnerability_id};
 use crate::limits::{FINDINGS_BYTES_MAX, FINDINGS_MAX, FINDINGS_PER_RULE_MAX};
@@ -74,12 +74,14 @@ impl Place<'_> {
 /// The findings of all rules, as far as they fit.
 pub(crate) struct Findings<'a> {
     budget: Budget,
-    allowances: Allowances<'a>,
+    pub(crate) allowances: Allowances<'a>,
     pub(crate) listed: Vec<PolicyFinding>,
     bytes: usize,
     /// The worst action of a finding that counts, listed or not.
     pub(crate) worst: Action,
     pub(crate) left_out: LeftOut,
+    /// Warnings of rules that do not affect the verdict, each once.
+    pub(crate) remarks: Vec<EvaluationProblem>,
 }
 
 /// What was counted and not listed.
@@ -102,6 +104,7 @@ impl<'a> Findings<'a> {
             bytes: 0,
             worst: Action::default(),
             left_out: LeftOut::default(),
+            remarks: Vec::new(),
         }
     }
 
@@ -216,6 +219,14 @@ impl<'s, 'a> Sink<'s, 'a> {
         self.settled |= allowance.is_none();
         self.listed += 1;
         self.findings.list(&self.place, id, message(), self.action, allowance);
+    }
+
+    /// Adds a warning to the evaluation's problems.
+    pub(crate) fn remark(&mut self, problem_type: &str, details: String) {
+        let remark = EvaluationProblem::warn(problem_type, details);
+        if !self.findings.remarks.contains(&remark) {
+            self.findings.remarks.push(remark);
+        }
     }
 
     /// Ends the rule: what it did not list is noted.

@@ -27,10 +27,11 @@ pub(super) struct Brief {
     pub(super) size: u64,
     pub(super) dockerfile: String,
     pub(super) is_actual: bool,
+    pub(super) runs: Vec<(String, String)>,
 }
 
 impl Stored for Brief {
-    const VERSION: u8 = 4;
+    const VERSION: u8 = 5;
     const NAME: &'static str = "facts for policies";
 }
 
@@ -94,9 +95,9 @@ impl Brief {
             accounts: extras.accounts.clone(),
             malware: extras.malware.clone(),
         };
-        let Dockerfile { text, actual } = dockerfile;
+        let Dockerfile { text, actual, runs } = dockerfile;
         let (dockerfile, is_actual) = (text.clone(), *actual);
-        Self { engine, sbom, matches, extras, size, dockerfile, is_actual }
+        Self { engine, sbom, matches, extras, size, dockerfile, is_actual, runs: runs.clone() }
     }
 
     /// The facts that were kept of an image as it is now, with its packages when rules ask for them.

@@ -96,7 +96,11 @@ impl Facts {
             since: Some(self.since),
             previous: Previous::Unknown,
             beside: kedge_policy::Beside::default(),
-            dockerfile: Some(kedge_policy::Dockerfile { text: &self.dockerfile.text, mode }),
+            dockerfile: Some(kedge_policy::Dockerfile {
+                text: &self.dockerfile.text,
+                mode,
+                runs: &self.dockerfile.runs,
+            }),
             size: Some(self.size),
             layer_count: Some(u64::from(self.analysis.layer_count)),
             architecture: &self.platform.architecture,

@@ -436,7 +436,7 @@ impl Run {
             since: Some(image.created_at),
             previous: Previous::Unknown,
             beside: kedge_policy::Beside::default(),
-            dockerfile: Some(Dockerfile { text: &brief.dockerfile, mode }),
+            dockerfile: Some(Dockerfile { text: &brief.dockerfile, mode, runs: &brief.runs }),
             size: Some(brief.size),
             layer_count: Some(u64::from(result.layer_count)),
             architecture: &image.platform.architecture,

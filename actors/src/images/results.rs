@@ -23,6 +23,8 @@ pub struct Dockerfile {
     pub text: String,
     /// Whether the user gave it.
     pub actual: bool,
+    /// The `RUN` instructions of a guessed text, with their history entries.
+    pub runs: Vec<(String, String)>,
 }
 
 /// The layers of an image, and what it was built on.
@@ -120,10 +122,11 @@ impl Results {
         if let Some(blob) = image.dockerfile {
             let bytes = self.shared.get_blob(blob).await?;
             let text = String::from_utf8_lossy(&bytes).into_owned();
-            return Ok(Dockerfile { text, actual: true });
+            return Ok(Dockerfile { text, actual: true, runs: Vec::new() });
         }
         let config = self.config(image).await?;
-        Ok(Dockerfile { text: dockerfile::guess(&config.history), actual: false })
+        let runs = dockerfile::runs(&config.history);
+        Ok(Dockerfile { text: dockerfile::guess(&config.history), actual: false, runs })
     }
 
     async fn config(&self, image: &Image) -> Result<ImageConfig, Fault> {

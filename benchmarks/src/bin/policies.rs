@@ -249,7 +249,11 @@ fn main() -> Result<()> {
         since: Some(NOW),
         previous: Previous::Unknown,
         beside: Beside::default(),
-        dockerfile: Some(Dockerfile { text: "FROM x\nUSER app\n", mode: DockerfileMode::Guessed }),
+        dockerfile: Some(Dockerfile {
+            text: "FROM x\nUSER app\n",
+            mode: DockerfileMode::Guessed,
+            runs: &[],
+        }),
         size: Some(1 << 30),
         layer_count: Some(10),
         architecture: "amd64",

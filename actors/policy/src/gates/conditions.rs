@@ -2,13 +2,11 @@
 
 use super::ratings::{Rated, Ratings};
 use super::{CannotEvaluate, Param, Rule, Validator};
-use crate::params::{COMPARISONS, Comparison};
-use crate::pattern::Expression;
+use crate::params::{COMPARISONS, Comparison, RuleRegex};
 use kedge_artifact::advisory::{FixState, SeverityRank};
 use kedge_artifact::enrichment::Enrichment;
 use kedge_artifact::finding::Finding;
 use kedge_artifact::time::Timestamp;
-use std::borrow::Cow;
 use std::collections::HashSet;
 
 const SEVERITIES: &[&str] = &["unknown", "negligible", "low", "medium", "high", "critical"];
@@ -180,7 +178,7 @@ pub(super) struct Wanted<'a> {
     fix_available: Option<bool>,
     days_since_creation: Option<i64>,
     days_since_fix: Option<i64>,
-    exclude: Option<Cow<'a, Expression>>,
+    exclude: Option<RuleRegex<'a>>,
     vendor_only: bool,
     ratings: Ratings,
     fix_states: Vec<&'static str>,

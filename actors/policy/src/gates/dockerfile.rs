@@ -144,9 +144,13 @@ fn lines(rule: &Rule<'_>) -> Result<Option<Vec<(String, String)>>, CannotEvaluat
             "the dockerfile has more than {DOCKERFILE_LINES_MAX} lines (DOCKERFILE_LINES_MAX)"
         )));
     }
+    Ok(Some(parse(dockerfile.text)))
+}
+
+fn parse(text: &str) -> Vec<(String, String)> {
     let mut instructions = Vec::new();
     let mut open = String::new();
-    for line in dockerfile.text.lines() {
+    for line in text.lines() {
         let line = line.trim();
         // Docker drops comments and empty lines also between continued lines.
         if line.is_empty() || line.starts_with('#') {
@@ -161,7 +165,7 @@ fn lines(rule: &Rule<'_>) -> Result<Option<Vec<(String, String)>>, CannotEvaluat
         open.clear();
     }
     push_instruction(&mut instructions, &open);
-    Ok(Some(instructions))
+    instructions
 }
 
 fn push_instruction(instructions: &mut Vec<(String, String)>, line: &str) {
@@ -194,13 +198,38 @@ fn instruction(rule: &Rule<'_>, sink: &mut Sink<'_, '_>) -> Result<(), CannotEva
     };
     let value =
         rule.params.text_value(check, wanted.unwrap_or(""), items).map_err(CannotEvaluate)?;
-    for (_, line) in matching {
-        if check == "exists" || text_check(check, line, &value) {
-            sink.fire(format!(
-                "Dockerfile directive '{name}' check '{check}' matched against '{}' for line \
-                 '{line}'",
-                value.text
-            ));
+    let passes = |line: &str| check == "exists" || text_check(check, line, &value);
+    let message = |line: &str| {
+        let value = value.text;
+        format!(
+            "Dockerfile directive '{name}' check '{check}' matched against '{value}' for line \
+             '{line}'"
+        )
+    };
+    let runs = rule.facts.dockerfile.map_or(&[][..], |dockerfile| dockerfile.runs);
+    if name != "RUN" || runs.is_empty() {
+        matching.filter(|(_, line)| passes(line)).for_each(|(_, line)| sink.fire(message(line)));
+        return Ok(());
+    }
+    // Anchore Engine compares and prints the history entry, such as `/bin/sh -c make`, where we have
+    // the command. Rules and allowlists exist for both forms.
+    for (instruction, entry) in runs {
+        let command = parse(instruction).into_iter().next().unwrap_or_default().1;
+        let entry = entry.trim();
+        let fires = match check {
+            "!=" | "not_like" | "not_in" => passes(&command) && passes(entry),
+            _ => passes(&command) || passes(entry),
+        };
+        if !fires {
+            continue;
+        }
+        let first_line = entry.lines().next().unwrap_or_default().trim_end();
+        // Build arguments (`|1 TOKEN=… /bin/sh -c`) may be secrets, and verdicts are sent to others.
+        let has_arguments = entry.trim_start_matches("RUN").trim_start().starts_with('|');
+        if has_arguments || first_line != entry {
+            sink.fire_once(message(&command), &[message(first_line)]);
+        } else {
+            sink.fire_once(message(entry), &[message(&command)]);
         }
     }
     Ok(())

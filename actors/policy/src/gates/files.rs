@@ -40,7 +40,7 @@ pub const GATE: Gate = Gate {
         },
         Trigger {
             name: "attribute_match",
-            description: "Fires when a file passes every given check.",
+            description: "Fires when a file passes the given checksum and mode checks; needs at least one.",
             params: &[
                 Param {
                     name: "filename",
@@ -229,8 +229,8 @@ fn attribute_match(rule: &Rule<'_>, sink: &mut Sink<'_, '_>) -> Result<(), Canno
         return Ok(());
     };
     let has_condition = params.text("checksum").is_some() || params.text("mode").is_some();
-    if !has_condition && params.flag("skip_missing") == Some(false) {
-        // The rule only asks for the file.
+    if !has_condition {
+        // As in Anchore Engine, such a rule can only require the file, with `skip_missing=false`.
         return Ok(());
     }
     let mut message = format!("filename={name}");

@@ -5,6 +5,7 @@ use super::{CannotEvaluate, Gate, Param, RestsOn, Rule, Sink, State, Trigger, Va
 use crate::items::Items;
 use crate::license::{denied, is_compound, is_same};
 use kedge_artifact::package::Package;
+use kedge_sbom::licenses::{Expression, Term, normal};
 use std::collections::HashMap;
 
 const LICENSES: Param = Param {
@@ -51,32 +52,97 @@ fn match_licenses(
     code: &str,
     matches: fn(&str, &str) -> bool,
 ) -> Result<(), CannotEvaluate> {
-    let wanted = rule.params.list("licenses");
-    let compounds: Vec<&str> = wanted.iter().copied().filter(|name| is_compound(name)).collect();
-    let is_denied = |own: &str| wanted.iter().any(|wanted| matches(own, wanted));
-    let is_unknown_denied = wanted.iter().any(|wanted| wanted.eq_ignore_ascii_case(UNKNOWN));
+    let list = Denylist::new(rule.params.list("licenses"), matches);
+    let is_unknown_denied = list.names.iter().any(|name| name.eq_ignore_ascii_case(UNKNOWN));
     let kind = rule.params.text("package_type");
-    let packages = rule.facts.sbom.packages.iter().filter(|package| is_type(package, kind));
-    let mut found = Vec::new();
+    let (mut as_written, mut by_id) = (Vec::new(), Vec::new());
+    let (mut package_count, mut unstated_count) = (0_usize, 0_usize);
     // Thousands of packages state a few dozen licences.
-    let mut read: HashMap<&str, Vec<&str>> = HashMap::new();
-    for package in packages {
+    let mut read: HashMap<&str, Denied<'_>> = HashMap::new();
+    for package in rule.facts.sbom.packages.iter().filter(|package| is_type(package, kind)) {
+        let entry = |license: &str| format!("{}({license})", package.name);
+        package_count += 1;
         if is_unstated(package) {
-            found.extend(is_unknown_denied.then(|| format!("{}({UNKNOWN})", package.name)));
+            unstated_count += 1;
+            as_written.extend(is_unknown_denied.then(|| entry(UNKNOWN)));
             continue;
         }
+        let start = by_id.len();
         for text in &package.licenses {
-            let names = read.entry(text).or_insert_with(|| denied(text, &compounds, &is_denied));
-            found.extend(names.iter().map(|name| format!("{}({name})", package.name)));
+            let denied = read.entry(text).or_insert_with(|| list.denied(text));
+            as_written.extend(denied.as_written.iter().map(|name| entry(name)));
+            for found in denied.by_id.iter().map(|id| entry(id)) {
+                if !by_id[start..].contains(&found) {
+                    by_id.push(found);
+                }
+            }
         }
     }
-    if !found.is_empty() {
+    // A finding's ID is a hash of its message. With two findings, an allowlist item from Anchore or an
+    // earlier release keeps matching, and does not accept packages that its author never saw.
+    for found in [as_written, by_id].iter().filter(|found| !found.is_empty()) {
         sink.fire(format!(
             "{code} Packages are installed that have blacklisted licenses: {}",
             found.join(", ")
         ));
     }
+    if unstated_count == 0 || is_unknown_denied {
+        return Ok(());
+    }
+    let packages =
+        kind.map_or_else(|| "packages".to_owned(), |it| format!("packages of type {it}"));
+    let missing =
+        format!("license data is missing for {unstated_count} of {package_count} {packages}");
+    if unstated_count == package_count {
+        return Err(CannotEvaluate(format!(
+            "{missing}; scan the installed packages, or an SBOM that lists licenses"
+        )));
+    }
+    let details = format!("{missing}; add '{UNKNOWN}' to a license rule to list them");
+    sink.remark("LicenseDataMissingWarning", details);
     Ok(())
+}
+
+/// The licenses that a rule denies.
+struct Denylist<'a> {
+    names: Vec<&'a str>,
+    /// The names that read like expressions.
+    compounds: Vec<&'a str>,
+    /// The SPDX IDs of the names that have one.
+    ids: Vec<String>,
+    matches: fn(&str, &str) -> bool,
+}
+
+/// The denied licenses of one statement.
+struct Denied<'a> {
+    as_written: Vec<&'a str>,
+    /// Licenses that match only after normalization, in the form that SBOMs list.
+    by_id: Vec<String>,
+}
+
+impl<'a> Denylist<'a> {
+    fn new(names: Vec<&'a str>, matches: fn(&str, &str) -> bool) -> Self {
+        let compounds = names.iter().copied().filter(|name| is_compound(name)).collect();
+        let ids = names.iter().filter_map(|name| normal(name)).collect();
+        Self { names, compounds, ids, matches }
+    }
+
+    fn denied<'t>(&self, text: &'t str) -> Denied<'t> {
+        let is_named = |own: &str| self.names.iter().any(|name| (self.matches)(own, name));
+        let as_written = denied(text, &self.compounds, &is_named);
+        let is_denied = |term: &Term<'_>| {
+            is_named(term.text) || is_named(&term.normalized) || self.ids.contains(&term.normalized)
+        };
+        // Both parsers return slices of `text`.
+        let is_reported = |term: &Term<'_>| {
+            let range = term.text.as_bytes().as_ptr_range();
+            as_written.iter().any(|name| range.contains(&name.as_ptr()))
+        };
+        let expression = Expression::parse(text);
+        let terms = expression.unavoidable(&is_denied).into_iter();
+        let by_id = terms.filter(|it| !is_reported(it)).map(|it| it.normalized.clone()).collect();
+        Denied { as_written, by_id }
+    }
 }
 
 /// `NOASSERTION` says that nobody knows; `NONE` that there is no licence, which is one to deny.

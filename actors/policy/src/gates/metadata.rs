@@ -149,7 +149,11 @@ fn attribute(rule: &Rule<'_>, sink: &mut Sink<'_, '_>) -> Result<(), CannotEvalu
         };
         // A value that is given and empty is not the same as none to whoever hashes the message.
         match wanted {
-            Some(wanted) => sink.fire(message(wanted)),
+            // Anchore Engine prints a size in bytes. Earlier releases printed it as written.
+            Some(wanted) => match parse_size(wanted).filter(|_| name == "size") {
+                Some(bytes) => sink.fire_once(message(&bytes.to_string()), &[message(wanted)]),
+                None => sink.fire(message(wanted)),
+            },
             None => sink.fire_once(message("None"), &[message("")]),
         }
     }

@@ -82,7 +82,8 @@ fn content_regex(rule: &Rule<'_>, sink: &mut Sink<'_, '_>) -> Result<(), CannotE
     };
     let content = String::from_utf8_lossy(bytes);
     let matches = content.split_whitespace().any(|word| regex.is_match(word));
-    if matches == (check == CHECKS[0]) {
+    let is_certain = matches || !rule.params.has_overrun();
+    if is_certain && matches == (check == CHECKS[0]) {
         let id = format!("{}+file://{path}", rule.id);
         let message =
             format!("Content regex '{text}' check '{check}' found in retrieved file '{path}'");

@@ -65,7 +65,7 @@ fn content_regex_checks(rule: &Rule<'_>, sink: &mut Sink<'_, '_>) -> Result<(), 
             let [newest, earlier @ ..] = spellings(extras, found).map(|regex| message(&regex));
             sink.fire_once(newest, &earlier);
         }
-    } else if hits.is_empty() {
+    } else if hits.is_empty() && !rule.params.has_overrun() {
         let message = |files: &str, names: &str| {
             let files = rule.params.text("filename_regex").unwrap_or(files);
             let names = rule.params.text("content_regex_name").unwrap_or(names);

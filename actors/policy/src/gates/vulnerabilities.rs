@@ -41,7 +41,7 @@ pub const GATE: Gate = Gate {
         },
         Trigger {
             name: "stale_feed_data",
-            description: "Fires when the advisory data of the image's distribution is old.",
+            description: "Fires when the advisory data of the image's distribution is old. Without OS packages, checks the data for the other packages.",
             params: &[Param {
                 name: "max_days_since_sync",
                 description: "Days that the data may be old.",
@@ -200,9 +200,17 @@ fn distro_coverage<'a>(rule: &Rule<'a>) -> Result<Option<Vec<&'a Coverage>>, Can
 
 fn stale_feed_data(rule: &Rule<'_>, sink: &mut Sink<'_, '_>) -> Result<(), CannotEvaluate> {
     let days = rule.need(rule.params.integer("max_days_since_sync"), "max_days_since_sync")?;
-    let Some(scopes) = distro_coverage(rule)? else { return Ok(()) };
-    let fresh = |part: &&Coverage| part.fetched.is_some_and(|at| !older(rule, at, days));
-    if scopes.is_empty() || !scopes.iter().all(fresh) {
+    let fresh = |part: &Coverage| part.fetched.is_some_and(|at| !older(rule, at, days));
+    let is_stale = match distro_coverage(rule)? {
+        Some(scopes) => scopes.is_empty() || !scopes.into_iter().all(fresh),
+        None => {
+            // An ecosystem without data is a gap of its own, and counts here only if none has data.
+            let coverage = &matches(rule)?.coverage;
+            let is_old = |part: &Coverage| part.fetched.is_some() && !fresh(part);
+            coverage.iter().any(is_old) || !coverage.is_empty() && !coverage.iter().any(fresh)
+        }
+    };
+    if is_stale {
         sink.fire(format!(
             "The vulnerability feed for this image distro is older than MAXAGE ({days}) days"
         ));

@@ -49,6 +49,7 @@ pub(crate) struct Image {
     pub(crate) base: Option<Sbom>,
     pub(crate) published: Option<Published>,
     pub(crate) dockerfile: Option<(String, DockerfileMode)>,
+    pub(crate) runs: Vec<(String, String)>,
     pub(crate) size: Option<u64>,
     pub(crate) tag: &'static str,
 }
@@ -252,6 +253,7 @@ pub(crate) fn image() -> Image {
                 .into(),
             DockerfileMode::Actual,
         )),
+        runs: Vec::new(),
         size: Some(3 << 20),
         tag: "1.0",
     }
@@ -347,10 +349,11 @@ impl Image {
                 base: self.base.as_ref(),
                 published: self.published.as_ref(),
             },
-            dockerfile: self
-                .dockerfile
-                .as_ref()
-                .map(|(text, mode)| Dockerfile { text, mode: *mode }),
+            dockerfile: self.dockerfile.as_ref().map(|(text, mode)| Dockerfile {
+                text,
+                mode: *mode,
+                runs: &self.runs,
+            }),
             size: self.size,
             layer_count: Some(5),
             architecture: "amd64",

@@ -154,7 +154,7 @@ fn documents_of_version_1_are_converted() {
 #[test]
 fn mistakes_that_concern_one_rule_or_item_are_warnings() {
     let mut document = policy(&[
-        rule("1", "files", "name_match", "STOP", "regex=(?!/etc).*"),
+        rule("1", "files", "name_match", "STOP", "regex=(/etc.*"),
         rule("2", "always", "always", "WARN", ""),
     ]);
     document["allowlists"][0]["items"] = json!([
@@ -186,7 +186,11 @@ fn mistakes_that_concern_one_rule_or_item_are_warnings() {
     let now = crate::common::at(crate::common::NOW);
     let evaluation = kedge_policy::evaluate(&policy, &image.facts(), now);
     // The rule says that it is not judged, and the item without an end counts.
-    assert!(evaluation.findings[0].message.contains("look-around"), "{:?}", evaluation.findings);
+    assert!(
+        evaluation.findings[0].message.contains("not a regular expression"),
+        "{:?}",
+        evaluation.findings
+    );
     assert!(evaluation.findings[1].allowlisted);
     assert_eq!(evaluation.final_action, kedge_policy::Action::Warn);
     assert_eq!(evaluation.not_checked().len(), 1);
@@ -223,7 +227,7 @@ fn what_version_7_refuses_is_named() {
         (one("packages", "metadata", "name=a"), "packages/metadata"),
         (one("stig", "no_stig_evaluations_available", ""), "trigger stig/"),
         (one("vulnerabilities", "package", "package_type=all;epss_score=0.1"), "epss_score"),
-        (one("files", "name_match", "regex=(?!a)"), "params.regex"),
+        (one("files", "name_match", "regex=(a"), "params.regex"),
         (endless, "expires_on"),
         (for_sboms, "artifact_type"),
         (unmapped, "unknown gate"),

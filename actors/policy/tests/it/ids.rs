@@ -35,13 +35,13 @@ const LINES: &[(&str, &str, &str)] = &[
 ];
 
 /// The ids of what a rule finds.
-fn ids(image: &Image, gate: &str, trigger: &str, text: &str) -> Vec<String> {
+pub(crate) fn ids(image: &Image, gate: &str, trigger: &str, text: &str) -> Vec<String> {
     let evaluation = image.judge(&policy(&[rule("r", gate, trigger, "WARN", text)]));
     evaluation.findings.into_iter().map(|finding| finding.trigger_id).collect()
 }
 
 /// Whether an allowlist with this id takes back all that a rule finds.
-fn accepts(image: &Image, (gate, trigger, text): (&str, &str, &str), id: &str) -> bool {
+pub(crate) fn accepts(image: &Image, (gate, trigger, text): (&str, &str, &str), id: &str) -> bool {
     let mut document = policy(&[rule("r", gate, trigger, "STOP", text)]);
     document["allowlists"][0]["items"] = json!([{"id": "i", "gate": gate, "trigger_id": id}]);
     let evaluation = image.judge(&document);
@@ -111,7 +111,7 @@ fn messages_of_other_releases_count() {
     }
 }
 
-fn md5(text: &str) -> String {
+pub(crate) fn md5(text: &str) -> String {
     use md5::Digest as _;
     hex::encode(md5::Md5::digest(text.as_bytes()))
 }

@@ -12,11 +12,13 @@ use std::collections::BTreeSet;
 fn ready_policies_are_valid_and_every_rule_is_judged() {
     let ids: BTreeSet<&str> = PACKS.iter().map(|pack| pack.id).collect();
     assert_eq!(ids.len(), PACKS.len());
+    let mut image = image();
+    image.sbom.packages.iter_mut().for_each(|package| package.licenses = vec!["MIT".into()]);
     for pack in PACKS {
         let bytes = serde_json::to_vec(&pack.document()).unwrap();
         let (document, warnings) = parse(&bytes).unwrap();
         assert!(warnings.is_empty(), "{}: {warnings:?}", pack.id);
-        let evaluation = image().judge(&serde_json::to_value(&document).unwrap());
+        let evaluation = image.judge(&serde_json::to_value(&document).unwrap());
         let errors = evaluation.findings.iter().filter(|it| it.trigger_id == "evaluation_error");
         assert_eq!(errors.count(), 0, "{}: {:?}", pack.id, evaluation.problems);
         let rules = document.rule_sets.iter().flat_map(|set| &set.rules);

@@ -256,7 +256,7 @@ const CASES: &[Case] = &[
         "attribute",
         "attribute=size;check=>;value=2mb",
         &[
-            "Attribute check for attribute: 'size' check: '>' check_value: '2mb' matched image value: '3145728'",
+            "Attribute check for attribute: 'size' check: '>' check_value: '2097152' matched image value: '3145728'",
         ],
     ),
     ("metadata", "attribute", "attribute=size;check=>;value=3mb", &[]),

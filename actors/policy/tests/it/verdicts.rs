@@ -285,3 +285,24 @@ fn the_evaluation_survives_a_trip_through_its_text() {
     let text = serde_json::to_string(&evaluation).unwrap();
     assert_eq!(serde_json::from_str::<Evaluation>(&text).unwrap(), evaluation);
 }
+
+#[test]
+fn the_default_policy_stops_malware_that_has_no_fix() {
+    use kedge_artifact::advisory::{FixState, SeverityRank};
+    let policy = kedge_policy::Policy::new(kedge_policy::default::default_policy());
+    let kind = kedge_artifact::package::PackageKind::Npm;
+    for state in [FixState::NotFixed, FixState::Unknown] {
+        let mut malware =
+            crate::common::finding("MAL-2030-1", kind, "a", "/a", SeverityRank::Critical);
+        malware.fix.state = state;
+        let mut image = image();
+        image.matches.as_mut().unwrap().findings = vec![malware];
+        let now = crate::common::at(crate::common::NOW);
+        let of_image = kedge_policy::evaluate(&policy, &image.facts(), now);
+        let (of_source, _) = kedge_policy::evaluate_source(&policy, &image.facts(), now);
+        for evaluation in [of_image, of_source] {
+            let found = evaluation.findings.iter().find(|it| it.trigger_id == "MAL-2030-1+a");
+            assert_eq!(found.map(|it| it.action), Some(Action::Stop));
+        }
+    }
+}

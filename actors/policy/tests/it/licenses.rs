@@ -1,0 +1,95 @@
+//! License rules match the SPDX IDs that SBOMs list, and report missing license data.
+
+use crate::common::{Image, image, policy, rule};
+use crate::gates::found;
+use kedge_policy::{Action, Evaluation};
+use serde_json::json;
+
+const EXACT: &str = "denylist_exact_match";
+const PARTIAL: &str = "denylist_partial_match";
+
+/// The packages `openssl` (Debian) and `lodash` (npm) with these licenses.
+fn licensed(licenses: [&[&str]; 2]) -> Image {
+    let mut image = image();
+    for (package, licenses) in image.sbom.packages.iter_mut().zip(licenses) {
+        package.licenses = licenses.iter().map(|text| (*text).to_owned()).collect();
+    }
+    image
+}
+
+fn evaluate(image: &Image, params: &str) -> Evaluation {
+    image.judge(&policy(&[rule("r", "licenses", EXACT, "STOP", params)]))
+}
+
+#[test]
+fn rules_match_any_spelling() {
+    let classifier = "GNU Affero General Public License v3 or later (AGPLv3+)";
+    for (stated, trigger, denied, listed) in [
+        ("GPL-3+", EXACT, "GPL-3.0-or-later", Some("GPL-3.0-or-later")),
+        ("GPL-3", EXACT, "GPL-3.0", Some("GPL-3.0-only")),
+        ("GPL-3+", PARTIAL, "GPL-3.0", Some("GPL-3.0-or-later")),
+        ("GPL-3.0-or-later", EXACT, "GPLv3+", Some("GPL-3.0-or-later")),
+        (classifier, EXACT, "AGPL-3.0-or-later", Some("AGPL-3.0-or-later")),
+        ("GNU Affero General Public License v3", PARTIAL, "AGPL", Some("AGPL-3.0-only")),
+        ("https://www.gnu.org/licenses/agpl-3.0.txt", EXACT, "AGPL-3.0", Some("AGPL-3.0-only")),
+        ("MIT or ISC, and GPL-3+", EXACT, "GPL-3.0-or-later", Some("GPL-3.0-or-later")),
+        ("Custom and GPL-3+", EXACT, "GPL-3.0-or-later", Some("GPL-3.0-or-later")),
+        ("GPL-3+ with X exception", PARTIAL, "GPL-3.0", Some("GPL-3.0-or-later WITH X exception")),
+        // Rules that name the raw spelling report it, once.
+        ("GPL-3+", EXACT, "GPL-3+,GPL-3.0-or-later", Some("GPL-3+")),
+        (classifier, PARTIAL, "AGPL", Some("AGPLv3+")),
+        ("public-domain", EXACT, "public-domain", Some("public-domain")),
+        ("BSD-3-clause or GPL-3+", EXACT, "GPL-3.0-or-later", None),
+        ("LGPL-3+", EXACT, "GPL-3.0-or-later", None),
+        ("GPL-2+", EXACT, "GPL-3.0-or-later", None),
+    ] {
+        let image = licensed([&[stated], &["0BSD"]]);
+        let found = found(&image, "licenses", trigger, &format!("licenses={denied}"));
+        assert_eq!(found.len(), usize::from(listed.is_some()), "{stated}: {found:?}");
+        let text = format!("{found:?}");
+        assert!(listed.is_none_or(|id| text.contains(&format!(": openssl({id})\""))), "{text}");
+    }
+}
+
+#[test]
+fn an_earlier_allowlist_id_accepts_only_the_packages_that_it_listed() {
+    let message = "LICFULLMATCH Packages are installed that have blacklisted licenses:";
+    let id = crate::ids::md5(&format!("licenses{EXACT}{message} lodash(GPL-3.0-or-later)"));
+    let mut document = policy(&[rule("r", "licenses", EXACT, "STOP", "licenses=GPL-3.0-or-later")]);
+    document["allowlists"][0]["items"] = json!([{"id": "i", "gate": "licenses", "trigger_id": id}]);
+    let evaluation = licensed([&["GPL-3+", "GPLv3+"], &["GPL-3.0-or-later"]]).judge(&document);
+    let [accepted, new] = evaluation.findings.as_slice() else { panic!("{evaluation:?}") };
+    assert!(accepted.allowlisted);
+    assert_eq!(new.message, format!("{message} openssl(GPL-3.0-or-later)"));
+    assert_eq!(evaluation.final_action, Action::Stop);
+}
+
+#[test]
+fn no_license_data_is_a_gap() {
+    for (licenses, params, text) in [
+        ([&[][..], &["NOASSERTION"]], "licenses=MIT", "2 of 2 packages;"),
+        ([&["ISC"], &[]], "licenses=MIT;package_type=npm", "1 of 1 packages of type npm;"),
+    ] {
+        let gaps = evaluate(&licensed(licenses), params).not_checked();
+        assert_eq!(gaps.len(), 1, "{params}");
+        assert!(gaps[0].code == "policy_rule_not_judged" && gaps[0].message.contains(text));
+    }
+    // Neither rule depends on the missing data.
+    for (params, action) in
+        [("licenses=MIT;package_type=gem", Action::Go), ("licenses=unknown", Action::Stop)]
+    {
+        let evaluation = evaluate(&licensed([&[], &[]]), params);
+        assert_eq!((evaluation.final_action, evaluation.not_checked()), (action, Vec::new()));
+    }
+}
+
+#[test]
+fn partial_license_data_is_one_remark() {
+    let rules = ["a", "b"].map(|id| rule(id, "licenses", EXACT, "STOP", "licenses=MIT"));
+    let evaluation = licensed([&["ISC"], &[]]).judge(&policy(&rules));
+    assert_eq!((evaluation.final_action, evaluation.not_checked()), (Action::Go, Vec::new()));
+    let [remark] = evaluation.problems.as_slice() else { panic!("{evaluation:?}") };
+    assert_eq!(remark.problem_type, "LicenseDataMissingWarning");
+    assert!(remark.details.contains("1 of 2 packages"), "{remark:?}");
+    assert_eq!(evaluate(&licensed([&["ISC"], &["ISC"]]), "licenses=MIT").problems, []);
+}
