@@ -387,6 +387,7 @@ fn judge(
     let analysis = content.analysis.as_ref();
     let config = analysis.and_then(|analysis| analysis.image_config.as_ref());
     let dockerfile = config.map(|config| kedge_layers::dockerfile::guess(&config.history));
+    let runs = config.map(|it| kedge_layers::dockerfile::runs(&it.history)).unwrap_or_default();
     let platform = sbom.target.platform.clone();
     let facts = ImageFacts {
         registry,
@@ -403,9 +404,11 @@ fn judge(
         since: None,
         previous: kedge_policy::facts::Previous::Unknown,
         beside: kedge_policy::Beside { published, ..kedge_policy::Beside::default() },
-        dockerfile: dockerfile
-            .as_deref()
-            .map(|text| Dockerfile { text, mode: DockerfileMode::Guessed }),
+        dockerfile: dockerfile.as_deref().map(|text| Dockerfile {
+            text,
+            mode: DockerfileMode::Guessed,
+            runs: &runs,
+        }),
         size: analysis.map(|it| it.analysis.files.iter().map(|file| file.size).sum()),
         layer_count: Some(sbom.target.layers.len() as u64).filter(|count| *count > 0),
         architecture: platform.as_ref().map_or("", |platform| platform.architecture.as_str()),
