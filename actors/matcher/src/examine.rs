@@ -251,7 +251,8 @@ impl<'a> Nearest<'a> {
     }
 
     fn has(&self, row: &Affected) -> bool {
-        self.evidence.likeness(&row.package) == self.likeness
+        self.evidence.is_plausible(&row.package)
+            || self.evidence.likeness(&row.package) == self.likeness
     }
 }
 

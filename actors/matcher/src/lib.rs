@@ -61,7 +61,7 @@ pub use shelf::Shelf;
 
 /// Version of the matching rules. Raised when the same inputs would give another result; part of
 /// the key of cached results.
-pub const RULES_VERSION: &str = "10";
+pub const RULES_VERSION: &str = "11";
 
 /// Choices of the caller.
 #[derive(Debug, Clone, Default)]

@@ -122,7 +122,7 @@ pub enum PackageDetails {
     },
     /// Java archive.
     Java {
-        /// `groupId`, when the archive tells it.
+        /// `groupId`. It is only inferred if `classes` is not empty.
         group: Option<String>,
         /// `artifactId`.
         artifact: String,
@@ -132,8 +132,9 @@ pub enum PackageDetails {
         specification_version: String,
         /// Hex sha1 of the archive: the key of Maven's own index; empty when not computed.
         sha1: String,
-        /// The package that most of its classes are in, when the group is unknown: `com.google.gson`.
-        /// Empty otherwise, and in documents of older programs.
+        /// The package that most of its classes are in, when the group is unknown or inferred:
+        /// `com.google.gson`. An inferred group stands in if there is no such package. Empty if the
+        /// group is certain, and in documents of older programs.
         #[serde(default)]
         classes: String,
     },

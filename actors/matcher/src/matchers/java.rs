@@ -4,6 +4,9 @@
 //! every group that has one of this name. The package that its classes are in tells which of these
 //! groups it is from: of 510 archives whose coordinates are known, 473 have a word of their own group
 //! in it. Without classes the name has to do, and the finding says that it is in doubt.
+//!
+//! An inferred group is never certain: such an archive is looked up by its artifact too, and gets the
+//! advisories of the inferred group in addition to those that its classes point to.
 
 use std::borrow::Cow;
 
@@ -49,12 +52,38 @@ const PACKAGE_BYTES_MAX: usize = 200;
 /// Shorter words are compared as a whole.
 const BEGINNING_BYTES: usize = 4;
 
+/// Advisories that name a distribution instead of its archives: the archive that stands for the
+/// distribution, and the distribution's name.
+const DISTRIBUTIONS: [(&str, &str); 1] =
+    [("org.apache.tomcat:tomcat-catalina", "org.apache.tomcat:tomcat")];
+
 pub(super) fn plan<'a>(package: &'a Package, _: &'a Context<'a>) -> Plan<'a> {
-    let name = coordinates(package);
+    let name = match inferred(package) {
+        Some((_, artifact)) => Cow::Borrowed(artifact),
+        None => coordinates(package),
+    };
     if package.version.trim().is_empty() {
         return Plan::unasked(package, name, without_version(package));
     }
-    Plan::of(question(package, name, &package.version).into_iter().collect())
+    let names = [Some(name), distribution(package).map(Cow::Borrowed)].into_iter().flatten();
+    Plan::of(names.filter_map(|name| question(package, name, &package.version)).collect())
+}
+
+/// The name of the distribution whose advisories apply to the package too.
+pub(crate) fn distribution(package: &Package) -> Option<&'static str> {
+    let name = coordinates(package);
+    DISTRIBUTIONS.iter().find(|(archive, _)| *archive == name).map(|(_, whole)| *whole)
+}
+
+/// Group and artifact of an archive whose group the cataloger inferred, unless a correction has
+/// renamed it. Only such archives have both a group and classes.
+fn inferred(package: &Package) -> Option<(&str, &str)> {
+    let PackageDetails::Java { group: Some(group), artifact, classes, .. } = &package.details
+    else {
+        return None;
+    };
+    let name = (group.as_str(), artifact.as_str());
+    (!classes.is_empty() && package.name.split_once(':') == Some(name)).then_some(name)
 }
 
 /// The name in full, or the artifact alone.
@@ -83,12 +112,13 @@ pub(crate) struct Likeness {
     organisation: usize,
 }
 
-/// What an archive without a group has to compare with the groups that advisories know.
+/// What an archive without a certain group has to compare with the groups that advisories know.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Evidence<'a> {
     /// The package of its classes, or its name.
     text: &'a str,
     has_classes: bool,
+    inferred_group: Option<&'a str>,
 }
 
 impl<'a> Evidence<'a> {
@@ -97,7 +127,8 @@ impl<'a> Evidence<'a> {
             PackageDetails::Java { classes, .. } if !classes.is_empty() => {
                 // Of a foreign SBOM it may be a book.
                 let end = classes.floor_char_boundary(PACKAGE_BYTES_MAX);
-                Self { text: &classes[..end], has_classes: true }
+                let inferred_group = inferred(package).map(|(group, _)| group);
+                Self { text: &classes[..end], has_classes: true, inferred_group }
             }
             PackageDetails::Java { .. }
             | PackageDetails::None
@@ -105,8 +136,24 @@ impl<'a> Evidence<'a> {
             | PackageDetails::Go { .. }
             | PackageDetails::Python { .. }
             | PackageDetails::Npm { .. }
-            | PackageDetails::Program { .. } => Self { text: &package.name, has_classes: false },
+            | PackageDetails::Program { .. } => {
+                Self { text: &package.name, has_classes: false, inferred_group: None }
+            }
         }
+    }
+
+    /// Returns true if a name in full may be this archive's whatever its classes are: it has the
+    /// inferred group, or the artifact is named after the group's project (`xalan:xalan`).
+    pub(crate) fn is_plausible(self, name: &str) -> bool {
+        let Some((group, artifact)) = name.split_once(':') else { return false };
+        let project = words(group).find(|word| !is_organisation(word));
+        self.inferred_group == Some(group)
+            || project.zip(words(artifact).next()).is_some_and(|(a, b)| is_alike(a, b))
+    }
+
+    /// Returns true if the classes show that `name` is another project's artifact.
+    pub(crate) fn rules_out(self, name: &str) -> bool {
+        self.has_classes && !self.is_plausible(name) && self.likeness(name) == Likeness::default()
     }
 
     /// Compares with the group of a name in full.
@@ -114,8 +161,7 @@ impl<'a> Evidence<'a> {
         let mut likeness = Likeness::default();
         for word in words(group(name)) {
             if words(self.text).any(|known| is_alike(known, word)) {
-                let of_organisation = ORGANISATIONS.iter().any(|o| o.eq_ignore_ascii_case(word));
-                let count = match of_organisation {
+                let count = match is_organisation(word) {
                     true => &mut likeness.organisation,
                     false => &mut likeness.own,
                 };
@@ -128,6 +174,18 @@ impl<'a> Evidence<'a> {
     /// What was taken for granted when advisories about `name` were taken for this archive's.
     pub(crate) fn assumption(self, name: &str) -> String {
         let (group, text) = (group(name), self.text);
+        match self.inferred_group {
+            Some(inferred) if inferred == group => {
+                return format!("its group, {group}: inferred from its manifest or classes");
+            }
+            Some(inferred) => {
+                return format!(
+                    "in doubt: its group, {group}; matched by artifact, because {inferred} is only \
+                     inferred"
+                );
+            }
+            None => {}
+        }
         let known = match (self.has_classes, self.likeness(name).own) {
             (true, 1..) => return format!("its group, {group}: its classes are in {text}"),
             (true, 0) => format!("its classes are in {text}"),
@@ -138,13 +196,17 @@ impl<'a> Evidence<'a> {
 
     /// Why advisories about `name` are not about this archive.
     pub(crate) fn contradiction(self, name: &str) -> Option<String> {
-        let is_other = self.has_classes && self.likeness(name) == Likeness::default();
-        is_other.then(|| format!("it is about {name}, and the classes here are in {}", self.text))
+        self.rules_out(name)
+            .then(|| format!("it is about {name}, and the classes here are in {}", self.text))
     }
 }
 
 fn group(name: &str) -> &str {
     name.split_once(':').map_or("", |(group, _)| group)
+}
+
+fn is_organisation(word: &str) -> bool {
+    ORGANISATIONS.iter().any(|known| known.eq_ignore_ascii_case(word))
 }
 
 fn words(text: &str) -> impl Iterator<Item = &str> {

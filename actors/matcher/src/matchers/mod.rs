@@ -147,6 +147,8 @@ pub(crate) struct Plan<'a> {
     pub(crate) problem: Option<Problem>,
     /// Where, and under which name, the package would have been looked up but for the problem.
     pub(crate) unasked: Option<(&'a Scope, Cow<'a, str>)>,
+    /// Rules out the namesakes of an unasked Java archive.
+    evidence: Option<java::Evidence<'a>>,
 }
 
 impl Plan<'_> {
@@ -158,17 +160,18 @@ impl Plan<'_> {
 
 impl<'a> Plan<'a> {
     const fn of(lookups: Vec<Lookup<'a>>) -> Self {
-        Self { lookups, problem: None, unasked: None }
+        Self { lookups, problem: None, unasked: None, evidence: None }
     }
 
     const fn problem(problem: Problem) -> Self {
-        Self { lookups: Vec::new(), problem: Some(problem), unasked: None }
+        Self { lookups: Vec::new(), problem: Some(problem), unasked: None, evidence: None }
     }
 
     /// A package that advisories may name and that cannot be compared with them.
     fn unasked(package: &'a Package, name: Cow<'a, str>, problem: Problem) -> Self {
         let unasked = kinds::of(package.kind).ecosystem().map(|scope| (scope, name));
-        Self { lookups: Vec::new(), problem: Some(problem), unasked }
+        let evidence = Some(java::Evidence::of(package));
+        Self { lookups: Vec::new(), problem: Some(problem), unasked, evidence }
     }
 
     /// Why the package was not matched, when it was not. Nothing is missed where no advisory has its
@@ -176,7 +179,11 @@ impl<'a> Plan<'a> {
     pub(crate) fn told(&self, is_owned: bool, source: &dyn AdvisorySource) -> Option<Problem> {
         let mut problem = self.problem.clone()?;
         let is_unknown = self.unasked.as_ref().is_some_and(|(scope, name)| {
-            source.candidates(scope, name).is_ok_and(|rows| rows.is_empty())
+            let evidence = self.evidence.filter(|_| scope.is_short(name));
+            source.candidates(scope, name).is_ok_and(|rows| {
+                rows.iter()
+                    .all(|row| evidence.is_some_and(|it| it.rules_out(&row.affected.package)))
+            })
         });
         if is_owned || is_unknown {
             problem.severity = ProblemSeverity::Info;

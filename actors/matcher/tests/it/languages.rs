@@ -215,6 +215,75 @@ fn java_archives_without_a_group() {
 }
 
 #[test]
+fn an_inferred_java_group_is_never_certain() {
+    let feed = feed(vec![
+        row("maven", "mysql:connector", "GHSA-1"),
+        row("maven", "org.jenkins-ci.plugins:connector", "GHSA-2"),
+        row("maven", "org.vendor:connector", "GHSA-3"),
+    ]);
+    let check = |name: &str, group: &str, classes: &str| {
+        let result = matches(None, vec![java(name, Some(group), classes)], &feed);
+        let findings = result.findings.iter();
+        let mut lines: Vec<_> =
+            findings.map(|it| format!("{} {}", it.vulnerability, it.why.assumed)).collect();
+        lines.sort();
+        lines
+    };
+    assert_eq!(
+        check("org.vendor:connector", "org.vendor", "com.mysql.cj"),
+        [
+            "GHSA-1 in doubt: its group, mysql; matched by artifact, because org.vendor is only inferred",
+            "GHSA-3 its group, org.vendor: inferred from its manifest or classes",
+        ]
+    );
+    assert!(check("org.other:connector", "org.other", "org.other").is_empty(), "namesakes");
+    assert_eq!(check("org.vendor:connector", "org.vendor", ""), ["GHSA-3 "], "a stated group");
+    assert_eq!(check("mysql:connector", "org.vendor", "org.vendor"), ["GHSA-1 "], "a correction");
+}
+
+/// Most classes of Xalan 2.7.2 have only `org.apache` in common.
+#[test]
+fn an_artifact_named_after_its_group_matches_whatever_its_classes_are() {
+    let feed = feed(vec![
+        row("maven", "xalan:xalan", "GHSA-1"),
+        row("maven", "org.vendor.core:core", "GHSA-2"),
+    ]);
+    let jars = vec![java("xalan", None, "org.apache"), java("core", None, "com.acme")];
+    let result = matches(None, jars, &feed);
+    assert_eq!(found(&result), ["GHSA-1 xalan"]);
+    assert!(result.findings[0].why.assumed.starts_with("in doubt"));
+}
+
+#[test]
+fn advisories_for_the_tomcat_distribution_apply_to_catalina() {
+    let feed = feed(vec![
+        row("maven", "org.apache.tomcat:tomcat", "GHSA-1"),
+        row("maven", "org.apache.tomcat:tomcat-catalina", "GHSA-2"),
+    ]);
+    let jar = |name| java(name, Some("org.apache.tomcat"), "org.apache.catalina");
+    let (catalina, juli) = ("org.apache.tomcat:tomcat-catalina", "org.apache.tomcat:tomcat-juli");
+    let result = matches(None, vec![jar(catalina), jar(juli)], &feed);
+    assert_eq!(found(&result), [format!("GHSA-1 {catalina}"), format!("GHSA-2 {catalina}")]);
+}
+
+#[test]
+fn a_java_archive_without_a_version_is_a_gap_if_advisories_name_it() {
+    let feed = feed(vec![
+        row("maven", "xerces:xercesImpl", "GHSA-1"),
+        row("maven", "org.vendor:core", "GHSA-2"),
+    ]);
+    let is_gap = |name: &str, classes: &str| {
+        let jar = Package { version: String::new(), ..java(name, None, classes) };
+        let result = matches(None, vec![jar], &feed);
+        assert_eq!(codes(&result), ["package_version_missing"]);
+        result.problems[0].is_gap()
+    };
+    assert!(is_gap("xercesImpl", "org.apache.xerces"));
+    assert!(!is_gap("core", "com.acme.shop"), "a namesake");
+    assert!(!is_gap("bootstrap", "org.apache.catalina"));
+}
+
+#[test]
 fn not_affected_rows_work_in_ecosystems_too() {
     // A rebuilder's statement that names no version speaks of all of them.
     let feed = feed(vec![
