@@ -118,6 +118,7 @@ pub(crate) fn surroundings() -> kedge_source::Surroundings {
             None => of_user.into_iter().chain([podman]).collect(),
         },
         git_environment: passed.into_iter().filter_map(with_value).collect(),
+        maven: home().and_then(|home| kedge_source::MavenRepository::of_user(&home)),
     }
 }
 

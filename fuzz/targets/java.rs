@@ -9,5 +9,7 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let selected = Selection::installed().select(path, 0o644, bytes.len() as u64);
     let Some(Selected::Whole { cataloger, .. }) = selected else { panic!("nobody reads {path}") };
     let found = (cataloger.catalog)(Captured { path, bytes });
-    assert!(found.packages.iter().all(|package| !package.version.is_empty()));
+    for package in found.packages.iter().filter(|package| !package.purl.is_empty()) {
+        assert_eq!(package.purl.contains('@'), !package.version.is_empty(), "{}", package.purl);
+    }
 });

@@ -388,8 +388,9 @@ pub const CATALOGERS: &[Cataloger] = &[
     sbom_file::CATALOGER,
 ];
 
-/// A cataloger of many files at once.
-pub type CatalogAll = fn(files: &[Captured<'_>]) -> Vec<Found>;
+/// A cataloger of many files at once. Only local scans have a Maven repository.
+pub type CatalogAll =
+    fn(files: &[Captured<'_>], maven: Option<&dyn java::pom::LocalRepository>) -> Vec<Found>;
 
 /// A cataloger whose files depend on each other, so that those of one layer are read together.
 pub struct Group {
@@ -410,12 +411,12 @@ pub const GROUPS: [Group; 3] = [
     },
     Group {
         name: dotnet::props::CATALOGER.name,
-        catalog_all: dotnet::props::catalog_all,
+        catalog_all: |files, _| dotnet::props::catalog_all(files),
         includes: |_| Vec::new(),
     },
     Group {
         name: python::requirements::CATALOGER.name,
-        catalog_all: python::includes::catalog_all,
+        catalog_all: |files, _| python::includes::catalog_all(files),
         includes: python::includes::includes,
     },
 ];

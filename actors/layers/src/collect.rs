@@ -1,17 +1,18 @@
 //! From entries to facts: names made plain, whiteouts set apart, wanted bodies handed to the
 //! catalogers. Fed by the tar reader, or by whoever walks a directory tree.
 
+mod finish;
+
 use crate::budget::{self, Budget, Gate};
 use crate::captured::Capture;
 use crate::entries::{Entry, EntryTable, NewEntry};
 use crate::extras::Taps;
-use crate::layer::{FileFacts, LayerError, LayerFacts, Limits};
+use crate::layer::{FileFacts, LayerError, Limits};
 use crate::limits::{
     FILE_HASH_BYTES_MAX, PACKAGES_PER_LAYER_MAX, PATH_BYTES_TOTAL_MAX, PROBLEMS_MAX,
 };
-use crate::linked::{Linked, Reading};
+use crate::linked::Linked;
 use crate::links;
-use crate::lists::drop_repeated_lists;
 use crate::projects::{Include, Projects};
 use crate::sink::Sink;
 use kedge_artifact::digest::Digest;
@@ -434,79 +435,6 @@ impl Collector {
         match self.held.hold(bytes.len() as u64) {
             Ok(()) => self.projects.add(include.group, include.row, None, bytes),
             Err(error) => self.over = Some(error),
-        }
-    }
-
-    /// Reads the project files, now that all are there.
-    fn read_projects(&mut self) {
-        for (row, digest, found) in std::mem::take(&mut self.projects).read(&self.entries) {
-            self.keep(row, digest, found);
-        }
-    }
-
-    /// Keeps what symbolic links named, for files that have no facts of their own.
-    fn read_links(&mut self) {
-        let rest = self.linked.rest(&self.entries);
-        if rest.is_empty() {
-            return;
-        }
-        let known: Vec<u32> = self.found.iter().map(|facts| facts.row).collect();
-        for (row, Reading { sha256, found, kept }) in rest {
-            // They were found in this order.
-            if known.binary_search(&row).is_err() {
-                if let (Some(capture), Some(kept)) = (&mut self.capture, kept) {
-                    capture.place(row, kept);
-                }
-                self.keep_if(true, row, sha256, found);
-            }
-        }
-    }
-
-    /// Ends the layer. Digests and sizes of the result are the caller's to fill in.
-    #[must_use]
-    pub fn finish(mut self) -> LayerFacts {
-        self.read_links();
-        self.read_projects();
-        if let Some(error) = self.over.take() {
-            self.file_problem(Problem::error("packages_dropped", "", error.to_string()));
-        }
-        if self.problems_dropped > 0 {
-            let what = format!("{} more problems than PROBLEMS_MAX", self.problems_dropped);
-            self.problems.push(match self.gap_dropped {
-                true => Problem::degraded("problems_dropped", "", what),
-                false => Problem::info("problems_dropped", "", what),
-            });
-        }
-        self.problems.sort();
-        self.problems.dedup();
-        let moved = self.entries.sort();
-        let now = |row: u32| moved.get(row as usize).copied().flatten();
-        self.found.retain_mut(|facts| match now(facts.row) {
-            Some(row) => {
-                facts.row = row;
-                true
-            }
-            None => false,
-        });
-        self.found.sort_by_key(|facts| facts.row);
-        drop_repeated_lists(&mut self.found, &self.entries);
-        for list in [&mut self.whiteouts, &mut self.opaque] {
-            list.sort();
-            list.dedup();
-        }
-        LayerFacts {
-            diff_id: None,
-            blob: None,
-            blob_size: 0,
-            tar_size: 0,
-            entries: self.entries,
-            whiteouts: self.whiteouts,
-            opaque: self.opaque,
-            found: self.found,
-            problems: self.problems,
-            catalogers: self.catalogers.version() + &self.classifiers.version(),
-            extras: self.taps.map(|taps| taps.finish(now)).unwrap_or_default(),
-            captured: self.capture.and_then(|capture| capture.finish(now)),
         }
     }
 }

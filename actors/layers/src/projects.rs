@@ -3,6 +3,7 @@
 use crate::entries::EntryTable;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::image::FileKind;
+use kedge_catalogers::java::pom::LocalRepository;
 use kedge_catalogers::limits::MANIFEST_BYTES_MAX;
 use kedge_catalogers::{Captured, Cataloger, Found, GROUPS};
 use std::collections::{HashMap, HashSet};
@@ -73,7 +74,11 @@ impl Projects {
     }
 
     /// Reads all files; returns the row, digest and content of each.
-    pub(crate) fn read(self, entries: &EntryTable) -> Vec<(u32, Option<Digest>, Found)> {
+    pub(crate) fn read(
+        self,
+        entries: &EntryTable,
+        maven: Option<&dyn LocalRepository>,
+    ) -> Vec<(u32, Option<Digest>, Found)> {
         let mut read = Vec::with_capacity(self.files.len());
         for (index, group) in GROUPS.iter().enumerate() {
             let projects: Vec<&Project> =
@@ -81,7 +86,7 @@ impl Projects {
             let files = projects
                 .iter()
                 .map(|one| Captured { path: entries.get(one.row).path, bytes: &one.bytes });
-            let found = (group.catalog_all)(&files.collect::<Vec<_>>());
+            let found = (group.catalog_all)(&files.collect::<Vec<_>>(), maven);
             read.extend(projects.iter().zip(found).map(|(it, found)| (it.row, it.digest, found)));
         }
         read

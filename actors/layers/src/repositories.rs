@@ -57,8 +57,8 @@ impl Repositories {
     }
 }
 
-/// Whether it is a whole archive, not one inside another, and its group is unknown.
+/// Whether it is a whole archive, not one inside another, and its group is unknown or inferred.
 fn is_nameless(package: &Package) -> bool {
-    matches!(&package.details, PackageDetails::Java { group: None, .. })
+    matches!(&package.details, PackageDetails::Java { group, classes, .. } if group.is_none() || !classes.is_empty())
         && package.locations.iter().all(|location| !location.path.contains('!'))
 }

@@ -44,7 +44,8 @@ pub use ranges::READ_IN_PART;
 pub use signed::{SignedError, SigningKey, signed_classifiers};
 pub use source::{Image, ImageSource, LayerInput, LayerSource, LayerStream, RawDocument};
 pub use sources::{
-    DirectorySource, DockerArchiveSource, Engine, GitPlace, OciArchiveSource, OciLayoutSource,
-    RegistrySource, Surroundings, from_engine, from_git, from_stream, open, open_local,
+    DirectorySource, DockerArchiveSource, Engine, GitPlace, MavenRepository, OciArchiveSource,
+    OciLayoutSource, RegistrySource, Surroundings, from_engine, from_git, from_stream, open,
+    open_local,
 };
 pub use spec::{SpecError, TargetSpec};

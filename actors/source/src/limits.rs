@@ -141,3 +141,9 @@ pub const RANGES_AHEAD: usize = 4;
 
 /// Length of a chain of files that include each other (`-r base.txt`); real ones have up to four.
 pub const INCLUDE_DEPTH_MAX: usize = 16;
+
+/// Bytes of a POM in the local Maven repository, or of `settings.xml`. The largest BOMs have about 1 MB.
+pub const MAVEN_FILE_BYTES_MAX: u64 = 8 << 20;
+
+/// Versions of one artifact listed in the local Maven repository. Daily releases come to a few thousand.
+pub const MAVEN_VERSIONS_MAX: usize = 10_000;

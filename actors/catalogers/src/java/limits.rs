@@ -55,3 +55,21 @@ pub(super) const POM_BYTES_MAX: usize = 1 << 20;
 
 /// Names of the package that most classes are in; deeper ones tell nothing more of a group.
 pub(super) const CLASS_PACKAGE_DEPTH_MAX: usize = 8;
+
+/// Properties substituted in one value of a POM; they may refer to each other.
+pub(super) const SUBSTITUTIONS_MAX: usize = 32;
+
+/// Bytes of a value in a POM after substitution.
+pub(super) const VALUE_BYTES_MAX: usize = 512;
+
+/// Length of a chain of parents, imported BOMs or relocations, which may form a cycle. Real chains have
+/// fewer than ten links.
+pub(super) const CHAIN_MAX: usize = 32;
+
+/// Steps (entries evaluated, lookups, exclusions compared) for all Maven projects of a tree: a thousand
+/// modules that inherit ten thousand managed versions each.
+pub(super) const RESOLUTION_STEPS_MAX: usize = 20_000_000;
+
+/// Dependencies and BOM entries held for all Maven projects of a tree: a thousand modules with 300
+/// dependencies each, and the POMs of those.
+pub(super) const RESOLUTION_ENTRIES_MAX: usize = 1_000_000;

@@ -9,6 +9,8 @@ pub(super) struct Coordinates {
     pub(super) group: String,
     pub(super) artifact: String,
     pub(super) version: String,
+    /// From the `pom.xml` in the same directory, as found.
+    pub(super) licenses: Vec<String>,
 }
 
 /// Reads `pom.properties` (java.util.Properties, its line format). `None` when one of the three
@@ -28,7 +30,12 @@ pub(super) fn coordinates(bytes: &[u8]) -> Option<Coordinates> {
         };
         *slot = usable.then_some(value);
     }
-    Some(Coordinates { group: group?, artifact: artifact?, version: version? })
+    Some(Coordinates {
+        group: group?,
+        artifact: artifact?,
+        version: version?,
+        licenses: Vec::new(),
+    })
 }
 
 /// `\:` and `\=` as written by `Properties.store`; other escapes do not occur in coordinates.

@@ -14,6 +14,7 @@
 //! (`/app/a.war!WEB-INF/lib/b.jar`); those of the captured file itself are left empty.
 
 pub(super) mod gradle;
+mod identity;
 mod limits;
 mod metadata;
 mod names;
@@ -26,30 +27,30 @@ pub(super) mod skim;
 mod tests;
 pub(super) mod zip;
 
+pub(crate) use self::identity::listed;
+use self::identity::{Itself, itself, named, package};
 use self::limits::{
     ARCHIVE_BYTES_MAX, ARCHIVES_MAX, INFLATED_BYTES_MAX, LIVE_BYTES_MAX, LOCATION_BYTES_MAX,
-    MANIFEST_BYTES_MAX, MEMBERS_MAX, NAME_BYTES_MAX, NESTING_MAX, PACKAGES_MAX, POM_BYTES_MAX,
+    MANIFEST_BYTES_MAX, MEMBERS_MAX, NESTING_MAX, PACKAGES_MAX, POM_BYTES_MAX,
     PROPERTIES_BYTES_MAX, PROPERTIES_FILES_MAX,
 };
 use self::metadata::{Coordinates, Manifest};
-use self::names::FileName;
-use self::origin::{Origin, Signs};
+use self::origin::Signs;
 use self::skim::{Contents, Keep};
 use self::zip::{Archive, Member, ZipError};
 use super::octets::{FileProblems, cut};
 use super::{Captured, Cataloger, Found, Held, Reads, Want, text};
-use kedge_artifact::package::{Location, Package, PackageDetails, PackageId, PackageKind};
+use kedge_artifact::package::{Location, Package};
 use kedge_artifact::problem::{Problem, ProblemSeverity};
-use kedge_artifact::purl::{self, PurlParts};
 use std::borrow::Cow;
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 /// The row of the table of catalogers.
 pub(super) const CATALOGER: Cataloger = Cataloger {
     name: "java",
     about: "Java archives and what is nested in them: jar, war, ear",
     reads: Reads::Installed,
-    version: 3,
+    version: 4,
     endings: &[".jar", ".war", ".ear", ".par", ".sar", ".nar", ".jpi", ".hpi", ".kar", ".lpkg"],
     wants,
     catalog,
@@ -142,17 +143,7 @@ impl Walk {
             let content = self.content(&archive, member, place, MANIFEST_BYTES_MAX, true);
             content.map(|content| metadata::manifest(&content)).unwrap_or_default()
         });
-        let mut coordinates = Vec::new();
-        for member in &interesting.properties {
-            let content = self.content(&archive, member, place, PROPERTIES_BYTES_MAX, false);
-            coordinates.extend(content.and_then(|content| metadata::coordinates(&content)));
-        }
-        for member in interesting.poms_alone() {
-            let content = self.content(&archive, member, place, POM_BYTES_MAX, false);
-            coordinates.extend(content.and_then(|content| pom::coordinates(&content)));
-        }
-        coordinates.sort();
-        coordinates.dedup();
+        let coordinates = self.coordinates(&archive, &interesting, place);
         let manifest = manifest.unwrap_or_default();
         let itself = self.identify(place, depth, coordinates, (&manifest, &interesting.signs));
         let itself = self.hold(outer, itself);
@@ -163,6 +154,40 @@ impl Walk {
         for member in &interesting.nested {
             self.nested(&archive, member, place, depth, itself);
         }
+    }
+
+    /// The artifacts that Maven's own data in an archive describes, sorted.
+    fn coordinates(
+        &mut self,
+        archive: &Archive<'_>,
+        interesting: &Interesting<'_>,
+        place: &str,
+    ) -> Vec<Coordinates> {
+        let poms: HashMap<&[u8], &Member<'_>> =
+            interesting.poms.iter().map(|pom| (folder(pom), pom)).collect();
+        let mut all = Vec::new();
+        for member in &interesting.properties {
+            let content = self.content(archive, member, place, PROPERTIES_BYTES_MAX, false);
+            let Some(mut stated) = content.and_then(|it| metadata::coordinates(&it)) else {
+                continue;
+            };
+            // Only licenses depend on this file, so failing to read it is no gap.
+            let bytes_max = POM_BYTES_MAX.min(self.inflated_left);
+            if let Some(pom) = poms.get(folder(member)) {
+                let content = archive.read(pom, bytes_max, true);
+                let inflated = content.as_ref().map_or(bytes_max, |it| it.len());
+                self.inflated_left -= inflated.min(self.inflated_left);
+                stated.licenses = content.map(|it| pom::licenses(&it)).unwrap_or_default();
+            }
+            all.push(stated);
+        }
+        for member in interesting.poms_alone() {
+            let content = self.content(archive, member, place, POM_BYTES_MAX, false);
+            all.extend(content.and_then(|content| pom::coordinates(&content)));
+        }
+        all.sort();
+        all.dedup();
+        all
     }
 
     fn not_an_archive(&mut self, bytes: &[u8], place: &str, error: ZipError) {
@@ -291,10 +316,12 @@ impl Walk {
         };
         let mut packages = Vec::new();
         for (index, stated) in coordinates.iter().enumerate() {
-            let Coordinates { group, artifact, version } = stated;
+            let Coordinates { group, artifact, version, licenses } = stated;
             let name = (Some(group.as_str()), artifact.as_str(), version.as_str());
             let described = own == Itself::Stated(index);
-            packages.push(package(name, described.then_some(manifest), &locations));
+            let mut package = package(name, described.then_some(manifest), &locations);
+            licenses.iter().for_each(|name| text::push_license(&mut package.licenses, name));
+            packages.push(package);
         }
         let mut itself = None;
         match own {
@@ -304,11 +331,18 @@ impl Walk {
                 packages.insert(0, named((&file, &version), origin, manifest, &locations));
                 itself = Some(0);
             }
-            Itself::Unknown if packages.is_empty() => self.problems.push(Problem::info(
-                VERSION_UNKNOWN,
-                place,
-                "neither pom.properties nor the file name nor the manifest tells a version",
-            )),
+            Itself::Unknown if packages.is_empty() => {
+                let origin = signs.origin(&file, manifest);
+                if origin.classes.is_empty() {
+                    let what =
+                        "neither pom.properties nor the file name nor the manifest tells a version";
+                    self.problems.push(Problem::info(VERSION_UNKNOWN, place, what));
+                } else {
+                    // The matcher reports a gap if advisories name it.
+                    packages.push(named((&file, ""), origin, manifest, &locations));
+                    itself = Some(0);
+                }
+            }
             Itself::Unknown => {}
         }
         let left = PACKAGES_MAX - self.packages.len();
@@ -373,120 +407,4 @@ impl<'a> Interesting<'a> {
 /// Where a member lies, with the last slash.
 fn folder<'a>(member: &Member<'a>) -> &'a [u8] {
     &member.name[..memchr::memrchr(b'/', member.name).map_or(0, |at| at + 1)]
-}
-
-/// Which package an archive itself is.
-#[derive(Debug, PartialEq, Eq)]
-enum Itself {
-    /// The one with this index among its `pom.properties`.
-    Stated(usize),
-    /// Known by its file name, with this version.
-    Named(String),
-    /// Nothing tells.
-    Unknown,
-}
-
-fn itself(file: &FileName, coordinates: &[Coordinates], manifest: &Manifest) -> Itself {
-    let version = file.version.as_deref();
-    let same_name = |stated: &Coordinates| stated.artifact == file.artifact;
-    let same_version = |stated: &Coordinates| Some(stated.version.as_str()) == version;
-    let by = |test: &dyn Fn(&Coordinates) -> bool| coordinates.iter().position(test);
-    // Artifacts end in numbers too: `hive-shims-0.23` in `hive-shims-0.23-2.3.9.jar`.
-    if let Some(index) = by(&|stated| file.is_of(&stated.artifact, &stated.version)) {
-        return Itself::Stated(index);
-    }
-    if let Some(index) = by(&|stated| same_name(stated) && same_version(stated)) {
-        return Itself::Stated(index);
-    }
-    if let Some(index) = by(&same_name) {
-        return Itself::Stated(index);
-    }
-    // Renamed by a distribution or an application: one statement and no other version.
-    if let [only] = coordinates
-        && (version.is_none() || same_version(only))
-    {
-        return Itself::Stated(0);
-    }
-    match version.or_else(|| manifest.version()) {
-        Some(version) => Itself::Named(cut(version.to_owned(), NAME_BYTES_MAX)),
-        None => Itself::Unknown,
-    }
-}
-
-/// The package of an archive that is known by its file name and version.
-fn named(
-    (file, version): (&FileName, &str),
-    origin: Origin,
-    manifest: &Manifest,
-    locations: &[Location],
-) -> Package {
-    let name = (origin.group.as_deref(), file.artifact.as_str(), version);
-    let mut named = package(name, Some(manifest), locations);
-    if let PackageDetails::Java { classes, .. } = &mut named.details {
-        *classes = origin.classes;
-    }
-    named
-}
-
-/// A package of (group, artifact, version); `manifest` only when it describes this package.
-fn package(
-    (group, artifact, version): (Option<&str>, &str, &str),
-    manifest: Option<&Manifest>,
-    locations: &[Location],
-) -> Package {
-    let artifact = cut(artifact.to_owned(), NAME_BYTES_MAX);
-    let purl = purl::build(&PurlParts {
-        kind: "maven",
-        namespace: group.unwrap_or_default(),
-        name: &artifact,
-        version,
-        ..PurlParts::default()
-    });
-    let text = |field: fn(&Manifest) -> &String| manifest.map(field).cloned().unwrap_or_default();
-    Package {
-        id: PackageId(String::new()),
-        name: group.map_or_else(|| artifact.clone(), |group| format!("{group}:{artifact}")),
-        version: version.to_owned(),
-        kind: PackageKind::Java,
-        purl: purl.unwrap_or_default(),
-        architecture: None,
-        source: None,
-        licenses: licenses(&text(|manifest| &manifest.license)),
-        locations: locations.to_vec(),
-        owned_by: None,
-        development: false,
-        size: None,
-        origin: Some(text(|manifest| &manifest.vendor)).filter(|vendor| !vendor.is_empty()),
-        details: PackageDetails::Java {
-            group: group.map(str::to_owned),
-            artifact,
-            implementation_version: text(|manifest| &manifest.implementation_version),
-            specification_version: text(|manifest| &manifest.specification_version),
-            sha1: String::new(),
-            classes: String::new(),
-        },
-    }
-}
-
-/// A package that a file names by its coordinates; `None` when they cannot be some.
-pub(crate) fn listed(group: &str, artifact: &str, version: &str) -> Option<Package> {
-    // What Maven allows in identifiers.
-    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
-    let usable =
-        |text: &str| !text.is_empty() && text.len() <= NAME_BYTES_MAX && text.bytes().all(plain);
-    let version_fits = text::is_token(version) && version.len() <= NAME_BYTES_MAX;
-    (usable(group) && usable(artifact) && version_fits)
-        .then(|| package((Some(group), artifact, version), None, &[]))
-}
-
-/// `Bundle-License` is a list of names or URLs with attributes: `Apache-2.0;link="..",MIT`.
-fn licenses(text: &str) -> Vec<String> {
-    let mut licenses = Vec::new();
-    for part in text.split(',') {
-        let name = part.split(';').next().unwrap_or_default().trim().trim_matches('"').to_owned();
-        if !name.is_empty() && !licenses.contains(&name) {
-            licenses.push(name);
-        }
-    }
-    licenses
 }

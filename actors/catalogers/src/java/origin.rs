@@ -11,9 +11,11 @@
 //! | the package that the classes have in common | 91 of 465 |
 //! | `Automatic-Module-Name` | 5 of 100 |
 //!
-//! The first two name a group, in this order; the rest would invent some. For what is left the package
-//! of the classes is kept. The squash asks the Maven repositories in the image, then [`PROJECTS`]; where
-//! neither knows the archive, the matcher finds the group among those that advisories name.
+//! The first two suggest a group, in this order; the rest would invent some. Without a group, the squash
+//! consults the Maven repositories in the image, then [`PROJECTS`].
+//!
+//! Only Maven's own data and a repository path are certain. Every other archive keeps the package of its
+//! classes, which marks its group as inferred: the matcher then looks it up by artifact.
 
 use super::limits::{CLASS_PACKAGE_DEPTH_MAX, NAME_BYTES_MAX};
 use super::metadata::Manifest;
@@ -26,9 +28,24 @@ use std::collections::HashMap;
 pub(super) struct Origin {
     /// Its group.
     pub(super) group: Option<String>,
-    /// Without a group: the package that most of its classes are in, `com.google.gson`.
+    /// Its artifact, if the file has another name.
+    pub(super) artifact: Option<&'static str>,
+    /// The package that most of its classes are in (`com.google.gson`), or the inferred group if there
+    /// is no such package. Empty if the group is certain.
     pub(super) classes: String,
 }
+
+/// Files in `lib` of Apache's Tomcat archive whose Maven artifact has another name.
+const TOMCAT_FILES: [(&str, &str); 8] = [
+    ("catalina", "tomcat-catalina"),
+    ("catalina-ant", "tomcat-catalina-ant"),
+    ("catalina-ha", "tomcat-catalina-ha"),
+    ("catalina-ssi", "tomcat-ssi"),
+    ("catalina-storeconfig", "tomcat-storeconfig"),
+    ("catalina-tribes", "tomcat-tribes"),
+    ("jasper", "tomcat-jasper"),
+    ("jasper-el", "tomcat-jasper-el"),
+];
 
 /// Organisations that write their own name where others write the group.
 const ORGANISATIONS: [&str; 7] = [
@@ -44,7 +61,7 @@ const ORGANISATIONS: [&str; 7] = [
 /// Projects whose archives have no data of Maven and say no group: the package that most classes are
 /// in, how the artifact begins, the group. The longest package counts. Those of Spark 3.5.1 are
 /// compared with Maven Central's checksums in `testdata/java/spark-3.5.1.tsv`.
-const PROJECTS: [(&str, &str, &str); 43] = [
+const PROJECTS: [(&str, &str, &str); 46] = [
     ("com.facebook.fb303", "libfb303", "org.apache.thrift"),
     ("com.google.crypto.tink", "tink", "com.google.crypto.tink"),
     ("com.google.gson", "gson", "com.google.code.gson"),
@@ -70,7 +87,10 @@ const PROJECTS: [(&str, &str, &str); 43] = [
     ("org.apache.thrift", "libthrift", "org.apache.thrift"),
     ("org.apache.tools.ant", "ant", "org.apache.ant"),
     ("org.apache.velocity", "velocity", "org.apache.velocity"),
+    ("org.apache.xml.serializer", "serializer", "xalan"),
+    ("org.bson", "bson", "org.mongodb"),
     ("org.codehaus.jackson", "jackson-", "org.codehaus.jackson"),
+    ("org.h2", "h2", "com.h2database"),
     ("org.intellij.lang.annotations", "annotations", "org.jetbrains"),
     ("org.jdom", "jdom", "org.jdom"),
     ("org.netlib", "arpack_combined_all", "net.sourceforge.f2j"),
@@ -113,13 +133,19 @@ impl<'a> Signs<'a> {
 
     /// Asks the evidence in the order of its worth.
     pub(super) fn origin(&self, file: &FileName, manifest: &Manifest) -> Origin {
-        let folder = self.maven_group(&file.artifact);
-        let stated =
-            folder.or_else(|| of_vendor(manifest, file)).or_else(|| of_bundle(manifest, file));
-        if let Some(group) = stated {
-            return Origin { group: Some(group.to_owned()), classes: String::new() };
+        if let Some(group) = self.maven_group(&file.artifact) {
+            return Origin { group: Some(group.to_owned()), ..Origin::default() };
         }
-        Origin { group: None, classes: self.package_of_classes() }
+        let tomcat = of_tomcat(manifest, file);
+        let group = tomcat.map(|(group, _)| group);
+        let group =
+            group.or_else(|| of_vendor(manifest, file)).or_else(|| of_bundle(manifest, file));
+        let mut classes = self.package_of_classes();
+        if classes.is_empty() {
+            classes.push_str(group.unwrap_or_default());
+        }
+        let artifact = tomcat.and_then(|(_, artifact)| artifact);
+        Origin { group: group.map(str::to_owned), artifact, classes }
     }
 
     /// The group of `META-INF/maven/<group>/<artifact>/`, with or without anything in it.
@@ -164,6 +190,22 @@ impl<'a> Signs<'a> {
     }
 }
 
+/// The group of one of Tomcat's own archives, and its artifact if the file has another name. Tomcat is
+/// built with Ant, and its symbolic names (`org.apache.tomcat-embed-core`) are not coordinates.
+fn of_tomcat(manifest: &Manifest, file: &FileName) -> Option<(&'static str, Option<&'static str>)> {
+    if manifest.implementation_title != "Apache Tomcat" {
+        return None;
+    }
+    // Tomcat 6 was published under the plain names: `catalina-6.0.53.jar`.
+    let renamed =
+        TOMCAT_FILES.iter().find(|(name, _)| file.version.is_none() && *name == file.artifact);
+    let group = match file.artifact.starts_with("tomcat-embed-") {
+        true => "org.apache.tomcat.embed",
+        false => "org.apache.tomcat",
+    };
+    Some((group, renamed.map(|(_, artifact)| *artifact)))
+}
+
 /// Maven and sbt write the group there; others write what they like.
 fn of_vendor<'m>(manifest: &'m Manifest, file: &FileName) -> Option<&'m str> {
     let group = manifest.vendor_id.as_str();
@@ -185,7 +227,7 @@ fn of_bundle<'m>(manifest: &'m Manifest, file: &FileName) -> Option<&'m str> {
         .into_iter()
         .filter(|artifact| artifact.contains('-'))
         .find_map(|artifact| name.strip_suffix(artifact)?.strip_suffix('.'))?;
-    (is_group(group) && group.contains('.')).then_some(group)
+    (is_group(group) && group.contains('.') && !ORGANISATIONS.contains(&group)).then_some(group)
 }
 
 /// The group of the project whose classes are in an archive, when it is in the list.

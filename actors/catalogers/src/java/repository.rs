@@ -64,7 +64,7 @@ fn one<'p>(places: &'p [Place], artifact: &str, version: &str) -> Option<&'p Pla
         .or_else(|| only(&|place| place.artifact == artifact))
 }
 
-/// Gives an archive whose group is unknown the name that repositories have for it.
+/// Gives an archive whose group is unknown or inferred the name that repositories have for it.
 pub fn rename(archive: &mut Package, places: &[Place]) {
     let PackageDetails::Java { group, artifact, classes, .. } = &mut archive.details else {
         return;
@@ -77,16 +77,16 @@ pub fn rename(archive: &mut Package, places: &[Place]) {
     (archive.name, archive.version, archive.purl) = (named.name, version, named.purl);
 }
 
-/// Gives an archive whose group is still unknown that of the project whose classes are in it.
+/// Gives an archive whose group is still unknown that of the project whose classes are in it. The
+/// classes stay, because the group is inferred.
 pub fn name_by_project(archive: &mut Package) {
     let PackageDetails::Java { group, artifact, classes, .. } = &mut archive.details else {
         return;
     };
     let project = origin::of_project(classes, artifact).filter(|_| group.is_none());
     let Some(project) = project else { return };
-    let Some(named) = listed(project, artifact, &archive.version) else { return };
+    let named = package((Some(project), artifact, &archive.version), None, &[]);
     *group = Some(project.to_owned());
-    classes.clear();
     (archive.name, archive.purl) = (named.name, named.purl);
 }
 

@@ -2,6 +2,7 @@
 
 use super::*;
 use flate2::{Compression, write::DeflateEncoder};
+use kedge_artifact::package::PackageDetails;
 use std::io::Write as _;
 
 fn le(value: usize, width: usize) -> Vec<u8> {
@@ -301,7 +302,7 @@ fn groups_by_the_evidence_in_the_archive() {
     assert_eq!(origin(&found), (None, "org.acme.tool"));
     assert_eq!(found.packages[0].purl, "pkg:maven/tool@1.0");
     let found = read("a/gson-2.10.jar", &gson("com/google/gson/Gson.class").end());
-    assert_eq!(origin(&found), (Some("com.google.code.gson"), ""));
+    assert_eq!(origin(&found), (Some("com.google.code.gson"), "com.google.gson"));
     // A jar with the classes of a known project in it is not that project's.
     let found = read("a/shop-1.0.jar", &gson("com/google/gson/Gson.class").end());
     assert_eq!(origin(&found), (None, "com.google.gson"));
@@ -310,8 +311,58 @@ fn groups_by_the_evidence_in_the_archive() {
     // A vendor's id counts where the version is the file's, too.
     let vendor = "Implementation-Vendor-Id: org.acme\r\nImplementation-Version: 1.0\r\n";
     let vendor = |path: &str| read(path, &Jar::default().manifest(vendor).end());
-    assert_eq!(origin(&vendor("a/tool-1.0.jar")), (Some("org.acme"), ""));
+    assert_eq!(origin(&vendor("a/tool-1.0.jar")), (Some("org.acme"), "org.acme"));
     assert_eq!(origin(&vendor("a/tool-1.1.jar")), (None, ""));
+}
+
+/// Manifests as in Tomcat 9.0.56 and 8.5.50.
+#[test]
+fn archives_of_tomcat_get_their_maven_names() {
+    for (file, bundle, expected) in [
+        ("tomcat-embed-core-9.0.56", "tomcat-embed-core", "tomcat.embed:tomcat-embed-core"),
+        ("catalina", "tomcat-catalina", "tomcat:tomcat-catalina"),
+        ("catalina-tribes", "", "tomcat:tomcat-tribes"),
+        ("tomcat-coyote", "tomcat-coyote", "tomcat:tomcat-coyote"),
+    ] {
+        let manifest = format!(
+            "Bundle-SymbolicName: org.apache.{bundle}\r\nImplementation-Title: Apache Tomcat\r\n\
+             Implementation-Version: 9.0.56\r\n"
+        );
+        let jar = Jar::default().manifest(&manifest).stored("org/apache/catalina/A.class", b"");
+        let expected = format!("org.apache.{expected} 9.0.56");
+        let found = check(&format!("lib/{file}.jar"), &jar.end(), &[&expected]);
+        assert_eq!(origin(&found).1, "org.apache.catalina", "the group is marked as inferred");
+    }
+    let api = Jar::default().manifest("Bundle-SymbolicName: org.apache.tomcat-el-api\r\n");
+    check("tomcat-el-api-9.0.56.jar", &api.end(), &["tomcat-el-api 9.0.56"]);
+}
+
+#[test]
+fn an_archive_with_classes_and_no_version_is_a_package() {
+    let jar = Jar::default().stored("org/apache/xerces/A.class", b"").end();
+    let found = check("lib/xercesImpl.jar", &jar, &["xercesImpl "]);
+    assert_eq!(found.packages[0].purl, "pkg:maven/xercesImpl");
+    assert_eq!(origin(&found), (None, "org.apache.xerces"));
+}
+
+#[test]
+fn licenses_come_from_the_pom_of_each_artifact() {
+    let list = |inside: &str| format!("<licenses><license>{inside}</license></licenses>");
+    let poms = [
+        ("a", list("<name>The Apache License,\n  Version 2.0</name><url>https://a.example</url>")),
+        ("b", format!("<build>{}</build>{}", list("<name>X</name>"), list("<name>MIT</name>"))),
+        ("c", list("<name>${license}</name><url>https://c.example</url>")),
+        ("d", format!("<!-- {} -->", list("<name>X</name>"))),
+        ("e", "<damaged></licenses>".to_owned()),
+    ];
+    let jar = poms.iter().fold(Jar::default(), |jar, (artifact, inside)| {
+        let name = format!("META-INF/maven/g/{artifact}/pom.xml");
+        jar.pom("g", artifact, "1")
+            .deflated(&name, format!("<project>{inside}</project>").as_bytes())
+    });
+    let found = check("a-1.jar", &jar.end(), &["g:a 1", "g:b 1", "g:c 1", "g:d 1", "g:e 1"]);
+    let licenses: Vec<String> = found.packages.iter().map(|it| it.licenses.join("|")).collect();
+    assert_eq!(licenses, ["The Apache License, Version 2.0", "MIT", "https://c.example", "", ""]);
 }
 
 #[test]

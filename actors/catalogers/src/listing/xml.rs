@@ -1,12 +1,25 @@
 //! XML of project files as a small tree: elements with their local names, attributes and text.
 //!
-//! A document type declaration is refused: it is the only way to declare entities, and project
-//! files have none.
+//! Declared entities are never expanded, and external ones are never loaded. [`document`] refuses a
+//! document type declaration; [`lenient_document`] skips it.
 
 use super::limits::{XML_ATTRIBUTES_MAX, XML_ELEMENTS_MAX, XML_NESTING_MAX};
 use quick_xml::XmlVersion;
 use quick_xml::events::{BytesStart, Event};
 use quick_xml::reader::Reader;
+use std::borrow::Cow;
+
+/// Names of the characters from U+00A0 to U+00FF in XHTML 1.0 (`xhtml-lat1.ent`).
+const LATIN_1_ENTITIES: &str = "nbsp iexcl cent pound curren yen brvbar sect uml copy ordf laquo \
+    not shy reg macr deg plusmn sup2 sup3 acute micro para middot \
+    cedil sup1 ordm raquo frac14 frac12 frac34 iquest Agrave Aacute \
+    Acirc Atilde Auml Aring AElig Ccedil Egrave Eacute Ecirc Euml \
+    Igrave Iacute Icirc Iuml ETH Ntilde Ograve Oacute Ocirc Otilde \
+    Ouml times Oslash Ugrave Uacute Ucirc Uuml Yacute THORN szlig \
+    agrave aacute acirc atilde auml aring aelig ccedil egrave eacute \
+    ecirc euml igrave iacute icirc iuml eth ntilde ograve oacute ocirc \
+    otilde ouml divide oslash ugrave uacute ucirc uuml yacute thorn \
+    yuml";
 
 /// One element.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -49,6 +62,40 @@ impl Element {
 /// # Errors
 /// What is wrong with it, with the position where that is known.
 pub(crate) fn document(text: &str) -> Result<Element, String> {
+    parse(text, false)
+}
+
+/// Reads a document that Maven accepts: in UTF-8, UTF-16 or ISO-8859-1, with a document type
+/// declaration and with the Latin-1 entities of HTML. Any other entity stays in the text as written.
+///
+/// # Errors
+/// As [`document`].
+pub(crate) fn lenient_document(bytes: &[u8]) -> Result<Element, String> {
+    parse(&decode(bytes), true)
+}
+
+fn decode(bytes: &[u8]) -> Cow<'_, str> {
+    let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
+        let units: Vec<u16> = rest.as_chunks().0.iter().copied().map(unit).collect();
+        Cow::Owned(String::from_utf16_lossy(&units))
+    };
+    match bytes {
+        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
+        [0xef, 0xbb, 0xbf, rest @ ..] => String::from_utf8_lossy(rest),
+        _ => match std::str::from_utf8(bytes) {
+            Ok(text) => Cow::Borrowed(text),
+            Err(_) => bytes.iter().copied().map(char::from).collect(),
+        },
+    }
+}
+
+fn latin_1_entity(name: &str) -> Option<char> {
+    let mut entities = LATIN_1_ENTITIES.split(' ').zip('\u{a0}'..='\u{ff}');
+    entities.find_map(|(known, character)| (known == name).then_some(character))
+}
+
+fn parse(text: &str, is_lenient: bool) -> Result<Element, String> {
     let mut reader = Reader::from_str(text);
     let config = reader.config_mut();
     config.expand_empty_elements = true;
@@ -87,9 +134,14 @@ pub(crate) fn document(text: &str) -> Result<Element, String> {
                     Ok(None) => predefined(&reference.xml10_content()),
                     Err(_) => None,
                 };
-                let character = character.ok_or_else(|| format!("byte {at}: unknown entity"))?;
-                push(&mut open, character.encode_utf8(&mut [0; 4]));
+                let name = reference.xml10_content();
+                match character.or_else(|| latin_1_entity(&name).filter(|_| is_lenient)) {
+                    Some(character) => push(&mut open, character.encode_utf8(&mut [0; 4])),
+                    None if is_lenient => push(&mut open, &format!("&{name};")),
+                    None => return Err(format!("byte {at}: unknown entity")),
+                }
             }
+            Event::DocType(_) if is_lenient => {}
             Event::DocType(_) => return Err("it has a document type declaration".to_owned()),
             Event::Eof => return Err("it has no root element, or no end of it".to_owned()),
             Event::Empty(_) | Event::Comment(_) | Event::Decl(_) | Event::PI(_) => {}

@@ -1,16 +1,19 @@
 //! A directory tree, or one file, seen as a single layer.
 //!
-//! Links are recorded and never followed, so nothing outside the tree is read. File systems that
-//! the kernel makes up are left out at the root of a running system.
+//! Links are recorded and never followed, so nothing outside the tree is read, except POMs in a
+//! [`MavenRepository`] that the caller passes. File systems that the kernel makes up are left out at
+//! the root of a running system.
 
 use crate::error::TargetError;
 use crate::limits::{DIRECTORY_DEPTH_MAX, INCLUDE_DEPTH_MAX};
 use crate::source::{Cancel, Image, ImageSource, LayerInput, LayerSource};
+use crate::sources::MavenRepository;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use kedge_artifact::image::{FileKind, Platform};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::TargetKind;
+use kedge_catalogers::java::pom::LocalRepository;
 use kedge_layers::collect::Collector;
 use kedge_layers::decode::Encoding;
 use kedge_layers::entries::NewEntry;
@@ -30,19 +33,26 @@ const NOT_FILES: [&str; 3] = ["/proc", "/sys", "/dev"];
 pub struct DirectorySource {
     path: PathBuf,
     excluded: Excluded,
+    maven: Option<MavenRepository>,
 }
 
 impl DirectorySource {
     /// Names a directory, or one file; nothing is read yet.
     #[must_use]
     pub fn new(path: PathBuf) -> Self {
-        Self { path, excluded: Excluded::default() }
+        Self { path, excluded: Excluded::default(), maven: None }
     }
 
     /// Does not even look at some of it.
     #[must_use]
     pub fn without(self, excluded: Excluded) -> Self {
         Self { excluded, ..self }
+    }
+
+    /// Resolves the indirect dependencies of Maven projects from a local repository.
+    #[must_use]
+    pub fn with_maven(self, maven: Option<MavenRepository>) -> Self {
+        Self { maven, ..self }
     }
 }
 
@@ -75,8 +85,11 @@ impl ImageSource for DirectorySource {
         &'a self,
         _layer: &'a LayerSource,
     ) -> BoxFuture<'a, Result<LayerInput, TargetError>> {
-        let (path, excluded) = (self.path.clone(), self.excluded.clone());
-        let walk = move |cancel: &Cancel, limits: &Limits| walk(&path, &excluded, cancel, limits);
+        let (path, excluded, maven) =
+            (self.path.clone(), self.excluded.clone(), self.maven.clone());
+        let walk = move |cancel: &Cancel, limits: &Limits| {
+            walk(&path, &excluded, maven.as_ref(), cancel, limits)
+        };
         async { Ok(LayerInput::Walk(Box::new(walk))) }.boxed()
     }
 }
@@ -92,6 +105,7 @@ struct Walker<'a> {
 fn walk(
     root: &Path,
     excluded: &Excluded,
+    maven: Option<&MavenRepository>,
     cancel: &Cancel,
     limits: &Limits,
 ) -> Result<LayerFacts, TargetError> {
@@ -115,7 +129,7 @@ fn walk(
     }
     let over = |error| TargetError::layer(0, &root.display().to_string(), error);
     walker.collector.check().map_err(over)?;
-    Ok(walker.collector.finish())
+    Ok(walker.collector.finish_with(maven.map(|it| it as &dyn LocalRepository)))
 }
 
 impl Walker<'_> {

@@ -8,7 +8,7 @@
 use crate::error::TargetError;
 use crate::limits::{GIT_BYTES_MAX, GIT_PATIENCE, GIT_WORDS_BYTES_MAX};
 use crate::source::{Image, ImageSource, LayerInput, LayerSource};
-use crate::sources::{DirectorySource, blocking};
+use crate::sources::{DirectorySource, MavenRepository, blocking};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use kedge_artifact::image::Platform;
@@ -69,10 +69,11 @@ impl ImageSource for Checkout {
 pub async fn from_git(
     place: GitPlace,
     environment: Vec<(String, String)>,
+    maven: Option<MavenRepository>,
 ) -> Result<Arc<dyn ImageSource>, TargetError> {
     let called = place.repository.clone();
     let checkout = blocking(&called, move || check_out(&place, &environment)).await?;
-    Ok(Arc::new(checkout))
+    Ok(Arc::new(Checkout { inner: checkout.inner.with_maven(maven), ..checkout }))
 }
 
 fn failed(place: &GitPlace, what: impl Into<String>) -> TargetError {

@@ -5,6 +5,7 @@ mod docker_archive;
 mod engine;
 mod git;
 mod layout;
+mod maven;
 mod registry;
 mod spool;
 pub(crate) mod unpack;
@@ -14,6 +15,7 @@ pub use docker_archive::DockerArchiveSource;
 pub use engine::{Engine, from_engine};
 pub use git::{GitPlace, from_git};
 pub use layout::{OciArchiveSource, OciLayoutSource};
+pub use maven::MavenRepository;
 pub use registry::RegistrySource;
 pub use spool::from_stream;
 
@@ -35,6 +37,8 @@ pub struct Surroundings {
     pub podman_sockets: Vec<PathBuf>,
     /// What `git` gets of the environment.
     pub git_environment: Vec<(String, String)>,
+    /// The user's local Maven repository. A node has none.
+    pub maven: Option<MavenRepository>,
 }
 
 impl Surroundings {
@@ -89,9 +93,12 @@ pub async fn open_local(
         TargetSpec::Engine { engine, name } => {
             from_engine(engine, &name, surroundings.sockets(engine)).await?
         }
-        TargetSpec::Git(place) => from_git(place, surroundings.git_environment.clone()).await?,
+        TargetSpec::Git(place) => {
+            from_git(place, surroundings.git_environment.clone(), surroundings.maven.clone())
+                .await?
+        }
         TargetSpec::Directory(path) | TargetSpec::File(path) => {
-            Arc::new(DirectorySource::new(path))
+            Arc::new(DirectorySource::new(path).with_maven(surroundings.maven.clone()))
         }
     };
     Ok(Some(source))

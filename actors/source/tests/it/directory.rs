@@ -106,3 +106,29 @@ async fn included_requirements_are_read_under_any_name_but_not_outside_the_tree(
     let gaps: Vec<_> = sbom.problems.iter().filter(|problem| problem.is_gap()).collect();
     assert!(!gaps.is_empty() && gaps.iter().all(|gap| gap.code == "include_not_read"), "{gaps:?}");
 }
+
+#[tokio::test]
+async fn a_maven_project_is_resolved_from_the_local_repository_or_is_a_gap() {
+    let pom = |artifact: &str, needed: Option<&str>| {
+        let id = |name: &str| {
+            format!("<groupId>g</groupId><artifactId>{name}</artifactId><version>1</version>")
+        };
+        let needed = needed.map(|name| format!("<dependency>{}</dependency>", id(name)));
+        let needed = needed.unwrap_or_default();
+        format!("<project>{}<dependencies>{needed}</dependencies></project>", id(artifact))
+    };
+    let home = tempfile::tempdir().unwrap();
+    let home = home.path();
+    write(home, "app/pom.xml", pom("app", Some("web")).as_bytes());
+    write(home, ".m2/repository/g/web/1/web-1.pom", pom("web", Some("log")).as_bytes());
+    write(home, ".m2/repository/g/log/1/log-1.pom", pom("log", None).as_bytes());
+    for (maven, packages, gaps) in [
+        (kedge_source::MavenRepository::of_user(home), "g:app g:log g:web", ""),
+        (None, "g:app g:web", "lock_file_missing"),
+    ] {
+        let got = run(DirectorySource::new(home.join("app")).with_maven(maven)).await.unwrap();
+        assert_eq!(package_names(&got).join(" "), packages);
+        let problems = got.analysis.sbom.problems.iter().filter(|problem| problem.is_gap());
+        assert_eq!(problems.map(|gap| gap.code.as_str()).collect::<String>(), gaps);
+    }
+}

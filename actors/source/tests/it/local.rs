@@ -121,13 +121,14 @@ fn place(folder: &Path, revision: Option<&str>) -> GitPlace {
 async fn a_repository_is_what_its_revision_has() {
     let folder = tempfile::tempdir().unwrap();
     repository(folder.path());
-    let head = analysed(from_git(place(folder.path(), None), environment()).await.unwrap()).await;
+    let head =
+        analysed(from_git(place(folder.path(), None), environment(), None).await.unwrap()).await;
     assert_eq!(package_names(&head), ["example-tool"]);
     let paths: Vec<&str> = head.analysis.files.iter().map(|file| file.path.as_str()).collect();
     assert!(paths.contains(&"/link"), "{paths:?}");
     assert!(!paths.iter().any(|path| path.starts_with("/.git")), "{paths:?}");
     assert!(head.notes.iter().any(|note| note.code == "git_commit"));
-    let old = from_git(place(folder.path(), Some("v1")), environment()).await.unwrap();
+    let old = from_git(place(folder.path(), Some("v1")), environment(), None).await.unwrap();
     assert_eq!(package_names(&analysed(old).await), ["zlib1g"]);
 }
 
@@ -135,14 +136,15 @@ async fn a_repository_is_what_its_revision_has() {
 async fn a_repository_that_cannot_be_had_says_why() {
     let folder = tempfile::tempdir().unwrap();
     repository(folder.path());
-    let absent = from_git(place(folder.path(), Some("absent")), environment()).await.err().unwrap();
+    let absent =
+        from_git(place(folder.path(), Some("absent")), environment(), None).await.err().unwrap();
     assert_eq!(absent.code(), "git_failed");
     assert!(absent.to_string().contains("absent"), "{absent}");
-    let option = from_git(place(folder.path(), Some("--upload-pack=x")), environment()).await;
+    let option = from_git(place(folder.path(), Some("--upload-pack=x")), environment(), None).await;
     assert!(option.err().unwrap().to_string().contains("begin with '-'"));
     let empty = tempfile::tempdir().unwrap();
     assert_eq!(
-        from_git(place(empty.path(), None), environment()).await.err().unwrap().code(),
+        from_git(place(empty.path(), None), environment(), None).await.err().unwrap().code(),
         "git_failed"
     );
 }

@@ -366,7 +366,8 @@ async fn source(
             Arc::new(if flags.partial_pull { source.in_part() } else { source })
         }
         TargetSpec::Directory(path) => {
-            Arc::new(DirectorySource::new(path.clone()).without(excluded.clone()))
+            let source = DirectorySource::new(path.clone()).without(excluded.clone());
+            Arc::new(source.with_maven(environment::surroundings().maven))
         }
         TargetSpec::OciDir { .. }
         | TargetSpec::OciArchive { .. }
