@@ -160,6 +160,28 @@ impl Registries {
         of_platform(&source, reference, platform).await
     }
 
+    /// Like [`Registries::resolve`], for a request that names no platform: an index without the default
+    /// platform and with only one image means that image.
+    ///
+    /// # Errors
+    /// What the registry returns, or that the index has several images and none for `default`.
+    pub async fn resolve_default(
+        &self,
+        account: &AccountName,
+        reference: &Reference,
+        default: &Platform,
+    ) -> Result<ResolvedImage, Fault> {
+        let missing = match self.resolve(account, reference, default).await {
+            Err(fault) if fault.code == "platform_not_found" => fault,
+            resolved => return resolved,
+        };
+        let source = self.source(account, reference).await?;
+        match source.platforms().await?.as_slice() {
+            [only] => of_platform(&source, reference, only).await,
+            _ => Err(missing),
+        }
+    }
+
     /// Finds several images that a reference names, in the order of the index or of the choice.
     ///
     /// # Errors

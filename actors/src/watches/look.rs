@@ -435,7 +435,7 @@ impl Watches {
         let reference = Reference { digest, ..reference(item) };
         let mut found: Vec<ResolvedImage> = Vec::new();
         if platforms.is_empty() {
-            found.push(self.registries.resolve(&item.account, &reference, platform).await?);
+            found.push(self.registries.resolve_default(&item.account, &reference, platform).await?);
         }
         let mut missing = None;
         for platform in platforms {

@@ -78,7 +78,6 @@ impl Watches {
     ) -> u64 {
         let Some(defaults) = self.defaults.get() else { return 0 };
         let step = tags.len().div_ceil(WATCH_SAMPLES).max(1);
-        let platform = watch.platforms.first().unwrap_or(&defaults.platform);
         let size = async |tag: &String| {
             let reference = Reference {
                 registry: place.registry.clone(),
@@ -86,7 +85,12 @@ impl Watches {
                 tag: Some(tag.clone()),
                 digest: None,
             };
-            let image = self.registries.resolve(account, &reference, platform).await;
+            let image = match watch.platforms.first() {
+                Some(platform) => self.registries.resolve(account, &reference, platform).await,
+                None => {
+                    self.registries.resolve_default(account, &reference, &defaults.platform).await
+                }
+            };
             image.map_or(0, |image| image.size_bytes)
         };
         let sizes = join_all(tags.iter().step_by(step).map(size)).await;

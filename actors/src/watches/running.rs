@@ -338,7 +338,7 @@ impl Watches {
         (platform, default): (Option<&Platform>, &Platform),
     ) -> Result<ResolvedImage, Fault> {
         let Some(platform) = platform else {
-            return self.registries.resolve(account, reference, default).await;
+            return self.registries.resolve_default(account, reference, default).await;
         };
         let image = match self.registries.resolve(account, reference, platform).await {
             // The tag may name a single image, which a node pulls whatever it is for.

@@ -150,3 +150,28 @@ async fn accounts_share_layers_that_both_can_pull() {
     let path = format!("/v2/images/{}/content/os", image["image_digest"].as_str().unwrap());
     assert_eq!(tenant.get(&path).await.json()["content"][0]["package"], "a");
 }
+
+#[tokio::test]
+async fn an_index_with_one_image_needs_no_platform() {
+    let (node, registry) = (TestNode::start().await, FakeRegistry::open().await);
+    node.admin.post("/v2/registries?validate=false", &json!({"registry": registry.host()})).await;
+    let [arm, s390x] = ["arm64", "s390x"].map(|name| base().architecture(name).build());
+    registry.push("app", "arm", &arm);
+    registry.push("app", "s390x", &s390x);
+    let (attestation, fields) = kedge_testkit::image::attestation(&arm, false);
+    registry.push("app", "attestation", &attestation);
+    let platform = json!({"platform": {"os": "linux", "architecture": "arm64"}});
+    let (one, index) =
+        registry.push_children("app", "1", &[(&arm, platform), (&attestation, fields)]);
+    let image = node.analyse(&one).await;
+    assert_eq!(image["analysis_status"], "analyzed");
+    assert_eq!(image["image_digest"], arm.manifest.digest.as_str());
+    assert_eq!(image["parent_digest"], index.as_str());
+
+    let (two, _) = registry.push_index("app", "2", &[&arm, &s390x]);
+    for (query, name) in [("", &two), ("?kedge_platforms=linux/amd64", &one)] {
+        let refused = node.admin.post(&format!("/v2/images{query}"), &by_tag(name)).await;
+        assert!(refused.status.is_client_error(), "{}", refused.text);
+        assert!(refused.text.contains("linux/arm64"), "{}", refused.text);
+    }
+}

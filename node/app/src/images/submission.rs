@@ -230,7 +230,7 @@ impl App {
         let Some(wanted) = wanted_platforms(platforms)? else {
             let default = &self.inner.platform;
             return Ok(vec![
-                self.system().registries().resolve(account, reference, default).await?,
+                self.system().registries().resolve_default(account, reference, default).await?,
             ]);
         };
         Ok(self.system().registries().resolve_several(account, reference, &wanted).await?)
