@@ -49,7 +49,7 @@ pub(super) const PARAMS: &[Param] = &[
     },
     optional(
         "severity_comparison",
-        "How the severity is compared; > when absent.",
+        "How the severity is compared. Default: >, or >= in a KEV or EPSS rule without a severity.",
         ">",
         Validator::Words(COMPARISONS),
     ),
@@ -201,10 +201,17 @@ impl<'a> Wanted<'a> {
             Some(true) => Some(rule.previous()?.into_iter().flat_map(|sbom| &sbom.packages)),
             Some(false) | None => None,
         };
+        // A rule about exploitation must not skip a vulnerability because it is unrated.
+        let is_about_exploits = params.flag("known_exploited_vulnerability") == Some(true)
+            || params.float("epss_score").or(params.float("epss_percentile")).is_some();
+        let comparison = match is_about_exploits && params.word("severity").is_none() {
+            true => Comparison::GreaterOrEqual,
+            false => Comparison::Greater,
+        };
         Ok(Self {
             os: class != "non-os",
             non_os: class != "os",
-            comparison: params.comparison("severity_comparison").unwrap_or(Comparison::Greater),
+            comparison: params.comparison("severity_comparison").unwrap_or(comparison),
             severity: params.word("severity").and_then(SeverityRank::parse).unwrap_or_default(),
             fix_available,
             days_since_creation: params.integer("max_days_since_creation"),
