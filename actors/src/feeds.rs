@@ -1,5 +1,6 @@
 //! Feeds: what is in use, its drivers, import and export; [`sync`] is the background work.
 
+pub mod age;
 pub mod difference;
 pub mod driver;
 mod fitness;

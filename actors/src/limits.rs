@@ -331,6 +331,16 @@ pub const RUNNING_FAILURES_TOLD: u32 = 4;
 /// Distinct running images of an account that are looked at; each takes some 300 bytes of memory.
 pub const RUNNING_NAMES_MAX: usize = 100_000;
 
+/// Time between two searches for outdated analyses. Each reads all image rows: a second for 100,000.
+pub const REANALYSIS_INTERVAL: Duration = Duration::from_secs(300);
+/// Backoff after the first failed re-analysis of an image. Each further failure multiplies it by four.
+pub const REANALYSIS_RETRY_MIN_MS: i64 = 3_600_000;
+/// Attempts to re-analyze one image. They span 85 hours, which outlasts an outage over a weekend.
+pub const REANALYSIS_ATTEMPTS_MAX: u32 = 5;
+
+/// Age at which a feed is reported as stale: twelve missed syncs at the default interval.
+pub const FEED_STALE_MS: i64 = 3 * 24 * 3_600_000;
+
 /// Memory of the process that renders custom notification templates. The program itself needs
 /// about 20 MiB, and a template within `TEMPLATE_FUEL` less than 10 MiB.
 pub const TEMPLATE_MEMORY_BYTES: u64 = 128 << 20;

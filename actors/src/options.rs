@@ -35,6 +35,24 @@ pub struct Options {
     pub backups: BackupOptions,
     /// Images that run.
     pub running: RunningOptions,
+    /// Re-analysis of stored images after an upgrade.
+    pub reanalysis: ReanalysisOptions,
+}
+
+/// Background re-analysis of images whose result is from an older analyzer.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct ReanalysisOptions {
+    /// Whether this node re-analyzes images while it is the leader.
+    pub enabled: bool,
+    /// Rate limit for all accounts together.
+    pub images_an_hour: u32,
+}
+
+impl Default for ReanalysisOptions {
+    fn default() -> Self {
+        Self { enabled: true, images_an_hour: 240 }
+    }
 }
 
 /// Whether images that run are analysed by themselves, in accounts that do not say otherwise.
@@ -114,6 +132,7 @@ impl Default for Options {
             registries: RegistryOptions::default(),
             backups: BackupOptions::default(),
             running: RunningOptions::default(),
+            reanalysis: ReanalysisOptions::default(),
         }
     }
 }

@@ -8,7 +8,9 @@ use crate::checks::matcher::Matcher;
 use crate::estate::Estate;
 use crate::feeds::Feeds;
 use crate::identities::Identities;
+use crate::images::analyzer::Analyzer;
 use crate::images::imported::Imports;
+use crate::images::reanalysis::Reanalysis;
 use crate::images::results::Results;
 use crate::notifications::Notifications;
 use crate::registries::lookup::Registries;
@@ -25,6 +27,8 @@ pub(crate) struct Services {
     pub(crate) watches: Arc<Watches>,
     pub(crate) archives: Archives,
     pub(crate) results: Arc<Results>,
+    pub(crate) analyzer: Arc<Analyzer>,
+    pub(crate) reanalysis: Reanalysis,
     pub(crate) matcher: Arc<Matcher>,
     pub(crate) evaluator: Arc<Evaluator>,
     pub(crate) joiner: Joiner,
@@ -59,7 +63,10 @@ impl Services {
         let backups = Backups::new(Arc::clone(&shared));
         let joiner = Joiner::new(Arc::clone(&results), Arc::clone(&matcher));
         let imports = Imports::new(Arc::clone(&shared), Arc::clone(&results));
+        let analyzer = Arc::new(Analyzer::new(Arc::clone(&shared), Arc::clone(&results)));
         Ok(Self {
+            reanalysis: Reanalysis::new(Arc::clone(&shared), Arc::clone(&analyzer)),
+            analyzer,
             notifications: Notifications::new(Arc::clone(&shared)),
             joiner,
             imports,

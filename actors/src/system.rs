@@ -10,6 +10,7 @@ use crate::feeds::Feeds;
 use crate::feeds::transfer::GenerationDifferences;
 use crate::identities::Identities;
 use crate::images::imported::Imports;
+use crate::images::reanalysis::Reanalysis;
 use crate::images::results::Results;
 use crate::notifications::Notifications;
 use futures::future::BoxFuture;
@@ -243,6 +244,12 @@ impl System {
     #[must_use]
     pub fn archives(&self) -> &Archives {
         &self.inner.services.archives
+    }
+
+    /// Re-analysis of outdated results.
+    #[must_use]
+    pub fn reanalysis(&self) -> &Reanalysis {
+        &self.inner.services.reanalysis
     }
 
     /// What analyses found.

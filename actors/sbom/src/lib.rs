@@ -190,13 +190,18 @@ pub fn read(bytes: &[u8]) -> Result<Sbom, SbomError> {
 /// As [`read_document`].
 pub fn import(bytes: &[u8]) -> Result<Sbom, SbomError> {
     let mut sbom = read(bytes)?;
+    flag_if_empty(&mut sbom);
+    Ok(sbom)
+}
+
+/// Adds the gap `sbom_empty` to an imported SBOM without packages, once.
+pub fn flag_if_empty(sbom: &mut Sbom) {
     if sbom.packages.is_empty() {
         let what = "the SBOM lists no packages; check the step that generated it";
         sbom.problems.push(kedge_artifact::problem::Problem::degraded("sbom_empty", "", what));
         sbom.problems.sort();
         sbom.problems.dedup();
     }
-    Ok(sbom)
 }
 
 /// Writes a document of any format.

@@ -1,7 +1,7 @@
 //! Which images an exception is about.
 
 use super::vulnerable::{self, Subject as Vulnerability};
-use super::{Estate, Found, Which, Window, off_thread, unreadable};
+use super::{Estate, Found, Occurrence, Which, Window, off_thread, unreadable};
 use crate::checks::exceptions;
 use crate::runtime::fault::Fault;
 use kedge_artifact::digest::Digest;
@@ -67,12 +67,12 @@ impl Estate {
         &self,
         account: &AccountName,
         subject: &Subject,
-    ) -> Result<Found<Finding>, Fault> {
+    ) -> Result<Found<Occurrence>, Fault> {
         let package = subject.package.clone();
         let accept = move |finding: &Finding| is_in(&package, finding);
         let which = Which::Id(subject.vulnerability.clone());
         // The scope decides which of them count: none may be left out before.
-        let mut found = self.with_vulnerability(account, which, accept, ALL).await?;
+        let mut found = self.with_vulnerability(account, (which, false), accept, ALL).await?;
         let mut within = Vec::new();
         for (image, findings) in found.images {
             if exceptions::is_within(&self.keeper.shared, &subject.scope, &image)? {

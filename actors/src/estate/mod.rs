@@ -82,6 +82,24 @@ impl Which {
     }
 }
 
+/// Rules by which users suppress a finding: exceptions, annotations and VEX documents.
+const USER_RULES: [&str; 3] = ["accepted_risk", "vex_not_affected", "vex_fixed"];
+
+/// A finding in an image, open or suppressed by a user.
+#[derive(Debug, Clone)]
+pub struct Occurrence {
+    /// The finding.
+    pub finding: Finding,
+    /// The code of the rule that suppresses it, and the reason; `None` if it is open.
+    pub suppression: Option<(String, String)>,
+}
+
+impl Occurrence {
+    const fn open(finding: Finding) -> Self {
+        Self { finding, suppression: None }
+    }
+}
+
 /// Images with what was looked for, by digest.
 #[derive(Debug)]
 pub struct Found<T> {
@@ -264,17 +282,18 @@ impl Estate {
         Ok(Page { items, next, indexed })
     }
 
-    /// Images in which a vulnerability is found, as far as `accept` takes it.
+    /// Images in which a vulnerability is found, as far as `accept` takes it. Findings that users
+    /// suppressed count only with `include_suppressed`.
     ///
     /// # Errors
     /// When the state, the index, the data or a document cannot be read.
     pub async fn with_vulnerability(
         &self,
         account: &AccountName,
-        which: Which,
+        (which, include_suppressed): (Which, bool),
         accept: impl Fn(&Finding) -> bool + Send + Sync + 'static,
         window: Window,
-    ) -> Result<Found<Finding>, Fault> {
+    ) -> Result<Found<Occurrence>, Fault> {
         let indexed = self.ready(account).await?;
         let Some(data) = self.matcher.dataset().await? else {
             return Ok(Found { images: Vec::new(), is_more: false, indexed });
@@ -309,8 +328,12 @@ impl Estate {
         let (images, is_more, is_stated) = off_thread(find).await?;
         if is_stated {
             let images = self.add_corrected(account, images, &corrected).await?;
-            return self.stated(images, &*is_wanted, (window, indexed)).await;
+            return self.stated(images, &*is_wanted, include_suppressed, (window, indexed)).await;
         }
+        let open = |(image, findings): (Image, Vec<Finding>)| {
+            (image, findings.into_iter().map(Occurrence::open).collect())
+        };
+        let images = images.into_iter().map(open).collect();
         Ok(Found { images, is_more, indexed })
     }
 
@@ -319,14 +342,24 @@ impl Estate {
         &self,
         candidates: Vec<(Image, Vec<Finding>)>,
         is_wanted: &Wanted,
+        include_suppressed: bool,
         (window, indexed): (Window, Indexed),
-    ) -> Result<Found<Finding>, Fault> {
+    ) -> Result<Found<Occurrence>, Fault> {
         let (mut images, mut skip) = (Vec::new(), window.skip);
         for (image, _) in candidates {
             let sbom = self.results.sbom(&image).await?;
             let matches = self.matcher.of_image(&image, sbom).await?;
             let found = matches.findings.iter().filter(|finding| is_wanted(finding)).cloned();
-            let found: Vec<Finding> = found.collect();
+            let mut found: Vec<Occurrence> = found.map(Occurrence::open).collect();
+            let suppressed = matches.suppressed.iter().filter(|it| {
+                include_suppressed
+                    && USER_RULES.contains(&it.rule.as_str())
+                    && is_wanted(&it.finding)
+            });
+            found.extend(suppressed.map(|it| Occurrence {
+                finding: it.finding.clone(),
+                suppression: Some((it.rule.clone(), it.reason.clone())),
+            }));
             if found.is_empty() {
                 continue;
             }

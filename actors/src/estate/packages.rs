@@ -97,7 +97,7 @@ impl<'a> Taking<'a> {
 
 impl Keeper {
     /// The documents of an account's images.
-    fn own(&self, account: &AccountName) -> Numbers {
+    pub(super) fn own(&self, account: &AccountName) -> Numbers {
         let inventory = self.inventory.read();
         inventory.of(account).map(|images| images.numbers().clone()).unwrap_or_default()
     }

@@ -51,7 +51,7 @@ impl Shown {
             distro,
             created_at,
             state,
-            problem_count: result.map_or(0, |result| result.problem_count),
+            problem_count: result.as_ref().map_or(0, crate::images::results::gap_count),
             verdict,
         }
     }

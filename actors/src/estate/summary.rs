@@ -4,6 +4,8 @@ use super::Estate;
 use super::inventory::Indexed;
 use super::keeper::Keeper;
 use super::tallies::Tally;
+use crate::feeds::age::{self, FeedAge};
+use crate::limits::INDEX_PATIENCE;
 use crate::runtime::fault::Fault;
 use kedge_artifact::advisory::SeverityRank;
 use kedge_model::day::{Day, EXPLOITED_UNKNOWN};
@@ -11,6 +13,7 @@ use kedge_model::evaluation::Action;
 use kedge_model::image::AnalysisState;
 use kedge_model::tokens::AccountName;
 use std::sync::Arc;
+use tokio::time::Instant;
 
 /// Counts of the images that a tag points to now.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -78,6 +81,29 @@ impl Estate {
         let Some(data) = self.matcher.dataset().await? else { return Ok(()) };
         let keeper = Arc::clone(&self.keeper);
         super::off_thread(move || keeper.count_findings(&data)).await
+    }
+
+    /// Returns the oldest feed that the images of an account need, or those of all accounts.
+    ///
+    /// # Errors
+    /// When the state, the data or the index cannot be read.
+    pub async fn oldest_feed(
+        &self,
+        account: Option<&AccountName>,
+    ) -> Result<Option<FeedAge>, Fault> {
+        let Some(data) = self.matcher.dataset().await? else { return Ok(None) };
+        self.keeper.catch_up(account, Instant::now() + INDEX_PATIENCE).await?;
+        let (keeper, account) = (Arc::clone(&self.keeper), account.cloned());
+        let find = move || {
+            keeper.count_findings(&data)?;
+            let documents = match &account {
+                Some(account) => keeper.own(account),
+                None => keeper.inventory.read().numbers(),
+            };
+            let scopes = keeper.tallies.read().scopes_of(&documents);
+            Ok(age::oldest(&data, &scopes, keeper.shared.now()))
+        };
+        super::off_thread(find).await
     }
 
     /// The counts of an account.

@@ -9,10 +9,12 @@ use super::vulnerable::{Source, find};
 use crate::runtime::fault::Fault;
 use kedge_artifact::advisory::{AdvisorySource, FixState, SeverityRank};
 use kedge_artifact::finding::Finding;
+use kedge_artifact::package::PackageKind;
 use kedge_estate::Numbers;
 use kedge_feeds::dataset::Dataset;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::Arc;
 
 /// Packages matched at a time.
 const ROWS_AT_A_TIME: usize = 256;
@@ -57,6 +59,9 @@ impl Tally {
     }
 }
 
+/// The findings of a row, and the labels of the scopes that it was matched against.
+type Counted = (Tally, Arc<[String]>);
+
 /// The findings of all documents by a generation.
 #[derive(Debug, Default)]
 pub(super) struct Tallies {
@@ -64,7 +69,9 @@ pub(super) struct Tallies {
     /// Whether the data tells what is exploited.
     pub(super) knows_exploited: bool,
     /// By a hash of the row. Two of them may share one once in a million estates.
-    rows: HashMap<u64, Tally>,
+    rows: HashMap<u64, Counted>,
+    /// The documents that need each scope.
+    scopes: HashMap<String, Numbers>,
     documents: HashMap<u32, Tally>,
     /// Documents that were counted, also those without findings.
     counted: Numbers,
@@ -77,7 +84,16 @@ impl Tallies {
         is_known.then(|| self.documents.get(&number).copied().unwrap_or_default())
     }
 
-    fn add(&mut self, tally: &Tally, numbers: &Numbers) {
+    /// Returns the labels of the scopes that any of the documents needs.
+    pub(super) fn scopes_of(&self, documents: &Numbers) -> Vec<String> {
+        let needed = self.scopes.iter().filter(|(_, numbers)| !numbers.is_disjoint(documents));
+        needed.map(|(scope, _)| scope.clone()).collect()
+    }
+
+    fn add(&mut self, (tally, scopes): &Counted, numbers: &Numbers) {
+        for scope in scopes.iter() {
+            *self.scopes.entry(scope.clone()).or_default() |= numbers;
+        }
         if *tally != Tally::default() {
             for number in numbers {
                 self.documents.entry(number).or_default().add(tally);
@@ -87,16 +103,20 @@ impl Tallies {
 
     /// Matches packages that were not seen before, and counts what they have.
     fn count(&mut self, new: &mut Vec<(u64, Row, Numbers)>, data: &Dataset) {
-        let (mut rows, mut places) = (Vec::new(), Vec::new());
+        // Kind by kind, because the matcher reports scopes for a whole batch.
+        let mut kinds: BTreeMap<PackageKind, (Vec<Row>, Vec<_>)> = BTreeMap::new();
         for (key, row, numbers) in new.drain(..) {
+            let (rows, places) = kinds.entry(row.package.kind).or_default();
             rows.push(row);
             places.push((key, numbers));
         }
-        let found = find(&rows, &Source { data, subject: None });
-        for ((key, numbers), found) in places.into_iter().zip(found) {
-            let tally = Tally::of(&found.findings);
-            self.rows.insert(key, tally);
-            self.add(&tally, &numbers);
+        for (rows, places) in kinds.into_values() {
+            let found = find(&rows, &Source { data, subject: None });
+            for ((key, numbers), found) in places.into_iter().zip(found) {
+                let counted = (Tally::of(&found.findings), found.scopes);
+                self.add(&counted, &numbers);
+                self.rows.insert(key, counted);
+            }
         }
     }
 
@@ -105,6 +125,9 @@ impl Tallies {
         self.rows.extend(other.rows);
         self.documents.extend(other.documents);
         self.counted |= other.counted;
+        for (scope, numbers) in other.scopes {
+            *self.scopes.entry(scope).or_default() |= numbers;
+        }
     }
 }
 
@@ -136,9 +159,9 @@ impl Keeper {
         let documents = more.counted.clone();
         let visit = |row: &[u8], numbers: Numbers| {
             let key = hash(row);
-            let earlier = || self.tallies.read().rows.get(&key).copied().filter(|_| is_same);
-            if let Some(tally) = more.rows.get(&key).copied().or_else(earlier) {
-                more.add(&tally, &numbers);
+            let earlier = || self.tallies.read().rows.get(&key).cloned().filter(|_| is_same);
+            if let Some(counted) = more.rows.get(&key).cloned().or_else(earlier) {
+                more.add(&counted, &numbers);
             } else if let Ok(row) = Row::decode(row) {
                 new.push((key, row, numbers));
             }

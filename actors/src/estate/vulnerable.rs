@@ -41,6 +41,8 @@ pub(super) struct Found {
     pub(super) findings: Vec<Finding>,
     /// Whether nothing may be missing.
     pub(super) is_whole: bool,
+    /// Labels of the scopes that the rows of its system were matched against.
+    pub(super) scopes: Arc<[String]>,
 }
 
 /// Vulnerabilities by all their names, and the packages that records about them name.
@@ -156,6 +158,8 @@ pub(super) fn find_telling(
             numbers.iter().for_each(|number| found[*number].is_whole = false);
         }
         matches.problems.iter().for_each(|problem| tell(system, problem));
+        let scopes: Arc<[String]> = matches.coverage.into_iter().map(|part| part.scope).collect();
+        numbers.iter().for_each(|number| found[*number].scopes = Arc::clone(&scopes));
         for finding in matches.findings {
             let number = finding.package.0.parse::<usize>().ok();
             if let Some(found) = number.and_then(|number| found.get_mut(number)) {

@@ -5,6 +5,7 @@ use crate::images::layers::Layers;
 use crate::images::progress;
 use crate::images::results::Results;
 use crate::images::stacks::{self, Stacks};
+use crate::images::version;
 use crate::limits::{ANALYZE_DEADLINE, POLICIES_KEPT_MAX};
 use crate::registries::scans;
 use crate::runtime::fault::Fault;
@@ -24,6 +25,7 @@ use kedge_model::command::Command;
 use kedge_model::image::{AnalysisResult, Image};
 use kedge_model::job::{Job, JobKind, Task};
 use kedge_model::limits::JOB_ATTEMPTS_MAX;
+use kedge_model::tokens::AccountName;
 use kedge_policy::PolicyDocument;
 use kedge_source::isolate::Sandbox;
 use kedge_source::{Admission, AnalyzeOptions, Prepared, RegistrySource, TargetAnalysis};
@@ -126,17 +128,18 @@ impl Analyzer {
         let reference: Reference = format!("{source}@{digest}")
             .parse()
             .map_err(|error| Fault::permanent("invalid", 400, format!("{source}: {error}")))?;
-        let result = self.pull(job, &image, reference).await?;
+        let result = self.pull(&image, reference, job.attempts).await?;
         Ok(Command::FinishAnalysis { job: job.id, epoch: job.epoch, result: Box::new(result) })
     }
 
-    async fn pull(
+    /// Analyzes an image and stores its documents. `attempts` includes this one.
+    pub(super) async fn pull(
         &self,
-        job: &Job,
         image: &Image,
         reference: Reference,
+        attempts: u32,
     ) -> Result<AnalysisResult, Fault> {
-        let (shared, account) = (&self.shared, &job.account);
+        let (shared, account) = (&self.shared, &image.account);
         let (endpoint, reference) = scans::way(shared, account, &image.digest, reference).await?;
         let (cache, metrics) = (shared.cache.clone(), shared.metrics.clone());
         let level = shared.handle.read(query::cluster::level)?;
@@ -158,7 +161,7 @@ impl Analyzer {
             isolation: shared.options.isolation.isolation(),
             admission: Some(self.admission.clone()),
             limits: Limits {
-                extras: self.extras(job).await?,
+                extras: self.extras(account, attempts).await?,
                 classifiers: self.classifiers.clone().map_err(unusable)?,
                 ..Limits::default()
             },
@@ -184,19 +187,19 @@ impl Analyzer {
     }
 
     /// What to look for beside packages.
-    async fn extras(&self, job: &Job) -> Result<ExtrasOptions, Fault> {
+    async fn extras(&self, account: &AccountName, attempts: u32) -> Result<ExtrasOptions, Fault> {
         let compiled = self.extras.clone();
         let mut extras = compiled.map_err(unusable)?;
         let malware = self.shared.options.analyzers.malware.clone();
         // Asks the scanner for its version, which blocks.
         extras.malware = blocking(move || Ok(malware.scanner())).await?;
-        extras.package_files = extras.package_files || self.needs_checksums(job).await?;
+        extras.package_files =
+            extras.package_files || self.needs_checksums(account, attempts).await?;
         Ok(extras)
     }
 
     /// Whether a rule of the account's active policy needs the checksums of all files.
-    async fn needs_checksums(&self, job: &Job) -> Result<bool, Fault> {
-        let account = &job.account;
+    async fn needs_checksums(&self, account: &AccountName, attempts: u32) -> Result<bool, Fault> {
         let active = self.shared.handle.read(|view| query::policy::active(view, account))?;
         let Some(blob) = active.map(|row| row.document) else { return Ok(false) };
         if let Some(known) = self.checksums.get(&blob) {
@@ -204,7 +207,7 @@ impl Analyzer {
         }
         let bytes = match self.shared.get_blob(blob).await {
             Ok(bytes) => bytes,
-            Err(error) => return without_policy(error.into(), job.attempts),
+            Err(error) => return without_policy(error.into(), attempts),
         };
         let read = move || {
             let document = serde_json::from_slice::<PolicyDocument>(&bytes);
@@ -223,7 +226,7 @@ impl Analyzer {
         let (manifest, config) = (manifest.ok_or_else(incomplete)?, config.ok_or_else(incomplete)?);
         let Analysis { sbom, files, extras, altered } = analysis;
         let facts = Facts::of(&sbom, files.len());
-        let catalogers = sbom.generator.version.clone();
+        let catalogers = version::with_revision(&sbom.generator.version);
         let sbom = Arc::new(sbom);
         let written = Arc::clone(&sbom);
         let (sbom_bytes, file_bytes) = blocking(move || {

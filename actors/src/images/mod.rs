@@ -8,5 +8,7 @@ pub mod contents;
 pub mod imported;
 pub mod layers;
 pub(crate) mod progress;
+pub mod reanalysis;
 pub mod results;
 pub(crate) mod stacks;
+pub mod version;

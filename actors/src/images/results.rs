@@ -2,6 +2,7 @@
 
 use crate::images::bases::Bases;
 use crate::images::contents::Contents;
+use crate::images::version;
 use crate::limits::{CACHED_PACKAGES_MAX, CACHED_RESULTS_MAX, KNOWN_STACKS_MAX};
 use crate::runtime::fault::Fault;
 use crate::runtime::recent::Recent;
@@ -65,6 +66,15 @@ impl Results {
     /// # Errors
     /// When the image is not analysed or the document cannot be read.
     pub async fn sbom(&self, image: &Image) -> Result<Arc<Sbom>, Fault> {
+        let mut sbom = self.stored_sbom(image).await?;
+        // Earlier releases stored empty imports without the gap.
+        if is_empty_import(result(image)?) {
+            kedge_sbom::flag_if_empty(Arc::make_mut(&mut sbom));
+        }
+        Ok(sbom)
+    }
+
+    async fn stored_sbom(&self, image: &Image) -> Result<Arc<Sbom>, Fault> {
         let blob = result(image)?.sbom;
         if let Some(known) = self.recent.get(&blob) {
             return Ok(known);
@@ -169,4 +179,14 @@ pub fn result(image: &Image) -> Result<&AnalysisResult, Fault> {
         let text = format!("image is not analyzed - analysis_status: {state}");
         Fault::permanent("image_not_analyzed", 404, text)
     })
+}
+
+fn is_empty_import(result: &AnalysisResult) -> bool {
+    result.package_counts.is_empty() && version::is_imported(result)
+}
+
+/// Returns the number of gaps of a result. An empty import has one even if an earlier release stored none.
+#[must_use]
+pub fn gap_count(result: &AnalysisResult) -> u32 {
+    result.problem_count.max(u32::from(is_empty_import(result)))
 }

@@ -3,7 +3,6 @@
 use crate::checks::evaluator::EvaluateImage;
 use crate::feeds::refresh::RefreshImages;
 use crate::feeds::sync::SyncFeeds;
-use crate::images::analyzer::Analyzer;
 use crate::options::Options;
 use crate::runtime::duty::{self, Duty, Keeper};
 use crate::runtime::lease_watch::LeaseWatch;
@@ -88,7 +87,7 @@ fn pool_child<W: Work>(
 pub(crate) fn children(roots: &Roots) -> Vec<ChildSpec> {
     let services = &roots.services;
     let shared = &services.shared;
-    let analyzer = Arc::new(Analyzer::new(Arc::clone(shared), Arc::clone(&services.results)));
+    let analyzer = Arc::clone(&services.analyzer);
     let evaluate = Arc::new(EvaluateImage(Arc::clone(&services.evaluator)));
     let refresh = Arc::new(RefreshImages::new(
         Arc::clone(shared),

@@ -14,6 +14,7 @@ mod end_exceptions;
 mod index_images;
 mod make_backups;
 mod prune_rows;
+mod reanalyze_images;
 mod record_days;
 mod renew_logins;
 mod request_sync;
@@ -49,6 +50,7 @@ const TASKS: &[Task<Services>] = &[
     index_images::TASK,
     make_backups::TASK,
     prune_rows::TASK,
+    reanalyze_images::TASK,
     record_days::TASK,
     renew_logins::TASK,
     request_sync::TASK,

@@ -9,12 +9,13 @@ use clap::{Args, Subcommand};
 use kedge_api::kedge::exceptions::{
     Exception, ExceptionList, ExceptionPreview, ExceptionRequest, ExceptionSubject,
 };
+use kedge_artifact::time::Timestamp;
 use kedge_client::Method;
 
 const EXAMPLES: &str = "\
 Examples:
   kedgectl exception add CVE-2021-44228 --package pkg:maven/org.apache.logging.log4j/log4j-core \\
-    --repository registry.example.com/team/app --expires 2030-06-30T00:00:00Z \\
+    --repository registry.example.com/team/app --expires 30d \\
     --reason 'the lookup is switched off' --dry-run
   kedgectl exception list
   kedgectl exception delete 3f2a9c0e1b7d5a64
@@ -55,8 +56,8 @@ pub(crate) struct AddArgs {
     /// Who answers for it: a person or a team; you when absent
     #[arg(long, value_name = "NAME")]
     owner: Option<String>,
-    /// When it stops to count, RFC 3339; never when absent
-    #[arg(long, value_name = "TIME")]
+    /// Expiry: 30d, 2030-06-30 or an RFC 3339 time (default: never)
+    #[arg(long, value_name = "TIME", value_parser = expiry)]
     expires: Option<String>,
     /// Only list what it would cover
     #[arg(long)]
@@ -69,6 +70,16 @@ pub(crate) struct AddArgs {
 pub(crate) struct DeleteArgs {
     /// Its id, as 'exception list' shows it
     id: String,
+}
+
+/// Validates the expiry while the arguments are parsed, so that `--dry-run` fails like the real run.
+fn expiry(argument: &str) -> Result<String, String> {
+    let time = text::until(argument)?;
+    match time.parse::<Timestamp>() {
+        Ok(at) if at > text::now() => Ok(time),
+        Ok(_) => Err(format!("{time} is in the past; pass a future time, such as 30d")),
+        Err(_) => Err(format!("'{argument}' is too far in the future")),
+    }
 }
 
 const PLACE: [&str; 3] = ["kedge", "v1", "exceptions"];
@@ -155,4 +166,19 @@ fn columns() -> [Column<Exception>; 8] {
         wide("REASON", |row| row.reason.as_str().into()),
         wide("CREATED", |row| text::ago_text(&row.created_at).into()),
     ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_expiry_is_a_future_time() {
+        let at: Timestamp = expiry("721h").unwrap().parse().unwrap();
+        assert_eq!(at.days_since(text::now()), 30);
+        assert_eq!(expiry("2999-01-31").unwrap(), "2999-01-31T00:00:00Z");
+        for bad in ["soon", "0d", "2001-01-01", "99999999999d"] {
+            assert!(expiry(bad).is_err(), "{bad}");
+        }
+    }
 }

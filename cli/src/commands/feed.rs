@@ -1,7 +1,7 @@
 //! `kedgectl feed`: the vulnerability data of a node.
 
 mod driver;
-mod generation;
+pub(super) mod generation;
 
 use crate::Session;
 use crate::exit::{Exit, Failure};

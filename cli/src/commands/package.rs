@@ -6,14 +6,14 @@ use crate::output::list::{Column, ListOutput, column};
 use crate::text;
 use clap::{Args, Subcommand};
 use kedge_api::anchore::search::LookedAt;
-use kedge_api::kedge::packages::{PackageInImages, PackageList};
+use kedge_api::kedge::packages::{PackageInImages, PackageList, containing};
 use kedge_client::{Query, put};
 
 const EXAMPLES: &str = "\
 Examples:
-  kedgectl package search '*log4j*'
+  kedgectl package search log4j
   kedgectl package search 'log4j-core@<2.17.1'
-  kedgectl package search openssl --type dpkg
+  kedgectl package search openssl --exact --type dpkg
   kedgectl package search --license GPL-3.0-or-later
   kedgectl image list --package 'log4j-core@<2.17.1'";
 
@@ -28,9 +28,12 @@ pub(crate) enum PackageCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct SearchArgs {
-    /// Name, or name and range of versions: 'log4j-core@<2.17.1'; * stands for any text
+    /// Part of a name, or a pattern with *; optionally with a version range: 'log4j@<2.17.1'
     #[arg(value_name = "PACKAGE")]
     package: Option<String>,
+    /// Match the whole name
+    #[arg(long, requires = "package")]
+    exact: bool,
     /// Only this type: dpkg, python, npm and so on
     #[arg(long = "type", value_name = "TYPE")]
     kind: Option<String>,
@@ -52,13 +55,23 @@ pub(crate) async fn run(session: &Session, command: PackageCommand) -> Result<Ex
     Ok(Exit::Ok)
 }
 
+/// Turns the name of `NAME` or `NAME@RANGE` into a pattern for any name that contains it.
+fn partial(package: &str) -> String {
+    let package = package.trim();
+    // The first character may be the '@' of an npm scope.
+    let at = package.char_indices().skip(1).find(|(_, c)| *c == '@');
+    let (name, range) = package.split_at(at.map_or(package.len(), |(at, _)| at));
+    containing(name.trim()) + range
+}
+
 async fn search(session: &Session, args: SearchArgs) -> Result<(), Failure> {
     let client = session.client()?;
     let limit = args.limit as usize;
+    let package = args.package.map(|text| if args.exact { text } else { partial(&text) });
     let (mut rows, mut after) = (Vec::new(), None);
     let looked_at = loop {
         let mut query = Query::new();
-        put(&mut query, "package", args.package.as_deref());
+        put(&mut query, "package", package.as_deref());
         put(&mut query, "type", args.kind.as_deref());
         put(&mut query, "license", args.license.as_deref());
         put(&mut query, "limit", Some(limit - rows.len()));
@@ -83,9 +96,6 @@ async fn search(session: &Session, args: SearchArgs) -> Result<(), Failure> {
     }
     if rows.is_empty() {
         session.ui.note("no analysed image has such a package");
-        if let Some(name) = args.package.as_deref().filter(|name| !name.contains(['*', '@'])) {
-            session.ui.note(&format!("names that contain it: kedgectl package search '*{name}*'"));
-        }
     }
     tell_looked_at(session, looked_at);
     Ok(())
@@ -99,5 +109,23 @@ pub(crate) fn tell_looked_at(session: &Session, LookedAt { indexed, images }: Lo
         session.ui.note(&format!(
             "{share} % of images looked at ({indexed} of {all}); the node is indexing the rest, ask again"
         ));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_matches_any_part_and_keeps_its_range() {
+        for (typed, sent) in [
+            ("log4j", "*log4j*"),
+            ("log4j@<2.17.1", "*log4j*@<2.17.1"),
+            ("@babel/core@^7", "*babel/core*@^7"),
+            ("log4j*", "log4j*"),
+            ("", ""),
+        ] {
+            assert_eq!(partial(typed), sent);
+        }
     }
 }

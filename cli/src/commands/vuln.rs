@@ -14,10 +14,10 @@ use kedge_api::anchore::images::VerdictAction;
 use kedge_api::anchore::search::LookedAt;
 use kedge_api::kedge::search::{
     AffectedPackage, PaginatedVulnerableImageList, VulnerabilityRecord, VulnerabilityRecordList,
-    VulnerableImage,
+    VulnerableImage, VulnerablePackage,
 };
 use kedge_artifact::advisory::SeverityRank;
-use kedge_client::{Query, put};
+use kedge_client::{Client, Query, put};
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
@@ -230,12 +230,11 @@ pub(crate) async fn images(
         let mut query = choice.clone();
         put(&mut query, "vulnerability_id", id);
         put(&mut query, "page", Some(&page));
-        let place = ["kedge", "v1", "query", "images", "by-vulnerability"];
-        let found: PaginatedVulnerableImageList = client.get(&place, query).await?;
+        let found = images_page(session, &client, query).await?;
         rows.extend(found.images);
         (page, looked_at) = (found.next_page, found.looked_at);
     }
-    let columns: [Column<VulnerableImage>; 7] = [
+    let columns: [Column<VulnerableImage>; 8] = [
         column("TAG", |row| {
             let tag = row.image.tag_history.first().map(|tag| tag.full_tag.as_str());
             tag.unwrap_or(&row.image.image_digest).into()
@@ -255,10 +254,19 @@ pub(crate) async fn images(
             let fixes = row.affected_packages.iter().flat_map(|package| package.fix.clone());
             fixes.collect::<BTreeSet<String>>().into_iter().collect::<Vec<_>>().join(", ").into()
         }),
+        whole("STATUS", |row| {
+            let states: BTreeSet<&str> = row.affected_packages.iter().map(status).collect();
+            states.into_iter().collect::<Vec<_>>().join(", ").into()
+        }),
     ];
     output.list(session.out, "VulnerableImageList", &rows, &columns)?;
     if rows.is_empty() {
         session.ui.note(&match id {
+            Some(id) if is_unknown(&client, id).await => {
+                format!(
+                    "no feed has a record of {id}, so no image was checked for it; check the ID"
+                )
+            }
             Some(id) => format!("{id} is found in no analysed image"),
             None => {
                 "nothing that is known to be exploited is found in any analysed image".to_owned()
@@ -267,6 +275,45 @@ pub(crate) async fn images(
     }
     tell_looked_at(session, looked_at);
     Ok(())
+}
+
+/// Requests a page that includes suppressed findings, if the node supports that.
+async fn images_page(
+    session: &Session,
+    client: &Client,
+    query: Query<'_>,
+) -> Result<PaginatedVulnerableImageList, Failure> {
+    const PARAMETER: &str = "include_suppressed";
+    let place = ["kedge", "v1", "query", "images", "by-vulnerability"];
+    let mut extended = query.clone();
+    put(&mut extended, PARAMETER, Some(true));
+    match client.get(&place, extended).await.map_err(Failure::from) {
+        Err(failure) if failure.message.contains(PARAMETER) => {
+            let page = client.get(&place, query).await?;
+            session
+                .ui
+                .warn("this node omits images with an exception or a VEX statement; upgrade it");
+            Ok(page)
+        }
+        page => page,
+    }
+}
+
+/// Returns true if the node confirms that no feed has a record of the ID.
+async fn is_unknown(client: &Client, id: &str) -> bool {
+    let mut query = Query::new();
+    put(&mut query, "id", Some(id));
+    let found = client.get::<VulnerabilityRecordList>(&PLACE, query).await;
+    found.is_ok_and(|found| found.vulnerabilities.is_empty())
+}
+
+fn status(package: &VulnerablePackage) -> &'static str {
+    match package.suppressed_by.as_deref() {
+        None => "open",
+        Some("accepted_risk") => "accepted",
+        Some("vex_not_affected") => "not affected",
+        Some(_) => "suppressed",
+    }
 }
 
 fn verdict(action: Option<VerdictAction>) -> Cell {

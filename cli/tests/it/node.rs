@@ -457,3 +457,39 @@ fn a_signed_export_holds_what_was_signed() {
     }
     assert_eq!(home.leftovers(), ["f.part"]);
 }
+
+#[test]
+fn outdated_analyses_stale_feeds_and_accepted_findings_are_reported() {
+    let mut outdated = image("analyzed");
+    outdated["kedge_analysis_outdated"] = true.into();
+    let found = json!({"image_digest": DIGEST, "vulnerability_type": "all", "vulnerabilities": [],
+        "kedge_not_checked": [], "kedge_analysis_outdated": true, "kedge_accepted_count": 2,
+        "kedge_stale_feed": {"feed": "osv", "scope": "npm", "fetched": "2020-01-01T00:00:00Z",
+            "is_stale": true}});
+    let stub = Stub::new(vec![
+        ("GET /v2/images/sha256", 200, found.to_string()),
+        ("GET /v2/images", 200, json!({"items": [outdated, image("analyzed")]}).to_string()),
+    ]);
+    let list = home(&stub).ok(&["image", "list"]);
+    assert!(list.stderr.contains("the analysis of 1 image is outdated"), "{list:?}");
+    let run = home(&stub).ok(&["image", "vuln", DIGEST]);
+    for text in ["is outdated", "stale vulnerability data: npm (feed osv)", "2 accepted findings"] {
+        assert!(run.stderr.contains(text), "{text}: {run:?}");
+    }
+}
+
+#[test]
+fn a_node_that_cannot_list_accepted_findings_is_still_searched() {
+    let unknown = refusal(400, "unknown field `include_suppressed`", "MALFORMED_REQUEST");
+    let empty = json!({"page": "1", "next_page": "", "returned_count": 0, "images": []});
+    let stub = Stub::new(vec![
+        (
+            "GET /kedge/v1/query/images/by-vulnerability?vendor_only=true&vulnerability_id=CVE-1&page=1&",
+            400,
+            unknown,
+        ),
+        ("GET /kedge/v1/query/images/by-vulnerability", 200, empty.to_string()),
+    ]);
+    let run = home(&stub).ok(&["vuln", "images", "CVE-1"]);
+    assert!(run.stderr.contains("omits images with an exception"), "{run:?}");
+}

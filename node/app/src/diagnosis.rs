@@ -11,7 +11,9 @@ use crate::identity::Identity;
 use crate::support::Answered;
 use crate::warnings::Warnings;
 use kedge_actors::backups::Standing;
+use kedge_actors::feeds::age::FeedAge;
 use kedge_actors::feeds::driver::FeedDriver;
+use kedge_actors::limits::FEED_STALE_MS;
 use kedge_actors::runtime::periodic::TaskStatus;
 use kedge_artifact::time::Timestamp;
 use kedge_cluster::status::ClusterStatus;
@@ -26,8 +28,6 @@ use std::time::Duration;
 const FEEDS_NAMED_MAX: usize = 3;
 const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 24 * HOUR_MS;
-/// Vulnerability data older than this is worth a word, whatever the schedule.
-const FEED_AGE_MS_MAX: i64 = 3 * DAY_MS;
 /// Certificates renew at half of their 30 days.
 const CERTIFICATE_LEFT_MS_MIN: i64 = 5 * DAY_MS;
 /// How long the place of the backups may take to answer.
@@ -89,6 +89,8 @@ struct Facts {
     notice: String,
     is_drill: bool,
     has_data: bool,
+    /// The oldest feed that any image needs.
+    oldest_feed: Result<Option<FeedAge>, String>,
     drivers: Vec<FeedDriver>,
     reports: Vec<DriverReport>,
     parked_count: u64,
@@ -222,12 +224,27 @@ fn feeds(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
         let text = "there is no vulnerability data, so no image can be checked".to_owned();
         return tell(Level::Fail, text, offline);
     }
+    match &facts.oldest_feed {
+        Ok(Some(FeedAge { feed, scope, fetched, is_stale: true })) => {
+            let days = facts.now.days_since(*fetched);
+            let text = format!("vulnerability data for {scope} is {days} days old (feed {feed})");
+            tell(Level::Warn, text, offline);
+        }
+        Ok(_) => {}
+        Err(error) => {
+            tell(
+                Level::Warn,
+                format!("the age of the vulnerability data is unknown: {error}"),
+                offline,
+            );
+        }
+    }
     let mut old = Vec::new();
     for driver in facts.drivers.iter().filter(|driver| driver.enabled) {
         let report = facts.reports.iter().find(|report| report.name == driver.name);
         let Some(report) = report.filter(|report| !report.error.is_empty()) else { continue };
         let success = report.last_success.unwrap_or_default();
-        if facts.now.0 - success.0 > FEED_AGE_MS_MAX {
+        if facts.now.0 - success.0 > FEED_STALE_MS {
             old.push(format!("{} ({})", driver.name, report.error));
         }
     }
@@ -236,12 +253,6 @@ fn feeds(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
         old.truncate(FEEDS_NAMED_MAX);
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
         let text = format!("no news for over 3 days from {}{more}", old.join(", "));
-        return tell(Level::Warn, text, offline);
-    }
-    // Data that is imported gets old without any failure.
-    let newest = facts.reports.iter().filter_map(|report| report.last_success).max();
-    if let Some(age_ms) = newest.map(|at| facts.now.0 - at.0).filter(|age| *age > FEED_AGE_MS_MAX) {
-        let text = format!("the newest vulnerability data is {} days old", age_ms / DAY_MS);
         tell(Level::Warn, text, offline);
     }
 }
@@ -315,6 +326,7 @@ impl App {
             notice: self.options().notice.clone(),
             is_drill: self.handle().is_drill(),
             has_data: self.handle().read(query::feed::state)?.active.is_some(),
+            oldest_feed: self.system().estate().oldest_feed(None).await.map_err(|it| it.message),
             drivers: self.system().feeds().drivers()?,
             reports: self.handle().read(query::feed::reports)?,
             parked_count: parked.map(|(_, _, count)| count).sum(),
@@ -366,6 +378,7 @@ mod tests {
             notice: String::new(),
             is_drill: false,
             has_data: true,
+            oldest_feed: Ok(None),
             drivers: Vec::new(),
             reports: Vec::new(),
             parked_count: 0,
@@ -404,9 +417,9 @@ mod tests {
         check(found, Level::Warn, "quorum", "one more loss");
         check(worst(|facts| facts.is_disk_low = true), Level::Fail, "disk", "nearly full");
         check(worst(|facts| facts.has_data = false), Level::Fail, "feeds", "no vulnerability data");
-        let last_success = Some(Timestamp(90 * DAY_MS));
-        let imported = DriverReport { last_success, ..DriverReport::default() };
-        check(worst(|facts| facts.reports.push(imported)), Level::Warn, "feeds", "10 days old");
+        let (feed, scope, fetched) = ("osv".to_owned(), "npm".to_owned(), Timestamp(90 * DAY_MS));
+        let stale = Ok(Some(FeedAge { feed, scope, fetched, is_stale: true }));
+        check(worst(|facts| facts.oldest_feed = stale), Level::Warn, "feeds", "npm is 10 days old");
         check(worst(|facts| facts.parked_count = 2), Level::Warn, "jobs", "2 jobs");
         check(worst(|facts| facts.cluster.level = 7), Level::Warn, "version", "version 7");
         check(worst(|facts| facts.now.0 += 3 * HOUR_MS), Level::Fail, "backups", "newest backup");

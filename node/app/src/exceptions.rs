@@ -4,9 +4,8 @@ use crate::App;
 use crate::error::AppError;
 use crate::identity::Identity;
 use crate::search::FoundImages;
-use kedge_actors::estate::Outdated;
+use kedge_actors::estate::{Occurrence, Outdated};
 use kedge_artifact::digest::Digest;
-use kedge_artifact::finding::Finding;
 use kedge_artifact::time::Timestamp;
 use kedge_model::command::entities::{Answer, Change};
 use kedge_model::command::{Command, Response};
@@ -83,7 +82,7 @@ impl App {
         &self,
         identity: &Identity,
         subject: &Subject,
-    ) -> Result<FoundImages<Finding>, AppError> {
+    ) -> Result<FoundImages<Occurrence>, AppError> {
         self.allow(identity, Permission::ListImages)?;
         check_package(&subject.package)?;
         let found = self.system().estate().covered(&identity.account, subject).await?;

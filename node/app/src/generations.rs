@@ -11,6 +11,7 @@ use kedge_state::query;
 use kedge_state::row::StateError;
 use std::path::PathBuf;
 
+pub use kedge_actors::feeds::age::FeedAge;
 pub use kedge_actors::feeds::difference::DriverDifference;
 
 /// Digits of an id that are enough to name a generation: there are three.
@@ -67,6 +68,15 @@ impl FeedStatus {
 }
 
 impl App {
+    /// Returns the oldest feed that the account's images need.
+    ///
+    /// # Errors
+    /// 403 when the account is not enabled, or when the data cannot be read.
+    pub async fn oldest_feed(&self, identity: &Identity) -> Result<Option<FeedAge>, AppError> {
+        self.authorize(identity, &Need::Any)?;
+        Ok(self.system().estate().oldest_feed(Some(&identity.account)).await?)
+    }
+
     /// Which generation is in use, and which waits.
     ///
     /// # Errors

@@ -26,6 +26,8 @@ mod tags;
 mod wanted;
 
 pub use ancestors::{Ancestor, AncestorBasis};
+pub use kedge_actors::images::results::gap_count;
+pub use kedge_actors::images::version::{is_imported, is_outdated};
 pub use search::{ImagePage, ImageSearch, Order, SearchFilter};
 pub use tags::{TagColumn, TagCounts, TagRow, TagSearch};
 

@@ -21,7 +21,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use kedge_actors::estate::{Found, PackageFilter, Which};
-pub use kedge_actors::estate::{Indexed, Window};
+pub use kedge_actors::estate::{Indexed, Occurrence, Window};
 pub use kedge_actors::feeds::search::{Record, Search};
 
 /// Images with what was looked for, by digest.
@@ -39,7 +39,7 @@ pub struct FoundImages<T> {
 #[derive(Debug)]
 pub struct VulnerableImages {
     /// The images with their findings.
-    pub found: FoundImages<Finding>,
+    pub found: FoundImages<Occurrence>,
     /// The newest verdicts of the active policy.
     pub verdicts: HashMap<Digest, Action>,
     /// Containers of all images of the account.
@@ -76,6 +76,8 @@ pub struct ByVulnerability {
     pub verdict: Option<Action>,
     /// Only images that run.
     pub running: bool,
+    /// Include findings that an exception, an annotation or a VEX document suppresses.
+    pub include_suppressed: bool,
 }
 
 impl ByPackage {
@@ -186,6 +188,7 @@ impl App {
         // Which images those are is known only when all have been found.
         let is_chosen = wanted.verdict.is_some() || wanted.running;
         let asked = if is_chosen { Window { skip: 0, limit: usize::MAX } } else { window };
+        let which = (which, wanted.include_suppressed);
         let mut found = estate.with_vulnerability(&identity.account, which, takes, asked).await?;
         let digests = found.images.iter().map(|(image, _)| image.digest).collect();
         let verdicts = estate.verdicts(&identity.account, digests).await?;

@@ -4,6 +4,8 @@ use crate::App;
 use crate::content::Inventory;
 use crate::error::AppError;
 use crate::identity::Identity;
+use kedge_actors::feeds::age::{self, FeedAge};
+use kedge_actors::images::results::gap_count;
 use kedge_artifact::advisory::{FixState, Severity, SeverityScheme};
 use kedge_artifact::finding::{Finding, Matches, Reason};
 use kedge_artifact::not_checked::{NotChecked, not_checked};
@@ -70,6 +72,10 @@ pub struct Report {
     pub base_problem: Option<String>,
     /// What was not looked at.
     pub not_checked: Vec<NotChecked>,
+    /// The oldest feed that the image needs.
+    pub oldest_feed: Option<FeedAge>,
+    /// Findings of the chosen packages that an exception suppresses.
+    pub accepted_count: usize,
 }
 
 /// One chosen finding.
@@ -193,11 +199,27 @@ impl App {
                 Err(error) => return Err(error),
             },
         };
-        let selection = selection.clone();
+        let (selection, now) = (selection.clone(), self.now());
+        let data = self.system().matcher().dataset().await?;
         crate::blocking(move || {
             let chosen = choose(&image, &matches, &base, &selection);
             let not_checked = not_checked(&matches.gaps(&sbom));
-            Report { image, matches, chosen, base_digest, base_problem, not_checked }
+            let scopes: Vec<String> = matches.coverage.iter().map(|it| it.scope.clone()).collect();
+            let data = data.filter(|_| !scopes.is_empty());
+            let oldest_feed = data.and_then(|data| age::oldest(&data, &scopes, now));
+            let accepted = matches.suppressed.iter().filter(|it| it.rule == "accepted_risk");
+            let accepted_count =
+                accepted.filter(|it| selection.class.contains(&it.finding)).count();
+            Report {
+                image,
+                matches,
+                chosen,
+                base_digest,
+                base_problem,
+                not_checked,
+                oldest_feed,
+                accepted_count,
+            }
         })
         .await
     }
@@ -234,7 +256,7 @@ impl App {
     pub async fn analysis_gaps(&self, image: &Image) -> Result<Vec<NotChecked>, AppError> {
         // Most images have none, and their documents need not be opened.
         match &image.result {
-            Some(result) if result.problem_count > 0 => {
+            Some(result) if gap_count(result) > 0 => {
                 Ok(not_checked(&self.system().results().sbom(image).await?.problems))
             }
             Some(_) | None => Ok(Vec::new()),

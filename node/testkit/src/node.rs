@@ -47,6 +47,8 @@ impl TestNode {
         config.work.running.analyze = false;
         // Nor is every registry that they store one of theirs.
         config.work.registries.check_logins = false;
+        // The images in data folders of earlier releases are from registries that are gone.
+        config.work.reanalysis.enabled = false;
         change(&mut config);
         let node = Node::start(&config, Some(PASSWORD.to_owned())).await.unwrap();
         let admin = Client::new(&node, "admin", PASSWORD);

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 const OPENSSL: [&str; 2] = ["CVE-2030-0001", "CVE-2030-0002"];
 
 /// An SBOM of a tool that nobody knows.
-fn sbom(name: &str) -> Value {
+pub(crate) fn sbom(name: &str) -> Value {
     json!({
         "bomFormat": "CycloneDX", "specVersion": "1.6",
         "metadata": {"tools": {"components": [{"type": "application", "name": "other", "version": "7"}]}},
@@ -30,7 +30,7 @@ fn form(parts: &[(&str, &Value)]) -> String {
     parts.iter().map(part).collect::<String>() + "--x--\r\n"
 }
 
-async fn send(client: &Client, path: &str, parts: &[(&str, &Value)]) -> Answer {
+pub(crate) async fn send(client: &Client, path: &str, parts: &[(&str, &Value)]) -> Answer {
     client.send_text(path, "multipart/form-data; boundary=x", form(parts)).await
 }
 

@@ -5,6 +5,7 @@
 
 mod admission;
 mod alerts;
+mod answers;
 mod archives;
 mod backup;
 mod backups;
@@ -26,6 +27,7 @@ mod limits;
 mod monitoring;
 mod notifications;
 mod policies;
+mod reanalysis;
 mod registries;
 mod released;
 mod reports;

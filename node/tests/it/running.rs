@@ -224,7 +224,7 @@ async fn what_runs_and_is_not_analysed_has_a_row_in_reports() {
 }
 
 /// Reports that the namespace `shop` runs these images, by name and digest.
-async fn report_shop(node: &TestNode, timestamp: &str, images: &[(&str, &str)]) {
+pub(crate) async fn report_shop(node: &TestNode, timestamp: &str, images: &[(&str, &str)]) {
     let id = |n: u32| format!("00000000-0000-4000-8000-{n:012}");
     let containers: Vec<Value> = images
         .iter()

@@ -141,7 +141,37 @@ each("input[type=file][data-into]", (input) => {
   input.addEventListener("change", async () => {
     const { files, form, dataset } = /** @type {HTMLInputElement} */ (input);
     const field = form?.elements.namedItem(dataset.into ?? "");
-    if (files?.[0] && field instanceof HTMLTextAreaElement) field.value = await files[0].text();
+    if (!files?.[0] || !(field instanceof HTMLTextAreaElement)) return;
+    field.value = await files[0].text();
+    field.dispatchEvent(new Event("input"));
+  });
+});
+
+// A document selects the radio button without a value, and any other button clears the document.
+each("textarea[data-selects]", (element) => {
+  const field = /** @type {HTMLTextAreaElement} */ (element);
+  each(`input[name=${field.dataset.selects}]`, (button) => {
+    const radio = /** @type {HTMLInputElement} */ (button);
+    if (radio.value) radio.addEventListener("change", () => (field.value = ""));
+    else field.addEventListener("input", () => (radio.checked = true));
+  }, field.form ?? document);
+});
+
+/** Quotes a word for a POSIX shell, like the template filter `shell`. @param {string} text */
+const shell = (text) => (/^[\w./:@%+=,-]+$/.test(text) ? text : `'${text.replace(/\p{Cc}/gu, " ").replaceAll("'", "'\\''")}'`);
+
+// The command under the exception form follows its fields.
+each("form[data-command]", (form) => {
+  form.addEventListener("input", () => {
+    const fields = new FormData(/** @type {HTMLFormElement} */ (form));
+    const flag = (/** @type {string} */ name) => {
+      const value = String(fields.get(name) ?? "").trim();
+      return value ? ` --${name} ${shell(value)}` : "";
+    };
+    const scope = form.querySelector("[data-flags]:checked")?.getAttribute("data-flags") ?? "";
+    const text = form.dataset.command + scope + flag("expires") + flag("owner") + (flag("reason") || " --reason TEXT");
+    each(".same code", (code) => (code.textContent = text));
+    each(".same [data-copy]", (button) => (button.dataset.copy = text));
   });
 });
 

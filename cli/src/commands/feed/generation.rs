@@ -8,7 +8,7 @@ use crate::text;
 use clap::Args;
 use kedge_api::kedge::feeds::FeedGeneration;
 use kedge_api::kedge::generations::{
-    DriverDifference, FeedStatus, GenerationDifference, RollBackRequest,
+    DriverDifference, FeedAge, FeedStatus, GenerationDifference, RollBackRequest,
 };
 use kedge_client::{Method, Query, put};
 
@@ -35,6 +35,11 @@ fn shown(generation: Option<&FeedGeneration>) -> Cell {
     .into()
 }
 
+/// `npm (feed osv), fetched 20 days ago`.
+pub(crate) fn described(age: &FeedAge) -> String {
+    format!("{} (feed {}), fetched {}", age.scope, age.feed, text::ago_text(&age.fetched))
+}
+
 fn short(id: &str) -> String {
     id.chars().take(12).collect()
 }
@@ -52,6 +57,13 @@ fn show(session: &Session, output: &ListOutput, status: &FeedStatus) -> Result<(
         ("last sync", super::synced(status.last_sync.as_deref())),
         ("syncing", if status.is_syncing { "yes".into() } else { "no".into() }),
     ];
+    if let Some(age) = &status.oldest_feed {
+        let cell = match age.is_stale {
+            true => Cell::toned(format!("stale: {}", described(age)), Tone::Warn),
+            false => described(age).into(),
+        };
+        facts.push(("oldest feed", cell));
+    }
     if let Some(hold) = &status.hold {
         let text = format!(
             "{} went back from {} {}; new data waits for 'kedgectl feed release'",

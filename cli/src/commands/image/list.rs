@@ -167,7 +167,9 @@ async fn all(session: &Session, args: ListArgs) -> Result<(), Failure> {
     put(&mut query, "full_tag", tag.transpose()?);
     put(&mut query, "history", args.history.then_some(true));
     let list: AnchoreImageList = session.client()?.get(&["v2", "images"], query).await?;
-    args.output.list(session.out, "ImageList", &list.items, &columns())
+    args.output.list(session.out, "ImageList", &list.items, &columns())?;
+    super::warn_if_outdated(session, &list.items);
+    Ok(())
 }
 
 /// Images that the node chooses and sorts.
@@ -199,6 +201,7 @@ async fn some(session: &Session, args: ListArgs) -> Result<(), Failure> {
         }
     }
     args.output.list(session.out, "ImageList", &images, &columns())?;
+    super::warn_if_outdated(session, &images);
     if after.is_some() {
         session.ui.note(&format!("{} of {total} images", images.len()));
     }

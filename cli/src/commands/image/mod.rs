@@ -249,7 +249,7 @@ fn distro(image: &AnchoreImage) -> String {
 
 /// The digest is the second column for people, but the name of an image for scripts is its tag,
 /// which every command takes.
-fn columns() -> [Column<AnchoreImage>; 10] {
+fn columns() -> [Column<AnchoreImage>; 11] {
     [
         column("TAG", |image| {
             let tag = tag(image);
@@ -276,6 +276,7 @@ fn columns() -> [Column<AnchoreImage>; 10] {
                 None => tags.join(" ").into(),
             }
         }),
+        wide("ANALYZER", analyzer_cell),
     ]
 }
 
@@ -287,6 +288,25 @@ fn completeness_cell(image: &AnchoreImage) -> Cell {
         Some(AnalysisCompleteness::Degraded) => {
             Cell::toned(format!("degraded: {}", text::count(count, "problem")), Tone::Warn)
         }
+    }
+}
+
+/// The meaning of an outdated analysis, and the fix.
+const OUTDATED: &str = "outdated: a newer analyzer may find more packages; to analyze again now, \
+                        run 'kedgectl image add --force IMAGE'";
+
+fn analyzer_cell(image: &AnchoreImage) -> Cell {
+    let version = image.kedge_analyzer_version.as_deref().unwrap_or_default();
+    match image.kedge_analysis_outdated {
+        Some(true) => Cell::toned(format!("{version} (outdated)"), Tone::Warn),
+        Some(false) | None => version.into(),
+    }
+}
+
+fn warn_if_outdated(session: &Session, images: &[AnchoreImage]) {
+    let count = images.iter().filter(|image| image.kedge_analysis_outdated == Some(true)).count();
+    if count > 0 {
+        session.ui.warn(&format!("the analysis of {} is {OUTDATED}", text::count(count, "image")));
     }
 }
 
@@ -325,6 +345,7 @@ fn show_running(
         ("tags", tags.join(", ").into()),
         ("status", status_cell(image.analysis_status)),
         ("analysis", completeness_cell(image)),
+        ("analyzer", analyzer_cell(image)),
         ("running", running.into()),
         ("image id", id.into()),
         ("distro", distro(image).into()),
@@ -335,7 +356,9 @@ fn show_running(
         ("account", image.account_name.as_str().into()),
         ("added", format!("{} ({})", text::ago_text(&image.created_at), image.created_at).into()),
     ];
-    output.object(session.out, "Image", image, facts)
+    output.object(session.out, "Image", image, facts)?;
+    warn_if_outdated(session, std::slice::from_ref(image));
+    Ok(())
 }
 
 async fn delete(session: &Session, args: DeleteArgs) -> Result<Exit, Failure> {

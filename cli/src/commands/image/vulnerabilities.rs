@@ -1,7 +1,8 @@
 //! `image vuln`.
 
-use super::digest;
+use super::{OUTDATED, digest};
 use crate::Session;
+use crate::commands::feed::generation::described;
 use crate::commands::scan::severity;
 use crate::exit::{Exit, Failure};
 use crate::not_checked::{Accepted, from_api, from_problems};
@@ -85,6 +86,17 @@ pub(crate) async fn run(session: &Session, args: VulnArgs) -> Result<Exit, Failu
     };
     for gap in &gaps {
         session.ui.warn(&format!("NOT CHECKED: {gap}"));
+    }
+    if let Some(age) = &answer.kedge_stale_feed {
+        let age = described(age);
+        session.ui.warn(&format!("stale vulnerability data: {age}; see 'kedgectl feed drivers'"));
+    }
+    if answer.kedge_analysis_outdated == Some(true) {
+        session.ui.warn(&format!("the analysis is {OUTDATED}"));
+    }
+    if let Some(count) = answer.kedge_accepted_count {
+        let findings = text::count(count, "accepted finding");
+        session.ui.note(&format!("{findings} not listed; see 'kedgectl exception list'"));
     }
     if rows.is_empty() {
         let scope = if gaps.is_empty() { "" } else { " in what could be checked" };

@@ -124,6 +124,12 @@ pub struct AnchoreImage {
     /// its native SBOM list them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kedge_analysis_problem_count: Option<u32>,
+    /// Version of the analyzer that produced the result; absent before the analysis and for imports.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kedge_analyzer_version: Option<String>,
+    /// Whether the node has a newer analyzer, which may find more packages; absent before the analysis.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kedge_analysis_outdated: Option<bool>,
     /// What the analysis did not look at, one entry for each kind; only where one image is asked for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kedge_not_checked: Option<Vec<NotChecked>>,

@@ -2,6 +2,7 @@
 //! so items are complete: missing text is `"None"`, missing scores are -1.
 
 use crate::kedge::findings::NotChecked;
+use crate::kedge::generations::FeedAge;
 use crate::query::flag;
 use crate::routes::Access::InAccount;
 use crate::routes::{Body, Face, Route, query, schema};
@@ -100,6 +101,15 @@ pub struct ImagePackageVulnerabilityResponse {
     /// What was not looked at, one entry for each kind.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kedge_not_checked: Option<Vec<NotChecked>>,
+    /// Whether the node has a newer analyzer than the one that listed the packages.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kedge_analysis_outdated: Option<bool>,
+    /// The oldest feed that the image needs, only if it is stale.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kedge_stale_feed: Option<FeedAge>,
+    /// Number of findings that are omitted because of an exception; absent if there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kedge_accepted_count: Option<usize>,
 }
 
 /// Id of the item that says, to clients that know only the contract, that an image was not checked.

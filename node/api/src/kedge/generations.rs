@@ -44,6 +44,24 @@ pub struct FeedStatus {
     pub last_sync: Option<String>,
     /// Whether a sync waits or runs.
     pub is_syncing: bool,
+    /// The oldest feed that the account's images need; without images, the oldest of all feeds. Only
+    /// in `GET /kedge/v1/feeds/status`, and absent if there is no readable data.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub oldest_feed: Option<FeedAge>,
+}
+
+/// When a feed was last fetched.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct FeedAge {
+    /// Name of the driver.
+    pub feed: String,
+    /// `debian:12`, `npm`, or the driver's name for data without a scope.
+    pub scope: String,
+    /// When the data was last known to be current, RFC 3339.
+    #[schema(format = DateTime)]
+    pub fetched: String,
+    /// Whether that was more than three days ago.
+    pub is_stale: bool,
 }
 
 /// Why no newer generation is put to use.

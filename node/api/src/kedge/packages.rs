@@ -62,3 +62,13 @@ pub struct PackageInImages {
     /// How many images have it.
     pub image_count: u64,
 }
+
+/// Returns the pattern for names that contain `text`. A text with `*` is a pattern already.
+#[must_use]
+pub fn containing(text: &str) -> String {
+    if text.is_empty() || text.contains('*') {
+        return text.to_owned();
+    }
+    // After the first character, the `@` of an npm scope would start a version range.
+    format!("*{}*", text.strip_prefix('@').unwrap_or(text))
+}

@@ -50,6 +50,9 @@ pub struct QueryByVulnerabilityQuery {
     /// Only images that run, by the reports of agents.
     #[serde(default, deserialize_with = "flag")]
     pub running: Option<bool>,
+    /// Include findings that an exception, an annotation or a VEX document suppresses (default: false).
+    #[serde(default, deserialize_with = "flag")]
+    pub include_suppressed: Option<bool>,
     /// From 1.
     #[serde(default, deserialize_with = "page")]
     #[param(minimum = 1)]
@@ -110,6 +113,12 @@ pub struct VulnerablePackage {
     pub severity: String,
     /// Versions that fix it.
     pub fix: Vec<String>,
+    /// `accepted_risk`, `vex_not_affected` or `vex_fixed`; absent if the finding is open.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub suppressed_by: Option<String>,
+    /// Who suppressed the finding, and why.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub suppression_reason: Option<String>,
 }
 
 /// Query of `GET /kedge/v1/vulnerabilities`. One of `id`, `package`, `purl` or `kev` must be there:

@@ -19,6 +19,7 @@ use kedge_api::anchore::images::{
 };
 use kedge_app::images::{
     Ancestor, AncestorBasis, Deletion, DeletionOutcome, ImageFilter, ImageView, NewImage, Source,
+    gap_count, is_imported, is_outdated,
 };
 use kedge_model::image::{AnalysisResult, AnalysisState, Image, TagSeen};
 use kedge_model::limits::IMAGE_TAGS_MAX;
@@ -52,8 +53,8 @@ pub(crate) const fn analysis_state(status: AnalysisStatus) -> AnalysisState {
     }
 }
 
-const fn completeness(result: &AnalysisResult) -> AnalysisCompleteness {
-    match result.problem_count {
+fn completeness(result: &AnalysisResult) -> AnalysisCompleteness {
+    match gap_count(result) {
         0 => AnalysisCompleteness::Complete,
         _ => AnalysisCompleteness::Degraded,
     }
@@ -102,6 +103,7 @@ pub(crate) fn anchore_image(view: ImageView) -> AnchoreImage {
     let dockerfiles = std::iter::repeat_n(view.dockerfile.as_ref(), IMAGE_TAGS_MAX);
     let dockerfiles = dockerfiles.chain(std::iter::repeat(None));
     let details = view.tags.iter().zip(dockerfiles).map(|(seen, text)| detail(image, seen, text));
+    let pulled = image.result.as_ref().filter(|result| !is_imported(result));
     AnchoreImage {
         image_digest: image.digest.to_string(),
         parent_digest: image.parent_digest.to_string(),
@@ -110,7 +112,9 @@ pub(crate) fn anchore_image(view: ImageView) -> AnchoreImage {
         analysis_status: analysis_status(image.analysis),
         analysis_status_detail: None,
         kedge_analysis_completeness: image.result.as_ref().map(completeness),
-        kedge_analysis_problem_count: image.result.as_ref().map(|result| result.problem_count),
+        kedge_analysis_problem_count: image.result.as_ref().map(gap_count),
+        kedge_analyzer_version: pulled.map(|result| result.catalogers.clone()),
+        kedge_analysis_outdated: image.result.as_ref().map(is_outdated),
         kedge_not_checked: None,
         kedge_verdict: None,
         kedge_running: None,

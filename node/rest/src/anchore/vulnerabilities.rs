@@ -6,6 +6,7 @@ use crate::frame::errors::{Failure, unknown};
 use crate::frame::extract::{Caller, PathParams, QueryParams};
 use crate::frame::table::{Handler, handler};
 use crate::kedge::findings::not_checked;
+use crate::kedge::generations::feed_age;
 use axum::Json;
 use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
@@ -18,6 +19,7 @@ use kedge_api::anchore::vulnerabilities::{
 use kedge_api::{NONE_TEXT, text_or_none};
 use kedge_app::annotations;
 use kedge_app::content::type_word;
+use kedge_app::images::is_outdated;
 use kedge_app::sboms::Told;
 use kedge_app::vulnerabilities::{
     Chosen, Class, Scores, Selection, cvss2_scores, cvss3_scores, is_nvd,
@@ -275,6 +277,9 @@ async fn get_image_vulnerabilities_by_digest(
             extended_support: None,
             vulnerabilities,
             kedge_not_checked: Some(not_checked(&report.not_checked)),
+            kedge_analysis_outdated: report.image.result.as_ref().map(is_outdated),
+            kedge_stale_feed: report.oldest_feed.filter(|age| age.is_stale).map(feed_age),
+            kedge_accepted_count: Some(report.accepted_count).filter(|count| *count > 0),
             base_image_problems: report.base_problem.map(problem),
         })
     };

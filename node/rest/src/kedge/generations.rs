@@ -8,8 +8,8 @@ use crate::kedge::feeds::generation;
 use axum::Json;
 use axum::extract::State;
 use kedge_api::kedge::generations::{
-    DiffGenerationsQuery, DriverDifference, FeedHold, FeedStatus, GenerationDifference, Handlers,
-    RollBackRequest,
+    DiffGenerationsQuery, DriverDifference, FeedAge, FeedHold, FeedStatus, GenerationDifference,
+    Handlers, RollBackRequest,
 };
 use kedge_app::generations as app;
 
@@ -36,14 +36,26 @@ fn status(status: app::FeedStatus) -> FeedStatus {
         hold,
         last_sync: state.last_sync.map(|at| at.to_string()),
         is_syncing: status.is_syncing,
+        oldest_feed: None,
     }
+}
+
+pub(crate) fn feed_age(age: app::FeedAge) -> FeedAge {
+    let app::FeedAge { feed, scope, fetched, is_stale } = age;
+    FeedAge { feed, scope, fetched: fetched.to_string(), is_stale }
 }
 
 async fn get_feed_status(
     State(server): State<Server>,
     Caller(caller): Caller,
 ) -> Answer<FeedStatus> {
-    Ok(Json(status(server.app.feed_status(&caller)?)))
+    let status = status(server.app.feed_status(&caller)?);
+    // A rollback needs the status even if the generation in use is unreadable.
+    let oldest = server.app.oldest_feed(&caller).await.unwrap_or_else(|error| {
+        tracing::warn!(%error, "failed to determine the age of the vulnerability data");
+        None
+    });
+    Ok(Json(FeedStatus { oldest_feed: oldest.map(feed_age), ..status }))
 }
 
 async fn roll_back_feeds(

@@ -12,7 +12,7 @@ mod cluster;
 mod exceptions;
 pub(crate) mod feeds;
 pub(crate) mod findings;
-mod generations;
+pub(crate) mod generations;
 mod images;
 mod imports;
 mod jobs;

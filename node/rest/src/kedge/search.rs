@@ -16,9 +16,8 @@ use kedge_api::kedge::search as api;
 use kedge_api::kedge::search::Handlers;
 use kedge_app::content::type_word;
 use kedge_app::images::ImageView;
-use kedge_app::search::{ByVulnerability, Record, Search, VulnerableImages};
+use kedge_app::search::{ByVulnerability, Occurrence, Record, Search, VulnerableImages};
 use kedge_artifact::advisory::{Affected, Verdict, VulnerabilityStatus};
-use kedge_artifact::finding::Finding;
 use kedge_artifact::time::Timestamp;
 
 pub(crate) fn handlers() -> Handlers<Handler> {
@@ -46,11 +45,12 @@ async fn query_images_by_vulnerability(
         vendor_only: query.vendor_only.unwrap_or(true),
         verdict: query.verdict.map(action),
         running: query.running.unwrap_or(false),
+        include_suppressed: query.include_suppressed.unwrap_or(false),
     };
     let window = page.window();
     let VulnerableImages { found, verdicts, containers } =
         server.app.images_by_vulnerability(&caller, &wanted, window).await?;
-    let judged = |row: &(ImageView, Vec<Finding>)| {
+    let judged = |row: &(ImageView, Vec<Occurrence>)| {
         let digest = &row.0.image.digest;
         api::VulnerableImage {
             verdict: verdicts.get(digest).copied().map(verdict),
@@ -69,9 +69,9 @@ async fn query_images_by_vulnerability(
 
 /// An image with the packages that have the vulnerability.
 pub(crate) fn vulnerable_image(
-    (row, findings): &(ImageView, Vec<Finding>),
+    (row, findings): &(ImageView, Vec<Occurrence>),
 ) -> api::VulnerableImage {
-    let package = |finding: &Finding| api::VulnerablePackage {
+    let package = |Occurrence { finding, suppression }: &Occurrence| api::VulnerablePackage {
         vulnerability_id: finding.vulnerability.clone(),
         name: finding.package_name.clone(),
         version: finding.package_version.clone(),
@@ -79,6 +79,8 @@ pub(crate) fn vulnerable_image(
         namespace: finding.scope.label(),
         severity: finding.severity.title().to_owned(),
         fix: finding.fix.versions.clone(),
+        suppressed_by: suppression.as_ref().map(|(rule, _)| rule.clone()),
+        suppression_reason: suppression.as_ref().map(|(_, reason)| reason.clone()),
     };
     let affected_packages = findings.iter().map(package).collect();
     api::VulnerableImage { image: image(row), affected_packages, verdict: None, running: None }

@@ -43,7 +43,8 @@ pub(super) async fn show(visit: Visit) -> Content {
         images => Serde(running),
         clusters,
         namespaces,
-        analysis => Serde(analysis?),
+        // Not `analysis`: the template imports a macro of that name.
+        setting => Serde(analysis?),
         agents => if_allowed(agents)?.map(|list| Serde(list.items)),
     })
 }

@@ -50,9 +50,10 @@ async fn ready(visit: &Visit, id: &str) -> Result<Value, Refusal> {
 pub(super) async fn act(visit: Visit, form: Form) -> Result<String, Refusal> {
     match form.action() {
         "add" => {
-            let document = match form.text("ready") {
-                "" => draft::parse(form.text("document"))?,
-                id => ready(&visit, id).await?,
+            // A ready-made policy is preselected, so a document takes precedence.
+            let document = match (form.text("ready"), form.text("document")) {
+                (id, "") if !id.is_empty() => ready(&visit, id).await?,
+                (_, text) => draft::parse(text)?,
             };
             let added = visit.client.send(Method::POST, "/v2/policies", Some(&document)).await?;
             Ok(format!("/policies/{}", encode(added["policy_id"].as_str().unwrap_or_default())))

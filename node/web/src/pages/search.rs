@@ -8,7 +8,7 @@ use kedge_api::anchore::policies::PolicyRecord;
 use kedge_api::anchore::registries::RegistryConfiguration;
 use kedge_api::anchore::users::User;
 use kedge_api::kedge::images::ImagePage;
-use kedge_api::kedge::packages::PackageList;
+use kedge_api::kedge::packages::{PackageList, containing};
 use minijinja::value::Serde;
 use minijinja::{Value, context};
 
@@ -59,7 +59,7 @@ pub(super) async fn show(visit: Visit) -> Content {
     let account = encode(client.account().unwrap_or(&own));
     let (images, packages) = (
         format!("/kedge/v1/images?text={}&limit={ROWS}", encode(text)),
-        format!("/kedge/v1/packages?package={}&limit={ROWS}", encode(&format!("*{text}*"))),
+        format!("/kedge/v1/packages?package={}&limit={ROWS}", encode(&containing(text))),
     );
     let users = format!("/v2/accounts/{account}/users");
     let (images, packages, policies, registries, users) = join!(

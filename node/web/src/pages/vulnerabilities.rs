@@ -2,20 +2,27 @@
 
 use crate::client::encode;
 use crate::page::{Content, Refusal, Visit, if_allowed};
+use crate::severity::WORDS;
+use futures::future::try_join_all;
 use futures::join;
 use http::StatusCode;
 use kedge_api::anchore::images::VerdictAction;
+use kedge_api::kedge::packages::{PackageList, containing};
 use kedge_api::kedge::search::{
-    PaginatedVulnerableImageList, VulnerabilityRecordList, VulnerableImage,
+    PaginatedVulnerableImageList, VulnerabilityRecord, VulnerabilityRecordList, VulnerableImage,
 };
 use minijinja::value::Serde;
 use minijinja::{Value, context};
+use std::collections::BTreeSet;
 
 /// Records on a page.
 const RECORDS: usize = 50;
 
 /// Findings that are shown before anybody asks for any.
 const WORST: usize = 25;
+
+/// Package names whose records one search merges; each costs a lookup in every scope.
+const NAMES_MAX: usize = 20;
 
 /// Asks for everything that is known to be exploited.
 const EXPLOITED: &str = "kev=true";
@@ -31,8 +38,10 @@ const CHOICES: [(&str, &str, &str); 5] = [
 
 /// The images with something that is known to be exploited: they come before the records.
 async fn exploited_images(visit: &Visit) -> Result<Vec<VulnerableImage>, Refusal> {
-    let path =
-        format!("/kedge/v1/query/images/by-vulnerability?known_exploited=true&limit={RECORDS}");
+    let path = format!(
+        "/kedge/v1/query/images/by-vulnerability?known_exploited=true&include_suppressed=true\
+         &limit={RECORDS}"
+    );
     Ok(visit.client.get::<PaginatedVulnerableImageList>(&path).await?.images)
 }
 
@@ -57,6 +66,35 @@ async fn first(visit: &Visit) -> Content {
     Ok(context! { records => (), images => images.map(Serde), next => (), missing, worst })
 }
 
+/// Returns the names of installed packages that contain the text, and whether there are more. The
+/// vulnerability data itself is searched by whole names only.
+async fn installed_names(visit: &Visit, text: &str) -> Result<(Vec<String>, bool), Refusal> {
+    let path = format!("/kedge/v1/packages?limit=1000&package={}", encode(&containing(text)));
+    let found = match visit.client.get::<PackageList>(&path).await {
+        // A text that is no valid filter matches no installed package.
+        Err(Refusal::Refused { status: StatusCode::BAD_REQUEST, .. }) => None,
+        found => if_allowed(found)?,
+    };
+    let found = found.unwrap_or_default();
+    let names: BTreeSet<String> =
+        found.packages.into_iter().map(|it| it.name).filter(|name| name != text).collect();
+    let has_more = found.next.is_some() || names.len() > NAMES_MAX;
+    Ok((names.into_iter().take(NAMES_MAX).collect(), has_more))
+}
+
+/// Merges pages that start at the same cursor into one page and the cursor of the next.
+fn merge(pages: Vec<VulnerabilityRecordList>) -> (Vec<VulnerabilityRecord>, Option<String>) {
+    let has_more = pages.iter().any(|page| page.next.is_some());
+    let mut records: Vec<_> = pages.into_iter().flat_map(|page| page.vulnerabilities).collect();
+    records.sort_by(|a, b| (&a.id, &a.driver).cmp(&(&b.id, &b.driver)));
+    records.dedup_by(|a, b| a.id == b.id && a.driver == b.driver);
+    let has_more = has_more || records.len() > RECORDS;
+    records.truncate(RECORDS);
+    let last = records.last().filter(|_| has_more);
+    let next = last.map(|record| format!("{}/{}", record.id, record.driver));
+    (records, next)
+}
+
 pub(super) async fn list(visit: Visit) -> Content {
     let named = visit.query("q").and_then(super::search::exact);
     if let Some(path) = named.filter(|path| path.starts_with("/vulnerabilities/")) {
@@ -72,17 +110,31 @@ pub(super) async fn list(visit: Visit) -> Content {
     let severity = visit.query("severity").map(|it| format!("&severity={}", encode(it)));
     let after = visit.query("after").map(|it| format!("&after={}", encode(it)));
     let (severity, after) = (severity.unwrap_or_default(), after.unwrap_or_default());
-    let path = format!("/kedge/v1/vulnerabilities?{anchor}{severity}{after}&limit={RECORDS}");
-    let found = match visit.client.get::<VulnerabilityRecordList>(&path).await {
+    let (names, has_more_names) = match (visit.query("q"), visit.query("package")) {
+        (None, Some(package)) => installed_names(&visit, package).await?,
+        (Some(_), _) | (None, None) => (Vec::new(), false),
+    };
+    let others = names.iter().map(|name| format!("package={}", encode(name)));
+    let paths: Vec<String> = std::iter::once(anchor.clone())
+        .chain(others)
+        .map(|anchor| {
+            format!("/kedge/v1/vulnerabilities?{anchor}{severity}{after}&limit={RECORDS}")
+        })
+        .collect();
+    let pages: Vec<_> =
+        paths.iter().map(|path| visit.client.get::<VulnerabilityRecordList>(path)).collect();
+    let (records, next) = match try_join_all(pages).await {
         // No feed has told what is exploited: the page says how to get it.
         Err(Refusal::Refused { status: StatusCode::CONFLICT, message, .. }) => {
             return Ok(context! { records => (), images => (), next => (), missing => message });
         }
-        found => found?,
+        pages => merge(pages?),
     };
-    let next = found.next.map(|next| visit.link("after", &next));
+    let next = next.map(|next| visit.link("after", &next));
     let images = if anchor == EXPLOITED { Some(exploited_images(&visit).await?) } else { None };
-    Ok(context! { records => Serde(found.vulnerabilities), images => images.map(Serde), next })
+    Ok(
+        context! { records => Serde(records), images => images.map(Serde), next, names, has_more_names },
+    )
 }
 
 /// How many images of a complete list may run.
@@ -122,7 +174,7 @@ pub(super) async fn one(visit: Visit) -> Content {
     let records = format!("/kedge/v1/vulnerabilities?id={id}&limit={RECORDS}");
     let images = format!(
         "/kedge/v1/query/images/by-vulnerability?vulnerability_id={id}&vendor_only=false\
-         &page={page}&limit={RECORDS}&{chosen}"
+         &include_suppressed=true&page={page}&limit={RECORDS}&{chosen}"
     );
     let (records, images) = join!(
         visit.client.get::<VulnerabilityRecordList>(&records),
@@ -132,10 +184,21 @@ pub(super) async fn one(visit: Visit) -> Content {
     let mut records = found.vulnerabilities;
     // The record that has this very id says most about it; others mention it.
     records.sort_by_key(|record| record.id != visit.param("id"));
+    // The record with this ID is often unrated while one that has it as an alias is rated.
+    let is_same = |record: &&VulnerabilityRecord| {
+        record
+            .aliases
+            .iter()
+            .chain([&record.id])
+            .any(|id| id.eq_ignore_ascii_case(visit.param("id")))
+    };
+    let is_rated = |word: &&str| records.iter().filter(is_same).any(|it| it.severity == *word);
+    let rating = WORDS.into_iter().find(is_rated);
     let images = images?;
     let link = |page: usize| visit.link("page", &page.to_string());
     let is_whole = chosen.is_empty() && page == 1 && images.next_page.is_empty();
     Ok(context! {
+        rating,
         choices,
         is_chosen => !chosen.is_empty(),
         judged => is_whole.then(|| judged(&images.images)),

@@ -3,6 +3,7 @@
 use crate::client::encode;
 use crate::form::Form;
 use crate::page::{Content, Refusal, Visit, if_allowed};
+use crate::words::shell;
 use futures::future::try_join_all;
 use http::Method;
 use jiff::{Timestamp, ToSpan as _};
@@ -45,8 +46,14 @@ async fn choice(visit: &Visit, scope: &str, subject: ExceptionSubject) -> Conten
         tag.unwrap_or_else(|| it.image.image_digest.clone())
     };
     let named: Vec<String> = found.images.iter().take(NAMED).map(name).collect();
+    let flags = match (&subject.image, &subject.repository) {
+        (Some(image), _) => format!(" --image {}", shell(image)),
+        (None, Some(repository)) => format!(" --repository {}", shell(repository)),
+        (None, None) => String::new(),
+    };
     Ok(context! {
         scope,
+        flags,
         count => found.images.len(),
         has_more => found.has_more,
         named,

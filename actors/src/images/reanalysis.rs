@@ -1,0 +1,381 @@
+//! Background re-analysis of images whose result is from an older analyzer.
+//!
+//! The leader pulls one image at a time and stores the new result with the command for imports. An
+//! analysis job would set the image to `not_analyzed` while it waits and to `analysis_failed` if the
+//! registry is gone; this way the image is unchanged until the new result is complete. See
+//! `docs/decisions/027-reanalysis.md`.
+
+use crate::archives::Running;
+use crate::archives::running::containers;
+use crate::images::analyzer::Analyzer;
+use crate::images::version;
+use crate::limits::{
+    ANALYZE_DEADLINE, IMAGES_AT_A_TIME, INVENTORY_CURRENT_MS, REANALYSIS_ATTEMPTS_MAX,
+    REANALYSIS_INTERVAL, REANALYSIS_RETRY_MIN_MS,
+};
+use crate::registries::credentials;
+use crate::runtime::fault::Fault;
+use crate::runtime::shared::{Shared, blocking};
+use kedge_artifact::digest::Digest;
+use kedge_artifact::reference::Reference;
+use kedge_artifact::time::Timestamp;
+use kedge_model::account::AccountState;
+use kedge_model::command::{AddImage, Command, Response, entities};
+use kedge_model::image::{AnalysisResult, AnalysisState, Image, Tag, TagSeen};
+use kedge_model::import::{self, ImageImport};
+use kedge_model::tokens::AccountName;
+use kedge_registry::Budget;
+use kedge_state::row::StateError;
+use kedge_state::{inventory, query};
+use kedge_storage::kv::View;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeSet, HashSet};
+use std::sync::Arc;
+
+/// The first cluster version with the command for imports.
+const IMPORTS_SINCE: u32 = 8;
+
+/// An image to analyze again. The order of the fields is the order of the work.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Candidate {
+    is_idle: bool,
+    analyzed_at: Option<Timestamp>,
+    account: AccountName,
+    digest: Digest,
+}
+
+/// Attempts on one result by this analyzer version. They are kept in the node's cache directory, so
+/// that a restart does not reset them.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+struct Attempts {
+    count: u32,
+    last_at: Timestamp,
+}
+
+impl Attempts {
+    fn is_due(self, now: Timestamp) -> bool {
+        let Some(failures) = self.count.checked_sub(1) else { return true };
+        // An attempt in the future was recorded by a clock that was ahead.
+        self.count < REANALYSIS_ATTEMPTS_MAX
+            && (now.0 - self.last_at.0).abs() >= REANALYSIS_RETRY_MIN_MS << (2 * failures)
+    }
+}
+
+/// Replaces outdated results. Cheap to share.
+pub struct Reanalysis {
+    shared: Arc<Shared>,
+    analyzer: Arc<Analyzer>,
+}
+
+fn is_replaceable(image: &Image) -> bool {
+    // An image that waits for an analysis job gets its result from the job.
+    matches!(image.analysis, AnalysisState::Analyzed | AnalysisState::Failed)
+        && image.result.as_ref().is_some_and(version::is_outdated)
+}
+
+fn tag_row(view: &dyn View, image: &Image, seen: &TagSeen) -> Result<Option<Tag>, StateError> {
+    query::image::tag(view, &image.account, &seen.registry, &seen.repository, &seen.tag)
+}
+
+/// Returns a tag that points to the image now.
+fn current_tag(view: &dyn View, image: &Image) -> Result<Option<TagSeen>, StateError> {
+    for seen in image.tags.iter().cloned().chain(query::image::older_tags(view, image)?) {
+        let tag = tag_row(view, image, &seen)?;
+        if tag.is_some_and(|tag| tag.history.first().is_some_and(|(it, _)| *it == image.digest)) {
+            return Ok(Some(seen));
+        }
+    }
+    Ok(None)
+}
+
+fn candidates_of(
+    view: &dyn View,
+    images: &[Image],
+    running: &Running,
+) -> Result<Vec<Candidate>, StateError> {
+    let mut candidates = Vec::new();
+    for image in images.iter().filter(|image| is_replaceable(image)) {
+        let is_idle = !running.has(image);
+        if !is_idle || current_tag(view, image)?.is_some() {
+            let (account, digest) = (image.account.clone(), image.digest);
+            candidates.push(Candidate { is_idle, analyzed_at: image.analyzed_at, account, digest });
+        }
+    }
+    Ok(candidates)
+}
+
+/// Returns the image's reference for an attempt. Attempts rotate through its repositories.
+fn reference(image: &Image, attempt_index: u32) -> Option<Reference> {
+    let mut known = HashSet::new();
+    let places = image.tags.iter().filter(|seen| known.insert((&seen.registry, &seen.repository)));
+    let places: Vec<&TagSeen> = places.collect();
+    let seen = places.iter().cycle().nth(attempt_index as usize)?;
+    let (registry, repository) = (seen.registry.clone(), seen.repository.clone());
+    Some(Reference { registry, repository, tag: None, digest: Some(image.digest) })
+}
+
+/// A submission that changes nothing but where the tag points.
+fn submission(image: &Image, seen: &TagSeen, force: bool) -> AddImage {
+    AddImage {
+        account: image.account.clone(),
+        digest: image.digest,
+        parent_digest: image.parent_digest,
+        image_id: image.image_id,
+        registry: seen.registry.clone(),
+        repository: seen.repository.clone(),
+        tag: seen.tag.clone(),
+        platform: image.platform.clone(),
+        annotations: Vec::new(),
+        dockerfile: None,
+        force,
+        created_at: None,
+    }
+}
+
+impl Reanalysis {
+    pub(crate) const fn new(shared: Arc<Shared>, analyzer: Arc<Analyzer>) -> Self {
+        Self { shared, analyzer }
+    }
+
+    /// The periodic task: one interval's share of `work.reanalysis.images_an_hour`.
+    pub(crate) async fn run_scheduled(&self) -> Result<u64, Fault> {
+        let options = &self.shared.options.reanalysis;
+        if !options.enabled {
+            return Ok(0);
+        }
+        let share = u64::from(options.images_an_hour) * REANALYSIS_INTERVAL.as_secs();
+        self.run(share.div_ceil(3_600)).await
+    }
+
+    /// Tries at most `images_max` outdated images: running ones first, then the oldest analysis.
+    /// Returns the number of attempts, including those that failed.
+    ///
+    /// # Errors
+    /// When the state or an inventory report cannot be read.
+    pub async fn run(&self, images_max: u64) -> Result<u64, Fault> {
+        let shared = &self.shared;
+        if shared.handle.read(query::cluster::level)? < IMPORTS_SINCE {
+            return Ok(0);
+        }
+        // Registries that are unavailable or short of pulls wait for the next run.
+        let (mut count, mut paused) = (0, BTreeSet::new());
+        for candidate in self.candidates().await? {
+            let is_active =
+                shared.handle.read(|view| query::cluster::takes_work(view, shared.node))?;
+            if count == images_max || !is_active || !shared.handle.is_leader() {
+                break;
+            }
+            count += u64::from(self.attempt(&candidate, &mut paused).await?);
+        }
+        Ok(count)
+    }
+
+    async fn candidates(&self) -> Result<Vec<Candidate>, Fault> {
+        let mut all = Vec::new();
+        let since = self.shared.now().plus_ms(-INVENTORY_CURRENT_MS);
+        for account in self.shared.handle.read(query::account::list)? {
+            if account.state != AccountState::Enabled {
+                continue;
+            }
+            let (shared, name) = (Arc::clone(&self.shared), account.name.clone());
+            let images = blocking(move || Ok(outdated_images(&shared, &name))).await??;
+            if images.is_empty() {
+                continue;
+            }
+            let containers = containers(&self.shared, &account.name, since).await?;
+            let shared = Arc::clone(&self.shared);
+            let choose = move || {
+                let read = |view: &dyn View| Running::read(view, &account.name, &containers);
+                let running = shared.handle.read(read)?;
+                shared.handle.read(|view| candidates_of(view, &images, &running))
+            };
+            all.extend(blocking(move || Ok(choose())).await??);
+        }
+        all.sort_unstable();
+        Ok(all)
+    }
+
+    /// Returns false if the image was skipped.
+    async fn attempt(
+        &self,
+        candidate: &Candidate,
+        paused: &mut BTreeSet<String>,
+    ) -> Result<bool, Fault> {
+        let Candidate { account, digest, analyzed_at, .. } = candidate;
+        let Some(image) = self.unchanged(candidate)? else { return Ok(false) };
+        let key =
+            format!("reanalysis\0{account}\0{digest}\0{analyzed_at:?}\0{}", version::current());
+        let earlier = self.attempts(&key).await?;
+        let now = self.shared.now();
+        let reference = reference(&image, earlier.count)
+            .filter(|reference| earlier.is_due(now) && !paused.contains(&reference.registry));
+        let Some(reference) = reference else { return Ok(false) };
+        let (registry, attempt) = (reference.registry.clone(), earlier.count + 1);
+        // Recorded first, so that an image that stops the node is not tried at every start.
+        self.record(&key, Attempts { count: attempt, last_at: now }).await?;
+        let Err(error) = self.replace(candidate, &image, reference).await else { return Ok(true) };
+        if error.transient {
+            paused.insert(registry);
+        }
+        if matches!(error.code.as_str(), "pull_budget_low" | "rate_limited") {
+            tracing::info!(%error, "re-analysis waits for the registry's rate limit");
+            self.record(&key, earlier).await?;
+            return Ok(false);
+        }
+        tracing::warn!(
+            %account,
+            image = %digest,
+            %error,
+            attempt,
+            attempts_max = REANALYSIS_ATTEMPTS_MAX,
+            "re-analysis failed, the previous result stays in use"
+        );
+        Ok(true)
+    }
+
+    /// Returns the image, unless it was deleted, analyzed or imported since it became a candidate.
+    fn unchanged(&self, candidate: &Candidate) -> Result<Option<Image>, Fault> {
+        let Candidate { account, digest, analyzed_at, .. } = candidate;
+        let image = self.shared.handle.read(|view| query::image::brief(view, account, digest))?;
+        Ok(image.filter(|image| image.analyzed_at == *analyzed_at && is_replaceable(image)))
+    }
+
+    async fn attempts(&self, key: &str) -> Result<Attempts, Fault> {
+        let (cache, key) = (self.shared.cache.clone(), key.to_owned());
+        let bytes = blocking(move || Ok(cache.get(&key))).await?;
+        Ok(bytes.and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default())
+    }
+
+    async fn record(&self, key: &str, attempts: Attempts) -> Result<(), Fault> {
+        let (cache, key) = (self.shared.cache.clone(), key.to_owned());
+        let put = move || {
+            cache.put(&key, serde_json::json!(attempts).to_string().as_bytes());
+            Ok(())
+        };
+        Ok(blocking(put).await?)
+    }
+
+    async fn replace(
+        &self,
+        candidate: &Candidate,
+        image: &Image,
+        reference: Reference,
+    ) -> Result<(), Fault> {
+        let (shared, registry) = (&self.shared, &reference.registry);
+        let endpoint =
+            credentials::for_repository(shared, &image.account, registry, &reference.repository)
+                .await?;
+        let budget = shared.registry.budget_now(&endpoint, &reference).await?;
+        if let Some(budget) = budget.filter(Budget::is_low) {
+            let text = format!("registry {registry}: {budget}");
+            return Err(Fault::transient("pull_budget_low", 429, text));
+        }
+        // As a first attempt it fails while the policy is unavailable, and is retried later.
+        let pull = tokio::time::timeout(ANALYZE_DEADLINE, self.analyzer.pull(image, reference, 1));
+        let result = pull.await.map_err(|_| {
+            let seconds = ANALYZE_DEADLINE.as_secs();
+            let text = format!("the analysis took more than {seconds} s (ANALYZE_DEADLINE)");
+            Fault::transient("deadline", 504, text)
+        })??;
+        let Some(image) = self.unchanged(candidate)? else { return Ok(()) };
+        let seen = match shared.handle.read(|view| current_tag(view, &image))? {
+            Some(seen) => Some(seen),
+            None if candidate.is_idle => None,
+            // The command points a tag at the image. A tag that has moved on must not move back.
+            None => (image.tags.first().cloned())
+                .map(|seen| TagSeen { tag: inventory::untagged(&image.digest), ..seen }),
+        };
+        match seen {
+            Some(seen) => self.store(&image, &seen, result).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Replaces the result of an image, which `seen` pointed to when `image` was read. The command is
+    /// unconditional, so a deletion or a move of the tag since then is applied again afterwards.
+    ///
+    /// # Errors
+    /// When the state cannot be read or the cluster rejects a write.
+    pub async fn store(
+        &self,
+        image: &Image,
+        seen: &TagSeen,
+        result: AnalysisResult,
+    ) -> Result<(), Fault> {
+        let shared = &self.shared;
+        let add = submission(image, seen, true);
+        let change = ImageImport { add, result, import: None, vex: None };
+        let change = entities::Change::Import(import::Change::Image(Box::new(change)));
+        let response = shared.propose(Command::Entity(Box::new(change))).await?;
+        let Some(stored) = imported_image(response) else {
+            return Err(Fault::permanent("internal", 500, "the import returned no image"));
+        };
+        if stored.created_at != image.created_at {
+            let (account, digest) = (stored.account, stored.digest);
+            shared.propose(Command::DeleteImage { account, digest, force: false }).await?;
+            return Ok(());
+        }
+        let displaced = shared.handle.read(|view| {
+            let history = tag_row(view, image, seen)?.map(|tag| tag.history).unwrap_or_default();
+            match history.as_slice() {
+                [head, (other, _), ..] if *head == (image.digest, stored.last_updated) => {
+                    query::image::brief(view, &image.account, other)
+                }
+                _ => Ok(None),
+            }
+        })?;
+        if let Some(other) = displaced {
+            shared.propose(Command::AddImage(Box::new(submission(&other, seen, false)))).await?;
+        }
+        Ok(())
+    }
+}
+
+fn imported_image(response: Response) -> Option<Image> {
+    let Response::Entity(answer) = response else { return None };
+    let entities::Answer::Import(import::Answer::Image(image)) = *answer else { return None };
+    Some(*image)
+}
+
+/// Reads the account's images page by page. Blocks.
+fn outdated_images(shared: &Shared, account: &AccountName) -> Result<Vec<Image>, StateError> {
+    let (mut outdated, mut after) = (Vec::new(), None);
+    loop {
+        let page = shared.handle.read(|view| {
+            query::image::of_account(view, account, after.as_ref(), IMAGES_AT_A_TIME)
+        })?;
+        let Some(last) = page.last() else { return Ok(outdated) };
+        after = Some(last.digest);
+        outdated.extend(page.into_iter().filter(is_replaceable));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::archives::running::tests::image;
+
+    #[test]
+    fn attempts_back_off_and_end() {
+        let is_due = |count, hours: i64| {
+            Attempts { count, last_at: Timestamp(0) }.is_due(Timestamp(hours * 3_600_000))
+        };
+        assert!(is_due(0, 0));
+        for (count, hours) in [(1, 1), (2, 4), (3, 16), (4, 64)] {
+            assert!(!is_due(count, hours - 1) && is_due(count, hours), "{count}");
+        }
+        assert!(!is_due(REANALYSIS_ATTEMPTS_MAX, 1_000_000));
+    }
+
+    #[test]
+    fn attempts_rotate_through_the_repositories() {
+        let mut image = image("a", "a", "linux/amd64", "1");
+        let first = image.tags[0].clone();
+        image.tags.push(TagSeen { tag: "2".into(), ..first.clone() });
+        image.tags.push(TagSeen { repository: "copy".into(), ..first });
+        let tried = [0, 1, 2].map(|index| reference(&image, index).unwrap().repository);
+        assert_eq!(tried, ["app", "copy", "app"]);
+        image.tags.clear();
+        assert!(reference(&image, 0).is_none());
+    }
+}

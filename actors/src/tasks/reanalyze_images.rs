@@ -1,0 +1,14 @@
+//! Analyzes images again whose result is from an older analyzer.
+
+use crate::limits::REANALYSIS_INTERVAL;
+use crate::runtime::periodic::{RunsOn, Task};
+use crate::services::Services;
+
+pub(super) const TASK: Task<Services> = Task {
+    name: "reanalyze_images",
+    interval: REANALYSIS_INTERVAL,
+    runs_on: RunsOn::Leader,
+    is_eager: true,
+    failure: "failed to re-analyze outdated images",
+    run: |services| Box::pin(async move { services.reanalysis.run_scheduled().await }),
+};
