@@ -12,8 +12,8 @@ use kedge_client::Method;
 
 const EXAMPLES: &str = "\
 Examples:
-  kedgectl correction add --type java --match package=catalina \\
-    --replace purl=pkg:maven/org.apache.tomcat/tomcat-catalina \\
+  kedgectl correction add --type java --match package=jna \\
+    --replace purl=pkg:maven/org.elasticsearch/jna \\
     --description 'the archive does not tell its group'
   kedgectl correction add --type npm --match package=left --match version=1.0 --replace version=1.0.3
   kedgectl correction list
