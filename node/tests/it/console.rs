@@ -190,6 +190,17 @@ async fn a_new_user_is_read_only_unless_another_role_is_chosen() {
     assert!(
         page.contains("full access to every account") && !page.contains("<select name=\"role\"")
     );
+    assert!(page.contains("type=\"checkbox\" name=\"role\" value=\"full-control\" required>"));
+    let defaults = [
+        ("action", "add-user"),
+        ("account", "admin"),
+        ("username", "dan"),
+        ("password", "x7#Kq9!vTz2m"),
+    ];
+    assert_eq!(
+        node.admin.submit("/console/access", &defaults).await.status,
+        StatusCode::BAD_REQUEST
+    );
     node.admin.post("/v2/accounts", &json!({"name": "team"})).await;
     let owner = json!({"username": "owner", "password": "owner's password"});
     node.admin.post("/v2/accounts/team/users", &owner).await;

@@ -82,5 +82,6 @@ fn plan_upstream<'a>(package: &'a Package, chosen: &'a Chosen) -> Plan<'a> {
         lookups: cpe::questions(package, kinds::Naming::Upstream, Role::Base),
         problem: Some(Problem::degraded("vendor_package", place(package), what)),
         unasked: Some((&chosen.base, Cow::Borrowed(source_name(package)))),
+        evidence: None,
     }
 }
