@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
 /// Where problems are made.
-const SOURCES: [&str; 8] = [
+const SOURCES: [&str; 9] = [
+    "storage/artifact/src",
     "actors/sbom/src",
     "actors/catalogers/src",
     "actors/layers/src",

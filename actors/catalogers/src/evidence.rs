@@ -85,7 +85,7 @@ const fn other(role: Role, patterns: &'static [&'static str], remedy: &'static s
 }
 
 const SCAN_AN_SBOM: &str = "scan an SBOM made by the project's build tool";
-const LOCK_GRADLE: &str = "enable dependency locking and run `gradle dependencies --write-locks`";
+const LOCK_GRADLE: &str = "enable dependency locking and run `gradle :PROJECT:dependencies --write-locks` for each project";
 
 /// Every kind of evidence. The first row that matches a path counts.
 #[rustfmt::skip]
@@ -95,6 +95,7 @@ pub static EVIDENCE: &[Evidence] = {
     &[
         manifest(K::Npm, Beside, &["package.json"], "run `npm install --package-lock-only`"),
         manifest(K::Npm, Above, &["deno.json", "deno.jsonc"], "run `deno install`"),
+        manifest(K::Other, Beside, &["bower.json"], "install these packages with npm instead"),
         lock(K::Npm, &[
             "package-lock.json", "npm-shrinkwrap.json", "yarn.lock", "pnpm-lock.yaml", "bun.lock",
             "deno.lock",
@@ -113,7 +114,7 @@ pub static EVIDENCE: &[Evidence] = {
 
         manifest(K::Java, Beside, &["pom.xml"], "run `mvn dependency:resolve` and scan again"),
         manifest(K::Java, Beside, &["build.gradle", "build.gradle.kts"], LOCK_GRADLE),
-        manifest(K::Java, Below, &["gradle/*.versions.toml"], LOCK_GRADLE),
+        manifest(K::Java, Below, &["gradle/*.versions.toml", "*.gradle", "*.gradle.kts"], LOCK_GRADLE),
         manifest(K::Java, Beside, &["build.sbt"],
             "add sbt-dependency-lock and run `sbt dependencyLockWrite`"),
         manifest(K::Java, Beside, &["ivy.xml", "deps.edn", "project.clj"],
@@ -125,6 +126,7 @@ pub static EVIDENCE: &[Evidence] = {
         unsupported_lock(K::Java, &["maven_install.json"], "build the project and scan the result"),
 
         manifest(K::Gem, Beside, &["Gemfile", "gems.rb"], "run `bundle lock`"),
+        manifest(K::Gem, Above, &["*.gemspec"], "add a Gemfile and run `bundle lock`"),
         lock(K::Gem, &["Gemfile.lock", "gems.locked"]),
 
         manifest(K::Rust, Beside, &["Cargo.toml"], "run `cargo generate-lockfile`"),
@@ -136,10 +138,11 @@ pub static EVIDENCE: &[Evidence] = {
         manifest(K::Nuget, Beside, &["*.csproj", "*.fsproj", "*.vbproj"],
             "run `dotnet restore --use-lock-file`"),
         lock(K::Nuget, &["packages*.lock.json", "obj/project.assets.json", "packages.config"]),
+        manifest(K::Nuget, Beside, &["paket.dependencies"], "run `dotnet restore` and scan again"),
         unsupported_lock(K::Nuget, &["paket.lock"], "run `dotnet restore` and scan again"),
 
         lock(K::Go, &["go.mod"]),
-        unsupported_lock(K::Go, &["Gopkg.lock", "glide.lock", "Godeps/Godeps.json"],
+        unsupported_lock(K::Go, &["Gopkg.lock", "glide.lock", "Godeps/Godeps.json", "vendor/modules.txt"],
             "run `go mod init`, or scan the built program"),
 
         manifest(K::Hex, Beside, &["mix.exs"], "run `mix deps.get`"),
@@ -261,7 +264,7 @@ pub fn find(path: &str) -> Option<Match<'_>> {
 }
 
 /// Directories into which package managers install or download packages.
-const INSTALL_DIRECTORIES: [&str; 23] = [
+const INSTALL_DIRECTORIES: [&str; 22] = [
     ".build",
     ".bundle",
     ".cache",
@@ -284,7 +287,6 @@ const INSTALL_DIRECTORIES: [&str; 23] = [
     "dist-packages",
     "node_modules",
     "site-packages",
-    "vendor",
 ];
 
 /// Returns true if the file belongs to an installed package. What such a file declares concerns the
@@ -293,6 +295,9 @@ const INSTALL_DIRECTORIES: [&str; 23] = [
 pub fn is_in_installed_package(path: &str) -> bool {
     let has = |part: &str| path.starts_with(&part[1..]) || path.contains(part);
     directories(path).any(|directory| INSTALL_DIRECTORIES.contains(&directory))
+        // A file directly in `vendor` is not in a package.
+        || directories(path).skip(1).any(|directory| directory == "vendor")
+        || has("/specifications/") && path.ends_with(".gemspec")
         || has("/pkg/mod/")
         || has("/registry/src/")
         || has("/gems/") && (has("/ruby/") || has("/bundle/") || has("/lib/gems/"))
@@ -323,6 +328,11 @@ pub fn is_for_development(path: &str) -> bool {
         "testdata",
         "tests",
     ];
+    // In a monorepo, `apps/docs` is a deployed application.
+    let path = ["apps/docs/", "apps/playground/"]
+        .iter()
+        .find_map(|it| path.split_once(it))
+        .map_or(path, |it| it.1);
     directories(path).any(|directory| {
         directory.starts_with("template-")
             || NAMES.iter().any(|it| directory.eq_ignore_ascii_case(it))

@@ -45,6 +45,8 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
         ".cabal",
         "conanfile.py",
         "cpanfile",
+        ".gemspec",
+        "paket.dependencies",
     ],
     wants,
     catalog,

@@ -3,7 +3,7 @@
 
 use crate::databases::{APK_DATABASES, DPKG_STATUS};
 use crate::links::split;
-use crate::locks::{Locks, project_of, upward};
+use crate::locks::{Locks, Project, project_of, upward};
 use crate::merged::Sighting;
 use crate::stack::Place;
 use crate::tree::Squash;
@@ -11,6 +11,7 @@ use kedge_artifact::distro::Distro;
 use kedge_artifact::image::{FileKind, Platform};
 use kedge_artifact::package::{Package, PackageId, PackageKind};
 use kedge_artifact::problem::Problem;
+use kedge_artifact::provenance::Provenance;
 use kedge_catalogers::declaration::Declaration;
 use kedge_catalogers::evidence::{self, Evidence, Role};
 use kedge_catalogers::{
@@ -31,6 +32,8 @@ struct Item<'a> {
     found: Option<&'a Found>,
     /// A cataloger selected it. That cataloger reports what it cannot read.
     is_read: bool,
+    /// It is a `package.json` outside the workspaces of the projects above it.
+    is_independent: bool,
 }
 
 impl Item<'_> {
@@ -131,6 +134,9 @@ impl<'a> Squash<'a> {
                 evidence: matched.evidence,
                 root_bytes: matched.root.len(),
                 found: self.stack.facts(place).map(|facts| &facts.found),
+                is_independent: split(&visible.path).1 == "package.json"
+                    && !is_build_output(&visible.path)
+                    && self.of_manifest(&visible.path) != Provenance::Local,
                 is_read: selected.is_some_and(|it| !matches!(it, Selected::Binary)),
             })
         });
@@ -157,7 +163,8 @@ impl<'a> Squash<'a> {
                 Role::LockFile(kind)
                     if item.has_packages() || !item.is_read || damaged.contains(&*item.path) =>
                 {
-                    cover.locks.add_lock_file(kind, item.root());
+                    let is_complete = item.is_read && !damaged.contains(&*item.path);
+                    cover.locks.add_lock_file(kind, item.root(), is_complete);
                     cover.read_locks.extend(item.is_read.then_some((kind, item.root())));
                     if item.path.ends_with("verification-metadata.xml") {
                         cover.locks.add_lock_of_tree(kind, item.root());
@@ -197,7 +204,11 @@ impl<'a> Squash<'a> {
             names.is_empty()
                 || !names.iter().all(|it| {
                     match cover.is_project && it.kind == PackageKind::Python {
-                        true => cover.locks.has_package(it.kind, project_of(path), &it.name),
+                        true => {
+                            let project =
+                                Project { kind: it.kind, root: project_of(path), is_member: true };
+                            cover.locks.provides(&project, &it.name, None)
+                        }
                         false => anywhere.contains(&key(it.kind, &it.name)),
                     }
                 })
@@ -278,6 +289,11 @@ impl<'a> Squash<'a> {
     }
 }
 
+fn is_build_output(path: &str) -> bool {
+    path.split('/')
+        .any(|part| matches!(part, "dist" | "build" | "target" | "pkg" | "bin" | "obj" | ".next"))
+}
+
 fn is_inexact(problem: &Problem) -> bool {
     matches!(problem.code.as_str(), VERSION_NOT_EXACT | DEVELOPMENT_VERSION_NOT_EXACT)
 }
@@ -294,13 +310,11 @@ fn outcome(item: &Item<'_>, cover: &Cover<'_>) -> (Option<Leftover>, bool) {
             let declaration = item.declaration();
             let needs = declaration.is_some_and(Declaration::has_run_time_dependencies);
             let has_any = needs || declaration.is_some_and(|it| it.has_development);
-            if item.is_read && !has_any
-                || cover.locks.cover((kind, place), item.root(), declaration)
-            {
+            let project = Project { kind, root: item.root(), is_member: !item.is_independent };
+            if item.is_read && !has_any || cover.locks.cover(&project, place, declaration) {
                 return (None, false);
             }
-            let cause =
-                "no lock file, so version ranges and indirect dependencies were not checked";
+            let cause = "no lock file in the target lists its dependencies, so only exact versions were checked";
             let code =
                 if is_project && !needs { DEVELOPMENT_NOT_READ } else { "lock_file_missing" };
             return (item.leftover(code, is_project && needs, cause), is_project);
@@ -335,11 +349,8 @@ fn outcome(item: &Item<'_>, cover: &Cover<'_>) -> (Option<Leftover>, bool) {
         }
         Role::Windows => item.leftover(OS_NOT_SUPPORTED, true, "no feed covers Windows"),
         role @ (Role::ApplicationArchive | Role::PackageArchive | Role::Archive) => {
-            let is_output = ["dist", "build", "target", "pkg", "bin", "obj"]
-                .iter()
-                .any(|name| item.path.split('/').any(|part| part == *name));
             let is_gap = role == Role::ApplicationArchive
-                || role == Role::PackageArchive && is_project && !is_output;
+                || role == Role::PackageArchive && is_project && !is_build_output(&item.path);
             item.leftover("archive_not_read", is_gap, "the archive was not opened")
         }
         Role::BundledLibrary | Role::SystemLibrary => {

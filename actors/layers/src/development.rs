@@ -8,8 +8,9 @@ use crate::merged::Sighting;
 use crate::relations::Seen;
 use crate::tree::Squash;
 use kedge_artifact::package::PackageKind;
-use kedge_catalogers::Found;
+use kedge_artifact::problem::Problem;
 use kedge_catalogers::development::{Asked, of_development};
+use kedge_catalogers::{DEVELOPMENT_NOT_READ, Found};
 use std::collections::{HashMap, HashSet};
 
 /// Folders in which package managers install what a lock file above them lists.
@@ -46,10 +47,27 @@ impl Projects<'_> {
 
 impl Squash<'_> {
     /// Marks the packages that only development needs, as far as it takes several files to know it.
-    pub(super) fn mark_development(&self, others: &mut [Sighting], files: &[Seen<'_>]) {
+    pub(super) fn mark_development(&mut self, others: &mut [Sighting], files: &[Seen<'_>]) {
         self.mark_by_manifests(others, files);
         if self.is_directory {
             mark_installed(others);
+            self.mark_programs(others);
+        }
+    }
+
+    /// Programs in a Node module, such as esbuild's, have the same use as the module.
+    fn mark_programs(&mut self, others: &mut [Sighting]) {
+        let modules = others.iter().filter(|it| it.package.development);
+        let modules = modules.filter_map(|it| it.path.strip_suffix("/package.json"));
+        let modules: HashSet<String> = modules.map(str::to_owned).collect();
+        let is_inside = |path: &str| module_of(path).is_some_and(|it| modules.contains(it));
+        for sighting in others.iter_mut().filter(|it| it.package.kind != PackageKind::Npm) {
+            sighting.package.development |= is_inside(&sighting.path);
+        }
+        for gap in self.problems.iter_mut().filter(|it| it.is_gap()) {
+            if is_inside(gap.place.trim_start_matches('/')) {
+                *gap = Problem::info(DEVELOPMENT_NOT_READ, &*gap.place, &*gap.message);
+            }
         }
     }
 
@@ -116,6 +134,13 @@ fn mark_installed(others: &mut [Sighting]) {
             sighting.package.development = true;
         }
     }
+}
+
+/// The directory of the innermost Node module that contains a file.
+fn module_of(path: &str) -> Option<&str> {
+    let (_, inside) = path.rsplit_once("node_modules/")?;
+    let (end, _) = inside.match_indices('/').nth(usize::from(inside.starts_with('@')))?;
+    Some(&path[..path.len() - inside.len() + end])
 }
 
 fn key(folder: &str, sighting: &Sighting) -> (String, PackageKind, String, String) {

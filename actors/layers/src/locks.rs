@@ -5,20 +5,40 @@ use crate::merged::Sighting;
 use kedge_artifact::package::{Package, PackageKind};
 use kedge_catalogers::declaration::Declaration;
 use kedge_catalogers::evidence::{self, LockPlace, Role};
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 /// The lock files and packages of a tree, by the directory of the project that they belong to.
 #[derive(Default)]
 pub(crate) struct Locks {
-    locked: BTreeSet<(PackageKind, String)>,
+    /// Whether the lock file was read without a gap, so that it lists all that it locks.
+    locked: BTreeMap<(PackageKind, String), bool>,
     /// Lock files that list the dependencies of all subprojects.
     locked_trees: HashSet<(PackageKind, String)>,
-    /// Kind, directory and normalized name.
-    packages: HashSet<(PackageKind, String, String)>,
+    /// Versions by kind, directory and normalized name.
+    packages: HashMap<(PackageKind, String, String), Vec<(String, Listing)>>,
     /// Directories with a requirements file for run time. `setup.py` often reads its list from there.
     with_requirements: HashSet<String>,
     /// The projects in the tree, which may depend on each other.
     projects: HashSet<(PackageKind, String)>,
+}
+
+/// How a package is known, which decides whether projects in subdirectories use it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Listing {
+    /// They find it at run time.
+    Installed,
+    /// They use it if they are members of the workspace.
+    LockFile,
+    /// They do not use it.
+    Other,
+}
+
+/// A project with a manifest.
+pub(crate) struct Project<'a> {
+    pub(crate) kind: PackageKind,
+    pub(crate) root: &'a str,
+    /// It may share the lock file of a directory above.
+    pub(crate) is_member: bool,
 }
 
 /// A name as its ecosystem compares it, or more loosely.
@@ -49,24 +69,36 @@ pub(crate) fn project_of(path: &str) -> &str {
     })
 }
 
+/// `v1.2.0` and `1.2` are the same version.
+fn is_same_version(a: &str, b: &str) -> bool {
+    let [a, b] = [a, b].map(|version| version.trim_start_matches('v').trim_end_matches(".0"));
+    a == b
+}
+
 impl Locks {
     /// Records the packages that lock files list or that are installed.
     pub(crate) fn add_packages(&mut self, sightings: &[Sighting]) {
         for Sighting { package, path, .. } in sightings {
-            let role = evidence::find(path).map(|found| found.evidence.role);
-            if matches!(role, Some(Role::Manifest(..))) && !path.contains("node_modules/") {
-                continue;
-            }
+            let listing = match evidence::find(path).map(|found| found.evidence.role) {
+                _ if evidence::is_in_installed_package(path) => Listing::Installed,
+                Some(Role::Manifest(..)) => continue,
+                Some(Role::LockFile(_)) => Listing::LockFile,
+                Some(_) | None => Listing::Other,
+            };
             let project = project_of(path).to_owned();
-            if package.kind == PackageKind::Python && role.is_none() && !package.development {
+            if package.kind == PackageKind::Python
+                && listing != Listing::LockFile
+                && !package.development
+            {
                 self.with_requirements.insert(project.clone());
             }
-            self.packages.insert((package.kind, project, normalized(&package.name)));
+            let key = (package.kind, project, normalized(&package.name));
+            self.packages.entry(key).or_default().push((package.version.clone(), listing));
         }
     }
 
-    pub(crate) fn add_lock_file(&mut self, kind: PackageKind, root: &str) {
-        self.locked.insert((kind, root.to_owned()));
+    pub(crate) fn add_lock_file(&mut self, kind: PackageKind, root: &str, is_complete: bool) {
+        *self.locked.entry((kind, root.to_owned())).or_insert(true) &= is_complete;
     }
 
     pub(crate) fn add_lock_of_tree(&mut self, kind: PackageKind, root: &str) {
@@ -79,28 +111,39 @@ impl Locks {
 
     /// Returns true if the project in `root` itself locks or installs some version of the package.
     pub(crate) fn is_listed_in(&self, root: &str, package: &Package) -> bool {
-        self.packages.contains(&(package.kind, root.to_owned(), normalized(&package.name)))
+        self.packages.contains_key(&(package.kind, root.to_owned(), normalized(&package.name)))
     }
 
-    /// Returns true if a file in `directory` or above lists or installs the package.
-    pub(crate) fn has_package(&self, kind: PackageKind, directory: &str, name: &str) -> bool {
+    /// Returns true if the package is locked or installed for the project. One from a directory above
+    /// must have the version that the project pins.
+    pub(crate) fn provides(&self, project: &Project<'_>, name: &str, pin: Option<&str>) -> bool {
         let name = normalized(name);
-        upward(directory).any(|at| self.packages.contains(&(kind, at.to_owned(), name.clone())))
+        upward(project.root).any(|at| {
+            let known = self.packages.get(&(project.kind, at.to_owned(), name.clone()));
+            known.into_iter().flatten().any(|(version, listing)| {
+                let is_shared = *listing == Listing::Installed
+                    || *listing == Listing::LockFile && project.is_member;
+                at == project.root
+                    || is_shared && pin.is_none_or(|pin| is_same_version(pin, version))
+            })
+        })
     }
 
-    /// Returns true if the manifest of the project in `root` adds nothing to what other files list.
-    /// `declaration` is `None` if the manifest was not read.
+    /// Returns true if the project's manifest adds nothing to what other files list. `declaration` is
+    /// `None` if the manifest was not read.
     pub(crate) fn cover(
         &self,
-        (kind, place): (PackageKind, LockPlace),
-        root: &str,
+        project: &Project<'_>,
+        place: LockPlace,
         declaration: Option<&Declaration>,
     ) -> bool {
-        let is_locked = |directory: &str| self.locked.contains(&(kind, directory.to_owned()));
-        let is_locked_above = upward(root).any(is_locked);
+        let Project { kind, root, .. } = *project;
+        let lock = |directory: &str| self.locked.get(&(kind, directory.to_owned()));
+        let is_locked_above = upward(root).any(|at| lock(at).is_some());
         let is_in_place = match place {
+            // npm's lock files list every dependency, so a missing one shows that they are out of date.
             LockPlace::Beside => {
-                is_locked(root)
+                lock(root).is_some_and(|is_complete| kind != PackageKind::Npm || !is_complete)
                     || upward(root).any(|at| self.locked_trees.contains(&(kind, at.to_owned())))
             }
             LockPlace::Above => is_locked_above,
@@ -112,10 +155,12 @@ impl Locks {
         if declaration.is_partial {
             return kind == PackageKind::Python && self.with_requirements.contains(root);
         }
+        let pins: HashMap<&str, &str> =
+            declaration.pinned.iter().map(|it| (it.name.as_str(), it.version.as_str())).collect();
         let is_local = |name: &&String| self.projects.contains(&(kind, normalized(name)));
         let mut names = declaration.required.iter().filter(|name| !is_local(name)).peekable();
         match names.peek() {
-            Some(_) => names.all(|name| self.has_package(kind, root, name)),
+            Some(_) => names.all(|name| self.provides(project, name, pins.get(&**name).copied())),
             None => is_locked_above || self.with_requirements.contains(root),
         }
     }
@@ -124,6 +169,6 @@ impl Locks {
     fn is_locked_below(&self, kind: PackageKind, root: &str) -> bool {
         let prefix = if root.is_empty() { String::new() } else { format!("{root}/") };
         let next = self.locked.range((kind, prefix.clone())..).next();
-        next.is_some_and(|(found, directory)| *found == kind && directory.starts_with(&prefix))
+        next.is_some_and(|((found, directory), _)| *found == kind && directory.starts_with(&prefix))
     }
 }

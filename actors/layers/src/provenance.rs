@@ -42,7 +42,7 @@ impl Squash<'_> {
         apply_lock_files(others);
     }
 
-    fn of_manifest(&self, path: &str) -> Provenance {
+    pub(super) fn of_manifest(&self, path: &str) -> Provenance {
         let (directory, "package.json") = split(path) else { return Provenance::Registry };
         if let Some((project, name)) = directory.split_once("node_modules/") {
             let project = self.purpose(project.trim_end_matches('/'), "package.json");

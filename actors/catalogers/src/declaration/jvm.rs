@@ -19,7 +19,7 @@ fn regex(pattern: &str) -> Regex {
 static GRADLE_DEPENDENCY: LazyLock<Regex> = LazyLock::new(|| {
     regex(concat!(
         r#"(?m)(?:^|[{;])[ \t]*"?([A-Za-z]*(?:[iI]mplementation|[aA]pi|[cC]ompile(?:Only)?"#,
-        r#"|[rR]untime(?:Only)?|Library)|classpath)"?(?:[ \t]*\([ \t\r\n]*|[ \t]+)([A-Za-z"'\[][^\n;]*)"#
+        r#"|[rR]untime(?:Only)?|Library|[cC]ompileOnlyApi)|classpath|shadow|bundled?|embed(?:ded)?|deploy|earlib)"?(?:[ \t]*\([ \t\r\n]*|[ \t]+)([A-Za-z"'\[][^\n;]*)"#
     ))
 });
 

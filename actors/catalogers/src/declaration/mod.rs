@@ -76,7 +76,7 @@ impl Declaration {
 
 /// Manifests that are programs or have no reader: a file name or ending, and texts that begin a
 /// dependency in them.
-const MARKERS: [(&str, &[&str]); 12] = [
+const MARKERS: [(&str, &[&str]); 15] = [
     ("deno.json", &["npm:", "jsr:"]),
     ("deno.jsonc", &["npm:", "jsr:"]),
     ("ivy.xml", &["<dependency "]),
@@ -89,6 +89,9 @@ const MARKERS: [(&str, &[&str]); 12] = [
     (".cabal", &["build-depends"]),
     ("conanfile.py", &["requires"]),
     ("cpanfile", &["requires"]),
+    (".gemspec", &["add_dependency", "add_runtime_dependency"]),
+    ("paket.dependencies", &["nuget "]),
+    ("bower.json", &["\"dependencies\""]),
 ];
 
 /// Reads a manifest that has no cataloger of its own. `asked` are its dependencies with their use,
@@ -105,8 +108,8 @@ pub(crate) fn of(file: Captured<'_>, asked: &[crate::development::Asked]) -> Dec
         "composer.json" => composer(&text),
         "Gemfile" | "gems.rb" => gemfile(&text, asked),
         "mix.exs" => mix(&text, asked),
-        "build.gradle" | "build.gradle.kts" => jvm::gradle(&text),
         "build.sbt" => jvm::sbt(&text),
+        _ if name.ends_with(".gradle") || name.ends_with(".gradle.kts") => jvm::gradle(&text),
         _ if name.ends_with(".versions.toml") => toml(jvm::version_catalog),
         _ if name.ends_with(".in") => python::requirements_input(name, &text),
         _ => {

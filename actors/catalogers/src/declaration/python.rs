@@ -40,7 +40,6 @@ fn add_table(declaration: &mut Declaration, dependencies: Option<&Table>, usage:
     }
 }
 
-/// Extras count as development: nothing installs them unless it asks for them.
 pub(super) fn pyproject(manifest: &Table) -> Declaration {
     let (project, poetry) = (table(manifest, &["project"]), table(manifest, &["tool", "poetry"]));
     let name = project.or(poetry).and_then(|it| requirement_name(it.get("name")?.as_str()?));
@@ -55,18 +54,22 @@ pub(super) fn pyproject(manifest: &Table) -> Declaration {
     add_list(&mut declaration, project.and_then(|it| it.get("dependencies")), Usage::Required);
     add_table(&mut declaration, of_poetry, Usage::Required);
     for path in [&["project", "optional-dependencies"][..], &["dependency-groups"]] {
-        for (_, list) in table(manifest, path).into_iter().flatten() {
-            add_list(&mut declaration, Some(list), Usage::Development);
+        for (name, list) in table(manifest, path).into_iter().flatten() {
+            add_list(&mut declaration, Some(list), usage_of_group(name));
         }
     }
     let older = table(manifest, &["tool", "poetry", "dev-dependencies"]);
     add_table(&mut declaration, older, Usage::Development);
     for (name, group) in table(manifest, &["tool", "poetry", "group"]).into_iter().flatten() {
-        let is_development = kedge_sbom::development::is_group(name);
-        let usage = if is_development { Usage::Development } else { Usage::Conditional };
-        add_table(&mut declaration, group.get("dependencies").and_then(Value::as_table), usage);
+        let dependencies = group.get("dependencies").and_then(Value::as_table);
+        add_table(&mut declaration, dependencies, usage_of_group(name));
     }
     declaration
+}
+
+/// Extras and groups are for development if their name says so: `test`, but not `postgres`.
+fn usage_of_group(name: &str) -> Usage {
+    if kedge_sbom::development::is_group(name) { Usage::Development } else { Usage::Conditional }
 }
 
 pub(super) fn pipfile(manifest: &Table) -> Declaration {

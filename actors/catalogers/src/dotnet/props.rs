@@ -228,8 +228,11 @@ impl<'a> Tree<'a> {
             lock.put(Package { development, ..package });
         }
         // The references are only the direct dependencies.
-        let is_partial =
-            !document.is_of_tests && document.items.iter().any(|item| item.usage == Use::Reference);
+        let is_partial = !document.is_of_tests
+            && self
+                .above(document)
+                .flat_map(|it| &it.items)
+                .any(|item| item.usage == Use::Reference);
         let declaration = Declaration { is_partial, ..Declaration::default() };
         Found { declaration: declaration.into_field(), ..lock.finish() }
     }

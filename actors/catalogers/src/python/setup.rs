@@ -62,7 +62,10 @@ fn of_settings<'a>(content: &'a str, list: &str) -> Vec<&'a str> {
 fn of_program<'a>(content: &'a str, list: &str) -> Option<Vec<&'a str>> {
     let mut values = assigned(content, list).peekable();
     if values.peek().is_none() {
-        return Some(Vec::new());
+        // The list may be among computed arguments: `setup(**options)`.
+        let arguments = content.rsplit_once("setup(").map_or("", |(_, rest)| rest);
+        let mut arguments = arguments.split(',').map(str::trim_start);
+        return (!arguments.any(|it| it.starts_with("**"))).then(Vec::new);
     }
     let value = values.next()?;
     let end = value.find(|c: char| !c.is_ascii_alphanumeric() && c != '_')?;

@@ -133,6 +133,20 @@ const MANIFESTS: &[(&str, &str, &str)] = &[
     ("Podfile", "pod 'Alamofire', '~> 5.0'", ""),
     ("app.cabal", "library\n  Build-Depends: base", ""),
     ("conanfile.py", "requires = \"zlib/1.2.11\"", ""),
+    ("shop.gemspec", "Gem::Specification.new do |s|\n  s.add_dependency 'rack'\nend", ""),
+    ("paket.dependencies", "nuget Serilog", ""),
+    ("bower.json", r#"{"dependencies": {"jquery": "1.9.0"}}"#, ""),
+    ("setup.py", "setup(name='a', **options)", ""),
+    (
+        "pyproject.toml",
+        "[project.optional-dependencies]\nserver = ['uvicorn==0.11.0']",
+        "uvicorn 0.11.0",
+    ),
+    (
+        "dependencies.gradle",
+        "dependencies { shadow 'org.yaml:snakeyaml:1.25' }",
+        "org.yaml:snakeyaml 1.25",
+    ),
     ("cpanfile", "requires 'Plack';", ""),
 ];
 
@@ -205,7 +219,12 @@ fn a_lock_file_covers_its_project_and_workspaces_but_not_a_neighbor() {
     let member =
         ("shop/packages/ui/package.json", r#"{"dependencies": {"lodash": "^4", "core": "*"}}"#);
     let sibling = ("shop/packages/core/package.json", r#"{"name": "core"}"#);
-    assert_eq!(gaps(&project(&[lock, member, sibling])), NONE);
+    let root = ("shop/package.json", r#"{"workspaces": ["packages/*"]}"#);
+    assert_eq!(gaps(&project(&[lock, root, member, sibling])), NONE);
+    assert_eq!(gaps(&project(&[lock, member, sibling])).len(), 1, "it is not a member");
+    let stale = ("shop/package.json", r#"{"dependencies": {"lodash": "^4", "ms": "0.7.0"}}"#);
+    let stale = project(&[lock, stale]);
+    assert_eq!((packages(&stale).as_str(), gaps(&stale).len()), ("lodash 4.17.21, ms 0.7.0", 1));
     let unlisted = ("shop/tools/package.json", r#"{"dependencies": {"ms": "^2"}}"#);
     let neighbor = ("blog/package.json", NEEDS_LODASH);
     assert_eq!(
@@ -250,6 +269,40 @@ fn what_only_development_lacks_is_a_remark() {
 fn a_pin_in_one_service_does_not_cover_another() {
     let files = [("a/requirements.txt", "flask==3.0.0"), ("b/requirements.txt", "flask")];
     assert_eq!(gaps(&project(&files)), ["version_not_exact /b/requirements.txt"]);
+}
+
+#[test]
+fn a_file_above_does_not_cover_another_version() {
+    let service = ("svc/pyproject.toml", "[project]\ndependencies = ['protobuf==3.14.0']");
+    let lock = ("uv.lock", "version = 1\n[[package]]\nname = 'protobuf'\nversion = '4.25.8'");
+    for above in [("requirements.txt", "protobuf==4.25.8"), lock] {
+        let sbom = project(&[above, service]);
+        assert_eq!(packages(&sbom), "protobuf 3.14.0, protobuf 4.25.8");
+        assert_eq!(gaps(&sbom), ["lock_file_missing /svc/pyproject.toml"]);
+    }
+    let member = ("svc/pyproject.toml", "[project]\ndependencies = ['protobuf>=4']");
+    assert_eq!(gaps(&project(&[lock, member])), NONE);
+}
+
+#[test]
+fn an_application_is_not_hidden_by_the_name_of_its_directory() {
+    for path in ["services/vendor/package.json", "apps/docs/package.json"] {
+        assert_eq!(gaps(&project(&[(path, NEEDS_LODASH)])), [format!("lock_file_missing /{path}")]);
+    }
+}
+
+#[test]
+fn what_a_development_module_contains_is_for_development() {
+    let lock = r#"{"lockfileVersion": 3, "packages": {"node_modules/@a/tool": {"version": "1.0.0", "dev": true}}}"#;
+    let manifest = module("@a/tool", "1.0.0");
+    let sbom = project(&[
+        ("package-lock.json", lock),
+        ("node_modules/@a/tool/package.json", &manifest),
+        ("node_modules/@a/tool/gyp/six-1.0.dist-info/METADATA", "Name: six\nVersion: 1.0\n"),
+        ("node_modules/@a/tool/lib/cut.jar", "PK"),
+    ]);
+    assert_eq!((packages(&sbom).as_str(), gaps(&sbom).len()), ("six 1.0*, @a/tool 1.0.0*", 0));
+    assert!(has_remark(&sbom, "development_not_read"));
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! `kedgectl scan`: what is inside a target, and what is wrong with it. No server.
 
 pub(crate) mod document;
+mod gaps;
 mod grype;
 mod ignore;
 pub(crate) mod render;
@@ -18,11 +19,8 @@ use clap::Args;
 use ignore::IgnoreFile;
 use kedge_artifact::advisory::{FixState, SeverityRank};
 use kedge_artifact::digest::Digest;
-use kedge_artifact::extras::{State, analyzer};
 use kedge_artifact::finding::{Finding, Matches, Suppressed};
-use kedge_artifact::problem::Problem;
 use kedge_artifact::reference::Reference;
-use kedge_catalogers::{DEVELOPMENT_NOT_READ, DEVELOPMENT_VERSION_NOT_EXACT, VERSION_NOT_EXACT};
 use kedge_feeds::dataset::Dataset;
 use kedge_feeds::published::Registry;
 use kedge_matcher::{MatchOptions, find_matches};
@@ -165,7 +163,7 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
         true => target::open_preferring_docker(session.ui, &args.target, located, flags).await?,
         false => target::open(session.ui, located, flags).await?,
     };
-    let gaps = not_known(&args, &content, &dataset);
+    let gaps = gaps::of_flags(&args, &content, &dataset);
     content.notes.extend(gaps);
     let options = MatchOptions {
         by_cve: args.by_cve,
@@ -415,48 +413,6 @@ fn judge(
         os: platform.as_ref().map_or("", |platform| platform.os.as_str()),
     };
     kedge_policy::evaluate(policy, &facts, text::now())
-}
-
-/// What the flags ask about and nobody knows.
-fn not_known(args: &ScanArgs, content: &Content, dataset: &Dataset) -> Vec<Problem> {
-    let mut gaps = Vec::new();
-    if args.fail_on_kev && dataset.kev_entries().is_empty() {
-        let what = "no data about what is exploited (feed kev): get it with 'kedgectl db update'";
-        gaps.push(Problem::error("kev_data_missing", "", what));
-    }
-    if args.fail_on_secrets {
-        gaps.extend(secrets_not_searched(content));
-    }
-    if args.dev {
-        gaps.extend(development_gaps(content));
-    }
-    gaps
-}
-
-/// Why finding no secret does not mean that there is none.
-fn secrets_not_searched(content: &Content) -> Option<Problem> {
-    let told = |what| Some(Problem::error("secrets_not_searched", "", what));
-    let Some(analysis) = &content.analysis else {
-        return told("an SBOM has no files to look for secrets in");
-    };
-    match analysis.analysis.extras.state(analyzer::SECRETS) {
-        State::Done => None,
-        State::Partial => told("some files were too large or too many to look for secrets in"),
-        State::Off | State::NotRun => told("nobody looked for secrets"),
-    }
-}
-
-/// The remarks that become gaps when development packages are asked for.
-fn development_gaps(content: &Content) -> Vec<Problem> {
-    let gaps = content.sbom.problems.iter().filter_map(|remark| {
-        let code = match remark.code.as_str() {
-            DEVELOPMENT_VERSION_NOT_EXACT => VERSION_NOT_EXACT,
-            DEVELOPMENT_NOT_READ => DEVELOPMENT_NOT_READ,
-            _ => return None,
-        };
-        Some(Problem::degraded(code, &*remark.place, &*remark.message))
-    });
-    gaps.collect()
 }
 
 /// Whether the result passes what was asked for.

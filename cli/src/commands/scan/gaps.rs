@@ -1,0 +1,50 @@
+//! Gaps that depend on the flags of a scan.
+
+use super::ScanArgs;
+use super::target::Content;
+use kedge_artifact::extras::{State, analyzer};
+use kedge_artifact::problem::Problem;
+use kedge_catalogers::{DEVELOPMENT_NOT_READ, DEVELOPMENT_VERSION_NOT_EXACT, VERSION_NOT_EXACT};
+use kedge_feeds::dataset::Dataset;
+
+/// Returns the gaps that only matter with the given flags.
+pub(super) fn of_flags(args: &ScanArgs, content: &Content, dataset: &Dataset) -> Vec<Problem> {
+    let mut gaps = Vec::new();
+    if args.fail_on_kev && dataset.kev_entries().is_empty() {
+        let what = "no data about what is exploited (feed kev): get it with 'kedgectl db update'";
+        gaps.push(Problem::error("kev_data_missing", "", what));
+    }
+    if args.fail_on_secrets {
+        gaps.extend(secrets_not_searched(content));
+    }
+    if args.dev {
+        gaps.extend(development_gaps(content));
+    }
+    gaps
+}
+
+/// Why finding no secret does not mean that there is none.
+fn secrets_not_searched(content: &Content) -> Option<Problem> {
+    let told = |what| Some(Problem::error("secrets_not_searched", "", what));
+    let Some(analysis) = &content.analysis else {
+        return told("an SBOM has no files to look for secrets in");
+    };
+    match analysis.analysis.extras.state(analyzer::SECRETS) {
+        State::Done => None,
+        State::Partial => told("some files were too large or too many to look for secrets in"),
+        State::Off | State::NotRun => told("nobody looked for secrets"),
+    }
+}
+
+/// The remarks that become gaps when development packages are asked for.
+fn development_gaps(content: &Content) -> Vec<Problem> {
+    let gaps = content.sbom.problems.iter().filter_map(|remark| {
+        let code = match remark.code.as_str() {
+            DEVELOPMENT_VERSION_NOT_EXACT => VERSION_NOT_EXACT,
+            DEVELOPMENT_NOT_READ => DEVELOPMENT_NOT_READ,
+            _ => return None,
+        };
+        Some(Problem::degraded(code, &*remark.place, &*remark.message))
+    });
+    gaps.collect()
+}
