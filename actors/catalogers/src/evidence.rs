@@ -370,11 +370,11 @@ mod tests {
     #[test]
     fn manifests_and_lock_files_have_a_reader_unless_a_remedy_says_otherwise() {
         for row in EVIDENCE {
-            let expected = match row.role {
-                Role::Manifest(..) => true,
-                Role::LockFile(_) => row.remedy.is_empty(),
-                _ => continue,
-            };
+            let is_manifest = matches!(row.role, Role::Manifest(..));
+            if !is_manifest && !matches!(row.role, Role::LockFile(_)) {
+                continue;
+            }
+            let expected = is_manifest || row.remedy.is_empty();
             for pattern in row.patterns {
                 let selected = Selection::directory().select(&example(pattern), 0o644, 100);
                 let has_reader = matches!(selected, Some(Selected::Whole { .. }));

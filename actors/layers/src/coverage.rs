@@ -116,10 +116,12 @@ impl<'a> Squash<'a> {
     fn items(&self) -> Vec<Item<'a>> {
         let items = self.stack.visible().iter().filter_map(|visible| {
             let matched = evidence::find(&visible.path)?;
-            let is_installed = match matched.evidence.role {
-                Role::Assembly | Role::AssemblyList | Role::BundledLibrary => false,
-                _ => evidence::is_in_installed_package(&visible.path),
-            };
+            // Installed packages bundle these, so they count there too.
+            let is_bundled = matches!(
+                matched.evidence.role,
+                Role::Assembly | Role::AssemblyList | Role::BundledLibrary
+            );
+            let is_installed = !is_bundled && evidence::is_in_installed_package(&visible.path);
             let entry = self.stack.entry(self.stack.content(visible.place));
             let is_lock_link = entry.kind == FileKind::Symlink
                 && matches!(matched.evidence.role, Role::LockFile(_));
@@ -177,7 +179,16 @@ impl<'a> Squash<'a> {
                 Role::AssemblyList if item.is_read => {
                     cover.assembly_lists.insert(item.root());
                 }
-                _ => {}
+                Role::LockFile(_)
+                | Role::PackageDatabase
+                | Role::ApplicationArchive
+                | Role::PackageArchive
+                | Role::Archive
+                | Role::AssemblyList
+                | Role::Assembly
+                | Role::BundledLibrary
+                | Role::SystemLibrary
+                | Role::Windows => {}
             }
         }
         if has_manifests || self.problems.iter().any(is_inexact) {

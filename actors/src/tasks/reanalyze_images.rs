@@ -8,7 +8,8 @@ pub(super) const TASK: Task<Services> = Task {
     name: "reanalyze_images",
     interval: REANALYSIS_INTERVAL,
     runs_on: RunsOn::Leader,
-    is_eager: true,
+    // A node that has just been upgraded or restored is rebuilding its caches, and may be rolled back.
+    is_eager: false,
     failure: "failed to re-analyze outdated images",
     run: |services| Box::pin(async move { services.reanalysis.run_scheduled().await }),
 };

@@ -103,6 +103,8 @@ async fn a_restarted_node_finds_what_the_old_analyzer_missed() {
     assert_eq!(world.finding_count(&digest).await, 0);
 
     world.node.restart().await;
+    assert!(world.is_outdated(&digest).await);
+    assert!(world.node.node().system().tasks().run_now("reanalyze_images"));
     let path = format!("/v2/images/{digest}");
     let image = world.node.admin.until(&path, |it| it["kedge_analysis_outdated"] == false).await;
     assert_eq!(image["kedge_analyzer_version"], empty.catalogers.as_str());
