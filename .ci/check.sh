@@ -3,7 +3,7 @@
 # before handing a change in, and what .ci/run runs after it has installed what is missing.
 #
 # usage: check.sh [STEP]…   all steps by default: format tests failpoints end-to-end sign-on notifications
-#                    browser documents packages lints docs deny
+#                    browser documents packages lints python docs deny
 # env:   CI_BUDGET_S        the whole run should take less; only a warning (2400)
 #        DENY=1             install cargo-deny when it is missing (costs minutes)
 #
@@ -104,6 +104,17 @@ check_lints() {
   fi
 }
 
+# 75: ruff and mypy cannot be installed.
+check_python() {
+  local status=0
+  .ci/python.sh || status=$?
+  if [ "$status" -eq 75 ]; then
+    touch "$logs/no-python-tools"
+    return 0
+  fi
+  return "$status"
+}
+
 check_docs() { RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked --quiet --keep-going; }
 
 check_deny() {
@@ -194,6 +205,10 @@ run_step() { # NAME
       have shellcheck || skip "lints of shell scripts: shellcheck is not installed"
       step lints check_lints
       ;;
+    python)
+      step python check_python
+      if [ -e "$logs/no-python-tools" ]; then skip "lints of Python scripts: ruff and mypy cannot be installed"; fi
+      ;;
     docs) step docs check_docs ;;
     deny)
       if ! cargo deny --version >/dev/null 2>&1 && [ "${DENY:-0}" = 1 ]; then
@@ -228,7 +243,7 @@ count_tests() {
 }
 
 steps=("$@")
-[ $# -gt 0 ] || steps=(format tests failpoints end-to-end sign-on notifications browser documents packages lints docs deny)
+[ $# -gt 0 ] || steps=(format tests failpoints end-to-end sign-on notifications browser documents packages lints python docs deny)
 for name in "${steps[@]}"; do run_step "$name"; done
 
 headline "summary ($SECONDS s of $budget_s s)"

@@ -64,7 +64,7 @@ def resolve(work: Path) -> set[Coordinates]:
         pom, listing = work / f"{name}.xml", work / f"{name}.txt"
         entries = ""
         for entry in dependencies.split():
-            fields = zip(("groupId", "artifactId", "version"), entry.split(":"))
+            fields = zip(("groupId", "artifactId", "version"), entry.split(":"), strict=False)
             entries += "<dependency>" + "".join(f"<{k}>{v}</{k}>" for k, v in fields) + "</dependency>"
         pom.write_text(
             f"<project><modelVersion>4.0.0</modelVersion>{BOOT_PARENT if name == 'boot' else ''}"

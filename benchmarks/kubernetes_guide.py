@@ -67,7 +67,7 @@ def follow_guide(rig: Rig) -> subprocess.Popen[bytes]:
         # The example host has a public certificate, and the node here has not.
         local = command.replace("https://kedge.example.com", f"{URL} --ca {rig.ca}")
         local = local.replace("registry.example.com", HOST)
-        rig.run(["bash", "-o", "pipefail", "-c", f"cd guide && {local}"], **settings)
+        rig.run(["bash", "-o", "pipefail", "-c", f"cd guide && {local}"], text="", check=True, **settings)
     rig.row("its commands, in order", f"{len(commands()) - 1} succeed; `kubectl rollout status` needs a kubelet")
     assert agent, "the guide does not wait for the agent"
     return agent
