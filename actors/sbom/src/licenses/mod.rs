@@ -2,7 +2,7 @@
 //!
 //! Only what is certain is mapped: `BSD` is no SPDX licence, because nobody can tell which one is
 //! meant, and becomes a reference to the text as found. Nothing found is "unknown"
-//! (`NOASSERTION`); "none" ([`NONE`]) is a statement that somebody made.
+//! (`NOASSERTION`); "none" (`NONE`) is a statement that somebody made.
 
 mod expression;
 mod names;
