@@ -14,6 +14,7 @@ mod bitnami;
 mod blank;
 mod brew;
 mod cargo_lock;
+pub mod chisel;
 mod cocoapods;
 mod conan;
 mod conan_lock;
@@ -25,10 +26,12 @@ mod cpe;
 #[cfg(test)]
 mod damaged;
 mod dart;
+pub mod declaration;
 pub mod development;
 pub mod distro;
 mod dotnet;
 mod dpkg;
+pub mod evidence;
 mod gem;
 mod gemfile;
 mod gguf;
@@ -75,6 +78,7 @@ mod text;
 mod vcpkg;
 mod vcpkg_manifest;
 mod wordpress;
+pub mod workspace;
 pub mod yaml;
 
 pub use java::skim::{Contents, Skim};
@@ -82,6 +86,7 @@ pub use marks::may_be_metadata;
 pub use package_files::is_package_file;
 pub use selection::{BINARY, BINARY_ABOUT, Choice, Selection, SelectionError};
 
+use crate::declaration::Declaration;
 use crate::development::Purpose;
 use crate::limits::{NEED_BYTES_MAX, NEEDS_MAX, OWNED_FILE_BYTES, PATH_BYTES_MAX};
 use kedge_artifact::distro::Distro;
@@ -122,14 +127,20 @@ pub struct Found {
     /// Packages that the file names without a version. `version_not_exact` is no gap when all of them
     /// are installed.
     pub unversioned: Vec<Unversioned>,
-    /// The file counts only where no other file of its folder lists packages of the same kind.
-    pub is_last_resort: bool,
+    /// What counts only if no other file covers this one; see [`evidence`].
+    pub declaration: Option<Box<Declaration>>,
     /// What the packages are for, when the file says something of it.
     pub purpose: Option<Box<Purpose>>,
 }
 
 /// Code of the problem that a file names packages without a version.
 pub const VERSION_NOT_EXACT: &str = "version_not_exact";
+
+/// Code of the remark in place of [`VERSION_NOT_EXACT`] when only development needs the packages.
+pub const DEVELOPMENT_VERSION_NOT_EXACT: &str = "development_version_not_exact";
+
+/// Code of the remark in place of another gap that concerns only development.
+pub const DEVELOPMENT_NOT_READ: &str = "development_not_read";
 
 /// A package of which a file tells no version.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -311,11 +322,14 @@ pub struct Cataloger {
 pub const CATALOGERS: &[Cataloger] = &[
     dpkg::CATALOGER,
     apk::CATALOGER,
+    chisel::CATALOGER,
     distro::CATALOGER,
     python::CATALOGER,
+    python::direct_url::CATALOGER,
     python::egg::CATALOGER,
     python::lock::CATALOGER,
     python::pipfile::CATALOGER,
+    python::vendored::CATALOGER,
     python::requirements::CATALOGER,
     python::setup::CATALOGER,
     node::CATALOGER,
@@ -382,13 +396,37 @@ pub const CATALOGERS: &[Cataloger] = &[
     sbom_file::CATALOGER,
 ];
 
-/// A cataloger of many files at once.
-pub type CatalogAll = fn(files: &[Captured<'_>]) -> Vec<Found>;
+/// A cataloger of many files at once. Only local scans have a Maven repository.
+pub type CatalogAll =
+    fn(files: &[Captured<'_>], maven: Option<&dyn java::pom::LocalRepository>) -> Vec<Found>;
 
-/// Catalogers whose files take versions from each other, by name: those of one layer are read together.
-pub const TOGETHER: [(&str, CatalogAll); 2] = [
-    (java::pom::CATALOGER.name, java::pom::catalog_all),
-    (dotnet::props::CATALOGER.name, dotnet::props::catalog_all),
+/// A cataloger whose files depend on each other, so that those of one layer are read together.
+pub struct Group {
+    /// Name of the cataloger.
+    pub name: &'static str,
+    /// Reads all files.
+    pub catalog_all: CatalogAll,
+    /// Paths of further files, of any name, that a file refers to.
+    pub includes: fn(file: Captured<'_>) -> Vec<String>,
+}
+
+/// Every [`Group`].
+pub const GROUPS: [Group; 3] = [
+    Group {
+        name: java::pom::CATALOGER.name,
+        catalog_all: java::pom::catalog_all,
+        includes: |_| Vec::new(),
+    },
+    Group {
+        name: dotnet::props::CATALOGER.name,
+        catalog_all: |files, _| dotnet::props::catalog_all(files),
+        includes: |_| Vec::new(),
+    },
+    Group {
+        name: python::requirements::CATALOGER.name,
+        catalog_all: |files, _| python::includes::catalog_all(files),
+        includes: python::includes::includes,
+    },
 ];
 
 /// Who reads a file.
@@ -426,4 +464,4 @@ pub fn version() -> String {
 }
 
 /// Raised when the reading of layers or the squash changes what comes out.
-pub const FACTS_VERSION: u32 = 7;
+pub const FACTS_VERSION: u32 = 9;

@@ -22,7 +22,7 @@ mod foreign;
 mod format;
 mod gather;
 mod ids;
-mod licenses;
+pub mod licenses;
 pub mod limits;
 pub mod merge;
 pub mod native;
@@ -34,6 +34,7 @@ mod syft;
 #[cfg(test)]
 pub(crate) mod testing;
 mod unstated;
+mod uri;
 pub mod validate;
 mod xml;
 
@@ -183,6 +184,27 @@ pub fn read(bytes: &[u8]) -> Result<Sbom, SbomError> {
     Ok(read_document(bytes)?.sbom)
 }
 
+/// Like [`read`], for a document that stands for a target in gates. One without packages is far more
+/// often the output of a failed tool than the description of an empty target, so it gets a gap.
+///
+/// # Errors
+/// As [`read_document`].
+pub fn import(bytes: &[u8]) -> Result<Sbom, SbomError> {
+    let mut sbom = read(bytes)?;
+    flag_if_empty(&mut sbom);
+    Ok(sbom)
+}
+
+/// Adds the gap `sbom_empty` to an imported SBOM without packages, once.
+pub fn flag_if_empty(sbom: &mut Sbom) {
+    if sbom.packages.is_empty() {
+        let what = "the SBOM lists no packages; check the step that generated it";
+        sbom.problems.push(kedge_artifact::problem::Problem::degraded("sbom_empty", "", what));
+        sbom.problems.sort();
+        sbom.problems.dedup();
+    }
+}
+
 /// Writes a document of any format.
 #[must_use]
 pub fn write(sbom: &Sbom, format: Format, info: &DocumentInfo) -> Vec<u8> {
@@ -216,12 +238,10 @@ fn malformed(error: serde_json::Error) -> SbomError {
     SbomError::Malformed(error.to_string().chars().take(200).collect())
 }
 
-/// The web page of a package, when it is a plain address: the formats want URIs.
+/// The web page of a package, if the formats accept it as a URI.
 fn homepage(package: &Package) -> Option<&str> {
     let PackageDetails::Npm { homepage } = &package.details else { return None };
-    let plain = |c: char| c.is_ascii_graphic() && !"\"<>\\^`{|}[]%".contains(c);
-    let rest = homepage.strip_prefix("https://").or_else(|| homepage.strip_prefix("http://"))?;
-    (!rest.is_empty() && rest.chars().all(plain)).then_some(homepage)
+    (uri::web_address(homepage)? == homepage.as_str()).then_some(homepage)
 }
 
 /// The SHA-1 of a package's file, when it is known.

@@ -41,6 +41,8 @@ pub(super) struct Found {
     pub(super) findings: Vec<Finding>,
     /// Whether nothing may be missing.
     pub(super) is_whole: bool,
+    /// Labels of the scopes that the rows of its system were matched against.
+    pub(super) scopes: Arc<[String]>,
 }
 
 /// Vulnerabilities by all their names, and the packages that records about them name.
@@ -140,10 +142,12 @@ pub(super) fn find_telling(
         systems.entry(&row.system).or_default().push(number);
     }
     let mut found: Vec<Found> = vec![Found { is_whole: true, ..Found::default() }; rows.len()];
-    let (options, shelf) = (MatchOptions::default(), Shelf::default());
+    let shelf = Shelf::default();
     let mut waiting: Vec<(&System, Vec<usize>)> = systems.into_iter().collect();
     while let Some((system, mut numbers)) = waiting.pop() {
         let sbom = sbom(system, numbers.iter().map(|number| (*number, &rows[*number])));
+        let extended_support = system.has_extended_support.then_some(true);
+        let options = MatchOptions { extended_support, ..MatchOptions::default() };
         let matches = Matching { sbom: &sbom, source, options: &options, shelf: &shelf }.find();
         if matches.problems.iter().any(|problem| GAPS.contains(&problem.code.as_str())) {
             // One image has no more than is taken, where many packages together may; and of data that cannot
@@ -156,6 +160,8 @@ pub(super) fn find_telling(
             numbers.iter().for_each(|number| found[*number].is_whole = false);
         }
         matches.problems.iter().for_each(|problem| tell(system, problem));
+        let scopes: Arc<[String]> = matches.coverage.into_iter().map(|part| part.scope).collect();
+        numbers.iter().for_each(|number| found[*number].scopes = Arc::clone(&scopes));
         for finding in matches.findings {
             let number = finding.package.0.parse::<usize>().ok();
             if let Some(found) = number.and_then(|number| found.get_mut(number)) {

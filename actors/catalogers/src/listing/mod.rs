@@ -8,7 +8,10 @@ pub(super) mod xml;
 use self::limits::{MESSAGE_BYTES_MAX, NEEDS_MAX, PACKAGES_MAX, TOML_MARKS_MAX, UNVERSIONED_MAX};
 use super::development::{DEPENDENCIES_CUT, Purpose};
 use super::octets::{FileProblems, cut};
-use super::{Found, Need, Provided, Unversioned, VERSION_NOT_EXACT};
+use super::{
+    DEVELOPMENT_NOT_READ, DEVELOPMENT_VERSION_NOT_EXACT, Found, Need, Provided, Unversioned,
+    VERSION_NOT_EXACT,
+};
 use super::{blank, text};
 use kedge_artifact::package::{Package, PackageKind};
 use kedge_artifact::problem::Problem;
@@ -239,6 +242,17 @@ impl Listing {
         self.left_out += 1;
     }
 
+    /// The file refers to another that is not in the scanned tree.
+    pub(super) fn missing_include(&mut self, name: &str, development: bool) {
+        let (code, name) = ("include_not_read", super::places::without_user(name));
+        let message =
+            format!("it includes {name:?}, which was not read; scan a directory with both");
+        match development {
+            true => self.problems.info(DEVELOPMENT_NOT_READ, cut(message, MESSAGE_BYTES_MAX)),
+            false => self.degraded(code, message),
+        }
+    }
+
     /// Packages of the file may be missing.
     pub(super) fn degraded(&mut self, code: &str, message: impl Display) {
         self.problems.degraded(code, cut(message.to_string(), MESSAGE_BYTES_MAX));
@@ -256,7 +270,9 @@ impl Listing {
             );
             match self.misses_running {
                 true => self.degraded(VERSION_NOT_EXACT, message),
-                false => self.problems.info(VERSION_NOT_EXACT, cut(message, MESSAGE_BYTES_MAX)),
+                false => self
+                    .problems
+                    .info(DEVELOPMENT_VERSION_NOT_EXACT, cut(message, MESSAGE_BYTES_MAX)),
             }
         }
         // Some names tell nothing of the rest.

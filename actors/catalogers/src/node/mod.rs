@@ -12,13 +12,15 @@ pub(super) mod pnpm;
 pub(super) mod yarn;
 
 use self::names::{Source, installed, is_name};
+use crate::declaration::{Declaration, Usage, is_exact};
 use crate::development::{Asked, Purpose};
 use crate::limits::MANIFEST_BYTES_MAX;
 use crate::listing::json;
-use crate::text;
 use crate::{Captured, Cataloger, Found, Need, Reads, Want};
+use crate::{text, workspace};
 use kedge_artifact::package::{Package, PackageDetails, PackageKind};
 use kedge_artifact::problem::Problem;
+use kedge_artifact::provenance::Provenance;
 use serde_json::Value;
 use serde_json::value::RawValue;
 use std::collections::{BTreeSet, HashMap};
@@ -28,7 +30,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "node",
     about: "installed Node modules: package.json",
     reads: Reads::Installed,
-    version: 4,
+    version: 6,
     endings: &["package.json"],
     wants,
     catalog,
@@ -52,12 +54,14 @@ fn catalog(file: Captured<'_>) -> Found {
             let manifest = Manifest(fields);
             let is_project = !file.path.contains("node_modules/");
             let asked = if is_project { asked(&manifest) } else { Vec::new() };
-            let purpose =
-                (!asked.is_empty()).then(|| Box::new(Purpose { asked, ..Purpose::default() }));
-            let Some(package) = package(&manifest, file.path) else {
-                return Found { purpose, ..Found::default() };
-            };
-            Found { packages: vec![package], needs: needs(&manifest), purpose, ..Found::default() }
+            let workspaces = manifest.0.get("workspaces").copied().filter(|_| is_project);
+            let workspaces = workspace::patterns(workspaces);
+            let purpose = (!asked.is_empty() || !workspaces.is_empty())
+                .then(|| Box::new(Purpose { asked, workspaces, ..Purpose::default() }));
+            let declaration = is_project.then(|| declaration(&manifest).into_field()).flatten();
+            let found = Found { purpose, declaration, ..Found::default() };
+            let Some(package) = package(&manifest, file.path) else { return found };
+            Found { packages: vec![package], needs: needs(&manifest), ..found }
         }
         Err(error) if is_installed_module(file.path) => {
             let place = format!("/{}", file.path);
@@ -66,7 +70,8 @@ fn catalog(file: Captured<'_>) -> Found {
             Found { problems: vec![problem], ..Found::default() }
         }
         // Broken manifests are popular test fixtures; they are no installed module.
-        Err(_) => Found::default(),
+        Err(_) if file.path.contains("node_modules/") => Found::default(),
+        Err(_) => Found { declaration: Declaration::partial().into_field(), ..Found::default() },
     }
 }
 
@@ -100,7 +105,8 @@ fn package(manifest: &Manifest<'_>, path: &str) -> Option<Package> {
     let name = json::string(Some(*manifest.0.get("name")?)).unwrap_or_default();
     // Node finds a module by its folder, whatever it calls itself.
     let name = if is_name(&name) { name.as_ref() } else { module(path)? };
-    let package = installed(name, &json::written(version), &Source::default())?;
+    let source = Source::own(provenance(manifest, path));
+    let package = installed(name, &json::written(version), &source)?;
     let homepage = manifest.text("homepage").or_else(|| url(&manifest.value("repository")?));
     Some(Package {
         licenses: licenses(manifest),
@@ -108,6 +114,25 @@ fn package(manifest: &Manifest<'_>, path: &str) -> Option<Package> {
         details: PackageDetails::Npm { homepage: text::cut(&homepage.unwrap_or_default()) },
         ..package
     })
+}
+
+/// The author of a registry package controls its manifest, so no field counts inside `node_modules`.
+fn provenance(manifest: &Manifest<'_>, path: &str) -> Provenance {
+    if is_installed_module(path) {
+        return Provenance::Registry;
+    }
+    // VS Code, "Extension Manifest": both fields are required.
+    let is_extension = manifest.0.contains_key("publisher")
+        && manifest.value("engines").is_some_and(|engines| engines.get("vscode").is_some());
+    if is_extension {
+        return Provenance::Local;
+    }
+    // npm refuses to publish a private package.
+    let is_private = manifest.0.get("private").is_some_and(|raw| raw.get() == "true");
+    match is_private && !path.contains("node_modules/") {
+        true => Provenance::Source,
+        false => Provenance::Registry,
+    }
 }
 
 /// What it needs when it runs. Optional and peer dependencies count: an edge to what is not there
@@ -146,6 +171,27 @@ fn asked(manifest: &Manifest<'_>) -> Vec<Asked> {
         }
     }
     asked
+}
+
+/// Peer dependencies are the user's to install, and local paths are part of the project.
+fn declaration(manifest: &Manifest<'_>) -> Declaration {
+    let project = text::cut(&manifest.text("name").unwrap_or_default());
+    let mut declaration = Declaration { project, ..Declaration::default() };
+    for (list, usage) in [
+        ("dependencies", Usage::Required),
+        ("optionalDependencies", Usage::Conditional),
+        ("devDependencies", Usage::Development),
+    ] {
+        for (name, range) in json::strings(manifest.0.get(list).copied()) {
+            if !names::is_folder(&range) && !range.starts_with(['.', '/']) {
+                let (name, range) = names::aliased(&range).unwrap_or((&name, &range));
+                let version = range.trim().trim_start_matches(['=', 'v']);
+                let pinned = names::listed(name, version, &Source::default());
+                declaration.add(name, usage, pinned.filter(|_| is_exact(version, 3)));
+            }
+        }
+    }
+    declaration
 }
 
 fn url(repository: &Value) -> Option<String> {
@@ -223,9 +269,9 @@ mod tests {
             assert_eq!(read("app/node_modules/a/package.json", text), Found::default(), "{text}");
         }
         for text in [r#"{"name":5,"version":"1"}"#, r#"{"name":"../x","version":"1"}"#] {
-            assert_eq!(read("app/package.json", text), Found::default(), "{text}");
+            assert_eq!(read("app/package.json", text).packages, [], "{text}");
         }
-        assert_eq!(read("a/test/fixtures/package.json", "{"), Found::default());
+        assert_eq!(read("a/test/fixtures/package.json", "{").problems, []);
     }
 
     #[test]

@@ -9,12 +9,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// What catalogers share; no rows.
-const HELPERS: [&str; 17] = [
+const HELPERS: [&str; 20] = [
     "lib",
     "blank",
     "cpe",
     "damaged",
+    "declaration",
     "development",
+    "evidence",
     "limits",
     "listing",
     "marks",
@@ -26,6 +28,7 @@ const HELPERS: [&str; 17] = [
     "stated",
     "terms",
     "text",
+    "workspace",
     "yaml",
 ];
 

@@ -3,11 +3,13 @@
 #![allow(clippy::unwrap_used, reason = "the helpers of tests stand outside of test functions")]
 
 mod catalogue;
+mod coverage;
 mod development;
 mod extras;
 mod joined;
 mod layers;
 mod links;
+mod provenance;
 mod relations;
 mod selection;
 mod served;

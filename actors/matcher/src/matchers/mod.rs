@@ -19,6 +19,7 @@ use kedge_artifact::advisory::{AdvisorySource, Level, Scope};
 use kedge_artifact::finding::MatchRule;
 use kedge_artifact::package::{Family, Package, PackageId, PackageKind};
 use kedge_artifact::problem::{Problem, ProblemSeverity};
+use kedge_artifact::provenance::Provenance;
 use kedge_artifact::sbom::Sbom;
 use kedge_version::Scheme;
 
@@ -79,7 +80,7 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// Whether the package is not matched, because only development needs it.
+    /// Whether the package is matched only against malware, because only development needs it.
     pub(crate) const fn leaves_out(&self, package: &Package) -> bool {
         package.development && !self.matches_development
     }
@@ -147,6 +148,8 @@ pub(crate) struct Plan<'a> {
     pub(crate) problem: Option<Problem>,
     /// Where, and under which name, the package would have been looked up but for the problem.
     pub(crate) unasked: Option<(&'a Scope, Cow<'a, str>)>,
+    /// Rules out the namesakes of an unasked Java archive.
+    evidence: Option<java::Evidence<'a>>,
 }
 
 impl Plan<'_> {
@@ -158,17 +161,18 @@ impl Plan<'_> {
 
 impl<'a> Plan<'a> {
     const fn of(lookups: Vec<Lookup<'a>>) -> Self {
-        Self { lookups, problem: None, unasked: None }
+        Self { lookups, problem: None, unasked: None, evidence: None }
     }
 
     const fn problem(problem: Problem) -> Self {
-        Self { lookups: Vec::new(), problem: Some(problem), unasked: None }
+        Self { lookups: Vec::new(), problem: Some(problem), unasked: None, evidence: None }
     }
 
     /// A package that advisories may name and that cannot be compared with them.
     fn unasked(package: &'a Package, name: Cow<'a, str>, problem: Problem) -> Self {
         let unasked = kinds::of(package.kind).ecosystem().map(|scope| (scope, name));
-        Self { lookups: Vec::new(), problem: Some(problem), unasked }
+        let evidence = Some(java::Evidence::of(package));
+        Self { lookups: Vec::new(), problem: Some(problem), unasked, evidence }
     }
 
     /// Why the package was not matched, when it was not. Nothing is missed where no advisory has its
@@ -176,9 +180,18 @@ impl<'a> Plan<'a> {
     pub(crate) fn told(&self, is_owned: bool, source: &dyn AdvisorySource) -> Option<Problem> {
         let mut problem = self.problem.clone()?;
         let is_unknown = self.unasked.as_ref().is_some_and(|(scope, name)| {
-            source.candidates(scope, name).is_ok_and(|rows| rows.is_empty())
+            let evidence = self.evidence.filter(|_| scope.is_short(name));
+            source.candidates(scope, name).is_ok_and(|rows| {
+                rows.iter()
+                    .all(|row| evidence.is_some_and(|it| it.rules_out(&row.affected.package)))
+            })
         });
-        if is_owned || is_unknown {
+        let is_in_nvd = |lookup: &Lookup<'_>| {
+            lookup.rule == MatchRule::Cpe
+                && source.rows(lookup.scope, &lookup.name).is_ok_and(|rows| !rows.is_empty())
+        };
+        let is_vendor_build = matches!(self.unasked, Some((Scope::Distro { .. }, _)));
+        if is_owned || is_unknown || is_vendor_build && self.lookups.iter().any(is_in_nvd) {
             problem.severity = ProblemSeverity::Info;
         }
         Some(problem)
@@ -187,8 +200,10 @@ impl<'a> Plan<'a> {
 
 /// Plans the lookups of a package by its kind.
 pub(crate) fn plan<'a>(package: &'a Package, context: &'a Context<'a>) -> Plan<'a> {
-    if context.leaves_out(package) {
-        return Plan::none();
+    // Crates have their own remark.
+    if package.kind != PackageKind::Rust && Provenance::of(&package.purl) == Provenance::Local {
+        let what = "a workspace member or editor extension is not the public package of its name";
+        return Plan::problem(Problem::info("local_package", place(package), what));
     }
     let plan = (kinds::of(package.kind).plan)(package, context);
     match context.cpes.and_then(|all| all.get(&package.id)) {

@@ -1,16 +1,19 @@
 //! A directory tree, or one file, seen as a single layer.
 //!
-//! Links are recorded and never followed, so nothing outside the tree is read. File systems that
-//! the kernel makes up are left out at the root of a running system.
+//! Links are recorded and never followed, so nothing outside the tree is read, except POMs in a
+//! [`MavenRepository`] that the caller passes. File systems that the kernel makes up are left out at
+//! the root of a running system.
 
 use crate::error::TargetError;
-use crate::limits::DIRECTORY_DEPTH_MAX;
+use crate::limits::{DIRECTORY_DEPTH_MAX, INCLUDE_DEPTH_MAX};
 use crate::source::{Cancel, Image, ImageSource, LayerInput, LayerSource};
+use crate::sources::MavenRepository;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use kedge_artifact::image::{FileKind, Platform};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::TargetKind;
+use kedge_catalogers::java::pom::LocalRepository;
 use kedge_layers::collect::Collector;
 use kedge_layers::decode::Encoding;
 use kedge_layers::entries::NewEntry;
@@ -30,19 +33,26 @@ const NOT_FILES: [&str; 3] = ["/proc", "/sys", "/dev"];
 pub struct DirectorySource {
     path: PathBuf,
     excluded: Excluded,
+    maven: Option<MavenRepository>,
 }
 
 impl DirectorySource {
     /// Names a directory, or one file; nothing is read yet.
     #[must_use]
     pub fn new(path: PathBuf) -> Self {
-        Self { path, excluded: Excluded::default() }
+        Self { path, excluded: Excluded::default(), maven: None }
     }
 
     /// Does not even look at some of it.
     #[must_use]
     pub fn without(self, excluded: Excluded) -> Self {
         Self { excluded, ..self }
+    }
+
+    /// Resolves the indirect dependencies of Maven projects from a local repository.
+    #[must_use]
+    pub fn with_maven(self, maven: Option<MavenRepository>) -> Self {
+        Self { maven, ..self }
     }
 }
 
@@ -75,8 +85,11 @@ impl ImageSource for DirectorySource {
         &'a self,
         _layer: &'a LayerSource,
     ) -> BoxFuture<'a, Result<LayerInput, TargetError>> {
-        let (path, excluded) = (self.path.clone(), self.excluded.clone());
-        let walk = move |cancel: &Cancel, limits: &Limits| walk(&path, &excluded, cancel, limits);
+        let (path, excluded, maven) =
+            (self.path.clone(), self.excluded.clone(), self.maven.clone());
+        let walk = move |cancel: &Cancel, limits: &Limits| {
+            walk(&path, &excluded, maven.as_ref(), cancel, limits)
+        };
         async { Ok(LayerInput::Walk(Box::new(walk))) }.boxed()
     }
 }
@@ -92,6 +105,7 @@ struct Walker<'a> {
 fn walk(
     root: &Path,
     excluded: &Excluded,
+    maven: Option<&MavenRepository>,
     cancel: &Cancel,
     limits: &Limits,
 ) -> Result<LayerFacts, TargetError> {
@@ -108,13 +122,14 @@ fn walk(
     };
     if found.is_dir() {
         walker.tree()?;
+        walker.includes();
     } else {
         // A single file may be named through a link; what it leads to is meant.
         walker.entry(root, &found)?;
     }
     let over = |error| TargetError::layer(0, &root.display().to_string(), error);
     walker.collector.check().map_err(over)?;
-    Ok(walker.collector.finish())
+    Ok(walker.collector.finish_with(maven.map(|it| it as &dyn LocalRepository)))
 }
 
 impl Walker<'_> {
@@ -148,6 +163,20 @@ impl Walker<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Reads the files that others refer to. The collector reports those that it does not get.
+    fn includes(&mut self) {
+        for _ in 0..INCLUDE_DEPTH_MAX {
+            for include in self.collector.includes() {
+                let path = self.root.join(&include.path);
+                let file = std::fs::symlink_metadata(&path).and_then(|found| open(&path, &found));
+                let mut bytes = Vec::new();
+                if file.and_then(|file| file.take(include.size).read_to_end(&mut bytes)).is_ok() {
+                    self.collector.include(&include, bytes);
+                }
+            }
+        }
     }
 
     fn children(&self, directory: &Path) -> io::Result<Vec<PathBuf>> {
@@ -200,13 +229,7 @@ impl Walker<'_> {
     }
 
     fn body(&mut self, path: &Path, found: &Metadata) -> io::Result<()> {
-        let file = File::open(path)?;
-        let opened = file.metadata()?;
-        // Somebody may have put a link in the file's place since it was looked at.
-        if (opened.dev(), opened.ino()) != (found.dev(), found.ino()) {
-            return Err(io::Error::other("the file changed while it was read"));
-        }
-        let mut left = file.take(found.len());
+        let mut left = open(path, found)?.take(found.len());
         loop {
             if self.cancel.is_set() {
                 return Err(io::Error::other("cancelled"));
@@ -230,6 +253,16 @@ impl Walker<'_> {
         let place = self.shown(path);
         self.collector.problem(Problem::degraded("file_not_read", place, error.to_string()));
     }
+}
+
+/// Opens a file, unless a link has replaced it since `found` was read.
+fn open(path: &Path, found: &Metadata) -> io::Result<File> {
+    let file = File::open(path)?;
+    let opened = file.metadata()?;
+    if (opened.dev(), opened.ino()) != (found.dev(), found.ino()) {
+        return Err(io::Error::other("the file changed while it was read"));
+    }
+    Ok(file)
 }
 
 fn kind(found: &Metadata) -> FileKind {

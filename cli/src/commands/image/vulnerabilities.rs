@@ -1,7 +1,8 @@
 //! `image vuln`.
 
-use super::digest;
+use super::{OUTDATED, digest};
 use crate::Session;
+use crate::commands::feed::generation::described;
 use crate::commands::scan::severity;
 use crate::exit::{Exit, Failure};
 use crate::not_checked::{Accepted, from_api, from_problems};
@@ -15,6 +16,7 @@ use kedge_api::anchore::vulnerabilities::{
 use kedge_api::kedge::findings::{self as api, ImageFindings};
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::enrichment::KEV_MISSING;
+use kedge_artifact::finding::is_malware_id;
 use kedge_artifact::not_checked::{NotChecked, not_checked};
 use kedge_artifact::problem::Problem;
 use kedge_client::{Client, Query, put};
@@ -35,7 +37,7 @@ pub(crate) struct VulnArgs {
     /// Only this severity or worse
     #[arg(long, value_name = "SEVERITY", value_parser = severity)]
     severity: Option<SeverityRank>,
-    /// Only what an update fixes
+    /// Only what an update fixes, and malware
     #[arg(long)]
     only_fixed: bool,
     /// Exit with 2 when a vulnerability has this severity or worse
@@ -69,7 +71,7 @@ pub(crate) async fn run(session: &Session, args: VulnArgs) -> Result<Exit, Failu
     rows.retain(|row| {
         row.vuln != NOT_CHECKED
             && args.severity.is_none_or(|least| rank(row) >= least)
-            && (!args.only_fixed || row.fix != kedge_api::NONE_TEXT)
+            && (!args.only_fixed || row.fix != kedge_api::NONE_TEXT || is_malware_id(&row.vuln))
     });
     rows.sort_by(|a, b| {
         let key = |row: &ImagePackageVulnerability| std::cmp::Reverse(rank(row));
@@ -85,6 +87,17 @@ pub(crate) async fn run(session: &Session, args: VulnArgs) -> Result<Exit, Failu
     };
     for gap in &gaps {
         session.ui.warn(&format!("NOT CHECKED: {gap}"));
+    }
+    if let Some(age) = &answer.kedge_stale_feed {
+        let age = described(age);
+        session.ui.warn(&format!("stale vulnerability data: {age}; see 'kedgectl feed drivers'"));
+    }
+    if answer.kedge_analysis_outdated == Some(true) {
+        session.ui.warn(&format!("the analysis is {OUTDATED}"));
+    }
+    if let Some(count) = answer.kedge_accepted_count {
+        let findings = text::count(count, "accepted finding");
+        session.ui.note(&format!("{findings} not listed; see 'kedgectl exception list'"));
     }
     if rows.is_empty() {
         let scope = if gaps.is_empty() { "" } else { " in what could be checked" };

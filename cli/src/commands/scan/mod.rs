@@ -1,6 +1,7 @@
 //! `kedgectl scan`: what is inside a target, and what is wrong with it. No server.
 
 pub(crate) mod document;
+mod gaps;
 mod grype;
 mod ignore;
 pub(crate) mod render;
@@ -18,11 +19,8 @@ use clap::Args;
 use ignore::IgnoreFile;
 use kedge_artifact::advisory::{FixState, SeverityRank};
 use kedge_artifact::digest::Digest;
-use kedge_artifact::extras::{State, analyzer};
 use kedge_artifact::finding::{Finding, Matches, Suppressed};
-use kedge_artifact::problem::Problem;
 use kedge_artifact::reference::Reference;
-use kedge_catalogers::VERSION_NOT_EXACT;
 use kedge_feeds::dataset::Dataset;
 use kedge_feeds::published::Registry;
 use kedge_matcher::{MatchOptions, find_matches};
@@ -86,7 +84,7 @@ pub(crate) struct ScanArgs {
     /// are read. Repeatable
     #[arg(long, value_name = "FILE")]
     ignore_file: Vec<PathBuf>,
-    /// Only findings that an update fixes; the others count as suppressed
+    /// Show only findings that an update fixes, and malware; the others count as suppressed
     #[arg(long)]
     only_fixed: bool,
     /// Suppress findings by fix state: fixed, not-fixed, wont-fix, deferred, unknown
@@ -98,6 +96,9 @@ pub(crate) struct ScanArgs {
     /// Judge packages too that only development needs
     #[arg(long)]
     dev: bool,
+    /// Override the detection of extended support (RHEL EUS and E4S, Ubuntu ESM, SUSE LTSS)
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", require_equals = true)]
+    extended_support: Option<bool>,
     /// Also list what was suppressed, and by which rule
     #[arg(long)]
     show_suppressed: bool,
@@ -146,9 +147,9 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
     let policy = policy_document(session, &args)?.map(Policy::new);
     args.target_flags.package_files |=
         policy.as_ref().is_some_and(|policy| policy.document().needs_checksums());
-    let statements = vex::Documents::read(session, &args.vex)?;
-    let ignored = IgnoreFile::read_all(session, &args.ignore_file)?;
     let located = target::locate(&args.target)?;
+    let statements = vex::Documents::read(session, &args.vex, &located)?;
+    let ignored = IgnoreFile::read_all(session, &args.ignore_file)?;
     let dataset = Arc::new(args.database.open()?);
     let built = dataset.manifest().built;
     let detail = format!(
@@ -162,13 +163,14 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
         true => target::open_preferring_docker(session.ui, &args.target, located, flags).await?,
         false => target::open(session.ui, located, flags).await?,
     };
-    let gaps = not_known(&args, &content, &dataset);
+    let gaps = gaps::of_flags(&args, &content, &dataset);
     content.notes.extend(gaps);
     let options = MatchOptions {
         by_cve: args.by_cve,
         vex: statements.sources(),
         products: vex::products(&content),
         development: args.dev,
+        extended_support: args.extended_support,
         ..MatchOptions::default()
     };
     let published = published(policy.as_ref(), &dataset, &content)?;
@@ -273,7 +275,10 @@ async fn find(
 /// Moves what the flags filter to the suppressed ones, so that it can still be seen.
 fn filter(matches: &mut Matches, args: &ScanArgs) {
     let reason = |finding: &Finding| {
-        if args.ignore_states.contains(&finding.fix.state) {
+        // Malware has no fixed version: the fix is to remove it.
+        if finding.is_malware() {
+            None
+        } else if args.ignore_states.contains(&finding.fix.state) {
             let state = document::fix_word(finding.fix.state).replace('_', "-");
             Some(("ignored_state", format!("--ignore-states {state}")))
         } else if let Some(least) = args.severity.filter(|least| finding.severity < *least) {
@@ -380,6 +385,7 @@ fn judge(
     let analysis = content.analysis.as_ref();
     let config = analysis.and_then(|analysis| analysis.image_config.as_ref());
     let dockerfile = config.map(|config| kedge_layers::dockerfile::guess(&config.history));
+    let runs = config.map(|it| kedge_layers::dockerfile::runs(&it.history)).unwrap_or_default();
     let platform = sbom.target.platform.clone();
     let facts = ImageFacts {
         registry,
@@ -396,51 +402,17 @@ fn judge(
         since: None,
         previous: kedge_policy::facts::Previous::Unknown,
         beside: kedge_policy::Beside { published, ..kedge_policy::Beside::default() },
-        dockerfile: dockerfile
-            .as_deref()
-            .map(|text| Dockerfile { text, mode: DockerfileMode::Guessed }),
+        dockerfile: dockerfile.as_deref().map(|text| Dockerfile {
+            text,
+            mode: DockerfileMode::Guessed,
+            runs: &runs,
+        }),
         size: analysis.map(|it| it.analysis.files.iter().map(|file| file.size).sum()),
         layer_count: Some(sbom.target.layers.len() as u64).filter(|count| *count > 0),
         architecture: platform.as_ref().map_or("", |platform| platform.architecture.as_str()),
         os: platform.as_ref().map_or("", |platform| platform.os.as_str()),
     };
     kedge_policy::evaluate(policy, &facts, text::now())
-}
-
-/// What the flags ask about and nobody knows.
-fn not_known(args: &ScanArgs, content: &Content, dataset: &Dataset) -> Vec<Problem> {
-    let mut gaps = Vec::new();
-    if args.fail_on_kev && dataset.kev_entries().is_empty() {
-        let what = "no data about what is exploited (feed kev): get it with 'kedgectl db update'";
-        gaps.push(Problem::error("kev_data_missing", "", what));
-    }
-    if args.fail_on_secrets {
-        gaps.extend(secrets_not_searched(content));
-    }
-    if args.dev {
-        gaps.extend(development_without_version(content));
-    }
-    gaps
-}
-
-/// Why finding no secret does not mean that there is none.
-fn secrets_not_searched(content: &Content) -> Option<Problem> {
-    let told = |what| Some(Problem::error("secrets_not_searched", "", what));
-    let Some(analysis) = &content.analysis else {
-        return told("an SBOM has no files to look for secrets in");
-    };
-    match analysis.analysis.extras.state(analyzer::SECRETS) {
-        State::Done => None,
-        State::Partial => told("some files were too large or too many to look for secrets in"),
-        State::Off | State::NotRun => told("nobody looked for secrets"),
-    }
-}
-
-/// Packages without a version are no gap while only development needs them and nobody asks for those.
-fn development_without_version(content: &Content) -> Vec<Problem> {
-    let problems = content.sbom.problems.iter();
-    let remarks = problems.filter(|problem| problem.code == VERSION_NOT_EXACT && !problem.is_gap());
-    remarks.map(|it| Problem::degraded(&it.code, &*it.place, &*it.message)).collect()
 }
 
 /// Whether the result passes what was asked for.

@@ -1,0 +1,174 @@
+//! Whether a lock file, or what is installed, covers a project's manifest.
+
+use crate::links::split;
+use crate::merged::Sighting;
+use kedge_artifact::package::{Package, PackageKind};
+use kedge_catalogers::declaration::Declaration;
+use kedge_catalogers::evidence::{self, LockPlace, Role};
+use std::collections::{BTreeMap, HashMap, HashSet};
+
+/// The lock files and packages of a tree, by the directory of the project that they belong to.
+#[derive(Default)]
+pub(crate) struct Locks {
+    /// Whether the lock file was read without a gap, so that it lists all that it locks.
+    locked: BTreeMap<(PackageKind, String), bool>,
+    /// Lock files that list the dependencies of all subprojects.
+    locked_trees: HashSet<(PackageKind, String)>,
+    /// Versions by kind, directory and normalized name.
+    packages: HashMap<(PackageKind, String, String), Vec<(String, Listing)>>,
+    /// Directories with a requirements file for run time. `setup.py` often reads its list from there.
+    with_requirements: HashSet<String>,
+    /// The projects in the tree, which may depend on each other.
+    projects: HashSet<(PackageKind, String)>,
+}
+
+/// How a package is known, which decides whether projects in subdirectories use it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Listing {
+    /// They find it at run time.
+    Installed,
+    /// They use it if they are members of the workspace.
+    LockFile,
+    /// They do not use it.
+    Other,
+}
+
+/// A project with a manifest.
+pub(crate) struct Project<'a> {
+    pub(crate) kind: PackageKind,
+    pub(crate) root: &'a str,
+    /// It may share the lock file of a directory above.
+    pub(crate) is_member: bool,
+}
+
+/// A name as its ecosystem compares it, or more loosely.
+fn normalized(name: &str) -> String {
+    name.to_ascii_lowercase().replace(['_', '.'], "-")
+}
+
+/// A directory and all above it.
+pub(crate) fn upward(directory: &str) -> impl Iterator<Item = &str> {
+    std::iter::successors(Some(directory), |at| (!at.is_empty()).then(|| split(at).0))
+}
+
+/// The directory of the project for which the file at `path` lists or installs packages.
+pub(crate) fn project_of(path: &str) -> &str {
+    let before = |name: &str| {
+        let mut places = path.match_indices(name).map(|(at, _)| &path[..at]);
+        places.find(|it| it.is_empty() || it.ends_with('/')).map(|it| it.trim_end_matches('/'))
+    };
+    if let Some(library) = before("site-packages/") {
+        // `PROJECT/.venv/lib/python3.12`, or `PROJECT/.venv/Lib` on Windows.
+        let depth = if split(library).1.starts_with("python") { 3 } else { 2 };
+        return upward(library).nth(depth).unwrap_or_default();
+    }
+    let directory = split(path).0;
+    before("node_modules/").or_else(|| before("vendor/")).unwrap_or(match split(directory) {
+        (above, "requirements") => above,
+        _ => directory,
+    })
+}
+
+/// `v1.2.0` and `1.2` are the same version.
+fn is_same_version(a: &str, b: &str) -> bool {
+    let [a, b] = [a, b].map(|version| version.trim_start_matches('v').trim_end_matches(".0"));
+    a == b
+}
+
+impl Locks {
+    /// Records the packages that lock files list or that are installed.
+    pub(crate) fn add_packages(&mut self, sightings: &[Sighting]) {
+        for Sighting { package, path, .. } in sightings {
+            let listing = match evidence::find(path).map(|found| found.evidence.role) {
+                _ if evidence::is_in_installed_package(path) => Listing::Installed,
+                Some(Role::Manifest(..)) => continue,
+                Some(Role::LockFile(_)) => Listing::LockFile,
+                Some(_) | None => Listing::Other,
+            };
+            let project = project_of(path).to_owned();
+            if package.kind == PackageKind::Python
+                && listing != Listing::LockFile
+                && !package.development
+            {
+                self.with_requirements.insert(project.clone());
+            }
+            let key = (package.kind, project, normalized(&package.name));
+            self.packages.entry(key).or_default().push((package.version.clone(), listing));
+        }
+    }
+
+    pub(crate) fn add_lock_file(&mut self, kind: PackageKind, root: &str, is_complete: bool) {
+        *self.locked.entry((kind, root.to_owned())).or_insert(true) &= is_complete;
+    }
+
+    pub(crate) fn add_lock_of_tree(&mut self, kind: PackageKind, root: &str) {
+        self.locked_trees.insert((kind, root.to_owned()));
+    }
+
+    pub(crate) fn add_project(&mut self, kind: PackageKind, name: &str) {
+        self.projects.insert((kind, normalized(name)));
+    }
+
+    /// Returns true if the project in `root` itself locks or installs some version of the package.
+    pub(crate) fn is_listed_in(&self, root: &str, package: &Package) -> bool {
+        self.packages.contains_key(&(package.kind, root.to_owned(), normalized(&package.name)))
+    }
+
+    /// Returns true if the package is locked or installed for the project. One from a directory above
+    /// must have the version that the project pins.
+    pub(crate) fn provides(&self, project: &Project<'_>, name: &str, pin: Option<&str>) -> bool {
+        let name = normalized(name);
+        upward(project.root).any(|at| {
+            let known = self.packages.get(&(project.kind, at.to_owned(), name.clone()));
+            known.into_iter().flatten().any(|(version, listing)| {
+                let is_shared = *listing == Listing::Installed
+                    || *listing == Listing::LockFile && project.is_member;
+                at == project.root
+                    || is_shared && pin.is_none_or(|pin| is_same_version(pin, version))
+            })
+        })
+    }
+
+    /// Returns true if the project's manifest adds nothing to what other files list. `declaration` is
+    /// `None` if the manifest was not read.
+    pub(crate) fn cover(
+        &self,
+        project: &Project<'_>,
+        place: LockPlace,
+        declaration: Option<&Declaration>,
+    ) -> bool {
+        let Project { kind, root, .. } = *project;
+        let lock = |directory: &str| self.locked.get(&(kind, directory.to_owned()));
+        let is_locked_above = upward(root).any(|at| lock(at).is_some());
+        let is_in_place = match place {
+            // npm's lock files list every dependency, so a missing one shows that they are out of date.
+            LockPlace::Beside => {
+                lock(root).is_some_and(|is_complete| kind != PackageKind::Npm || !is_complete)
+                    || upward(root).any(|at| self.locked_trees.contains(&(kind, at.to_owned())))
+            }
+            LockPlace::Above => is_locked_above,
+            LockPlace::Below => is_locked_above || self.is_locked_below(kind, root),
+        };
+        let Some(declaration) = declaration.filter(|_| !is_in_place) else {
+            return is_in_place || is_locked_above;
+        };
+        if declaration.is_partial {
+            return kind == PackageKind::Python && self.with_requirements.contains(root);
+        }
+        let pins: HashMap<&str, &str> =
+            declaration.pinned.iter().map(|it| (it.name.as_str(), it.version.as_str())).collect();
+        let is_local = |name: &&String| self.projects.contains(&(kind, normalized(name)));
+        let mut names = declaration.required.iter().filter(|name| !is_local(name)).peekable();
+        match names.peek() {
+            Some(_) => names.all(|name| self.provides(project, name, pins.get(&**name).copied())),
+            None => is_locked_above || self.with_requirements.contains(root),
+        }
+    }
+
+    /// Returns true if a directory below `root` has a lock file.
+    fn is_locked_below(&self, kind: PackageKind, root: &str) -> bool {
+        let prefix = if root.is_empty() { String::new() } else { format!("{root}/") };
+        let next = self.locked.range((kind, prefix.clone())..).next();
+        next.is_some_and(|((found, directory), _)| *found == kind && directory.starts_with(&prefix))
+    }
+}
