@@ -38,10 +38,15 @@ pub fn includes(patterns: &[String], directory: &str) -> bool {
 }
 
 fn matches(pattern: &str, path: &[&str]) -> bool {
+    let components = pattern.split('/').filter(|component| !matches!(*component, "" | "."));
+    // pnpm's lock file lists every member by its path, and each manifest is compared with all of them.
+    if !pattern.contains('*') {
+        return components.eq(path.iter().copied());
+    }
     // Whether the components so far can consume the first `index` components of the path.
     let mut reached = vec![false; path.len() + 1];
     reached[0] = true;
-    for component in pattern.split('/').filter(|component| !matches!(*component, "" | ".")) {
+    for component in components {
         if component == "**" {
             let first = reached.iter().position(|is| *is).unwrap_or(reached.len());
             reached[first..].fill(true);
