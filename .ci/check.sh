@@ -50,49 +50,28 @@ check_failpoints() {
 
 check_end_to_end() { .ci/e2e.sh; }
 
-# 75: the OpenID provider cannot be installed.
-check_sign_on() {
+# Runs a script that exits with 75 if it cannot install its tools. The marker file reports that skip.
+run_if_installable() { # SCRIPT MARKER
   local status=0
-  .ci/sign-on.sh || status=$?
+  "$1" || status=$?
   if [ "$status" -eq 75 ]; then
-    touch "$logs/no-provider"
+    touch "$logs/$2"
     return 0
   fi
   return "$status"
 }
+
+# 75: the OpenID provider cannot be installed.
+check_sign_on() { run_if_installable .ci/sign-on.sh no-provider; }
 
 # 75: the mail server cannot be installed.
-check_notifications() {
-  local status=0
-  .ci/notifications.sh || status=$?
-  if [ "$status" -eq 75 ]; then
-    touch "$logs/no-mail-server"
-    return 0
-  fi
-  return "$status"
-}
+check_notifications() { run_if_installable .ci/notifications.sh no-mail-server; }
 
 # 75: what drives the browser cannot be installed.
-check_browser() {
-  local status=0
-  .ci/browser.sh || status=$?
-  if [ "$status" -eq 75 ]; then
-    touch "$logs/no-driver"
-    return 0
-  fi
-  return "$status"
-}
+check_browser() { run_if_installable .ci/browser.sh no-driver; }
 
 # 75: the independent readers cannot be installed.
-check_documents() {
-  local status=0
-  .ci/documents.sh || status=$?
-  if [ "$status" -eq 75 ]; then
-    touch "$logs/no-readers"
-    return 0
-  fi
-  return "$status"
-}
+check_documents() { run_if_installable .ci/documents.sh no-readers; }
 
 check_packages() { .ci/packages.sh; }
 
@@ -105,15 +84,7 @@ check_lints() {
 }
 
 # 75: ruff and mypy cannot be installed.
-check_python() {
-  local status=0
-  .ci/python.sh || status=$?
-  if [ "$status" -eq 75 ]; then
-    touch "$logs/no-python-tools"
-    return 0
-  fi
-  return "$status"
-}
+check_python() { run_if_installable .ci/python.sh no-python-tools; }
 
 check_docs() { RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked --quiet --keep-going; }
 

@@ -2,6 +2,7 @@
 
 use crate::limits::WORKSPACE_DEPTH_MAX;
 use crate::links::split;
+use crate::locks::upward;
 use crate::merged::Sighting;
 use crate::tree::Squash;
 use kedge_artifact::package::PackageKind;
@@ -84,8 +85,7 @@ fn join(directory: &str, name: &str) -> String {
 
 /// The directory and those above it, nearest first.
 fn ancestors(directory: &str) -> impl Iterator<Item = &str> {
-    std::iter::successors(Some(directory), |at| (!at.is_empty()).then(|| split(at).0))
-        .take(WORKSPACE_DEPTH_MAX)
+    upward(directory).take(WORKSPACE_DEPTH_MAX)
 }
 
 fn is_git_dependency(project: &Purpose, name: &str) -> bool {

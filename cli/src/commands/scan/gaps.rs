@@ -25,14 +25,14 @@ pub(super) fn of_flags(args: &ScanArgs, content: &Content, dataset: &Dataset) ->
 
 /// Why finding no secret does not mean that there is none.
 fn secrets_not_searched(content: &Content) -> Option<Problem> {
-    let told = |what| Some(Problem::error("secrets_not_searched", "", what));
+    let gap = |what| Some(Problem::error("secrets_not_searched", "", what));
     let Some(analysis) = &content.analysis else {
-        return told("an SBOM has no files to look for secrets in");
+        return gap("an SBOM has no files to look for secrets in");
     };
     match analysis.analysis.extras.state(analyzer::SECRETS) {
         State::Done => None,
-        State::Partial => told("some files were too large or too many to look for secrets in"),
-        State::Off | State::NotRun => told("nobody looked for secrets"),
+        State::Partial => gap("some files were too large or too many to look for secrets in"),
+        State::Off | State::NotRun => gap("nobody looked for secrets"),
     }
 }
 
