@@ -132,7 +132,9 @@ fn hint(exit: Exit, refusal: &Refusal) -> Option<&'static str> {
         Exit::Auth if refusal.status != 401 => {
             Some("try another user, or another account with --account")
         }
-        Exit::Auth if refusal.logged_in => Some("check the username and password"),
+        Exit::Auth if refusal.logged_in => {
+ Some("check the username and password; an API key may be expired or revoked")
+ }
         Exit::Auth => Some(
             "log in with 'kedgectl login URL --username NAME', or set KEDGE_USERNAME and KEDGE_PASSWORD",
         ),
@@ -142,6 +144,9 @@ fn hint(exit: Exit, refusal: &Refusal) -> Option<&'static str> {
             Some("'kedgectl cluster status' shows which nodes are missing")
         }
         Exit::Unavailable => Some("the node is busy or starting; try again"),
+        Exit::Error if refusal.kedge_code.as_deref() == Some("registry_exists") => {
+            Some("to change its credentials, run 'kedgectl registry update'")
+        }
         Exit::Error if refusal.message.contains("egress rules") => Some(
             "a registry on a private address must be added first: kedgectl registry add HOST[:PORT]",
         ),

@@ -114,3 +114,43 @@ fn a_check_prints_each_gap_once() {
     assert!(run.stderr.contains("invalid pattern"), "{run:?}");
     assert!(stub.requests().iter().any(|it| it.line.contains("check?tag=q.io%2Fapp%3A1")));
 }
+
+#[test]
+fn an_ignore_file_matches_aliases_and_source_packages() {
+    let finding = |id: &str, alias: &str| {
+        json!({"vulnerability": id, "aliases": [alias], "cves": [id], "severity": "high",
+            "severities": [], "summary": "", "details": "", "references": [],
+            "package": {"id": "1", "kind": "deb", "name": "zlib", "version": "1.0",
+                "purl": "pkg:deb/debian/zlib@1.0", "path": ""},
+            "fix": {"state": "fixed", "versions": [], "advisory": ""},
+            "why": {"rule": "", "scope": "", "driver": "", "searched_name": "zlib-source",
+                "compared_version": "", "scheme": "", "range": "", "record": "", "related": []}})
+    };
+    let findings = json!({"image_digest": DIGEST, "generation": "", "engine": "", "running": 0,
+        "findings": [finding("CVE-2030-1", "DSA-1-1"), finding("CVE-2030-2", "DSA-2-1")],
+        "suppressed": [], "coverage": [], "problems": [], "not_checked": []});
+    let stub = Stub::new(vec![
+        ("GET /v2/images/", 200, vulnerabilities().to_string()),
+        ("GET /kedge/v1/images/", 200, findings.to_string()),
+    ]);
+    let home = home(&stub);
+    std::fs::write(home.path(".kedgeignore"), "DSA-1-1 zlib-source\nCVE-2030-2 openssl\n").unwrap();
+    let gate = ["image", "vuln", DIGEST, "--fail-on", "critical", "-o", "name"];
+    assert_eq!(home.run(&gate).code, 2, "the file applies only if it is named");
+
+    let run = home.ok(&[&gate[..], &["--ignore-file", ".kedgeignore"]].concat());
+    assert_eq!(run.stdout, "CVE-2030-2\n");
+    assert!(run.stderr.contains("is reported for zlib 1.0, not for openssl"), "{run:?}");
+}
+
+#[test]
+fn cyclonedx_comes_from_the_node_and_rejects_filters() {
+    let stub = node(&[], &vulnerabilities());
+    let home = home(&stub);
+    let command = ["image", "vuln", DIGEST, "--type", "os", "-o", "cyclonedx-xml"];
+    assert_eq!(home.ok(&command).stdout.trim_end(), vulnerabilities().to_string());
+    assert!(stub.requests().iter().any(|it| it.line.contains("/vuln/os/cyclonedx-xml?")));
+
+    let run = home.run(&[&command[..], &["--only-fixed"]].concat());
+    assert!(run.code == 64 && run.stderr.contains("--only-fixed does not apply"), "{run:?}");
+}

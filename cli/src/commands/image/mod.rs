@@ -9,6 +9,7 @@ mod changes;
 mod content;
 mod explain;
 mod first_sync;
+mod ignored;
 mod import;
 mod list;
 mod report;

@@ -14,11 +14,13 @@ use kedge_artifact::not_checked::NotChecked;
 use std::str::FromStr;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum VulnFormat {
+pub(super) enum VulnFormat {
     List(Format),
     Sarif,
     Gitlab,
     Junit,
+    /// A document that the node creates, with the last segment of its path.
+    CycloneDx(&'static str),
 }
 
 impl FromStr for VulnFormat {
@@ -27,14 +29,15 @@ impl FromStr for VulnFormat {
     fn from_str(text: &str) -> Result<Self, String> {
         let lists = Format::NAMES.map(|(name, format)| (name, Self::List(format)));
         let reports = [("sarif", Self::Sarif), ("gitlab", Self::Gitlab), ("junit", Self::Junit)];
-        named(text, &[&lists[..], &reports[..]].concat())
+        let documents = ["cyclonedx-json", "cyclonedx-xml"].map(|it| (it, Self::CycloneDx(it)));
+        named(text, &[&lists[..], &reports[..], &documents[..]].concat())
     }
 }
 
 #[derive(Debug, Args)]
 pub(super) struct VulnOutput {
-    /// Output format: table, wide, json, jsonl, csv, markdown, name, sarif, gitlab or junit.
-    /// FORMAT=FILE writes to a file (repeatable)
+    /// Output format: table, wide, json, jsonl, csv, markdown, name, sarif, gitlab, junit,
+    /// cyclonedx-json or cyclonedx-xml. FORMAT=FILE writes to a file (repeatable)
     #[arg(short = 'o', long = "output", value_name = "FORMAT[=FILE]")]
     output: Vec<Spec<VulnFormat>>,
     /// Omit the header row
@@ -48,6 +51,15 @@ impl VulnOutput {
         self.output.iter().any(|spec| !matches!(spec.format, VulnFormat::List(_)))
     }
 
+    /// Returns the CycloneDX outputs, each with the last segment of the path that serves it.
+    pub(super) fn cyclonedx(&self) -> impl Iterator<Item = (&Spec<VulnFormat>, &'static str)> {
+        self.output.iter().filter_map(|spec| match spec.format {
+            VulnFormat::CycloneDx(segment) => Some((spec, segment)),
+            VulnFormat::List(_) | VulnFormat::Sarif | VulnFormat::Gitlab | VulnFormat::Junit => None,
+        })
+    }
+
+    /// Writes every output except CycloneDX.
     pub(super) fn write(
         &self,
         out: Out,
@@ -76,6 +88,7 @@ impl VulnOutput {
                 VulnFormat::Sarif => out.write(spec, &pretty(&sarif::report(&report()))?)?,
                 VulnFormat::Gitlab => out.write(spec, &pretty(&gitlab::report(&report()))?)?,
                 VulnFormat::Junit => out.write(spec, junit::report(&report()).as_bytes())?,
+                VulnFormat::CycloneDx(_) => {}
             }
         }
         Ok(())

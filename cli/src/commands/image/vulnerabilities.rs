@@ -1,10 +1,11 @@
 //! `image vuln`.
 
 use super::report::{VulnOutput, rank};
-use super::{OUTDATED, find_named, first_sync};
+use super::{OUTDATED, find_named, first_sync, ignored};
 use crate::Session;
 use crate::commands::feed::generation::describe_age;
 use crate::commands::scan::document::fix_word;
+use crate::commands::scan::ignore::IgnoreFile;
 use crate::commands::scan::render::totals;
 use crate::commands::scan::{fix_state, severity};
 use crate::exit::{Exit, Failure};
@@ -22,6 +23,7 @@ use kedge_artifact::finding::is_malware_id;
 use kedge_artifact::not_checked::{NotChecked, not_checked};
 use kedge_artifact::problem::Problem;
 use kedge_client::{Client, Query, put};
+use std::path::PathBuf;
 
 #[derive(Debug, Args)]
 pub(crate) struct VulnArgs {
@@ -45,6 +47,10 @@ pub(crate) struct VulnArgs {
     /// Hide vulnerabilities by fix state: fixed, not-fixed, wont-fix, deferred, unknown
     #[arg(long, value_name = "STATE,…", value_delimiter = ',', value_parser = fix_state)]
     ignore_states: Vec<FixState>,
+    /// Hide the vulnerabilities in this ignore file, which has the same format as for 'kedgectl
+    /// scan'. Affects only this command, not the verdict (repeatable)
+    #[arg(long, value_name = "FILE")]
+    ignore_file: Vec<PathBuf>,
     /// Exit with code 2 if a vulnerability is known to be exploited
     #[arg(long)]
     fail_on_kev: bool,
@@ -60,8 +66,29 @@ pub(crate) struct VulnArgs {
     output: VulnOutput,
 }
 
+impl VulnArgs {
+    /// Rejects filters that a CycloneDX document would not reflect, because the node creates it.
+    fn check_formats(&self) -> Result<(), Failure> {
+        let filters = [
+            ("--severity", self.severity.is_some()),
+            ("--only-fixed", self.only_fixed),
+            ("--ignore-states", !self.ignore_states.is_empty()),
+            ("--ignore-file", !self.ignore_file.is_empty()),
+        ];
+        match filters.iter().find(|(_, is_set)| *is_set && self.output.cyclonedx().next().is_some()) {
+            None => Ok(()),
+            Some((flag, _)) => Err(Failure::usage(format!(
+                "{flag} does not apply to CycloneDX output; omit it or choose another format"
+            ))),
+        }
+    }
+}
+
 /// Lists vulnerabilities. The CI gate counts only those that are listed.
 pub(crate) async fn run(session: &Session, args: VulnArgs) -> Result<Exit, Failure> {
+    args.check_formats()?;
+    let ignore_files = args.ignore_file.iter().map(|path| IgnoreFile::read(session, path));
+    let ignore_files = ignore_files.collect::<Result<Vec<_>, _>>()?;
     let client = session.client()?;
     let (digest, name) = match args.image.parse::<Digest>() {
         Ok(digest) => (digest.to_string(), args.image.clone()),
@@ -83,12 +110,20 @@ pub(crate) async fn run(session: &Session, args: VulnArgs) -> Result<Exit, Failu
         session.ui.warn(&format!("base image: {}", problem.details));
     }
     let total = answer.vulnerabilities.iter().filter(|row| row.vuln != NOT_CHECKED).count();
-    let rows = select(answer.vulnerabilities, &args);
+    let mut rows = select(answer.vulnerabilities, &args);
+    ignored::remove(session, &client, &digest, &ignore_files, &mut rows).await?;
     let gaps = match answer.kedge_not_checked {
         Some(gaps) => from_api(gaps),
         None => gaps_of_first_release(&client, &digest).await,
     };
     args.output.write(session.out, &name, &rows, &gaps)?;
+    for (spec, format) in args.output.cyclonedx() {
+        let mut query = Query::new();
+        put(&mut query, "vendor_only", args.vendor_only);
+        put(&mut query, "include_vuln_description", Some(true));
+        let path = ["v2", "images", &digest, "vuln", &args.kind, format];
+        session.out.write(spec, &client.bytes_of(&path, query).await?)?;
+    }
     if !rows.is_empty() {
         session.ui.note(&summary(&rows, &gaps));
     }

@@ -4,9 +4,9 @@
 //! with an unsupported condition is skipped, because without that condition it would hide more than
 //! intended.
 
+use super::subject::Subject;
 use globset::{GlobBuilder, GlobMatcher};
 use kedge_artifact::advisory::FixState;
-use kedge_artifact::finding::Finding;
 use kedge_artifact::package::PackageKind;
 use kedge_catalogers::yaml::{self, Yaml};
 use regex::Regex;
@@ -107,7 +107,7 @@ impl Rule {
         Ok(Self { number, reason, conditions })
     }
 
-    pub(super) fn is_about(&self, finding: &Finding) -> bool {
+    pub(super) fn is_about(&self, finding: &Subject<'_>) -> bool {
         self.conditions.iter().all(|condition| condition.holds(finding))
     }
 }
@@ -139,7 +139,7 @@ impl Condition {
         Ok(Some(condition))
     }
 
-    fn holds(&self, finding: &Finding) -> bool {
+    fn holds(&self, finding: &Subject<'_>) -> bool {
         match self {
             Self::Vulnerability(id, aliases) => aliases.name(id, finding),
             Self::FixState(word) => word == fix_word(finding) && !finding.is_malware(),
@@ -153,7 +153,7 @@ impl Condition {
 }
 
 impl Aliases {
-    fn name(self, id: &str, finding: &Finding) -> bool {
+    fn name(self, id: &str, finding: &Subject<'_>) -> bool {
         let do_count = match self {
             Self::None => false,
             Self::IfSingleCve => finding.cves.len() <= 1,
@@ -164,15 +164,15 @@ impl Aliases {
 }
 
 /// Grype names a Java package without its group.
-fn package_name(finding: &Finding) -> &str {
-    let name = finding.package_name.as_str();
+fn package_name<'a>(finding: &Subject<'a>) -> &'a str {
+    let name = finding.package_name;
     let parts = name.split_once(':').filter(|_| finding.package_kind == PackageKind::Java);
     parts.map_or(name, |(_, artifact)| artifact)
 }
 
 /// Grype has no deferred state: it reports Debian's `no-dsa` as `wont-fix`.
-fn fix_word(finding: &Finding) -> &'static str {
-    match finding.fix.state {
+fn fix_word(finding: &Subject<'_>) -> &'static str {
+    match finding.fix_state {
         FixState::Fixed => "fixed",
         FixState::WontFix => "wont-fix",
         FixState::Deferred if finding.package_kind == PackageKind::Deb => "wont-fix",

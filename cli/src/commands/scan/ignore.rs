@@ -6,9 +6,10 @@
 //! ```
 
 use super::grype;
+use super::subject::Subject;
 use crate::exit::Failure;
 use crate::{Session, input, text};
-use kedge_artifact::finding::{Finding, Matches, Suppressed};
+use kedge_artifact::finding::{Matches, Suppressed};
 use kedge_artifact::package::PackageKind;
 use kedge_artifact::time::Timestamp;
 use kedge_matcher::is_same_name;
@@ -39,7 +40,7 @@ struct Entry {
 
 /// The entries of an ignore file, or the rules of a Grype configuration.
 #[derive(Debug)]
-pub(super) struct IgnoreFile {
+pub(crate) struct IgnoreFile {
     name: String,
     entries: Vec<Entry>,
     rules: Vec<grype::Rule>,
@@ -65,7 +66,7 @@ impl IgnoreFile {
         named.iter().map(|path| Self::read(session, path)).collect()
     }
 
-    fn read(session: &Session, path: &Path) -> Result<Self, Failure> {
+    pub(crate) fn read(session: &Session, path: &Path) -> Result<Self, Failure> {
         let name = path.display().to_string();
         let bytes = input::document(path)?;
         let content = String::from_utf8_lossy(&bytes);
@@ -85,8 +86,30 @@ impl IgnoreFile {
         Ok(Self { name, entries, rules })
     }
 
-    /// Moves ignored findings to the suppressed list, and warns about expired and unused entries.
+    /// Moves ignored findings to the suppressed list.
     pub(super) fn apply(&self, session: &Session, matches: &mut Matches) {
+        let findings: Vec<_> = matches.findings.iter().map(Subject::local).collect();
+        let suppressed = matches.suppressed.iter().map(|it| Subject::local(&it.finding));
+        let reasons = self.reasons(session, &findings, &suppressed.collect::<Vec<_>>());
+        for (finding, reason) in std::mem::take(&mut matches.findings).into_iter().zip(reasons) {
+            match reason {
+                None => matches.findings.push(finding),
+                Some(reason) => {
+                    let rule = "ignore_file".to_owned();
+                    matches.suppressed.push(Suppressed { finding, rule, reason });
+                }
+            }
+        }
+    }
+
+    /// Returns the location and reason of the entry that ignores each finding, or `None` if no
+    /// entry does. Warns about expired and unused entries.
+    pub(crate) fn reasons(
+        &self,
+        session: &Session,
+        findings: &[Subject<'_>],
+        suppressed: &[Subject<'_>],
+    ) -> Vec<Option<String>> {
         let now = text::now();
         let (over, valid): (Vec<_>, Vec<_>) =
             self.entries.iter().partition(|entry| entry.until.is_some_and(|until| until <= now));
@@ -97,31 +120,24 @@ impl IgnoreFile {
                 entry.id
             ));
         }
-        self.warn_unused(session, &valid, matches);
-        let mut kept = Vec::new();
-        for finding in std::mem::take(&mut matches.findings) {
-            let entry = valid.iter().find(|entry| entry.is_about(&finding));
-            let rule = self.rules.iter().find(|rule| rule.is_about(&finding));
+        self.warn_unused(session, &valid, findings, suppressed);
+        let reason = |finding: &Subject<'_>| {
+            let entry = valid.iter().find(|entry| entry.is_about(finding));
+            let rule = self.rules.iter().find(|rule| rule.is_about(finding));
             let by_entry = entry.map(|it| format!("{}:{} {}", self.name, it.line, it.reason));
             let by_rule = rule.map(|it| format!("{}, rule {} {}", self.name, it.number, it.reason));
-            match by_entry.or(by_rule) {
-                None => kept.push(finding),
-                Some(place) => {
-                    let (rule, reason) = ("ignore_file".to_owned(), place.trim_end().to_owned());
-                    matches.suppressed.push(Suppressed { finding, rule, reason });
-                }
-            }
-        }
-        matches.findings = kept;
+            by_entry.or(by_rule).map(|place| place.trim_end().to_owned())
+        };
+        findings.iter().map(reason).collect()
     }
 
     /// An entry for a finding that VEX or another file suppresses counts as used.
-    fn warn_unused(&self, session: &Session, entries: &[&Entry], matches: &Matches) {
-        let all = || matches.findings.iter().chain(matches.suppressed.iter().map(|it| &it.finding));
+    fn warn_unused(&self, session: &Session, entries: &[&Entry], findings: &[Subject<'_>], suppressed: &[Subject<'_>]) {
+        let all = || findings.iter().chain(suppressed);
         let mut unused = Vec::new();
         for entry in entries.iter().filter(|entry| !all().any(|finding| entry.is_about(finding))) {
             let Entry { line, id, packages, .. } = entry;
-            match matches.findings.iter().find(|finding| finding.is_about(id)) {
+            match findings.iter().find(|finding| finding.is_about(id)) {
                 Some(finding) => session.ui.warn(&format!(
                     "{}:{line}: unused entry: {id} is reported for {} {}, not for {}",
                     self.name,
@@ -147,7 +163,7 @@ impl IgnoreFile {
 }
 
 impl Entry {
-    fn is_about(&self, finding: &Finding) -> bool {
+    fn is_about(&self, finding: &Subject<'_>) -> bool {
         finding.is_about(&self.id)
             && (self.packages.is_empty() || self.packages.iter().any(|it| is_package(it, finding)))
     }
@@ -155,16 +171,16 @@ impl Entry {
 
 /// Accepts the name in any spelling of its ecosystem, the source package, a Maven artifact without its group
 /// and a package URL; each with an optional `@VERSION`.
-fn is_package(given: &str, finding: &Finding) -> bool {
+fn is_package(given: &str, finding: &Subject<'_>) -> bool {
     if given.starts_with("pkg:") {
         let rest = finding.purl.strip_prefix(given);
         return rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['@', '?', '#']));
     }
-    let (kind, own) = (finding.package_kind, finding.package_name.as_str());
-    let version = given.strip_suffix(&finding.package_version);
+    let (kind, own) = (finding.package_kind, finding.package_name);
+    let version = given.strip_suffix(finding.package_version);
     let name = version.and_then(|it| it.strip_suffix('@')).unwrap_or(given);
     let artifact = own.split_once(':').filter(|_| kind == PackageKind::Java).map(|(_, it)| it);
-    let mut names = [own, &finding.why.searched_name].into_iter().chain(artifact);
+    let mut names = [own, finding.searched_name].into_iter().chain(artifact);
     names.any(|known| is_same_name(kind, known, name))
 }
 

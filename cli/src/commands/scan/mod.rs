@@ -11,10 +11,11 @@ mod data;
 pub(crate) mod document;
 mod gaps;
 mod grype;
-mod ignore;
+pub(crate) mod ignore;
 pub(crate) mod registry;
 pub(crate) mod render;
 pub(crate) mod reports;
+pub(crate) mod subject;
 pub(crate) mod target;
 mod vex;
 

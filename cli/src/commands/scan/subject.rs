@@ -1,0 +1,71 @@
+//! The fields of a finding that ignore files match on. A finding comes from a local scan or from a
+//! node.
+
+use super::fix_state;
+use kedge_api::kedge::findings as api;
+use kedge_artifact::advisory::FixState;
+use kedge_artifact::finding::{Finding, is_malware_id};
+use kedge_artifact::package::PackageKind;
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Subject<'a> {
+    pub(crate) vulnerability: &'a str,
+    pub(crate) aliases: &'a [String],
+    pub(crate) cves: &'a [String],
+    pub(crate) package_kind: PackageKind,
+    pub(crate) package_name: &'a str,
+    /// The name under which the advisory lists the package, such as its source package.
+    pub(crate) searched_name: &'a str,
+    pub(crate) package_version: &'a str,
+    pub(crate) purl: &'a str,
+    pub(crate) path: &'a str,
+    pub(crate) fix_state: FixState,
+}
+
+impl<'a> Subject<'a> {
+    pub(crate) fn local(finding: &'a Finding) -> Self {
+        Self {
+            vulnerability: &finding.vulnerability,
+            aliases: &finding.aliases,
+            cves: &finding.cves,
+            package_kind: finding.package_kind,
+            package_name: &finding.package_name,
+            searched_name: &finding.why.searched_name,
+            package_version: &finding.package_version,
+            purl: &finding.purl,
+            path: &finding.path,
+            fix_state: finding.fix.state,
+        }
+    }
+
+    /// Returns `None` for a package type or fix state from a newer release. Such a finding is never
+    /// ignored.
+    pub(crate) fn remote(finding: &'a api::Finding) -> Option<Self> {
+        let package = &finding.package;
+        Some(Self {
+            vulnerability: &finding.vulnerability,
+            aliases: &finding.aliases,
+            cves: &finding.cves,
+            package_kind: *PackageKind::ALL.iter().find(|kind| kind.as_str() == package.kind)?,
+            package_name: &package.name,
+            searched_name: &finding.why.searched_name,
+            package_version: &package.version,
+            purl: &package.purl,
+            path: &package.path,
+            fix_state: fix_state(&finding.fix.state).ok()?,
+        })
+    }
+
+    fn ids(&self) -> impl Iterator<Item = &str> {
+        self.aliases.iter().chain(self.cves).map(String::as_str).chain([self.vulnerability])
+    }
+
+    /// Returns true if `id` is the vulnerability's ID or an alias, ignoring case.
+    pub(crate) fn is_about(&self, id: &str) -> bool {
+        self.ids().any(|known| known.eq_ignore_ascii_case(id))
+    }
+
+    pub(crate) fn is_malware(&self) -> bool {
+        self.ids().any(is_malware_id)
+    }
+}
