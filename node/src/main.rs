@@ -408,5 +408,9 @@ mod tests {
         let example = page.split("```toml\n").nth(1).and_then(|rest| rest.split("```").next());
         let config: Config = toml::from_str(example.expect("the page has an example")).unwrap();
         assert_eq!(config.to_toml().unwrap(), Config::default().to_toml().unwrap());
+        let defaults = Config::default().to_toml().unwrap();
+        let keys = defaults.lines().filter_map(|line| Some(line.split_once(" = ")?.0));
+        let missing: Vec<_> = keys.filter(|key| !page.contains(&format!("{key} = "))).collect();
+        assert!(missing.is_empty(), "docs/reference/settings.md lacks {missing:?}");
     }
 }

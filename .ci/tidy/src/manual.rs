@@ -218,6 +218,22 @@ fn words(line: &str) -> Vec<String> {
     found
 }
 
+/// Compares the generated part of a page with `expected`. `UPDATE_GOLDEN=1` rewrites that part.
+///
+/// The generated part is everything after the line `<!-- Generated… -->`.
+pub fn assert_generated(page: &str, expected: &str) {
+    let path = root().join(page);
+    let text = fs::read_to_string(&path).expect("the page exists");
+    let marker = text.find("<!-- Generated").expect("the page marks its generated part");
+    let end = marker + text[marker..].find('\n').expect("the marker ends with a line break");
+    let current = format!("{}\n\n{}\n", &text[..end], expected.trim());
+    if std::env::var_os("UPDATE_GOLDEN").is_some() {
+        fs::write(&path, &current).expect("the page is writable");
+    } else {
+        assert!(text == current, "{page} is outdated; regenerate it with UPDATE_GOLDEN=1");
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -254,7 +254,7 @@ fn feeds(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
         let more = old.len().saturating_sub(FEEDS_NAMED_MAX);
         old.truncate(FEEDS_NAMED_MAX);
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-        let text = format!("no successful sync for more than 3 days: {}{more}", old.join(", "));
+        let text = format!("these feeds are failing and have not synced in the last 3 days: {}{more}", old.join(", "));
         tell(Level::Warn, text, offline);
     }
 }

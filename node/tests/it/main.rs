@@ -26,6 +26,7 @@ mod isolation;
 mod kernel_headers;
 mod lifecycle;
 mod limits;
+mod limits_page;
 mod monitoring;
 mod notifications;
 mod policies;

@@ -6,44 +6,32 @@ use reqwest::Method;
 use serde_json::json;
 use std::collections::BTreeSet;
 
-/// Returns the metrics that a rule or dashboard file references, by their registered names.
+/// Returns the metrics that a file mentions, by their registered names.
 fn named(file: &str) -> BTreeSet<String> {
-    let path = kedge_tidy::root().join("node/package/monitoring").join(file);
+    let path = kedge_tidy::root().join(file);
     let text = std::fs::read_to_string(path).unwrap();
     let is_of_name = |c: char| c.is_ascii_alphanumeric() || c == '_';
     let names = text.split(|c| !is_of_name(c)).filter(|word| word.starts_with("kedge_"));
     let declared = |name: &str| {
-        let ends = ["_total", "_bucket", "_count", "_sum"];
+        let ends = ["_total", "_bucket", "_count", "_sum", "_info"];
         let end = ends.iter().find_map(|end| name.strip_suffix(end));
         end.unwrap_or(name).to_owned()
     };
     names.map(declared).collect()
 }
 
-/// Returns true if the product registers this metric. Labeled metrics appear only once they have a
-/// value, so a new node does not export them all.
-fn is_registered(name: &str) -> bool {
-    let name = name.trim_start_matches("kedge_");
-    let name =
-        ["_seconds", "_bytes"].iter().find_map(|unit| name.strip_suffix(unit)).unwrap_or(name);
-    let places = ["actors/src/metrics.rs", "node/rest/src/frame/metrics.rs"];
-    let text = places.map(|place| std::fs::read_to_string(kedge_tidy::root().join(place)).unwrap());
-    text.concat().contains(&format!("\"{name}\""))
-}
-
 #[tokio::test]
-async fn alerts_and_dashboard_are_about_metrics_that_exist() {
+async fn the_manual_lists_the_metrics_of_a_node_and_of_the_alerts_and_dashboard() {
+    let documented = named("docs/reference/metrics.md");
     let node = TestNode::start().await;
     let text = node.admin.get("/metrics").await.text;
-    let declared = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next());
-    let declared: BTreeSet<&str> = declared.collect();
-    for file in ["alerts.yaml", "dashboard.json"] {
-        let named = named(file);
-        assert!(named.len() > 8, "{file}: {named:?}");
-        let missing: Vec<&String> =
-            named.iter().filter(|name| !declared.contains(name.as_str())).collect();
-        let missing: Vec<_> = missing.into_iter().filter(|name| !is_registered(name)).collect();
-        assert!(missing.is_empty(), "{file} names {missing:?}, a node has {declared:?}");
+    let served = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next());
+    let served: BTreeSet<String> = served.map(str::to_owned).collect();
+    let alerts = named("node/package/monitoring/alerts.yaml");
+    for used in [served, alerts, named("node/package/monitoring/dashboard.json")] {
+        assert!(used.len() > 8, "{used:?}");
+        let missing: Vec<_> = used.difference(&documented).collect();
+        assert!(missing.is_empty(), "docs/reference/metrics.md lacks {missing:?}");
     }
 }
 
