@@ -32,12 +32,12 @@ impl AllowedGaps {
         let lines: Vec<String> = refused.iter().map(ToString::to_string).collect();
         let codes: Vec<&str> = refused.iter().map(|gap| gap.code.as_str()).collect();
         let what = format!(
-            "cannot evaluate the gate, {} not checked: {}",
+            "cannot evaluate the gate ({} not checked): {}",
             text::count(refused.len(), "part"),
             lines.join("; ")
         );
         let hint =
-            format!("fix the cause, or accept it with --allow-incomplete={}", codes.join(","));
+            format!("fix the cause, or accept the gaps with --allow-incomplete={}", codes.join(","));
         Err(Failure::error(what).code("scan_incomplete").hint(hint))
     }
 }

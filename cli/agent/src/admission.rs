@@ -216,7 +216,8 @@ impl AdmissionHandler {
             return unavailable(why);
         }
         let warning =
-            "kedge is unavailable: the images were not evaluated, and the namespace is open";
+            "kedge is unavailable: the images were not evaluated, and the namespace is \
+             configured to fail open";
         let response = json!({"uid": request["uid"], "allowed": true, "warnings": [warning]});
         let answer = json!({"apiVersion": review["apiVersion"], "kind": review["kind"],
             "response": response});

@@ -273,7 +273,7 @@ async fn find(client: &Client, name: &str) -> Result<ArchivedAnalysis, Failure> 
         wanted.is(&row.image_digest) || tags.any(|tag| wanted.is(tag))
     };
     let missing = || {
-        let hint = "list them with 'kedgectl archive image list'";
+        let hint = "list archived images with 'kedgectl archive image list'";
         Failure::not_found(format!("archived image {name} not found")).hint(hint)
     };
     rows.into_iter().find(is_it).ok_or_else(missing)
@@ -326,7 +326,7 @@ async fn preview(
     output.list(session.out, "ArchivePreview", &found.images, &columns)?;
     let (archived, deleted) = (found.archive_count as usize, found.delete_count as usize);
     session.ui.note(&format!(
-        "{} would be archived, {} deleted from the archive",
+        "{} would be archived, and {} would be deleted from the archive",
         text::count(archived, "image"),
         text::count(deleted, "image")
     ));

@@ -193,7 +193,7 @@ async fn each_signed(
             return Ok(());
         }
         if last <= after {
-            return Err(Failure::error(format!("the node returned no records after {after}")));
+            return Err(Failure::error(format!("the node returned no audit records after record {after}")));
         }
         after = last;
     }

@@ -52,7 +52,8 @@ pub(crate) fn run(session: &Session, args: &ExplainArgs) -> Result<Exit, Failure
         && document.suppressed.iter().all(|it| it.rule != KERNEL_HEADERS);
     Err(match known {
         Ok(rows) if !rows.is_empty() && omits_headers => failure.hint(
-            "the result omits the matches of kernel headers: kedgectl scan TARGET --show-suppressed -o json",
+            "the result omits matches in kernel headers; include them with 'kedgectl scan \
+             TARGET --show-suppressed -o json'",
         ),
         Ok(rows) if !rows.is_empty() && document.development_not_judged > 0 => {
             let packages = text::count(document.development_not_judged, "development package");

@@ -139,7 +139,7 @@ async fn list(session: &Session, output: &ListOutput) -> Result<(), Failure> {
     for feed in &feeds {
         for driver in &feed.kedge_failed {
             let FailedDriver { name, reason } = driver;
-            session.ui.warn(&format!("feed {name} failed, its previous data is kept: {reason}"));
+            session.ui.warn(&format!("feed {name} failed and keeps its previous data: {reason}"));
         }
         if !feed.kedge_absent.is_empty() {
             let names = feed.kedge_absent.join(", ");

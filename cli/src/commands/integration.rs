@@ -185,8 +185,8 @@ async fn create_key(client: &Client, body: &KeyRequest) -> Result<Key, Failure> 
         return Err(failure);
     }
     Err(failure.hint(
-        "limiting a key to the account admin requires cluster version 10; finalize the upgrade, or \
-         choose another account with --in",
+        "limiting a key to the admin account requires cluster version 10; finalize the upgrade, \
+         or choose another account with --in",
     ))
 }
 

@@ -135,7 +135,8 @@ async fn create(session: &Session, client: &Client, args: CreateArgs) -> Result<
     if args.owner.account.is_some() && args.owner.username.is_none() {
         session
             .ui
-            .warn("--account does not limit the key: without --username, it has your own access");
+            .warn("--account does not limit the key: without --username, the key has your own \
+                 permissions");
     }
     let body = KeyRequest {
         name: args.name,

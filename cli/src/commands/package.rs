@@ -97,7 +97,7 @@ pub(crate) fn report_index_coverage(session: &Session, LookedAt { indexed, image
         let all = text::count(usize::try_from(images).unwrap_or(usize::MAX), "image");
         session.ui.note(&format!(
             "{share} % of images searched ({indexed} of {all}); the node is still indexing the \
-             rest, try again later"
+             other images, so try again later"
         ));
     }
 }

@@ -13,7 +13,7 @@ use kedge_client::{Client, Method, Query, put};
 use serde::Serialize;
 
 const NOTES: &str = "\
-An artifact is an image, by reference or digest, or a source repository: HOST/REPOSITORY@COMMIT, or its id.";
+An artifact is an image (a reference or digest) or a source (HOST/REPOSITORY@COMMIT or its ID).";
 
 /// Link images and sources, and compare their packages
 #[derive(Debug, Subcommand)]

@@ -87,7 +87,7 @@ pub(crate) struct MergeArgs {
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Errors (exit code 2) are violations of the format, such as duplicate IDs, dangling references and
-malformed purls. Warnings are omissions that the format allows but that consumers may need.
+malformed purls. Warnings report data that is optional in the format but that other tools may need.
 
 Examples:
   kedgectl sbom validate app.cdx.json
@@ -215,7 +215,7 @@ pub(crate) fn convert(session: &Session, args: &ConvertArgs) -> Result<Exit, Fai
     for (name, losses) in &lost {
         for loss in losses.iter().filter(|loss| !loss.carried) {
             gone = true;
-            session.ui.warn(&format!("not in {name}: {} ({})", loss.fact, loss.count));
+            session.ui.warn(&format!("{name} cannot represent this data: {} ({})", loss.fact, loss.count));
         }
         let carried = losses.iter().filter(|loss| loss.carried).count();
         if carried > 0 && session.ui.verbose {

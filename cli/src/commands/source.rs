@@ -27,8 +27,8 @@ use kedge_client::{Client, Method, Query, Request, put};
 use std::path::PathBuf;
 
 const NOTES: &str = "\
-SOURCE is HOST/REPOSITORY@COMMIT, or an ID from 'source list -o wide'. For any other subject of an
-SBOM, use NAME@VERSION, such as firmware@1.4.";
+SOURCE is HOST/REPOSITORY@COMMIT, or an ID from 'source list -o wide'. If the SBOM describes
+something other than a repository, use NAME@VERSION, such as firmware@1.4.";
 
 /// Upload SBOMs of source repositories and inspect the results
 #[derive(Debug, Subcommand)]

@@ -279,7 +279,8 @@ async fn images_page(
             let page = client.get(&place, query).await?;
             session
                 .ui
-                .warn("this node omits images with an exception or a VEX statement; upgrade it");
+                .warn("this node omits images with an exception or a VEX statement; upgrade the \
+                     node to list them");
             Ok(page)
         }
         page => page,

@@ -178,7 +178,8 @@ fn parameters(route: &Route) -> Vec<Value> {
     if route.takes_stale() {
         parameters.push(json!({
             "name": "stale", "in": "query", "required": false,
-            "description": "With ok, read from this node's local state, which may lag behind the cluster",
+            "description": "If set to ok, read from this node's local state, which may lag behind the \
+                 cluster",
             "schema": {"type": "string", "enum": ["ok"]}
         }));
     }

@@ -180,7 +180,8 @@ pub(super) fn print(
     }
     if args.image_policy && endpoint.service.is_some() {
         session.ui.warn(
-            "ImagePolicyWebhook cannot call a Service: pass a --node that the API server resolves",
+            "ImagePolicyWebhook cannot call a Service; pass --node with a host name that the \
+             API server can resolve",
         );
     }
     if !args.image_policy && !endpoint.is_agent {

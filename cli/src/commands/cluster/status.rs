@@ -20,7 +20,7 @@ pub(crate) struct StatusArgs {
 
 const HELP: &str = "\
 The status is the view of the connected node and does not require a quorum. LAG is the number of
-log entries that a node is behind the leader. The last line shows how many more voters can fail
+log entries by which a node is behind the leader. The last line shows how many more voters can fail
 before writes stop. JSON and wide output add clock skew, certificate expiry and node problems.
 
 Exits with code 6 if the cluster does not accept writes.";

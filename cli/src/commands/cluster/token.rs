@@ -89,7 +89,8 @@ pub(crate) async fn replace(session: &Session, args: &ReplaceArgs) -> Result<(),
     let client = session.client()?;
     let old: Member = client.get(&path(&["members", &args.node]), Vec::new()).await?;
     session.ui.note(&format!(
-        "{} ({}) stays a {} until the new node has caught up and votes, then it is removed",
+        "{} ({}) stays a {} until the new node has caught up and votes; the old node is then \
+         removed",
         old.id,
         old.name,
         role_word(old.role)

@@ -146,7 +146,7 @@ pub(super) async fn publish(session: &Session, args: &PublishArgs) -> Result<Exi
         session.ui.note(&format!("feed {} is omitted: {}", feed.name, feed.reason));
     }
     if publication.dataset.parts().is_empty() {
-        return Err(Failure::error("the database has no feed that may be redistributed"));
+        return Err(Failure::error("the database has no feed whose license allows redistribution"));
     }
     let new_bytes = match repository {
         Some(repository) => repository.publish(&publication).await,

@@ -173,7 +173,7 @@ fn report(session: &Session, outcome: &SyncOutcome) {
         if let Some((document, first)) = problems.next() {
             let count = text::count(1 + problems.count(), "problem");
             session.ui.note(&format!(
-                "feed {}: {count}, first in {}: {}",
+                "feed {}: {count}; the first is in {}: {}",
                 driver.driver, document.location, first.message
             ));
         }

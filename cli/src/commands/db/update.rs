@@ -191,6 +191,6 @@ fn finish(outcome: &SyncOutcome, exit: Exit) -> Result<Exit, Failure> {
     if failed.is_empty() {
         return Ok(exit);
     }
-    let what = format!("these feeds failed, their previous data is kept: {}", failed.join(", "));
+    let what = format!("these feeds failed and keep their previous data: {}", failed.join(", "));
     Err(Failure::error(what).code("feed_sync_failed"))
 }

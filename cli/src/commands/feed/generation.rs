@@ -71,7 +71,8 @@ fn show(session: &Session, output: &ListOutput, status: &FeedStatus) -> Result<(
     }
     if let Some(hold) = &status.hold {
         let text = format!(
-            "{} rolled back from {} {}; new data is held until 'kedgectl feed release'",
+            "{} rolled back from generation {} {}; new data is not activated until you run \
+             'kedgectl feed release'",
             hold.by,
             short(&hold.refused),
             text::ago_text(&hold.since)

@@ -36,7 +36,7 @@ use kedge_client::{Client, Query, put};
 
 const NOTES: &str = "\
 IMAGE is a reference (registry/repository:tag), or the digest (sha256:…) of an image, its config
-or its index. Except for 'add' and 'delete', you can omit the registry if the rest is unique.";
+or its index. You can omit the registry if repository:tag is unique, except in 'add' and 'delete'.";
 
 /// Add images to a node and inspect the results
 #[derive(Debug, Subcommand)]

@@ -7,7 +7,7 @@ use clap::Args;
 use serde_json::json;
 
 const NOTES: &str = "\
-Or enter its values in Harbor: Administration, Interrogation Services, Scanners, New Scanner.";
+Or enter the values in Harbor under Administration, Interrogation Services, Scanners, New Scanner.";
 
 /// Create an API key and print the request that registers kedge as a Harbor scanner
 #[derive(Debug, Args)]

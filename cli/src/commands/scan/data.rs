@@ -70,8 +70,8 @@ impl<'a> Data<'a> {
         if !wants_nvd && args.fail_on.is_none() && !args.fail_on_kev && args.severity.is_none() {
             if lacks_nvd {
                 session.ui.note(
-                    "NVD has not been downloaded, so severities and findings may be missing. Add \
-                     --fetch-nvd or a gate to download it once",
+                    "NVD has not been downloaded, so severities and findings may be missing. To \
+                     download it once, add --fetch-nvd or a CI gate such as --fail-on",
                 );
             }
             return Ok((dataset, matches));

@@ -68,7 +68,7 @@ pub(super) async fn bundle(session: &Session, args: BundleArgs) -> Result<(), Fa
     put(&mut query, "job", args.job);
     let response = client.open(Request::new(Method::GET, &place, query)).await?;
     let mut draft = Draft::next_to(path, Draft::PRIVATE).map_err(failed)?;
-    let count = receive(response, (&mut draft, path), &stage, "support bundle").await?;
+    let count = receive(response, (&mut draft, path), &stage, "support bundle download").await?;
     drop(stage);
     draft.publish().map_err(failed)?;
     session.ui.finished("Collected", &format!("{} ({})", path.display(), text::bytes(count)));

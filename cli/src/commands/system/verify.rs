@@ -77,13 +77,13 @@ fn check_chain(session: &Session, all: &[Contents]) -> Result<(), Failure> {
             match newest.earlier.iter().filter(|digest| !here.contains(digest)).count() {
                 0 => Ok(()),
                 count => Err(Failure::error(format!(
-                    "{} that the newest backup needs are in none of the files",
+                    "the given files lack {} that the newest backup needs",
                     text::count(count, "blob")
                 ))),
             }
         }
         Err(error) if all.len() == 1 => {
-            session.ui.warn(&format!("{error}; restoring needs both"));
+            session.ui.warn(&format!("{error}; restoring needs both backups"));
             Ok(())
         }
         Err(error) => Err(Failure::error(error).code("backup_chain")),

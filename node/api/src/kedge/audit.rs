@@ -14,8 +14,8 @@ routes!(
         .params(query::<AuditQuery>)
         .gives(Body::Json(schema::<AuditPage>))
         .about(
-            "List audit records of changes and denied requests: the newest, or those after a \
-             record number"
+            "List the audit records of changes and denied requests: either the newest records, \
+             or the records after a record number"
         ),
     export_audit_records =
         Route::get("/kedge/v1/audit/export", InSystem(Permission::ListAuditRecords))

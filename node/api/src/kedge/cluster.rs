@@ -35,7 +35,7 @@ routes!(
         Route::post("/kedge/v1/cluster/members/{node}/drain", InSystem(Permission::ManageCluster))
             .gives(Body::Json(schema::<Member>))
             .limit(ConcurrencyLimit::Cluster)
-            .about("Drain a node, so that it gets no new jobs and does not lead"),
+            .about("Drain a node, so that it gets no new jobs and is not the leader"),
     undrain_member = Route::post(
         "/kedge/v1/cluster/members/{node}/undrain",
         InSystem(Permission::ManageCluster)

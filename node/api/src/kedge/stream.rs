@@ -12,7 +12,7 @@ use utoipa::{IntoParams, ToSchema};
 /// Browsers send this header automatically when they reconnect.
 const LAST_EVENT: Header = Header {
     name: "Last-Event-ID",
-    description: "ID of the last event received. Any node can resume the stream after it.",
+    description: "ID of the last event received. Any node can resume the stream after that event.",
 };
 
 routes!(
@@ -22,8 +22,8 @@ routes!(
         .params(query::<StreamQuery>)
         .gives(Body::Bytes("text/event-stream"))
         .about(
-            "Stream the server-sent events 'image', 'job', 'analysis' and 'data'; 'missed' \
-             means that the client must reload everything"
+            "Stream the server-sent events 'image', 'job', 'analysis' and 'data'; after a \
+             'missed' event, the client must reload everything"
         ),
 );
 

@@ -99,8 +99,8 @@ impl SettingsArgs {
             selectors.iter().find(|it| covers_vulnerabilities(it) && !is_of_vulnerabilities(it));
         if let Some(wide) = wide.filter(|_| !is_named) {
             let text = format!(
-                "the endpoint receives '{}', which includes more than vulnerabilities; select \
-                 its events with --on, for example --on {VULNERABILITIES}",
+                "the endpoint receives '{}', which includes more than vulnerability events; \
+                 select its events with --on, for example --on {VULNERABILITIES}",
                 wide.event_type
             );
             return Err(Failure::usage(text));
