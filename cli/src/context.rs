@@ -74,7 +74,7 @@ impl Config {
                 .read_to_string(&mut text)
                 .map_err(|error| Failure::file(path, &error))?,
         };
-        // Saving a truncated read would lose the rest of the file.
+        // Reject an oversized file: if only a part of it were read, saving would lose the rest.
         if text.len() as u64 > CONFIG_BYTES_MAX {
             let what = format!("the file is larger than {CONFIG_BYTES_MAX} bytes");
             return Err(Failure::error(format!("{}: {what}", path.display())));
@@ -156,7 +156,8 @@ impl Connection {
     /// default.
     pub(crate) fn resolve(flags: &Overrides, config: &Config) -> Result<Self, Failure> {
         let url = flags.url.clone().or_else(|| env::first(&["KEDGE_URL", "ANCHORECTL_URL"]));
-        // A context that is named by flag or variable must exist; the current one may be gone.
+        // A context that a flag or variable names must exist. The current context may have been
+        // deleted.
         let named = flags.context.clone().or_else(|| env::get("KEDGE_CONTEXT"));
         let saved = match &named {
             Some(name) => Some(config.contexts.get(name).ok_or_else(|| unknown(name, config))?),

@@ -18,7 +18,7 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
-/// The fields that we use of Docker's `config.json` and Podman's `auth.json`.
+/// The fields of Docker's `config.json` and Podman's `auth.json` that kedge uses.
 #[derive(Default, Deserialize)]
 struct AuthFile {
     #[serde(default)]
@@ -55,7 +55,8 @@ pub(crate) fn endpoint(reference: &Reference, tls_verify: bool) -> Result<Endpoi
     Ok(Endpoint {
         credential,
         tls_verify,
-        // Docker does the same for its own credentials.
+        // Allow a token server on any port of the registry's host, as Docker does for its own
+        // credentials.
         token_hosts: vec![format!("{host}:*")],
         ..Endpoint::explicit(reference.registry.clone())
     })
@@ -180,7 +181,8 @@ fn choose(file: &AuthFile, reference: &Reference) -> Option<Credential> {
     matching.max_by_key(|(length, _)| *length).and_then(|(_, entry)| credential(entry))
 }
 
-/// Keys are hosts, hosts with a path, or the URLs that old versions of docker wrote.
+/// Normalizes a key. A key is a host, a host with a path, or a URL that an old version of Docker
+/// wrote.
 fn normal(key: &str) -> String {
     let key = key.trim_start_matches("https://").trim_start_matches("http://");
     let key = key.trim_end_matches('/');

@@ -25,6 +25,6 @@ pub(crate) const PAGES_MAX: u32 = 1000;
 /// Timeout for a credential helper, which may contact a server or prompt the user.
 pub(crate) const HELPER_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(60);
 
-/// Maximum numbered usernames to try per integration type and account. Each cluster needs one, and
-/// each attempt costs a request.
+/// Maximum numbered usernames to try per integration type and account. Each cluster needs one
+/// username, and each attempt costs a request.
 pub(crate) const INTEGRATION_USERS_MAX: u32 = 1000;

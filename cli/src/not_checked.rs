@@ -14,7 +14,8 @@ const ALL: &str = "all";
 /// Gaps that a CI gate accepts
 #[derive(Debug, Args)]
 pub(crate) struct AllowedGaps {
-    /// Let a gate pass even if something was not checked; =CODE,… accepts only those gaps
+    /// Let a CI gate pass even if something was not checked; with =CODE,…, accept only the gaps
+    /// that have these codes
     #[arg(long, value_name = "CODE,…", num_args = 0..=1, require_equals = true, default_missing_value = ALL, value_delimiter = ',')]
     allow_incomplete: Vec<String>,
 }

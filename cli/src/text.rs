@@ -108,7 +108,8 @@ pub(crate) fn shell(word: &str) -> String {
     if !word.is_empty() && word.chars().all(is_plain) {
         return word.to_owned();
     }
-    // A line break in a copied command would run it before it was read.
+    // Replace control characters: a line break would run a pasted command before the user could
+    // review it.
     format!("'{}'", word.replace(char::is_control, " ").replace('\'', r"'\''"))
 }
 

@@ -178,14 +178,14 @@ impl Stage {
         }
     }
 
-    /// Prints progress as a line, where no progress bar shows it.
+    /// Prints progress as a line of text, for output that has no progress bar.
     pub(crate) fn log(&self, text: &str) {
         if self.shown == ProgressDisplay::Plain {
             let _ = writeln!(std::io::stderr().lock(), "{}: {}", self.doing, plain(text));
         }
     }
 
-    /// At most one event a second.
+    /// Returns true at most once per second, to limit the rate of progress events.
     fn is_due(&self) -> bool {
         let now = self.begun.elapsed().as_secs();
         self.last_event_s.fetch_max(now, Ordering::Relaxed) < now

@@ -1,10 +1,10 @@
-//! Forwards admission reviews to the nodes. During an outage the agent repeats their last response,
-//! which works because Kubernetes sends an equivalent review for each replica and after each
-//! restart.
+//! Forwards admission reviews to the nodes. During an outage, the agent repeats the nodes' last
+//! response to an equivalent review. This works because Kubernetes sends an equivalent review for
+//! each replica and after each restart.
 //!
 //! `serve` accepts HTTPS connections, `target` authorizes the caller, and `cache_key` identifies
-//! equivalent reviews. An *open* namespace admits pods that have no cached response during an
-//! outage.
+//! equivalent reviews. An *open* namespace fails open: during an outage, it admits pods that have
+//! no cached response.
 //!
 //! The agent needs no credentials or policy for this: the nodes require only the webhook's key.
 
@@ -57,14 +57,14 @@ struct Inner {
     client: Client,
     webhooks: Webhooks,
     options: OutageOptions,
-    /// Addresses that the nodes accepted, and have not rejected since.
+    /// Webhook addresses that the nodes accepted and have not rejected since.
     accepted: Cache<WebhookAddress, ()>,
     /// Responses and the time at which they were received, by the cache key of their review.
     answers: Cache<String, (Arc<str>, Instant)>,
     /// Bytes left for reviews in progress.
     memory: Semaphore,
-    /// A separate budget for callers whose key could not be checked, so that they cannot displace
-    /// others.
+    /// A separate memory budget for callers whose key could not be checked, so that they cannot use
+    /// up the memory of verified callers.
     unverified_memory: Semaphore,
     /// The end of the cooldown during which the nodes are not contacted.
     cooldown_until: Mutex<Option<Instant>>,
@@ -137,8 +137,8 @@ impl AdmissionHandler {
         }
         let scope = format!("{} {}", target.address.service_path(), target.is_pinning);
         let like = cache_key(&scope, &review);
-        // A cached response does not shorten the wait: the tag may have moved to an image that is
-        // being analyzed.
+        // Wait for the nodes even if a response is cached: the tag may have moved to an image that
+        // is still being analyzed.
         match self.forward(target, body, deadline).await {
             NodeReply::Answer(text) => {
                 self.0.answers.insert(like, (text.as_str().into(), Instant::now()));
@@ -179,7 +179,7 @@ impl AdmissionHandler {
         put(&mut query, "timeout", Some(format!("{}ms", timeout.as_millis())));
         let body = Some(("application/json", body.to_vec()));
         let request = Request { body, ..Request::new(Method::POST, &path, query) };
-        // A proxy's error may quote the path, and the user of kubectl sees these texts.
+        // Redact the key: a proxy's error may quote the path, and kubectl users see these messages.
         let redacted = |text: &str| text.replace(key.as_str(), "[key]");
         let why = match timeout_at(deadline, self.0.client.fetch_without_key(request)).await {
             Ok(Ok(answer)) => {
@@ -199,7 +199,8 @@ impl AdmissionHandler {
                 return NodeReply::Rejected((status, redacted(&refusal.message)));
             }
             Ok(Err(error)) => redacted(&error.to_string()),
-            // This affects only this request, because the caller chooses the timeout.
+            // A timeout starts no cooldown for other requests, because the caller chooses the
+            // timeout.
             Err(_) => return NodeReply::Unavailable("the request timed out".to_owned()),
         };
         *self.0.cooldown_until.lock() = Some(Instant::now() + OUTAGE_COOLDOWN);

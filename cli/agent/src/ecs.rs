@@ -231,7 +231,7 @@ async fn poll_target(
 ) -> Result<(), Error> {
     let clusters = amazon.list(&place.account, "ListClusters", "clusterArns", &json!({})).await?;
     for cluster in clusters {
-        // The cluster's name selects the account, like a Kubernetes namespace.
+        // The cluster's name selects the kedge account, as a namespace does in Kubernetes.
         let name = cluster.rsplit('/').next().unwrap_or_default();
         let Some(to) = (nodes.route)(name) else { continue };
         let inventory = inventory(amazon, &place.account, &cluster).await?;

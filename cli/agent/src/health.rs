@@ -26,8 +26,8 @@ pub(crate) struct AgentInfo {
     pub(crate) namespace: String,
 }
 
-/// Reports health until dropped. Stops if permission is denied; inventory reports are still
-/// accepted.
+/// Reports health until dropped. Stops if the nodes deny permission; they still accept the agent's
+/// inventory reports.
 pub(crate) async fn run(nodes: Nodes, about: AgentInfo, logger: Logger) {
     let started = Instant::now();
     let started_at = now();
@@ -90,7 +90,8 @@ async fn register(
     Ok(known.uuid)
 }
 
-/// Sends a health report. Returns the registration ID, or `None` if the nodes no longer have it.
+/// Sends a health report. Returns the registration ID, or `None` if the nodes no longer have the
+/// registration.
 async fn report(
     nodes: &Nodes,
     about: &AgentInfo,

@@ -1,9 +1,9 @@
 //! Reports the containers that run in Kubernetes, within seconds of a change.
 //!
 //! `follow` lists and watches namespaces, nodes and pods through `api`, and keeps them in
-//! `cluster`. `report` sends whole namespaces to kedge: changed ones promptly, and the others
-//! periodically to confirm that they are unchanged. Nothing is reported while the API server is
-//! unavailable, because the inventory may be stale.
+//! `cluster`. `report` sends whole namespaces to kedge. A changed namespace is sent promptly. An
+//! unchanged namespace is sent periodically, to confirm that it has not changed. Nothing is
+//! reported while the API server is unavailable, because the inventory may be stale.
 
 mod api;
 mod cluster;

@@ -41,16 +41,19 @@ pub const PROBLEMS_MAX: usize = 10;
 
 /// Maximum size of an admission review: two 1.5 MiB objects plus overhead.
 pub const REVIEW_BYTES_MAX: usize = 8 << 20;
-/// Memory for reviews in progress: 1,000 usual ones, or two of the largest. The pod has 256 MiB.
+/// Memory for reviews in progress: enough for 1,000 typical reviews, or two of the maximum size.
+/// The pod has 256 MiB.
 pub const REVIEWS_BYTES_MAX: usize = 64 << 20;
-/// Memory for reviews whose key cannot be checked during an outage, if there are open namespaces.
+/// Memory for reviews whose key cannot be checked during an outage. Used only if there are open
+/// namespaces.
 pub const UNVERIFIED_REVIEWS_BYTES_MAX: usize = 16 << 20;
 /// Maximum webhook keys cached as valid. A cluster has only a few.
 pub const CACHED_KEYS_MAX: usize = 1_000;
 /// Shortest time between two listings of webhook configurations, which any caller can trigger.
 pub const WEBHOOK_LIST_INTERVAL: Duration = Duration::from_millis(500);
-/// Default for how long a cached "allowed" is repeated, in seconds. It covers an upgrade or a failover,
-/// and bounds how long a changed policy or a moved tag is ignored.
+/// Default time for which a cached "allowed" response is repeated, in seconds. It is long enough
+/// for an upgrade or a failover. It also limits how long a changed policy or a moved tag is
+/// ignored.
 pub const CACHE_TTL_S: u64 = 3_600;
 /// Maximum size of a response to a review.
 pub const ANSWER_BYTES_MAX: usize = 1 << 20;

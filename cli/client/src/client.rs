@@ -66,7 +66,7 @@ impl Client {
             .proxy(reqwest::Proxy::custom(options.proxy))
             .connect_timeout(CONNECT_TIMEOUT)
             .read_timeout(READ_TIMEOUT)
-            // A redirect could send the password to another host.
+            // Do not follow redirects: a redirect could send the password to another host.
             .redirect(reqwest::redirect::Policy::none());
         let builder = if options.insecure {
             builder.tls_danger_accept_invalid_certs(true)

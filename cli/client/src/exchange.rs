@@ -1,5 +1,5 @@
-//! Failover and retries. The client tries the next node if one is unavailable, and retries with
-//! backoff if all are.
+//! Failover and retries. If a node is unavailable, the client tries the next node. If all nodes are
+//! unavailable, it retries with backoff.
 //!
 //! Writes carry an `Idempotency-Key`, because a node may have applied a request even though the
 //! connection was lost.

@@ -4,8 +4,8 @@ use kedge_api::error::{ApiError, ProblemDocument};
 use std::fmt;
 use std::time::Duration;
 
-/// Error codes for which a retry may succeed, at this node or another. A node also returns 503 for
-/// a busy registry, which is not retried.
+/// Error codes for which a retry may succeed, at this node or another. The status alone is not
+/// enough: a node also returns 503 for a busy registry, and that error is not retried.
 const TRANSIENT: [&str; 10] = [
     "no_leader",
     "no_quorum",

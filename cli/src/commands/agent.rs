@@ -25,7 +25,8 @@ To deploy the agent in Kubernetes, apply the manifest that 'kedgectl install age
 #[derive(Debug, Subcommand)]
 #[command(after_help = NOTES)]
 pub(crate) enum AgentCommand {
-    /// Watch a Kubernetes cluster, and optionally serve admission even during a kedge outage
+    /// Watch a Kubernetes cluster, and optionally serve the admission webhook, even during a kedge
+    /// outage
     #[command(after_help = NOTES)]
     Kubernetes(Box<kubernetes::KubernetesArgs>),
     /// Poll Amazon ECS for running images
@@ -59,8 +60,8 @@ fn owner(text: &str) -> Result<(String, String), String> {
     }
 }
 
-/// Returns the index of the client that reports a namespace, or `None` if it is filtered out. Index
-/// 0 is the login's account; the others come from `owners`.
+/// Returns the index of the client that reports a namespace, or `None` if the namespace is filtered
+/// out. Index 0 is the logged-in user's account. The other indexes come from `owners`.
 fn route(
     (include, exclude): (&[String], &[String]),
     owners: &[(String, usize)],

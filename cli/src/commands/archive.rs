@@ -98,7 +98,8 @@ enum Transition {
 
 #[derive(Debug, Args)]
 pub(crate) struct RuleArgs {
-    /// Match images analyzed (with --transition delete: archived) more than this many days ago
+    /// Match images that were analyzed more than this many days ago; with --transition delete, the
+    /// days count from archiving
     #[arg(long, value_name = "DAYS", value_parser = clap::value_parser!(u32).range(1..))]
     analysis_age_days: Option<u32>,
     /// Match images whose tags have at least this many newer images
@@ -134,7 +135,8 @@ pub(crate) struct RuleArgs {
     /// Apply the rule to all accounts (administrators only)
     #[arg(long)]
     system_global: bool,
-    /// Match the oldest images above this per-account limit (requires --system-global)
+    /// Limit the number of images per account: match the oldest images above the limit (requires
+    /// --system-global)
     #[arg(long, value_name = "COUNT")]
     max_images_per_account: Option<u32>,
     /// List the matching images without adding the rule

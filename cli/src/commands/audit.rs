@@ -54,7 +54,8 @@ pub(crate) struct RetentionArgs {
     /// Keep this many of the newest audit records
     #[arg(long, value_name = "COUNT")]
     audit_records: Option<u64>,
-    /// Also keep this many older changes to accounts, users, roles, keys and the cluster
+    /// Also keep this many older audit records of changes to accounts, users, roles, keys and the
+    /// cluster
     #[arg(long, value_name = "COUNT")]
     access_changes: Option<u64>,
     /// Keep this many of the newest events per account
@@ -63,7 +64,8 @@ pub(crate) struct RetentionArgs {
     /// Also keep this many older admission decisions per account
     #[arg(long, value_name = "COUNT")]
     admission_decisions: Option<u64>,
-    /// Also keep this many still older breakglass decisions per account
+    /// In addition to those admission decisions, keep this many older breakglass decisions per
+    /// account
     #[arg(long, value_name = "COUNT")]
     breakglass_decisions: Option<u64>,
     #[command(flatten)]
@@ -111,7 +113,7 @@ async fn export(session: &Session) -> Result<(), Failure> {
 }
 
 async fn verify(session: &Session, args: VerifyArgs) -> Result<(), Failure> {
-    // Never take the key from the export: a forger would supply both.
+    // Never take the key from the export: a forger would supply both the key and the signatures.
     let (pem, source) = match &args.key {
         Some(file) => (input::document(file)?, file.display().to_string()),
         None => {

@@ -31,11 +31,12 @@ pub(crate) enum FeedCommand {
     Drivers(ListOutput),
     #[command(subcommand)]
     Driver(driver::DriverCommand),
-    /// Show the active generation of data and any pending one
+    /// Show the active generation of data and any pending generation
     Status(ListOutput),
     /// Compare two generations
     Diff(generation::DiffArgs),
-    /// Roll all nodes back to the previous generation and hold it until 'feed release'
+    /// Roll all nodes back to the previous generation, and keep it active until you run 'feed
+    /// release'
     Rollback(ListOutput),
     /// End a rollback: activate the newest generation and resume updates
     Release(ListOutput),
@@ -52,7 +53,7 @@ pub(crate) struct SyncArgs {
     /// Drivers to sync (default: all)
     #[arg(value_name = "DRIVER")]
     drivers: Vec<String>,
-    /// Parse unchanged documents again, and accept feeds that shrank sharply
+    /// Parse unchanged documents again, and accept feeds that have far fewer records than before
     #[arg(long)]
     force: bool,
 }
@@ -70,7 +71,8 @@ pub(crate) struct ExportArgs {
     /// Ed25519 signing key (PEM), as created by 'openssl genpkey -algorithm ed25519'
     #[arg(long, value_name = "FILE")]
     key: Option<PathBuf>,
-    /// Export only changes since the generation in this file, which must be active on the importer
+    /// Export only the changes since the generation in this file; that generation must be active on
+    /// the importing node
     #[arg(long, value_name = "FILE", requires = "key")]
     since: Option<PathBuf>,
 }
@@ -172,8 +174,8 @@ fn headline(generation: &FeedGeneration) -> String {
     )
 }
 
-/// Downloads to a temporary file and verifies it first, so a truncated download never looks
-/// complete.
+/// Downloads to a temporary file and verifies that file before the export is written, so a
+/// truncated download never looks complete.
 async fn export(session: &Session, args: &ExportArgs) -> Result<(), Failure> {
     let path = args.file.as_path();
     let key = args.key.as_deref().map(signing_key).transpose()?;

@@ -12,8 +12,9 @@ use kedge_api::anchore::users::{Secret, User, UserCreationRequest};
 use kedge_api::kedge::keys::{Key, KeyRequest};
 use kedge_client::{Client, Error, Method, Query, put};
 
-/// Anchore's admission controller allows images that match no selector, and looks up credentials by
-/// username.
+/// Policy selectors for Anchore's admission controller. The selector matches every image, because
+/// the controller allows images that match no selector. It also names a user, because the
+/// controller looks up credentials by username.
 const SELECTORS: &str = concat!(
     r#"[{"Selector": {"ResourceType": "image", "SelectorValueRegex": ".*"}, "#,
     r#""Mode": "policy", "PolicyReference": {"Username": "_api_key"}}]"#
@@ -52,7 +53,7 @@ impl Kind {
     const fn role(self) -> &'static str {
         match self {
             Self::Ci | Self::Kubernetes | Self::Ecs => "image-analyzer",
-            // Harbor sends registry credentials with each image.
+            // Harbor needs the broader role because it sends registry credentials with each image.
             Self::Harbor => "read-write",
         }
     }
@@ -138,7 +139,8 @@ pub(crate) async fn create(
         }
         None => create_numbered_user(client, &account, &usual).await?,
     };
-    // A user of any other account has no role elsewhere, and older nodes reject the field.
+    // Set `account_only` only for the admin account. A user of any other account has no role
+    // outside that account, and older nodes reject the field.
     let account_only = account == ADMIN_ACCOUNT;
     let body = KeyRequest {
         name: "integration".to_owned(),
@@ -205,8 +207,8 @@ async fn ensure_account(session: &Session, client: &Client, name: &str) -> Resul
     }
 }
 
-/// Creates the user `usual`, with a numeric suffix if necessary, and returns the name. Each cluster
-/// or pipeline gets its own user, and a key is never created for an existing user.
+/// Creates a user named `usual`, with a numeric suffix if necessary, and returns the name. Each
+/// cluster or pipeline gets its own user, and a key is never created for an existing user.
 async fn create_numbered_user(
     client: &Client,
     account: &str,

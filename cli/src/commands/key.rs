@@ -52,7 +52,7 @@ pub(crate) struct CreateArgs {
     /// Limit the key to a role, such as read-only (see 'kedgectl role list')
     #[arg(long, value_name = "ROLE")]
     scope: Option<String>,
-    /// Make the key valid only in its user's own account, even for a member of admin
+    /// Make the key valid only in its user's own account, even if that is the admin account
     #[arg(long, requires = "scope")]
     account_only: bool,
     /// Key description

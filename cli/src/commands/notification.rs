@@ -34,7 +34,7 @@ pub(crate) enum NotificationCommand {
     Test(NameArgs),
     /// Preview an endpoint's message and the available template fields
     Preview(Box<PreviewArgs>),
-    /// Rotate a webhook's signing secret; messages are also signed with the previous one
+    /// Rotate a webhook's signing secret; messages are also signed with the previous secret
     RenewSecret(NameArgs),
     /// Delete an endpoint and its pending messages
     Delete(NameArgs),

@@ -27,7 +27,7 @@ pub(crate) struct SearchArgs {
     /// Filter by package type, such as dpkg, python or npm
     #[arg(long = "type", value_name = "TYPE")]
     kind: Option<String>,
-    /// Filter by license, alone or in an expression
+    /// Filter by license, on its own or within a license expression
     #[arg(long, value_name = "LICENSE")]
     license: Option<String>,
     /// Maximum number of results
@@ -44,7 +44,7 @@ pub(crate) async fn run(session: &Session, command: PackageCommand) -> Result<Ex
     Ok(Exit::Ok)
 }
 
-/// Turns the name of `NAME` or `NAME@RANGE` into a pattern for any name that contains it.
+/// Turns the name in `NAME` or `NAME@RANGE` into a pattern that matches any name containing it.
 fn partial(package: &str) -> String {
     let package = package.trim();
     // The first character may be the '@' of an npm scope.

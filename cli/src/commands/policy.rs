@@ -42,7 +42,7 @@ pub(crate) enum PolicyCommand {
     Add(AddArgs),
     /// Replace the document of a policy
     Update(UpdateArgs),
-    /// Make a policy the active one, which is used by default
+    /// Activate a policy; the active policy is used by default
     Activate(IdArgs),
     /// Delete a policy that is not active
     Delete(DeleteArgs),
@@ -57,7 +57,7 @@ pub(crate) enum PolicyCommand {
     Test(local::TestArgs),
     /// Explain a policy's verdict on a target, without a server
     Explain(local::ExplainArgs),
-    /// Compare two policies, each a file, an ID or a version (ID@3)
+    /// Compare two policies; each can be a file, an ID or a version (ID@3)
     Diff(local::DiffArgs),
     /// List the versions of a policy
     History(versions::HistoryArgs),

@@ -69,7 +69,7 @@ pub(crate) struct RegistryArgs {
     /// Read the password from standard input
     #[arg(long)]
     password_stdin: bool,
-    /// Verify the TLS certificate; =false also allows plain HTTP
+    /// Verify the TLS certificate; =false skips verification and also allows plain HTTP
     #[arg(long, value_name = "BOOL", default_value_t = true, num_args = 0..=1, default_missing_value = "true", require_equals = true, action = ArgAction::Set)]
     secure_connection: bool,
     /// Test the credentials before saving them
@@ -143,7 +143,8 @@ pub(crate) async fn run(session: &Session, command: RegistryCommand) -> Result<E
     Ok(Exit::Ok)
 }
 
-/// The route takes the rest of the path, slashes included.
+/// Returns the API path of a registry. The name may contain slashes, because the route matches the
+/// rest of the path.
 fn path(registry: &str) -> Vec<&str> {
     ["v2", "registries"].into_iter().chain(registry.split('/')).collect()
 }

@@ -1,7 +1,8 @@
 //! `kedgectl report`: reports across all images of an account.
 //!
 //! A *template* is a built-in report. A *saved report* is a template with filters and an optional
-//! schedule. The node renders both; `run` streams the result and `saved` manages saved reports.
+//! schedule. The node renders both kinds. `run` streams the result, and `saved` manages saved
+//! reports.
 
 mod run;
 mod saved;
@@ -74,7 +75,7 @@ pub(crate) struct Filters {
     /// Filter by package name
     #[arg(long, value_name = "NAME")]
     package: Option<String>,
-    /// Filter by license, alone or in an expression
+    /// Filter by license, on its own or within a license expression
     #[arg(long = "license", alias = "licence", value_name = "LICENSE")]
     licence: Option<String>,
     /// Include only known exploited vulnerabilities

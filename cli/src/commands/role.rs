@@ -30,7 +30,7 @@ pub(crate) enum RoleCommand {
     Revoke(RevokeArgs),
     /// List role assignments
     Members(MembersArgs),
-    /// Explain why a user has or lacks a permission, and list who has it
+    /// Explain why a user has or lacks a permission, and list the users who have it
     Why(WhyArgs),
 }
 

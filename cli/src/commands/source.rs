@@ -53,7 +53,7 @@ pub(crate) enum SourceCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct AddArgs {
-    /// HOST/REPOSITORY@COMMIT, or NAME@VERSION for any other subject of an SBOM
+    /// HOST/REPOSITORY@COMMIT, or NAME@VERSION if the SBOM does not describe a repository
     source: String,
     /// Directory, Git repository or SBOM, or - for an SBOM on standard input
     #[arg(long, value_name = "TARGET", default_value = ".")]
@@ -219,7 +219,7 @@ async fn add(session: &Session, client: &Client, args: AddArgs) -> Result<(), Fa
         ResolvedTarget::Sbom(path, _) => input::document(&path)?,
         content @ ResolvedTarget::Content(_) => {
             let content = target::open(session.ui, content, &FLAGS).await?;
-            // Its empty SBOM would pass every gate.
+            // Reject an unrecognized file, because its empty SBOM would pass every gate.
             if content.notes.iter().any(|note| note.code == target::NOT_RECOGNIZED) {
                 let what = format!("{} is not an SBOM, package list or known program", args.from);
                 let hint = format!("to read it as an SBOM anyway, use --from sbom:{}", args.from);

@@ -123,7 +123,7 @@ pub(crate) struct LdapArgs {
     /// User attribute that lists the user's groups
     #[arg(long, value_name = "NAME", default_value = "memberOf")]
     groups_attribute: String,
-    /// Base DN of groups that list their members
+    /// Base DN for group searches, for groups that list their members
     #[arg(long, value_name = "DN", default_value = "")]
     group_base: String,
 }
@@ -141,7 +141,7 @@ pub(crate) struct SamlArgs {
         value_name = "URL"
     )]
     console_url: String,
-    /// Entity ID of kedge; if empty, the URL of its metadata
+    /// Entity ID of kedge; if empty, the URL of kedge's metadata
     #[arg(long, value_name = "ID", default_value = "")]
     entity_id: String,
     /// Attribute that contains the username; if empty, the subject (NameID)

@@ -56,7 +56,7 @@ pub(crate) struct PasswordArgs {
     /// Read the password from standard input
     #[arg(long)]
     password_stdin: bool,
-    /// Log the user in through this identity provider instead of with a password
+    /// Make the user log in through this identity provider instead of with a password
     #[arg(long, value_name = "PROVIDER", conflicts_with = "password_stdin")]
     sso: Option<String>,
     #[command(flatten)]
@@ -101,8 +101,8 @@ pub(crate) async fn run(session: &Session, command: UserCommand) -> Result<Exit,
     Ok(Exit::Ok)
 }
 
-/// Reads a new password and rejects a weak one. For compatibility, scripts that use previously
-/// released flags get only a warning.
+/// Reads a new password and rejects a weak password. For compatibility, a script gets only a
+/// warning if it uses only flags that earlier releases had.
 fn new_password(
     session: &Session,
     from_stdin: bool,
@@ -128,7 +128,8 @@ async fn add(session: &Session, client: &Client, args: PasswordArgs) -> Result<(
     let read = || new_password(session, password_stdin, &username, &question, has_role);
     let password = sso.is_none().then(read).transpose()?;
     let account = account(session, client, named).await?;
-    // Not a field of the v2 route: an older node would ignore it and grant full control.
+    // A role needs the native route. An older node would ignore a role field on the v2 route and
+    // grant full control.
     let user: User = if has_role {
         let body = NewUserRequest { username, password, idp_name: sso, role };
         let place = ["kedge", "v1", "accounts", &account, "users"];

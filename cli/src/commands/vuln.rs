@@ -80,7 +80,8 @@ pub(crate) struct ImagesArgs {
     /// Vulnerability ID or alias
     #[arg(required_unless_present = "kev")]
     id: Option<String>,
-    /// Match only known exploited vulnerabilities; without an ID, match all of them
+    /// Match only known exploited vulnerabilities; without an ID, match every known exploited
+    /// vulnerability
     #[arg(long, aliases = ["exploited", "known-exploited"])]
     kev: bool,
     /// Include findings that the vendor will not fix

@@ -56,10 +56,12 @@ pub(crate) const GROUPS: [(&str, &[&str]); 8] = [
     ("Other", &["version", "completion", "help"]),
 ];
 
-/// Verbs with one meaning. Each is a hidden alias of the others, unless a command has both.
+/// Groups of verbs with the same meaning. A command named by the first verb gets the other verbs as
+/// hidden aliases, unless a sibling command already uses them.
 const SYNONYMS: [&[&str]; 3] = [&["add", "create"], &["get", "show"], &["delete", "remove", "rm"]];
 
-/// A command with subcommands shows one example of each of its first subcommands.
+/// Maximum examples in the help of a command with subcommands: one for each of its first
+/// subcommands.
 const OVERVIEW_EXAMPLES: usize = 5;
 
 /// Examples by command path, such as `image add`. The file has one `[path]` section per command.
@@ -85,7 +87,7 @@ pub(crate) fn examples(path: &str) -> Option<&'static str> {
     EXAMPLES.get(path).copied()
 }
 
-/// Lists the commands under their headings, which clap supports only for flags.
+/// Lists the commands under their headings. clap supports headings only for flags.
 fn groups(root: &Command) -> String {
     let (header, literal) = (root.get_styles().get_header(), root.get_styles().get_literal());
     let mut text = String::new();

@@ -60,7 +60,8 @@ pub(crate) enum Fit {
     Whole,
     /// Cells wrap, for prose such as reasons and advice.
     Wrapped,
-    /// Dropped, leftmost first. `wide` still shows the column.
+    /// The column is dropped, starting with the leftmost such column. The `wide` format still shows
+    /// it.
     Spare,
 }
 

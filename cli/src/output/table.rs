@@ -108,7 +108,8 @@ pub(crate) struct Style {
 impl Style {
     /// Whether columns of these widths fit in a line.
     fn has_room(self, widths: impl Iterator<Item = usize>) -> bool {
-        // A box has a line before each column, most of them invisible, and one at the end.
+        // A boxed table has a vertical line before each column and one after the last column. Most
+        // of these lines are invisible.
         let (gap, end) = if self.boxes { (COLUMN_GAP + 1, 1) } else { (COLUMN_GAP, 0) };
         let taken = widths.map(|width| width + gap).sum::<usize>() + end;
         self.width.is_none_or(|width| taken <= usize::from(width))

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use std::fs;
 use std::path::Path;
 
-/// Files of a Debian with a vulnerable libssl3 and a vulnerable Django.
+/// Files of a Debian image with a vulnerable libssl3 and a vulnerable Django.
 const FILES: [(&str, &str); 3] = [
     (
         "etc/os-release",

@@ -8,7 +8,7 @@ use std::io::Read as _;
 
 const ARCHIVE: &str = "kedge-0.1.0-linux-x86_64.tar.gz";
 
-/// A release of one file, and a key.
+/// Returns a home with a one-file release and a signing key.
 fn release() -> Home {
     let home = Home::with_database();
     std::fs::create_dir(home.path("release")).unwrap();

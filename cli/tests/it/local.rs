@@ -450,7 +450,7 @@ fn development_packages_are_checked_on_request() {
         evaluated.stdout.contains("PYSEC-2030-1") && !evaluated.stdout.contains(line),
         "{evaluated:?}"
     );
-    // A document keeps it.
+    // An SBOM keeps the development flag of the package.
     home.ok(&["sbom", "generate", "dir:tree", "-o", "cyclonedx-json=tree.json"]);
     let scan = home.ok(&["scan", "tree.json", "--fail-on", "low"]);
     assert!(scan.stdout.contains(line), "{scan:?}");
@@ -475,7 +475,7 @@ fn paths_are_left_out_on_request() {
     assert!(run.stderr.contains("--exclude 'nothing' matches nothing"), "{run:?}");
     assert!(!run.stderr.contains("'./app' matches"), "{run:?}");
     assert!(run.stdout.contains("excluded paths: ./app, nothing"), "{run:?}");
-    // An image keeps its distribution.
+    // An image keeps its distribution even if `/etc` is excluded.
     let run = home.ok(&["scan", "app.tar", "--exclude", "/etc", "--exclude", "**/*.dist-info"]);
     assert!(run.stdout.contains("excluded paths: /etc, **/*.dist-info"), "{run:?}");
     assert!(run.stdout.contains("CVE-2030-0001") && !run.stdout.contains("PYSEC"), "{run:?}");

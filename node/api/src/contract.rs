@@ -1,5 +1,5 @@
-//! Operations of the contract that kedge intentionally does not support. A request for one receives
-//! the reason and an alternative. `docs/reference/api.md` has the same table.
+//! Operations of the contract that kedge intentionally does not support. The response to such an
+//! operation gives the reason and an alternative. `docs/reference/api.md` has the same table.
 
 use crate::routes::Method;
 

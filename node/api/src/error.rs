@@ -1,5 +1,5 @@
-//! Error bodies. Clients distinguish an unknown route from a handler's error by whether `detail` is
-//! a string or an object, so each shape has its own type.
+//! Error bodies. `detail` is a string for an unknown route and an object for a handler's error.
+//! Clients rely on this difference, so each shape has its own type.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};

@@ -12,8 +12,8 @@
 //! Every body follows these rules:
 //! - A property without a value is omitted. It is `null` only if the contract marks it nullable.
 //! - Timestamps are RFC 3339 strings ending in `Z`.
-//! - Native request bodies reject unknown fields. The contract's request bodies, except policies,
-//!   ignore them, as its clients expect. Responses are parsed leniently.
+//! - Native request bodies reject unknown fields. The contract's request bodies ignore unknown
+//!   fields, as its clients expect; policies are the exception. Responses are parsed leniently.
 
 pub mod anchore;
 pub mod harbor;

@@ -124,8 +124,8 @@ fn operation(route: &Route, schemas: &mut Schemas) -> Value {
 }
 
 /// Returns a route's error response. Native routes return problem documents. The contract's routes
-/// return its error body from handlers and problem documents from the router. Token routes have
-/// their own format (RFC 6749, section 5.2).
+/// return the contract's error body from handlers, and problem documents from the router. Token
+/// routes have their own format (RFC 6749, section 5.2).
 fn failure(route: &Route) -> Value {
     let problem = json!({"schema": {"$ref": "#/components/schemas/ProblemDocument"}});
     let mut content = Map::new();

@@ -73,8 +73,8 @@ pub(crate) fn page<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<
     page_number(deserializer).map(Some)
 }
 
-/// Deserializes a page size. 0 is treated as omitted and, like any size above the route's maximum,
-/// selects that maximum.
+/// Deserializes a page size. 0 is treated as omitted and selects the route's maximum. Any size
+/// above the maximum also selects the maximum.
 pub(crate) fn limit<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u32>, D::Error> {
     let text = String::deserialize(deserializer)?;
     if text.is_empty() || !text.bytes().all(|byte| byte.is_ascii_digit()) {

@@ -1,5 +1,6 @@
-//! Compares the OpenAPI document with that of each release in `testdata/released/`. A request that a
-//! release accepted must still be valid, and a response must keep the fields that it had.
+//! Compares the OpenAPI document with the document of each release in `testdata/released/`. A
+//! request that a release accepted must still be valid, and a response must keep the fields that it
+//! had.
 
 use crate::openapi::document;
 use serde_json::{Map, Value, json};

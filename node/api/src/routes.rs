@@ -1,9 +1,9 @@
 //! The route table: each route's path, access rule, request body and response body.
 //!
-//! The server derives its router, authorization and metric labels from the table, and the OpenAPI
-//! document is generated from it, so they cannot disagree about which routes exist. All
-//! route-specific behavior is declared in the route's row. Middleware never inspects a route's name
-//! or path.
+//! The server derives its router, authorization and metric labels from the table. The OpenAPI
+//! document is generated from the same table, so the server and the document always have the same
+//! routes. All route-specific behavior is declared in the route's row. Middleware never inspects a
+//! route's name or path.
 
 use crate::table::join_routes;
 use crate::{anchore, harbor, kedge};
@@ -62,8 +62,8 @@ pub enum Access {
     InSystem(Permission),
 }
 
-/// The data that a route reads, which determines whether a node must confirm that it is up to date
-/// before it responds.
+/// The data that a route reads. This determines whether a node must confirm that its state is up to
+/// date before it responds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reads {
     /// The replicated state. Reads are linearizable, except for a GET with `stale=ok`.
@@ -187,7 +187,8 @@ pub struct Route {
     pub path: &'static str,
     /// An additional, undocumented path for the same route.
     pub alias: Option<&'static str>,
-    /// Name of the operation and its handler. Matches the contract's name, if there is one.
+    /// Name of the operation and its handler. For an operation of the contract, this is the
+    /// contract's name.
     pub operation_id: &'static str,
     /// One-line summary for the OpenAPI document.
     pub summary: &'static str,

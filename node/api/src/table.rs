@@ -4,11 +4,11 @@
 //! server fills in these structs, so a route without a handler, or a handler without a route, fails
 //! to compile.
 
-/// The routes of a file: their face, then one row for each operation.
+/// Declares the routes of a file: their API family, then one row for each operation.
 ///
 /// ```text
 /// routes!(
-///     Face::Kedge,
+///     ApiFamily::Kedge,
 ///     list_jobs = Route::get("/kedge/v1/jobs", InAccount(Permission::ListJobs)).about("Jobs"),
 /// );
 /// ```

@@ -17,7 +17,7 @@ const COUNTERS: [&str; 9] = [
     "statefulset.kubernetes.io/pod-name",
 ];
 
-/// Deeper than any Kubernetes object. The nodes reject deeper nesting.
+/// Maximum nesting depth. No Kubernetes object is this deep, and the nodes reject deeper nesting.
 const DEPTH_MAX: usize = 64;
 
 /// Returns a digest of everything that affects a review's result.
@@ -28,7 +28,8 @@ pub(super) fn cache_key(path: &str, review: &Value) -> String {
         line(&mut text, "", part);
     }
     append_fields(&mut text, "new", &request["object"], 0);
-    // The old object matters because its images are not re-evaluated.
+    // The old object is part of the key, because the nodes do not re-evaluate the images that it
+    // already has.
     append_fields(&mut text, "old", &request["oldObject"], 0);
     body_digest(text.as_bytes())
 }

@@ -172,7 +172,8 @@ impl AdmissionHandler {
         if length > REVIEW_BYTES_MAX {
             return too_large();
         }
-        // For the body, the strings that are copied from it, and the request to the nodes.
+        // Reserve three times the length: for the body, the strings that are copied from it, and
+        // the request to the nodes.
         let _memory = match self.reserve(&target, 3 * length) {
             Ok(permit) => permit,
             Err(reply) => return reply,

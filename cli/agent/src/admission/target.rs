@@ -7,7 +7,7 @@ use kedge_api::kedge::admission::{ROOT, WebhookAddress};
 use percent_encoding::percent_decode_str;
 use tokio::time::{Instant, timeout_at};
 
-/// A review without an object: the nodes check the key, allow it and record nothing.
+/// A review without an object. The nodes check the key, allow the review and record nothing.
 const KEY_CHECK: &[u8] =
     br#"{"apiVersion":"admission.k8s.io/v1","kind":"AdmissionReview","request":{"uid":"key-check"}}"#;
 

@@ -19,7 +19,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use url::Url;
 
-/// Appears in AWS logs for requests made with the role.
+/// The role session name. It appears in AWS logs for requests made with the role.
 const SESSION_NAME: &str = "kedge-agent";
 /// How long an assumed role's keys are cached. They expire after an hour.
 const KEYS_LIFE: Duration = Duration::from_secs(45 * 60);
@@ -132,7 +132,7 @@ impl Amazon {
     pub(super) fn new(addresses: Addresses, own: KeyProvider) -> Result<Self, Error> {
         let options = kedge_egress::Options {
             user_agent: concat!("kedge-agent/", env!("CARGO_PKG_VERSION")).to_owned(),
-            // The operator configures the endpoints.
+            // Any address is allowed, because the operator configures the endpoints.
             reach: Reach::Anywhere { proxy: None },
             trust: Trust::Roots(Vec::new()),
             connect_timeout: CONNECT_TIMEOUT,
@@ -173,7 +173,8 @@ impl Amazon {
         Ok((status, bytes))
     }
 
-    /// Returns the keys for an account: the agent's own, or those of the role that it assumes.
+    /// Returns the keys for an account: the agent's own keys, or the keys of the role that the
+    /// agent assumes.
     async fn keys(&self, account: &Account) -> Result<Arc<Keys>, Error> {
         let life = if account.role.is_some() { KEYS_LIFE } else { OWN_KEYS_LIFE };
         let known = self.keys.lock().get(account).cloned();

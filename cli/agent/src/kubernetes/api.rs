@@ -128,7 +128,7 @@ impl Api {
         };
         let options = Options {
             user_agent: concat!("kedge-agent/", env!("CARGO_PKG_VERSION")).to_owned(),
-            // The operator configures the server.
+            // Any address is allowed, because the operator configures the server.
             reach: Reach::Anywhere { proxy: None },
             trust,
             connect_timeout: CONNECT_TIMEOUT,

@@ -113,7 +113,8 @@ impl Cluster {
     }
 
     pub(super) fn keep_namespaces(&mut self, round: u32) {
-        // A namespace without a UID is known only from its pods, so it is newer than the list.
+        // A namespace without a UID is known only from its pods. It is newer than the namespace
+        // list, so keep it.
         let is_old = |it: &Namespace| it.round != round && !it.uid.is_empty();
         let old = self.namespaces.iter().filter(|(_, it)| is_old(it));
         let old: Vec<Box<str>> = old.map(|(name, _)| name.clone()).collect();
@@ -208,7 +209,7 @@ impl Cluster {
     /// Returns the namespaces that are due for a report, longest waiting first.
     pub(super) fn due(&self, interval: Duration) -> Vec<Box<str>> {
         let is_due = |namespace: &Namespace| {
-            // Without a UID, the namespace watch has not delivered it yet.
+            // A namespace has no UID until the namespace watch delivers it.
             let Some(sent_at) = namespace.sent_at.filter(|_| !namespace.uid.is_empty()) else {
                 return !namespace.uid.is_empty();
             };
@@ -229,8 +230,8 @@ impl Cluster {
         }
     }
 
-    /// Marks the namespaces as changed again if the report failed, or removes deleted ones if it
-    /// succeeded.
+    /// Ends a report. If the report failed, its namespaces are marked as changed again. If it
+    /// succeeded, the deleted namespaces are removed.
     pub(super) fn end_report(&mut self, names: &[Box<str>], has_arrived: bool) {
         for name in names {
             if !has_arrived && let Some(namespace) = self.namespaces.get_mut(name) {

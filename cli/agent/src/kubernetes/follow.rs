@@ -82,8 +82,9 @@ impl Follower {
         let pause = self.pause;
         self.pause = (pause * 2).min(PAUSE.1);
         if self.pause == PAUSE.1 {
-            // The resource version may be the cause: a restored API server does not have it, and an
-            // unparsable event would be delivered again.
+            // List again, because the resource version may be the cause of the failure. A restored
+            // API server does not have that version, and resuming from it would deliver an
+            // unparsable event again.
             self.since.clear();
         }
         pause

@@ -95,7 +95,7 @@ struct ContainerState {
 }
 
 /// Extracts the digest from `docker-pullable://host/app@sha256:…`. An image that never came from a
-/// registry has none; its ID is the configuration digest instead.
+/// registry has no such digest; its ID is the configuration digest instead.
 fn digest(image_id: &str) -> &str {
     image_id.rsplit_once('@').map_or("", |(_, digest)| digest)
 }
@@ -116,7 +116,8 @@ impl Pod {
         let all = all.into_iter().flatten().flatten();
         let running = all.filter(|it| !it.container_id.is_empty() && it.state.terminated.is_none());
         running.map(|it| {
-            // Prefer the spec's image: the kubelet may report another of its names, or its ID.
+            // Prefer the image in the pod spec: the kubelet may report another name of the image,
+            // or the image ID.
             let spec = &self.spec;
             let named = [&spec.containers, &spec.init_containers, &spec.ephemeral_containers];
             let own = named.into_iter().flatten().find(|named| named.name == it.name);

@@ -94,8 +94,9 @@ fn all_nodes(cluster: &Cluster) -> Vec<Node<'_>> {
     nodes.collect()
 }
 
-/// Returns the node data for another account: only the platforms of the nodes that run pods in
-/// these namespaces. kedge merges them with the nodes from the account's earlier reports.
+/// Returns the Kubernetes node data for an account other than the agent's own. It has only the
+/// platforms of the nodes that run pods in these namespaces. kedge merges these nodes with the
+/// nodes from the account's earlier reports.
 fn nodes_of_pods<'a>(cluster: &'a Cluster, names: &[Box<str>]) -> Vec<Node<'a>> {
     let pods = names.iter().flat_map(|name| cluster.namespaces[name].pods.values());
     let used: BTreeSet<&str> = pods.map(|pod| &*pod.node).collect();
@@ -108,7 +109,8 @@ fn nodes_of_pods<'a>(cluster: &'a Cluster, names: &[Box<str>]) -> Vec<Node<'a>> 
     nodes.collect()
 }
 
-/// Takes as many due namespaces of one account as fit in a report, leaving room for the nodes.
+/// Takes as many due namespaces of one account as fit in a report, leaving room for the Kubernetes
+/// nodes.
 fn take(cluster: &mut Cluster, interval: Duration) -> Option<Vec<Box<str>>> {
     let due = cluster.due(interval);
     let to = cluster.namespaces.get(due.first()?)?.to;

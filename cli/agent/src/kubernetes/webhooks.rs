@@ -1,7 +1,8 @@
 //! Reads the addresses of kedge's webhooks from their `ValidatingWebhookConfiguration`.
 //!
-//! The API server shows the URL of a failed webhook call to the user of `kubectl`. So a webhook that
-//! calls the agent has only a token in its path, which no node accepts, and its key in an annotation.
+//! The API server shows the URL of a failed webhook call to the user of `kubectl`. A webhook that
+//! calls the agent therefore keeps its key in an annotation. Its path contains only a token, and
+//! the nodes do not accept that token as a key.
 
 use super::api::{Access, Api, Error};
 use crate::limits::WEBHOOK_LIST_INTERVAL;
@@ -10,9 +11,10 @@ use serde::Deserialize;
 use std::collections::HashMap;
 use tokio::time::{Instant, sleep_until};
 
-/// The annotation that holds a webhook's path at the nodes, with its key.
+/// The annotation that holds the path at which the nodes serve a webhook. The path includes the
+/// key.
 pub const PATH_ANNOTATION: &str = "admission.kedge/path";
-/// The segments before the token in a path at the agent.
+/// The path segments that precede the token in a request to the agent.
 pub(crate) const AGENT_ROOT: [&str; 3] = ["kedge", "v1", "agent"];
 
 const RESOURCE: &str = "apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations";
@@ -43,14 +45,14 @@ struct Metadata {
 
 struct Listing {
     started_at: Instant,
-    /// `None` if the request that ran it was canceled.
+    /// `None` if the request that started this listing was canceled.
     result: Option<Result<(), Error>>,
 }
 
 /// The webhooks that are registered in the cluster.
 pub struct Webhooks {
     api: Api,
-    /// Paths at the nodes, by token.
+    /// The paths at which the nodes serve the webhooks, by token.
     paths: parking_lot::Mutex<HashMap<String, String>>,
     /// Held while listing, so that waiting requests share one result.
     last_listing: tokio::sync::Mutex<Option<Listing>>,
@@ -70,7 +72,8 @@ impl Webhooks {
         self.paths.lock().get(token).cloned()
     }
 
-    /// Returns the path at the nodes for a token. An unknown token triggers a rate-limited listing.
+    /// Returns the path at which the nodes serve the token's webhook. An unknown token triggers a
+    /// rate-limited listing of the webhook configurations.
     pub(crate) async fn find(&self, token: &str) -> Result<Option<String>, Error> {
         let requested_at = Instant::now();
         if let Some(path) = self.known(token) {

@@ -25,7 +25,8 @@ pub(crate) struct ManifestArgs {
     /// URL at which Kubernetes reaches the nodes or their agent (default: the current node)
     #[arg(long, value_name = "URL")]
     node: Option<String>,
-    /// Treat --node as an agent, which keeps the key out of the URL (default for the Service kedge-agent)
+    /// Treat --node as an agent, so that the webhook URL does not contain the key (automatic for
+    /// the Service kedge-agent)
     #[arg(long)]
     agent: bool,
     /// PEM file with the CA certificate for the node (default: public CAs)
@@ -75,7 +76,8 @@ impl ManifestArgs {
     }
 }
 
-/// A Service in the cluster. API servers do not resolve its DNS name, so it cannot be used in a URL.
+/// A Service in the cluster. API servers do not resolve a Service's DNS name, so that name cannot
+/// be used in a URL.
 struct Service<'a> {
     name: &'a str,
     namespace: &'a str,
@@ -212,8 +214,8 @@ const WORKLOADS: &str = r#"
         apiVersions: ["*"]
         resources: [cronjobs, jobs]"#;
 
-/// Resources in which tags are pinned. Only pods are mutated, so workloads stay as they were
-/// written.
+/// Resources in which tags are pinned. Only pods are mutated, so workloads such as Deployments stay
+/// unchanged.
 const PODS: &str = r#"
       - operations: [CREATE, UPDATE]
         apiGroups: [""]
@@ -226,7 +228,7 @@ fn manifest(webhook: &AdmissionWebhook, endpoint: &Endpoint<'_>, args: &Manifest
         return validating;
     }
     let mutating = configuration(webhook, endpoint, true, args);
-    // A later webhook may add containers.
+    // Request reinvocation, because a later webhook may add containers.
     format!("{validating}---\n{mutating}    reinvocationPolicy: IfNeeded\n")
 }
 

@@ -42,7 +42,8 @@ pub(crate) struct KubernetesArgs {
     /// Namespaces that fail open during an outage if there is no cached decision (repeatable)
     #[arg(long = "open", value_name = "PATTERN", requires = "admission")]
     open: Vec<String>,
-    /// How long a cached "allowed" decision stays valid during an outage; 0 disables this
+    /// How long a cached "allowed" decision stays valid during an outage; with 0, it is never
+    /// reused
     #[arg(long, value_name = "SECONDS", default_value_t = CACHE_TTL_S)]
     cache_ttl: u64,
 }

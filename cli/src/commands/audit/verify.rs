@@ -1,7 +1,7 @@
 //! Verification of an audit export: pages of records, each followed by a signed checkpoint.
 //!
-//! The first checkpoint must start at the beginning of the log, each later one where the previous one
-//! ended, and the last one must state that the log ended there.
+//! The first checkpoint must start at the beginning of the log. Each later checkpoint must start
+//! where the previous checkpoint ended. The last checkpoint must state that the log ended there.
 
 use crate::exit::Failure;
 use base64::Engine as _;
@@ -19,7 +19,8 @@ pub(super) enum Line {
 }
 
 impl Line {
-    /// Parses a line. An unknown field is covered by no signature, so it makes the line invalid.
+    /// Parses a line. An unknown field makes the line invalid, because no signature covers that
+    /// field.
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let line: Self = serde_json::from_slice(bytes).ok()?;
         let found: serde_json::Value = serde_json::from_slice(bytes).ok()?;
@@ -76,7 +77,8 @@ impl Verifier {
         if !record.is_intact() {
             return Err(broken(format!("record {number} was changed: its hash does not match")));
         }
-        // Whether a gap is allowed depends on the checkpoint.
+        // Record numbers may be skipped here. The checkpoint determines later whether that is
+        // allowed.
         let is_linked = |previous: &AuditRecord| {
             number > previous.number && (number - previous.number > 1 || record.follows(previous))
         };

@@ -103,7 +103,7 @@ pub(crate) async fn replace(session: &Session, args: &ReplaceArgs) -> Result<(),
     create(session, &wanted, &args.output).await
 }
 
-/// Whole minutes, rounded up.
+/// Converts a lifetime to whole minutes, rounded up.
 fn minutes(valid: Duration) -> Result<u32, Failure> {
     let minutes = valid.as_secs().div_ceil(60);
     match u32::try_from(minutes) {
@@ -138,7 +138,7 @@ async fn create(
     Ok(())
 }
 
-/// Returns the peer address to join: the leader's, or that of any reachable node.
+/// Returns the peer address to join: the address of the leader, or else of any reachable node.
 fn join_address(status: &ClusterStatus) -> Option<String> {
     let known =
         |node: &&kedge_api::kedge::cluster::NodeStatus| node.reachable && !node.address.is_empty();

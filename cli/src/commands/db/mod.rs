@@ -1,8 +1,8 @@
 //! `kedgectl db`: manages the local vulnerability database, which scans use without a node.
 //!
 //! The database is a directory of immutable *generations*, built from *feeds*. `update` fills it on
-//! request and `on_demand` fills it during a scan. Both download through `sync`, from the upstreams
-//! or a mirror (`sources`); `update` can also use a published copy (`shared`).
+//! request and `on_demand` fills it during a scan. Both modules download through `sync`, from the
+//! upstreams or a mirror (`sources`). `update` can also use a published copy (`shared`).
 
 mod hosts;
 mod on_demand;
@@ -75,7 +75,8 @@ impl DatabaseFlags {
         LocalStore::open(&self.dir()?).map_err(store_failure)
     }
 
-    /// Returns true if `db update` or `db import` created the database. Scans then use it as it is.
+    /// Returns true if `db update` or `db import` created the database. Scans then use it without
+    /// downloading anything.
     pub(crate) fn is_fixed(&self) -> Result<bool, Failure> {
         if !self.dir()?.is_dir() {
             return Ok(false);
@@ -147,7 +148,7 @@ pub(crate) struct ImportArgs {
 pub(crate) struct ExportArgs {
     /// Output file
     file: PathBuf,
-    /// Sign with this Ed25519 key (PEM) and omit feeds that may not be redistributed
+    /// Sign with this Ed25519 key (PEM) and omit feeds whose license forbids redistribution
     #[arg(long, value_name = "FILE")]
     key: Option<PathBuf>,
     #[command(flatten)]
@@ -181,7 +182,7 @@ fn status(session: &Session, args: &StatusArgs) -> Result<Exit, Failure> {
     let manifest = dataset.manifest();
     session.ui.note(&headline(manifest));
     if args.database.store()?.on_demand().is_some() {
-        // The scripts in `cli/pipelines` look for the first four words.
+        // The scripts in `cli/pipelines` search for "created by a scan".
         session.ui.note("created by a scan: scans fetch the data that they need");
     }
     let missing: BTreeSet<&str> = manifest.missing.iter().map(|it| it.driver.as_str()).collect();
@@ -243,7 +244,7 @@ fn import(session: &Session, args: &ImportArgs) -> Result<Exit, Failure> {
 
 fn export(session: &Session, args: &ExportArgs) -> Result<Exit, Failure> {
     let stage = session.ui.stage("Verifying and copying");
-    // Open the database first, so that a missing one gets its specific error.
+    // Open the database first, so that a missing database is reported with its specific error.
     let dataset = args.database.open()?;
     if let Some(path) = &args.key {
         let key = super::feed::signing_key(path)?;

@@ -28,7 +28,7 @@ impl<'a> OnDemandDatabase<'a> {
     }
 
     /// Fetches the missing and stale data of `scopes`. A failed download only causes a warning. If
-    /// the scan needs that feed, the result has a gap.
+    /// the scan needs the feed that failed, the result has a gap.
     pub(crate) async fn get(
         &self,
         session: &Session,

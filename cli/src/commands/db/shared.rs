@@ -25,8 +25,8 @@ const NODE_READ_BYTES: usize = 4 << 20;
 /// A shared copy that replaces the upstreams.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct SharedFlags {
-    /// Get vulnerability data from 'node' (your current node), or from a directory, URL or
-    /// oci://REGISTRY/REPOSITORY:TAG written by 'db publish'
+    /// Get vulnerability data from a shared copy. PLACE is 'node' (your current node), or a
+    /// directory, URL or oci://REGISTRY/REPOSITORY:TAG that holds the output of 'db publish'
     #[arg(long, value_name = "PLACE", env = "KEDGE_FEEDS_FROM", hide_env_values = true)]
     feeds_from: Option<String>,
     /// PEM file with the public keys trusted to sign a published copy

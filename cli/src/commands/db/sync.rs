@@ -18,7 +18,8 @@ use std::time::Duration;
 /// Interval between progress updates.
 const TICK: Duration = Duration::from_millis(250);
 
-/// Ticks between partial generations (five seconds). A shorter sync does not list individual feeds.
+/// Ticks between installations of a partial generation: five seconds. Finished feeds are listed at
+/// the same interval, so a shorter sync lists none.
 const TICKS_PER_INSTALL: u32 = 20;
 
 /// Ticks between two lines of progress in a log: 30 seconds.
@@ -29,13 +30,13 @@ pub(super) struct Incoming(pub(super) PathBuf);
 
 impl Drop for Incoming {
     fn drop(&mut self) {
-        // It does not exist if nothing has changed.
+        // The directory does not exist if nothing has changed.
         let _ = std::fs::remove_dir_all(&self.0);
     }
 }
 
-/// Fetches feeds. With `store`, documents that it lacked are installed there as they arrive, so that
-/// other processes can use them and an interrupted run continues after them.
+/// Fetches feeds. If `store` is given, the documents that it lacks are installed there as they
+/// arrive. Other processes can then use them, and an interrupted run does not fetch them again.
 pub(super) async fn run(
     session: &Session,
     options: &Options,
@@ -135,7 +136,7 @@ const fn word(state: &DriverState) -> &'static str {
     }
 }
 
-/// Reports what could not be fetched, because it limits what scans can find.
+/// Reports the data that could not be fetched, because missing data limits what scans can find.
 fn report(session: &Session, outcome: &SyncOutcome) {
     if let Some(damage) = &outcome.previous_damaged {
         session.ui.warn(&format!("the previous database is damaged and was not used: {damage}"));
@@ -165,7 +166,7 @@ fn report(session: &Session, outcome: &SyncOutcome) {
         for remark in &driver.remarks {
             session.ui.note(&format!("feed {}: {remark}", driver.driver));
         }
-        // One line for each feed: NVD alone has 25 documents.
+        // Print one line per feed instead of one per document: NVD alone has 25 documents.
         let mut problems = driver
             .documents
             .iter()

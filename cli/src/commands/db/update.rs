@@ -60,7 +60,7 @@ fn scope(label: &str) -> Result<Scope, String> {
     })
 }
 
-/// Runs `db update`, or `db check` without `install`.
+/// Runs `db update` if `install` is true, and otherwise `db check`.
 pub(crate) async fn run(
     session: &Session,
     args: &UpdateArgs,
@@ -114,8 +114,9 @@ pub(crate) async fn run(
     finish(&outcome, Exit::Ok)
 }
 
-/// Keeps the optional feeds of the database up to date. Those that need a token or a source of the
-/// user's own came with an import or explicit flags, and would fail here.
+/// Enables the optional feeds that the database already has, so that they stay up to date. Feeds
+/// that need a token or a user-supplied source are left out. They came from an import or from
+/// explicit flags, and fetching them would fail here.
 fn enable_installed(options: &mut Options, current: &Manifest) {
     let names = current.drivers.iter().map(|driver| driver.name.as_str());
     let public = names.filter(|name| matches!(*name, "wolfi" | "chainguard" | "gems"));
@@ -127,7 +128,7 @@ fn skip_fresh(options: &mut Options, current: &Manifest, age: Duration) -> bool 
     let since = options.now.plus_ms(-i64::try_from(age.as_millis()).unwrap_or(i64::MAX));
     let is_fresh = |name: &str| {
         let inputs = current.inputs().filter(|(driver, _)| *driver == name);
-        // Retired releases keep their old time.
+        // Use the newest fetch time, because the data of retired releases keeps its old time.
         let newest = inputs.map(|(_, input)| input.fetched).max();
         newest.is_some_and(|at| at >= since) && current.missing.iter().all(|it| it.driver != name)
     };
@@ -185,7 +186,8 @@ fn no_feeds_error(outcome: &SyncOutcome) -> Failure {
     Failure::new(Exit::Unavailable, what).code("feeds_unavailable")
 }
 
-/// Returns `exit`, or an error if any feed failed, even though the other feeds' data is in use.
+/// Returns `exit`, or an error if any feed failed. The data of the other feeds is used in either
+/// case.
 fn finish(outcome: &SyncOutcome, exit: Exit) -> Result<Exit, Failure> {
     let failed = failed(outcome);
     if failed.is_empty() {

@@ -42,7 +42,7 @@ pub(crate) struct NameArgs {
     drivers: Vec<String>,
 }
 
-/// Change a driver's settings; an empty value restores the one from the configuration file
+/// Change a driver's settings; an empty value restores the value from the configuration file
 #[derive(Debug, Args)]
 pub(crate) struct SetArgs {
     /// Driver name

@@ -26,8 +26,8 @@ const POLL: (Duration, Duration) = (Duration::from_millis(250), Duration::from_s
 pub(crate) struct AddArgs {
     /// Image reference: registry/repository:tag or registry/repository:tag@sha256:…
     pub(super) image: String,
-    /// Analyze locally and upload the result, instead of having the node pull the image: docker,
-    /// podman, an archive, an OCI layout, an SBOM or - (see 'kedgectl help targets')
+    /// Analyze the image locally and upload the result; the node does not pull it. TARGET is
+    /// docker, podman, an archive, an OCI layout, an SBOM or - (see 'kedgectl help targets')
     #[arg(long, value_name = "TARGET")]
     from: Option<String>,
     /// VEX document to upload with the image (requires --from)

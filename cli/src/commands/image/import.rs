@@ -16,7 +16,8 @@ use kedge_source::TargetAnalysis;
 use serde_json::json;
 use std::path::Path;
 
-/// Schemes that can be given alone, in which case the image has the same name there.
+/// Schemes that `--from` accepts without an image name. The name of the image being added is then
+/// used.
 const PLACES: [&str; 3] = ["docker", "podman", "registry"];
 
 /// Returns the target to read: `docker` alone means the image of the same name in Docker.

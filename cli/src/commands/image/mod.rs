@@ -122,7 +122,7 @@ pub(crate) async fn run(session: &Session, command: ImageCommand) -> Result<Exit
     }
 }
 
-/// Hex digits in a short digest, which is also the shortest accepted prefix.
+/// Number of hex digits in a short digest. Shorter digest prefixes are not accepted.
 const SHORT_DIGITS: usize = 12;
 
 /// A parsed `IMAGE` argument.
@@ -384,7 +384,8 @@ async fn delete(session: &Session, args: DeleteArgs) -> Result<Exit, Failure> {
     let client = session.client()?;
     let mut digests = Vec::new();
     for image in &args.images {
-        // A short name could select an image of another registry than the user meant.
+        // Do not resolve short names here: a short name could select an image in a registry that
+        // the user did not mean.
         let digest = match parse(image)? {
             ImageName::Digest(digest) => digest,
             ImageName::Short(_) | ImageName::Tag(_) => {

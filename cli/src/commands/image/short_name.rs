@@ -5,7 +5,7 @@ use kedge_api::kedge::images::ImagePage;
 use kedge_client::{Client, Query, put};
 use std::collections::BTreeSet;
 
-/// Images per search. If there are more, a short name is not known to be unique.
+/// Maximum images per search. If more images match, a short name cannot be confirmed as unique.
 const SEARCH_LIMIT: usize = 1000;
 const SUGGESTIONS_MAX: usize = 3;
 /// Jaro-Winkler similarity below which a tag is not suggested.
@@ -14,7 +14,8 @@ const SIMILARITY_MIN: f64 = 0.8;
 /// Returns the only full tag whose repository and tag are `name`.
 ///
 /// # Errors
-/// If no image has the name, with similar names as a hint, or if several registries have it.
+/// No image has the name, or several registries have an image with the name. In the first case, the
+/// hint lists similar names.
 pub(super) async fn resolve(client: &Client, name: &str) -> Result<String, Failure> {
     let (tags, is_complete) = search(client, name).await;
     let matches: Vec<&str> =
@@ -44,8 +45,9 @@ pub(super) fn not_found(name: &str, similar: &[&str]) -> Failure {
     Failure::not_found(format!("image {name} not found")).hint(hint)
 }
 
-/// Returns the tags of the images whose names contain `text`, and whether those are all of them.
-/// The exact lookup has already failed, so a node that cannot search only leaves the name unresolved.
+/// Returns the tags of the images whose names contain `text`, and whether that list is complete. A
+/// failed search is not an error: the exact lookup has already failed, so the name just stays
+/// unresolved.
 async fn search(client: &Client, text: &str) -> (BTreeSet<String>, bool) {
     let mut query = Query::new();
     put(&mut query, "text", Some(text).filter(|text| !text.is_empty()));

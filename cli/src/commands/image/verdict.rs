@@ -89,7 +89,8 @@ pub(crate) async fn run(session: &Session, args: CheckArgs) -> Result<Exit, Fail
     args.accepted.check_gaps(&gaps).map(|()| Exit::Ok)
 }
 
-/// Returns the gaps of a verdict. Nodes of the first release report them only as problems.
+/// Returns the gaps of a verdict. Nodes that run the first kedge release report gaps only as
+/// problems.
 fn gaps(result: &PolicyEvaluationResult) -> Vec<NotChecked> {
     if let Some(gaps) = &result.kedge_not_checked {
         return from_api(gaps.clone());

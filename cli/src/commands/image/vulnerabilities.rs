@@ -60,7 +60,7 @@ pub(crate) struct VulnArgs {
     output: VulnOutput,
 }
 
-/// Lists vulnerabilities. The CI gate counts only those that are listed.
+/// Lists vulnerabilities. The CI gate counts only the listed vulnerabilities.
 pub(crate) async fn run(session: &Session, args: VulnArgs) -> Result<Exit, Failure> {
     let client = session.client()?;
     let (digest, name) = match args.image.parse::<Digest>() {
@@ -118,8 +118,8 @@ pub(crate) async fn run(session: &Session, args: VulnArgs) -> Result<Exit, Failu
     gate(session, &args, &rows, &gaps)
 }
 
-/// Applies the filters, and sorts by risk. Nodes before 0.11 return no risk score and no fix state, so
-/// severity decides and `--ignore-states` hides nothing.
+/// Applies the filters, and sorts by risk. Nodes older than 0.11 return no risk score and no fix
+/// state. With such a node, severity determines the order and `--ignore-states` hides nothing.
 fn select(
     mut rows: Vec<ImagePackageVulnerability>,
     args: &VulnArgs,
@@ -179,8 +179,8 @@ fn gate(
     args.accepted.check_gaps(&relevant.collect::<Vec<_>>()).map(|()| Exit::Ok)
 }
 
-/// Fetches the gaps from a node of the first release. If they are unavailable, that is itself a
-/// gap.
+/// Fetches the gaps from a node that runs the first kedge release. A failure to fetch them is
+/// itself reported as a gap.
 async fn gaps_of_first_release(client: &Client, digest: &str) -> Vec<NotChecked> {
     // Only the gaps are needed; filtering by the highest severity keeps the response small.
     let mut query = Query::new();
@@ -197,8 +197,8 @@ async fn gaps_of_first_release(client: &Client, digest: &str) -> Vec<NotChecked>
     not_checked(&[Problem::error("gaps_unknown", "", message)])
 }
 
-/// Adds the `nvd_data_missing` problem, which the first release lacks: it did not distinguish
-/// binaries that no feed lists from binaries without NVD data.
+/// Adds the `nvd_data_missing` problem, which the first kedge release does not report. That release
+/// did not distinguish binaries that no feed lists from binaries without NVD data.
 fn with_nvd(findings: ImageFindings) -> Vec<api::Problem> {
     let mut problems = findings.problems;
     let has_nvd =

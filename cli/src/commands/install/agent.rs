@@ -36,8 +36,8 @@ pub(crate) struct AgentArgs {
     /// Secret with a TLS certificate for NAME.NAMESPACE.svc; enables the admission webhook
     #[arg(long, value_name = "SECRET")]
     certificate: Option<String>,
-    /// Generate the TLS Secret NAME-tls and write its CA to this new file, for 'admission add
-    /// --ca'
+    /// Generate the TLS Secret NAME-tls and write its CA certificate to this new file; pass the
+    /// file to 'admission add --ca'
     #[arg(long, value_name = "FILE", conflicts_with = "certificate")]
     new_certificate: Option<PathBuf>,
     /// Name of the Kubernetes resources
@@ -104,8 +104,8 @@ pub(super) async fn print(session: &Session, args: AgentArgs) -> Result<(), Fail
     Ok(())
 }
 
-/// Generates the agent's certificate and writes its CA. An existing file is never overwritten,
-/// because a cluster may trust that CA.
+/// Generates the agent's certificate and writes the CA certificate to a file. An existing file is
+/// never overwritten, because a cluster may trust the CA in it.
 fn issue(args: &AgentArgs, path: &Path) -> Result<ServiceCertificate, Failure> {
     let issued = certificate::issue(&args.name, &args.namespace)
         .map_err(|error| Failure::error(format!("failed to generate a certificate: {error}")))?;
@@ -137,8 +137,8 @@ fn values(
         arguments.extend(cache_ttl.iter().flat_map(|seconds| ["--cache-ttl", seconds.as_str()]));
     }
     let mut values = facts(&args.name, &args.namespace);
-    // Duplicate reports are harmless, and one replica serves admission while the other is
-    // rescheduled.
+    // Two replicas let one serve admission while the other is rescheduled. Their duplicate reports
+    // are harmless.
     let replicas = if secret.is_some() { "2" } else { "1" };
     let authority = if authority.is_empty() { String::new() } else { quoted(authority) };
     let own = [

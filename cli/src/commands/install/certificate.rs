@@ -9,7 +9,8 @@ use std::time::{Duration, SystemTime};
 const DAY_S: u64 = 24 * 3_600;
 /// Certificates are backdated by this much to tolerate API servers with slow clocks.
 const BACKDATED: Duration = Duration::from_secs(2 * DAY_S);
-/// Ten years: nothing renews the certificates, and an expired one blocks every new pod.
+/// Ten years, because nothing renews the certificates and an expired certificate blocks every new
+/// pod.
 const VALID: Duration = Duration::from_secs(3_652 * DAY_S);
 
 /// All fields are PEM. The CA's private key is discarded.

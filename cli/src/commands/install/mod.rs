@@ -98,7 +98,8 @@ fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 
-/// The name in the release's image archive. It never resolves to a public registry.
+/// Returns the image name that the release's image archive uses. It never resolves to a public
+/// registry.
 fn own_image() -> String {
     format!("localhost/kedge:{}", env!("CARGO_PKG_VERSION"))
 }

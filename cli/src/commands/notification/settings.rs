@@ -1,4 +1,4 @@
-//! The flags that configure an endpoint. `choice` handles those that select events.
+//! The flags that configure an endpoint. `choice` handles the flags that select events.
 
 mod choice;
 
@@ -83,7 +83,8 @@ pub(crate) struct SettingsArgs {
     /// Include events from all accounts (admin account only)
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", require_equals = true, help_heading = "Events")]
     all_accounts: Option<bool>,
-    /// Send one message per cause, event, hour, day or week
+    /// Send one message per cause, event, hour, day or week; 'cause' groups events with the same
+    /// cause, such as one new vulnerability in many images
     #[arg(long, value_name = "UNIT", help_heading = "Frequency")]
     every: Option<String>,
     /// Time at which daily and weekly digests are sent, in UTC
@@ -92,7 +93,7 @@ pub(crate) struct SettingsArgs {
     /// Quiet hours in UTC, during which only known exploited vulnerabilities are sent
     #[arg(long, value_name = "HH:MM-HH:MM", help_heading = "Frequency")]
     quiet_hours: Option<String>,
-    /// Daily message limit; the rest is combined into one message the next day
+    /// Maximum messages per day; further events are combined into one message on the next day
     #[arg(long, value_name = "COUNT", help_heading = "Frequency")]
     messages_a_day: Option<u32>,
     /// Title template; '' restores the default
@@ -223,8 +224,8 @@ impl SettingsArgs {
         }
     }
 
-    /// Returns `None` if no pacing flag is set. The node replaces all pacing settings at once, so
-    /// omitted ones are copied from `known`.
+    /// Returns `None` if no frequency flag is set. The node replaces all frequency settings at
+    /// once, so omitted settings are copied from `known`.
     fn pace(&self, known: Option<&Pace>) -> Option<Pace> {
         let texts = [&self.every, &self.at, &self.quiet_hours];
         let is_set = texts.iter().any(|text| text.is_some()) || self.messages_a_day.is_some();

@@ -14,7 +14,8 @@ use std::path::PathBuf;
 
 #[derive(Debug, Args)]
 pub(crate) struct ImportArgs {
-    /// Read the credentials saved by 'docker login' or 'podman login', including credential helpers
+    /// Read the credentials saved by 'docker login' or 'podman login', including those in
+    /// credential helpers
     #[arg(long, value_name = "FILE", num_args = 0..=1, required = true)]
     from_docker_config: Option<Option<PathBuf>>,
     /// Overwrite the credentials of existing registries

@@ -33,8 +33,8 @@ pub(crate) struct SaveArgs {
 pub(crate) struct ScheduleArgs {
     /// Report name
     name: String,
-    /// Cron expression in UTC ('0 7 * * 1'), interval (6h), 'never', or 'now' for a single stored
-    /// run
+    /// Cron expression in UTC ('0 7 * * 1'), interval (6h), 'never', or 'now' to run the report
+    /// once and store the result
     when: String,
 }
 

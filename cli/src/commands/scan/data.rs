@@ -16,10 +16,11 @@ use std::sync::Arc;
 
 /// The vulnerability data of a scan.
 pub(super) enum Data<'a> {
-    /// From `db update` or `db import`, or with `--offline`.
+    /// A database that the scan does not update: it is from `db update` or `db import`, or
+    /// `--offline` is set.
     Fixed(Arc<Dataset>),
     OnDemand(OnDemandDatabase<'a>),
-    /// Read for this scan, without a local database.
+    /// A shared copy that is read for this scan only, without a local database.
     Shared(Box<dyn SharedCopy>),
 }
 
@@ -84,8 +85,8 @@ impl<'a> Data<'a> {
         if !has_go && !matches.findings.iter().any(lacks_rating) {
             return Ok((dataset, matches));
         }
-        // The feeds of other ecosystems rate some CVEs that NVD does not, and their advisories name
-        // some Go modules under CVEs that Go's own database does not list.
+        // Also fetch the feeds of other ecosystems. They rate some CVEs that NVD does not rate.
+        // Their advisories also list some Go modules for CVEs that Go's own database lacks.
         let feeds = SOURCES.iter().filter(|source| source.default_enabled);
         scopes.extend(feeds.flat_map(|source| source.ecosystems()));
         let extended = database.get(session, &scopes).await?;
@@ -96,8 +97,8 @@ impl<'a> Data<'a> {
     }
 }
 
-/// Matches until no block is missing. Each pass finds the blocks of the next step: advisories first, then
-/// the records that rate them.
+/// Repeats matching until no block of the shared copy is missing. Each pass identifies the blocks
+/// that the next pass needs: first the advisories, then the records with their severity ratings.
 async fn find_remotely(
     session: &Session,
     copy: &dyn SharedCopy,

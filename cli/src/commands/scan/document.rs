@@ -81,7 +81,8 @@ pub(crate) struct SbomSummary {
 }
 
 impl ScanDocument {
-    /// Builds the document. `problems` includes those of the matcher, the SBOM and its source.
+    /// Builds the document. `problems` includes the problems from the matcher, from the SBOM and
+    /// from reading the target.
     pub(crate) fn new(
         content: &super::target::Content,
         matches: &Matches,

@@ -48,7 +48,7 @@ enum Condition {
 enum Aliases {
     None,
     /// Aliases match only if the advisory has at most one CVE. Grype may report the finding under
-    /// any alias, but one CVE does not stand for an advisory that covers several.
+    /// any alias, but a rule for one CVE must not hide an advisory that covers several CVEs.
     IfSingleCve,
     All,
 }

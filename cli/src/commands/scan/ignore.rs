@@ -20,10 +20,10 @@ const DEFAULT_FILE: &str = ".kedgeignore";
 /// Maximum lines per file. Larger sets belong in a policy.
 const LINES_MAX: usize = 10_000;
 
-/// IDs and packages in one line: every ID is combined with every package.
+/// Maximum IDs and packages per line, because every ID is combined with every package.
 const LINE_ITEMS_MAX: usize = 100;
 
-/// Unused entries that a warning lists; a file that many images share has hundreds.
+/// Maximum unused entries that a warning lists. A file that many images share has hundreds of them.
 const UNUSED_SHOWN_MAX: usize = 10;
 
 /// One ID of a line.
@@ -46,7 +46,7 @@ pub(super) struct IgnoreFile {
 }
 
 /// Returns true for a Grype configuration. A native ignore file may have any name, so the content
-/// is checked too: YAML starts with a key and a colon, or with a character that cannot start an ID.
+/// is checked too. YAML starts with a key and a colon, or with a character that cannot start an ID.
 fn is_grype_config(path: &Path, content: &str) -> bool {
     let first =
         content.lines().map(str::trim).find(|line| !line.is_empty() && !line.starts_with('#'));
@@ -115,7 +115,8 @@ impl IgnoreFile {
         matches.findings = kept;
     }
 
-    /// An entry for a finding that VEX or another file suppresses counts as used.
+    /// Warns about unused entries. An entry counts as used even if VEX or another file suppresses
+    /// its finding.
     fn warn_unused(&self, session: &Session, entries: &[&Entry], matches: &Matches) {
         let all = || matches.findings.iter().chain(matches.suppressed.iter().map(|it| &it.finding));
         let mut unused = Vec::new();
@@ -153,8 +154,9 @@ impl Entry {
     }
 }
 
-/// Accepts the name in any spelling of its ecosystem, the source package, a Maven artifact without its group
-/// and a package URL; each with an optional `@VERSION`.
+/// Returns true if `given` names the finding's package. These forms are accepted, each with an
+/// optional `@VERSION`: the name in any spelling that its ecosystem allows, the source package, a
+/// Maven artifact without its group, and a package URL.
 fn is_package(given: &str, finding: &Finding) -> bool {
     if given.starts_with("pkg:") {
         let rest = finding.purl.strip_prefix(given);

@@ -83,9 +83,9 @@ pub(crate) struct ScanArgs {
     /// Suppress findings below this severity
     #[arg(long, value_name = "SEVERITY", value_parser = severity)]
     severity: Option<SeverityRank>,
-    /// Suppress the vulnerabilities in this file, one per line: ID, then optionally PACKAGE,
-    /// until=DATE and # REASON. A .yaml file is read as Grype ignore rules. .kedgeignore is read
-    /// automatically (repeatable)
+    /// Suppress the vulnerabilities listed in this file (repeatable). Each line has an ID, then
+    /// optionally PACKAGE, until=DATE and # REASON. A .yaml file is read as Grype ignore rules.
+    /// Without this flag, .kedgeignore is read if it exists
     #[arg(long, value_name = "FILE")]
     ignore_file: Vec<PathBuf>,
     /// Suppress findings that have no fix, except malware
@@ -121,8 +121,8 @@ pub(crate) struct ScanArgs {
     /// Do not download vulnerability data; connect only to the target's registry
     #[arg(long)]
     offline: bool,
-    /// Also download NVD, which covers severities and binaries that other feeds lack. Implied by a
-    /// gate that needs it. Applies only to a database that scans fill on demand
+    /// Also download NVD, which covers severities and binaries that other feeds lack. A CI gate
+    /// that needs NVD implies this flag. Applies only to a database that scans fill on demand
     #[arg(long, conflicts_with = "offline")]
     fetch_nvd: bool,
     #[command(flatten)]
@@ -274,7 +274,8 @@ fn counts(matches: &Matches) -> String {
     format!("{found} found, {fixable} with a fix, {suppressed} suppressed")
 }
 
-/// Moves findings that the flags filter out to the suppressed list, where they remain visible.
+/// Moves the findings that the flags filter out into the suppressed list, where they remain
+/// visible.
 fn filter(matches: &mut Matches, args: &ScanArgs) {
     let reason = |finding: &Finding| {
         // Malware has no fixed version: the fix is to remove it.
@@ -325,8 +326,8 @@ fn check_age(session: &Session, matches: &Matches, max: Option<Duration>) -> Res
     }
 }
 
-/// Scans a target and evaluates it against a policy. If `tag` is set, it selects the mapping
-/// instead of the target's own name.
+/// Scans a target and evaluates it against a policy. If `tag` is set, the policy mapping is
+/// selected by that tag instead of by the target's own name.
 pub(crate) async fn verdict(
     session: &Session,
     policy: &PolicyDocument,
@@ -368,7 +369,8 @@ fn evaluate_policy(
 ) -> Evaluation {
     let mut sbom = Cow::Borrowed(&content.sbom);
     if content.analysis.is_none() && sbom.target.kind == TargetKind::Image {
-        // Rules about the image's history then report a gap, as they do for an import on a node.
+        // With this remark, rules about the image's history report a gap, as they do for an import
+        // on a node.
         let remark = Problem::info("config_missing", "", "an SBOM has no image configuration");
         sbom.to_mut().problems.push(remark);
     }
@@ -461,7 +463,8 @@ fn gate(session: &Session, args: &ScanArgs, outcome: &Outcome<'_>) -> Result<Exi
     if args.fail_on.is_some() || args.fail_on_kev || policy_gates {
         args.accepted.check_gaps(outcome.gaps)?;
     } else if args.fail_on_secrets {
-        // Missing vulnerability data cannot hide a secret, but unread files can.
+        // Check only the gaps from reading the target: an unread file can hide a secret, but
+        // missing vulnerability data cannot.
         args.accepted.check_gaps(&render::gaps_of_content(outcome.content))?;
     }
     Ok(Exit::Ok)

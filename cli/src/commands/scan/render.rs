@@ -44,7 +44,7 @@ impl ScanFormat {
     pub(crate) const fn shows_gaps(self) -> bool {
         match self {
             Self::Table | Self::Wide | Self::Json | Self::Markdown => true,
-            // CI reports include gaps, but not where they are visible in the job log.
+            // CI reports include gaps, but the job log does not show them.
             Self::Sarif | Self::Gitlab | Self::Junit => false,
             Self::JsonLines | Self::Csv | Self::Spdx | Self::NativeSbom => false,
             Self::CycloneDx | Self::CycloneDxXml => false,
@@ -144,7 +144,8 @@ impl Outcome<'_> {
     }
 
     /// Builds one row per finding, highest risk first, followed by the suppressed findings if
-    /// requested. Programs read CSV, so it keeps the order by severity and has no risk score.
+    /// requested. CSV is an exception because programs read it: it stays sorted by severity and has
+    /// no risk score.
     fn table(&self, format: ScanFormat) -> Table {
         let wide = matches!(format, ScanFormat::Wide | ScanFormat::Csv);
         let has_score = format != ScanFormat::Csv;

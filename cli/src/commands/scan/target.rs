@@ -36,8 +36,8 @@ pub(crate) struct TargetFlags {
     /// generate' also accepts a comma-separated list or 'all'
     #[arg(long, value_name = "PLATFORM")]
     pub(crate) platform: Option<Platforms>,
-    /// Catalogers to add (+), remove (-) or use instead, such as +cargo-lock,-java (see 'kedgectl
-    /// sbom catalogers')
+    /// Select catalogers: +NAME adds to the default set, -NAME removes from it, and names without a
+    /// sign replace it. Example: +cargo-lock,-java (see 'kedgectl sbom catalogers')
     #[arg(long, value_name = "[+-]NAME,…", allow_hyphen_values = true)]
     pub(crate) catalogers: Option<Choice>,
     /// Exclude paths relative to the target, such as ./out, */test or '**/*.json' (repeatable)
@@ -120,7 +120,7 @@ impl TargetFlags {
 pub(crate) struct Content {
     /// The target's name in results.
     pub(crate) name: String,
-    /// The tag stored in an archive. Policies use it instead of the name.
+    /// The tag stored in an archive. Policies use it instead of `name`.
     pub(crate) tag: Option<String>,
     /// The target's kind in results: `image`, `directory` or `sbom`.
     pub(crate) kind: &'static str,
@@ -164,7 +164,8 @@ pub(crate) fn locate(text: &str) -> Result<ResolvedTarget, Failure> {
     }
     let path = Path::new(text);
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    // Manifests and lock files begin like SBOM documents too.
+    // Manifests and lock files can begin like an SBOM, so a file that a cataloger reads is never
+    // treated as an SBOM.
     let has_cataloger = evidence::find(&name).is_some();
     if path.is_file() && !has_cataloger && (is_sbom(path) || has_sbom_name(&name)) {
         return Ok(ResolvedTarget::Sbom(path.to_owned(), text.to_owned()));
@@ -172,8 +173,9 @@ pub(crate) fn locate(text: &str) -> Result<ResolvedTarget, Failure> {
     Ok(ResolvedTarget::Content(TargetSpec::parse(text)?))
 }
 
-/// Like [`open`], but reads a bare image name from the local Docker daemon if it has that image. A
-/// daemon that cannot be queried is an error: the registry may have an older image of that name.
+/// Like [`open`], but reads a bare image name from the local Docker daemon if the daemon has that
+/// image. If the daemon cannot be queried, this fails instead of using the registry, because the
+/// registry may have an older image of that name.
 pub(crate) async fn open_preferring_docker(
     ui: Ui,
     text: &str,
@@ -254,7 +256,8 @@ pub(crate) async fn open(
     })
 }
 
-/// Returns the tag that `docker save` wrote into an archive. Standard input cannot be read again.
+/// Returns the tag that `docker save` wrote into an archive. An archive on standard input has no
+/// tag here, because it cannot be read again.
 async fn tag_inside(spec: &TargetSpec) -> Option<String> {
     let TargetSpec::DockerArchive { path, name } = spec else { return None };
     if path.as_os_str() == "-" {
@@ -275,13 +278,14 @@ fn not_recognized(path: &Path, sbom: &Sbom) -> Option<Problem> {
     })
 }
 
-/// A file that begins like JSON, XML or SPDX tag-value is taken for an SBOM; archives never do.
+/// Returns true if a file begins like JSON, XML or SPDX tag-value. Archives never begin that way.
 fn is_sbom(path: &Path) -> bool {
     use std::io::Read;
     let mut head = [0; 64];
     let read = std::fs::File::open(path).and_then(|mut file| file.read(&mut head));
     read.is_ok_and(|count| {
-        // Without byte order marks and the zeros of UTF-16, these beginnings are ASCII.
+        // Remove byte order marks and the zero bytes of UTF-16, so that the prefixes can be
+        // compared as ASCII.
         let is_mark = |byte: &&u8| matches!(byte, 0xef | 0xbb | 0xbf | 0xff | 0xfe);
         let is_wide = head.starts_with(b"\xff\xfe") || head.starts_with(b"\xfe\xff");
         let head = head[..count].iter().skip_while(is_mark).filter(|byte| !is_wide || **byte != 0);
@@ -291,8 +295,8 @@ fn is_sbom(path: &Path) -> bool {
     })
 }
 
-/// Returns true for names such as `app.cdx.json`, `bom.xml` and `app.spdx`. If such a file is damaged,
-/// that is an error and not a target without packages.
+/// Returns true for names such as `app.cdx.json`, `bom.xml` and `app.spdx`. A damaged file with
+/// such a name causes an error, instead of being scanned as a target without packages.
 fn has_sbom_name(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     let stem = name.strip_suffix(".json").or_else(|| name.strip_suffix(".xml"));
@@ -366,7 +370,7 @@ async fn analyze(
         platform,
         catalogers: flags.catalogers.unwrap_or_default(),
         excluded: excluded.clone(),
-        // The files of a directory are counted for the message.
+        // List a directory's files in any case, because the progress message shows their number.
         files: flags.file_list || matches!(spec, TargetSpec::Directory(_) | TargetSpec::File(_)),
         limits: Limits {
             extras: extras(flags)?,
@@ -377,8 +381,8 @@ async fn analyze(
     };
     let result = kedge_source::analyze(source, Arc::new(NoCache), options, sink(&stage)).await;
     let analysis = result?;
-    // The progress sink holds only weak references. If one is in use, its drop clears the bar
-    // instead.
+    // The progress sink holds only weak references to the stage. If the sink is using the stage at
+    // this moment, the bar is cleared when the sink drops its reference.
     if let Ok(stage) = Arc::try_unwrap(stage) {
         stage.done("Read target", &layers(&analysis));
     } else {

@@ -22,7 +22,8 @@ impl Documents {
         paths: &[PathBuf],
         target: &ResolvedTarget,
     ) -> Result<Self, Failure> {
-        // Standard input and pipes can be read only once.
+        // Read links only from a regular file, because standard input and pipes can be read only
+        // once.
         let links = match target {
             ResolvedTarget::Sbom(path, _) if !paths.is_empty() && path.is_file() => {
                 Links::of(&input::document(path)?)
@@ -84,7 +85,8 @@ fn read(path: &Path, links: &Links) -> Result<Index, Failure> {
     }))
 }
 
-/// Returns the names of the target in statements, besides the digests in its SBOM.
+/// Returns the product names by which VEX statements can refer to the target, in addition to the
+/// digests in its SBOM.
 pub(crate) fn products(content: &Content) -> Vec<String> {
     let index = content.analysis.as_ref().and_then(|analysis| analysis.index);
     let mut products: Vec<String> = index.iter().map(ToString::to_string).collect();

@@ -25,7 +25,7 @@ pub(crate) struct BackupArgs {
     /// Output file; it must not exist
     #[arg(short = 'o', long, value_name = "FILE")]
     output: PathBuf,
-    /// Create an incremental backup on top of this one, which must use the same passphrase
+    /// Create an incremental backup based on this backup file; both must use the same passphrase
     #[arg(long, value_name = "FILE")]
     base: Option<PathBuf>,
     #[command(flatten)]

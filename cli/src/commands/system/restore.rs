@@ -37,7 +37,8 @@ pub(super) async fn run(session: &Session, args: RestoreArgs) -> Result<(), Fail
         let mut command = Command::new(&kedge);
         command.arg("restore").args(args.drill.then_some("--drill"));
         command.arg("--data-dir").arg(&args.data_dir).arg("--").args(&args.files);
-        // Only its owner can read a process's environment, but any user can read its arguments.
+        // Pass the passphrase in the environment. Only the owner of a process can read its
+        // environment, but any user can read its arguments.
         command.env(VARIABLE, text).status().map_err(|error| Failure::file(&kedge, &error))
     };
     let status = tokio::task::spawn_blocking(run).await.map_err(Failure::error)??;

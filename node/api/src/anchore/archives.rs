@@ -211,11 +211,12 @@ pub struct AnalysisArchiveTransitionRule {
     /// Rule ID. Set by the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rule_id: Option<String>,
-    /// Matches a tag that has since pointed to this many newer images (default: 0).
+    /// Matches a tag that has pointed to at least this many newer images since this image (default:
+    /// 0).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tag_versions_newer: Option<i64>,
-    /// Matches an image that was analyzed (for `delete`: archived) more than this many days ago
-    /// (default: 0).
+    /// Matches an image that was analyzed more than this many days ago (default: 0). For `delete`,
+    /// the days count from archiving.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub analysis_age_days: Option<i64>,
     pub transition: ArchiveTransition,

@@ -123,8 +123,9 @@ pub struct PolicyEvaluationResult {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kedge_not_checked: Option<Vec<NotChecked>>,
     /// In a history, the inputs that changed since the previous evaluation: `policy`, `sbom`,
-    /// `data`, `exceptions` (including VEX documents, annotations and corrections), `related`,
-    /// `program`, or otherwise `day`.
+    /// `data` (vulnerability data), `exceptions` (including VEX documents, annotations and
+    /// corrections), `related` (base images, the tag's previous image, sources or STIG
+    /// evaluations), `program` (the kedge version), or `day` if only the date changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kedge_changed: Option<Vec<String>>,
 }

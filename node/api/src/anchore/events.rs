@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::{IntoParams, ToSchema};
 
-// Read permissions are not enough to delete events, even a single event, although the contract's
-// document allows it.
+// Deleting events, even a single event, requires more than read permission, although the contract's
+// OpenAPI document requires only read permission.
 routes!(
     ApiFamily::Anchore,
     list_event_types = Route::get("/v2/event-types", InAccount(Permission::ListEvents))

@@ -99,7 +99,7 @@ pub struct FeedGroupMetadata {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(format = DateTime)]
     pub created_at: Option<String>,
-    /// Time of the last sync. Always ends in `Z`, because clients append one otherwise.
+    /// Time of the last sync. Always ends in `Z`, because clients otherwise append a `Z`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(format = DateTime)]
     pub last_sync: Option<String>,

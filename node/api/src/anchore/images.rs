@@ -112,8 +112,8 @@ pub struct AnchoreImage {
     /// analysis.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kedge_analysis_completeness: Option<AnalysisCompleteness>,
-    /// Number of items that the analysis skipped or could not read. The image's findings and native
-    /// SBOM list them.
+    /// Number of items that the analysis skipped or could not read. They are listed with the
+    /// image's findings and in its native SBOM.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kedge_analysis_problem_count: Option<u32>,
     /// Version of the analyzer that produced the result. Omitted before analysis and for imports.

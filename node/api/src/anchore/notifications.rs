@@ -151,7 +151,7 @@ pub struct NotificationConfiguration {
     #[schema(format = DateTime)]
     pub last_updated: Option<String>,
     /// Webhook, Slack, Teams, Jira or GitHub URL. In responses, secrets in the URL are replaced
-    /// with `…`. Sending the redacted URL back leaves them unchanged.
+    /// with `…`. Sending the redacted URL back leaves the stored secrets unchanged.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub url: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]

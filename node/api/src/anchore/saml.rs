@@ -93,7 +93,8 @@ pub struct SamlConfiguration {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub default_role: Option<String>,
     /// Whether the assertion must have its own signature. Unchanged if omitted; defaults to `false`
-    /// for a new provider. A login with neither signature is always rejected.
+    /// for a new provider. A login is always rejected if neither the assertion nor the response is
+    /// signed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub require_signed_assertions: Option<bool>,
     /// Whether the response must have its own signature. Unchanged if omitted; defaults to `false`

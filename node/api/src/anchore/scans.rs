@@ -40,8 +40,8 @@ pub struct ScanQuery {
     pub policy_id: Option<String>,
     /// Tag under which to evaluate the SBOM.
     pub tag: String,
-    /// Whether to consider fixes from EUS, E4S, ESM and LTSS. Detected from the packages if
-    /// omitted.
+    /// Whether to consider fixes from extended support (EUS, E4S, ESM and LTSS). Detected from the
+    /// packages if omitted.
     #[serde(default, deserialize_with = "flag")]
     pub extended_support: Option<bool>,
 }
@@ -53,8 +53,8 @@ pub struct VulnerabilityScanQuery {
     /// Include `description` in the response.
     #[serde(default, deserialize_with = "flag")]
     pub include_vuln_description: Option<bool>,
-    /// Whether to consider fixes from EUS, E4S, ESM and LTSS. Detected from the packages if
-    /// omitted.
+    /// Whether to consider fixes from extended support (EUS, E4S, ESM and LTSS). Detected from the
+    /// packages if omitted.
     #[serde(default, deserialize_with = "flag")]
     pub extended_support: Option<bool>,
 }

@@ -107,7 +107,8 @@ pub struct PackageReference {
     pub name: String,
     /// Version, or `*` for all versions.
     pub version: String,
-    /// Package type, such as `dpkg` or `python`. In advisories, the scope.
+    /// Package type, such as `dpkg` or `python`. In an advisory, this field holds the scope
+    /// instead.
     #[serde(rename = "type")]
     pub kind: String,
     /// Whether the vendor has declined to fix the vulnerability.

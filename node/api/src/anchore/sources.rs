@@ -161,8 +161,8 @@ pub struct SourceVulnerabilitiesQuery {
     /// Include `description` in the response.
     #[serde(default, deserialize_with = "flag")]
     pub include_vuln_description: Option<bool>,
-    /// If true, return only vulnerabilities that the vendor will not fix; if false, only the others
-    /// (default: all).
+    /// If true, return only vulnerabilities that the vendor will not fix; if false, exclude them
+    /// (default: return all).
     #[serde(default, deserialize_with = "flag")]
     pub will_not_fix: Option<bool>,
 }

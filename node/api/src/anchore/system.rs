@@ -9,11 +9,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
-/// Value of `api.version`. Agents compare this exact string and otherwise fall back to version 1.
+/// Value of `api.version`. Agents fall back to version 1 unless they receive exactly this string.
 pub const API_VERSION: &str = "2";
 
-/// Product version reported to the contract's clients. Agents reject versions below 5.11.0, so this
-/// is the Anchore Enterprise release whose API is served, not kedge's version.
+/// Product version reported to the contract's clients. It is the Anchore Enterprise release whose
+/// API kedge serves. kedge's own version is not used, because agents reject versions below 5.11.0.
 pub const CONTRACT_RELEASE: &str = "5.21.0";
 
 routes!(

@@ -210,8 +210,8 @@ pub struct AccessCredential {
     pub created_at: String,
 }
 
-/// Response of `POST …/credentials`: the credential, as the contract specifies it, and the fields of its
-/// user, which the first release returned.
+/// Response of `POST …/credentials`. It has the credential, as the contract specifies. It also has
+/// the fields of the credential's user, because the first kedge release returned them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct CredentialResponse {
     /// Type of the credential, not of the user.

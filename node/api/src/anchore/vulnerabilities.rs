@@ -94,8 +94,8 @@ pub struct ImagePackageVulnerabilityResponse {
     /// Whether data from an extended support channel was used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub extended_support: Option<bool>,
-    /// The findings. Clients treat an empty list as a clean result, so if a whole distribution or
-    /// ecosystem was not checked, an otherwise empty list contains a `NOT-CHECKED` item.
+    /// The findings. If there are none, but a whole distribution or ecosystem was not checked, the
+    /// list contains a `NOT-CHECKED` item. Clients would treat an empty list as a clean result.
     pub vulnerabilities: Vec<ImagePackageVulnerability>,
     /// Gaps in the scan, one entry per kind.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -111,7 +111,8 @@ pub struct ImagePackageVulnerabilityResponse {
     pub kedge_accepted_count: Option<usize>,
 }
 
-/// ID of the item that signals to contract-only clients that an image was not checked.
+/// ID of the item that shows that an image was not checked. It is for clients that read only the
+/// contract's fields.
 pub const NOT_CHECKED: &str = "NOT-CHECKED";
 
 /// A problem that prevented the comparison with a base image.

@@ -104,8 +104,9 @@ pub struct AdmissionRule {
     /// Image patterns, as `registry/repository:tag`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub images: Vec<String>,
-    /// Requirement for an image: `policy` (analyzed and passes the policy; the default), `analysis`
-    /// (analyzed), `breakglass` (none) or `audit` (none, but the result of `policy` is recorded).
+    /// Requirement for an image. `policy` (the default): the image is analyzed and passes the
+    /// policy. `analysis`: the image is analyzed. `breakglass`: no requirement. `audit`: no
+    /// requirement, but the result that `policy` would give is recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mode: Option<String>,
     /// Policy to evaluate (default: the active policy).
@@ -117,8 +118,8 @@ pub struct AdmissionRule {
     /// Action if no result is available in time (default: the value of `failed`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unknown: Option<String>,
-    /// Whether to pin tags to the evaluated digest, which requires a mutating webhook: `on`, `off`
-    /// (default) or `dry-run` (decisions record what would change).
+    /// Whether to pin tags to the evaluated digest: `on`, `off` (default) or `dry-run`. Pinning
+    /// requires a mutating webhook. With `dry-run`, the decisions only record what would change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pin: Option<String>,
 }

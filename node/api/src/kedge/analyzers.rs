@@ -46,7 +46,8 @@ pub struct SecretReport {
     pub line: u64,
     /// Name of the rule.
     pub rule: String,
-    /// Digest of the value, for recognizing it elsewhere. Null for human-chosen values.
+    /// Digest of the value, for recognizing the same secret elsewhere. Null for values that a
+    /// person chose, such as passwords.
     pub fingerprint: Option<String>,
     /// Whether the value's embedded checksum or structure is valid.
     pub checked: bool,

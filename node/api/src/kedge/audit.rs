@@ -49,7 +49,8 @@ pub struct AuditQuery {
 /// A record of the audit log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct AuditRecord {
-    /// Record number. Gaps occur only in exports, where retention has dropped records.
+    /// Record number. Numbers are skipped only in exports, at places where retention has dropped
+    /// records.
     pub number: u64,
     /// Time of the request.
     #[schema(format = DateTime)]
@@ -68,12 +69,13 @@ pub struct AuditRecord {
     pub path: String,
     /// The affected object, if the path does not identify it.
     pub subject: String,
-    /// `done`, `dropped` for a notice of dropped records, or the error code of a rejected request.
+    /// `done` for a successful request, the error code for a rejected request, or `dropped` for a
+    /// notice of dropped records.
     pub outcome: String,
     /// Hash of the previous record.
     pub previous: String,
-    /// Hash of this record: SHA-256 of `previous` and the fields above, in order. Each is encoded
-    /// as its length in bytes, a colon, the text and a comma.
+    /// Hash of this record: SHA-256 of `previous` and the fields above, in order. Each value is
+    /// encoded as its length in bytes, a colon, the text and a comma.
     pub hash: String,
 }
 
@@ -143,7 +145,7 @@ pub struct AuditCheckpoint {
     pub last: u64,
     /// SHA-256 of the `hash` fields of the records, encoded like the fields of a record.
     pub digest: String,
-    /// Retention has dropped records up to this number; later records have no gaps.
+    /// Retention has dropped records up to this number. No later record is missing.
     pub dropped_through: u64,
     /// True if the log had no record after `last`.
     pub is_end: bool,
@@ -189,7 +191,8 @@ pub struct Retention {
     pub events: u64,
     /// In addition, older admission decisions of each account.
     pub admission_decisions: u64,
-    /// In addition, even older decisions of each account in which a breakglass rule applied.
+    /// In addition, each account's breakglass decisions that are older than the retained admission
+    /// decisions.
     pub breakglass_decisions: u64,
 }
 

@@ -60,7 +60,7 @@ pub struct ScheduledBackups {
     pub interval_minutes: u32,
     /// Backups, newest first.
     pub backups: Vec<ScheduledBackup>,
-    /// Error of the last backup on this node, if none has succeeded since.
+    /// Error of the last failed backup on this node. Omitted if a backup has succeeded since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }
@@ -75,7 +75,7 @@ pub const BACKUP_BODY_BYTES_MAX: usize = 64 << 20;
 pub struct BackupRequest {
     /// Passphrase that encrypts the backup. It is not stored.
     pub passphrase: Secret,
-    /// Base for an incremental backup. Its blobs are omitted.
+    /// Base for an incremental backup. The new backup omits the blobs that the base already has.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub base: Option<BackupBase>,
 }

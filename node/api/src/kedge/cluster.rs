@@ -113,7 +113,7 @@ pub enum NodeRole {
 pub enum NodeState {
     /// A full member.
     Active,
-    /// A member that gets no new jobs and does not lead.
+    /// A member that gets no new jobs and is not the leader.
     Draining,
     /// Permanently removed.
     Removed,
@@ -215,7 +215,7 @@ pub struct Member {
     pub version: String,
     /// Highest cluster version that the node supports.
     pub level: u32,
-    /// The node that this node replaces once it becomes a voter.
+    /// The old node that is replaced once this node becomes a voter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaces: Option<String>,
     #[schema(format = DateTime)]

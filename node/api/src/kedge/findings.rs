@@ -1,5 +1,5 @@
-//! Image findings in the native format. Unlike the contract's format, it includes the reason for
-//! each match, suppressed findings and gaps.
+//! Image findings in the native format. Unlike the contract's format, the native format includes
+//! suppressed findings, gaps and the reason for each match.
 
 use crate::routes::Access::InAccount;
 use crate::routes::{ApiFamily, Body, Route, query, schema};
@@ -48,7 +48,8 @@ pub struct Explanation {
     pub findings: Vec<Finding>,
     /// Suppressed findings and the reason for each.
     pub suppressed: Vec<SuppressedFinding>,
-    /// Reasons why the vulnerability is not reported elsewhere, with the relevant packages, if any.
+    /// Reasons why the vulnerability is not reported for the image or for some of its packages.
+    /// Each reason names the relevant package, if there is one.
     pub absences: Vec<Absence>,
 }
 
@@ -87,7 +88,7 @@ pub struct ImageFindings {
     pub coverage: Vec<Coverage>,
     /// Individual remarks and gaps from matching and analysis.
     pub problems: Vec<Problem>,
-    /// Gaps, one entry per kind. The findings cover everything else.
+    /// Gaps, one entry per kind. Everything that is not listed here was checked.
     #[serde(default)]
     pub not_checked: Vec<NotChecked>,
 }
@@ -112,7 +113,8 @@ pub struct Finding {
     pub vulnerability: String,
     /// Other IDs of the same vulnerability.
     pub aliases: Vec<String>,
-    /// CVE IDs among the vulnerability's IDs and the IDs that the advisory groups.
+    /// CVE IDs, taken from the vulnerability's own IDs and from the IDs of the vulnerabilities that
+    /// the advisory groups.
     pub cves: Vec<String>,
     /// Severity, in lowercase.
     pub severity: String,

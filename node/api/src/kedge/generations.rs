@@ -44,8 +44,8 @@ pub struct FeedStatus {
     pub last_sync: Option<String>,
     /// Whether a sync is queued or running.
     pub is_syncing: bool,
-    /// Whether a sync is queued or running and no sync or import has yet finished with data. If so,
-    /// the active generation lacks the unfinished feeds.
+    /// Whether the first sync is queued or running, meaning that no sync or import has finished
+    /// with data yet. If so, the active generation lacks the unfinished feeds.
     #[serde(default)]
     pub is_first_sync: bool,
     /// Progress of each feed in the running sync, updated every ten seconds.
@@ -107,7 +107,8 @@ pub struct FeedHold {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RollBackRequest {
-    /// ID of the generation to roll back from, which makes the request safe to repeat.
+    /// ID of the generation to roll back from. Naming the generation makes the request safe to
+    /// repeat.
     pub generation: String,
 }
 

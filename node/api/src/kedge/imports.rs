@@ -87,7 +87,7 @@ pub struct ImageImportRequest {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SourceImportParts {
     /// Identifies the source repository. `contents` may be omitted. Without a `host`, the source is
-    /// the subject of the SBOM at version `revision`.
+    /// not a repository: it is the product that the SBOM describes, and `revision` is its version.
     pub request: SourceImportMetadata,
     /// SBOM in Syft, CycloneDX, SPDX or kedge format.
     #[schema(format = Binary)]

@@ -218,6 +218,7 @@ pub struct Selector {
 #[schema(as = NotificationPace)]
 pub struct Pace {
     /// How events are batched: one message per `cause` (default), `event`, `hour`, `day` or `week`.
+    /// `cause` groups events with the same cause, such as one new vulnerability in many images.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub every: Option<String>,
     /// Time at which a daily or weekly digest is sent, as `HH:MM` in UTC.

@@ -68,6 +68,7 @@ pub fn containing(text: &str) -> String {
     if text.is_empty() || text.contains('*') {
         return text.to_owned();
     }
-    // After the first character, the `@` of an npm scope would start a version range.
+    // Drop the leading `@` of an npm scope. After the `*`, it would be parsed as the start of a
+    // version range.
     format!("*{}*", text.strip_prefix('@').unwrap_or(text))
 }

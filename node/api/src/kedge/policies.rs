@@ -95,7 +95,7 @@ pub struct PolicyChangesQuery {
 pub struct PolicyChanges {
     /// Version that the comparison starts from.
     pub from: u64,
-    /// Version that it is compared with.
+    /// Version that `from` is compared with.
     pub to: u64,
     /// Parts that differ. Empty if the versions are equivalent.
     pub changes: Vec<PolicyChange>,
@@ -252,7 +252,8 @@ pub struct VerdictChange {
     pub before: VerdictAction,
     /// Verdict of the previewed policy.
     pub after: VerdictAction,
-    /// The rules that produce the stricter of the two verdicts, or the entries that override it.
+    /// The rules that produce the stricter of the two verdicts, or the policy entries that override
+    /// that verdict.
     pub causes: Vec<VerdictCause>,
 }
 

@@ -118,7 +118,7 @@ pub struct LdapSettings {
     /// User attribute that lists the user's groups. May be empty.
     #[serde(default = "groups_attribute")]
     pub groups_attribute: String,
-    /// Base DN of groups that list their members. May be empty.
+    /// Base DN for group searches, for groups that list their members. May be empty.
     #[serde(default)]
     pub group_base: String,
 }

@@ -49,7 +49,7 @@ pub struct TagSelection {
     pub include: Vec<String>,
     /// Patterns that exclude a tag.
     pub exclude: Vec<String>,
-    /// Version range, such as `>=1.2, <2`. Other tags are excluded.
+    /// Version range, such as `>=1.2, <2`. Tags that are not a version in this range are excluded.
     pub versions: String,
     /// Select only this many of the highest versions. 0 for all.
     pub newest: u32,

@@ -32,7 +32,8 @@ routes!(
 pub struct QueryByVulnerabilityQuery {
     /// Vulnerability ID or alias. Optional with `known_exploited=true`.
     pub vulnerability_id: Option<String>,
-    /// Match only known exploited vulnerabilities. Without an ID, matches all of them.
+    /// Match only known exploited vulnerabilities. Without an ID, every known exploited
+    /// vulnerability matches.
     #[serde(default, deserialize_with = "flag")]
     pub known_exploited: Option<bool>,
     /// Filter by scope, such as `debian:12`.

@@ -52,7 +52,7 @@ pub struct VexDocument {
     /// Number of statements that can apply to a finding. Omitted if the document cannot be read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub usable_statement_count: Option<u64>,
-    /// Reasons why the other statements cannot apply.
+    /// Reasons why the remaining statements cannot apply.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unusable_statements: Option<Vec<UnusableStatements>>,
     /// SHA-256 of the document.
@@ -72,7 +72,7 @@ pub struct UnusableStatements {
     pub reason: String,
     /// Number of statements.
     pub count: u64,
-    /// Name of one such product.
+    /// Product name from one of these statements.
     pub example: String,
 }
 

@@ -91,8 +91,8 @@ impl SettingsArgs {
         Ok(Some(selectors))
     }
 
-    /// Adds the vulnerability filters to the matching selectors. Other events have no severity, so
-    /// filtering a broader selector would silently drop them.
+    /// Adds the vulnerability filters to the selectors for vulnerability events. Other events have
+    /// no severity, so a filter on a broader selector would silently drop those events.
     fn choose_vulnerabilities(&self, selectors: &mut Vec<Selector>) -> Result<(), Failure> {
         let is_named = !self.on.is_empty();
         let wide =

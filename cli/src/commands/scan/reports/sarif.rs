@@ -71,8 +71,8 @@ fn rule(finding: &Entry) -> Value {
     rule
 }
 
-/// Returns the numeric `security-severity`. Without a uses a value in the severity's CVSS
-/// range.
+/// Returns the numeric `security-severity`. A finding without a CVSS score gets a value in the CVSS
+/// range of its severity.
 fn weight(finding: &Entry) -> f64 {
     finding.score.unwrap_or(match finding.severity {
         SeverityRank::Critical => 9.5,

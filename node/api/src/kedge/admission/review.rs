@@ -1,8 +1,9 @@
 //! Parses an `AdmissionReview` or `ImageReview` with bounded memory.
 //!
-//! A JSON tree can take 80 times the size of its text. Most of a pod is in arrays that admission never
-//! reads (`env`, `ports`, `managedFields`), so inside arrays only the paths to an `image` or `metadata`
-//! key are kept. Kept elements stay at their index, because patches refer to it.
+//! A JSON tree can take 80 times the size of its text. Most of a pod's data is in arrays that
+//! admission never reads (`env`, `ports`, `managedFields`). Inside arrays, the parser therefore
+//! keeps only the paths to an `image` or `metadata` key. A kept element stays at its index, because
+//! patches refer to elements by index.
 
 use serde::Deserialize;
 use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
@@ -13,11 +14,12 @@ use std::cell::Cell;
 /// containers uses about half.
 pub const REVIEW_TREE_BYTES_MAX: usize = 4 << 20;
 
-/// A map allocates room for eleven entries at once.
+/// Estimated size of an object. A map allocates room for eleven entries at once.
 const OBJECT_BYTES: usize = 640;
-/// Key and value in a half-filled map, and their smallest allocations.
+/// Estimated size of a map entry: the key and value in a half-filled map, plus their smallest
+/// allocations.
 const ENTRY_BYTES: usize = 160;
-/// An element of a vector that has just doubled.
+/// Estimated size of an array element, in a vector whose capacity has just doubled.
 const ELEMENT_BYTES: usize = 2 * size_of::<Value>();
 
 /// The result of [`parse_review`].
@@ -30,8 +32,9 @@ pub enum ParsedReview {
         /// Upper estimate of the tree's memory use, excluding its strings.
         tree_bytes: usize,
     },
-    /// The tree exceeds [`REVIEW_TREE_BYTES_MAX`]. Holds the response that denies the request: an HTTP
-    /// error would admit the object under `failurePolicy: Ignore`.
+    /// The tree exceeds [`REVIEW_TREE_BYTES_MAX`]. Holds a response that denies the request. An
+    /// HTTP error is not used, because Kubernetes would then admit the object under `failurePolicy:
+    /// Ignore`.
     Denied(Value),
 }
 
