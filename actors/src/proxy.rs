@@ -64,7 +64,7 @@ fn with_credentials(proxy: Proxy, path: &str) -> Result<Proxy, String> {
     let read =
         std::fs::File::open(path).and_then(|file| file.take(limit).read_to_string(&mut text));
     if read.map_err(|error| error.to_string())? > CREDENTIALS_BYTES_MAX {
-        return Err(format!("larger than the limit of {CREDENTIALS_BYTES_MAX} bytes"));
+        return Err(format!("the file exceeds the limit of {CREDENTIALS_BYTES_MAX} bytes"));
     }
     let line = Some(text.trim_end_matches(['\r', '\n'])).filter(|line| !line.contains('\n'));
     let login = line.and_then(|line| line.split_once(':'));

@@ -148,7 +148,7 @@ pub(crate) async fn find_cluster(
                 door.end().await;
                 tracing::info!(
                     address = list.own,
-                    "all nodes are new, this one creates the cluster"
+                    "all nodes are new, so this node creates the cluster"
                 );
                 return Ok(None);
             }

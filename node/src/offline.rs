@@ -127,7 +127,7 @@ fn run_restore(
 ) -> Result<()> {
     let (now_ms, by) = (now_ms(), operator());
     let restored = restore(&Restore { files, data_dir, passphrase, now_ms, by: &by })
-        .context("nothing was restored")?;
+        .context("failed to restore the backup; nothing was restored")?;
     if is_drill {
         kedge_cluster::mark_drill(data_dir).context(
             "the backup was restored, but the directory could not be marked as a drill; \

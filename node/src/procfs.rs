@@ -20,8 +20,9 @@ pub fn program() -> PathBuf {
 pub fn warn_if_unmounted() {
     if !is_mounted() {
         tracing::warn!(
-            "/proc is not mounted: CPU quotas cannot be detected (set work.analyzer_count), and an analysis \
-     that exceeds its memory limit is stopped only by the kernel, 256 MiB later"
+            "/proc is not mounted, so CPU quotas cannot be detected (set work.analyzer_count); \
+             also, only the kernel can stop an analysis, when it exceeds its memory limit by 256 \
+             MiB"
         );
     }
 }

@@ -215,7 +215,7 @@ impl Reanalysis {
             paused.insert(registry);
         }
         if matches!(error.code.as_str(), "pull_budget_low" | "rate_limited") {
-            tracing::info!(%error, "re-analysis waits for the registry's rate limit");
+            tracing::info!(%error, "re-analysis deferred because of the registry's rate limit");
             self.record(&key, earlier).await?;
             return Ok(false);
         }

@@ -83,8 +83,8 @@ fn compare(mirror: &Path, work: &Path, rounds: usize) -> Result<()> {
     }
     let quickest =
         |steps: Vec<Step>| steps.into_iter().min_by(|a, b| a.seconds.total_cmp(&b.seconds));
-    let kedge = quickest(kedge).context("no round")?;
-    let sqlite = quickest(sqlite).context("no round")?;
+    let kedge = quickest(kedge).context("no round was run")?;
+    let sqlite = quickest(sqlite).context("no round was run")?;
     step("changed", mirror, &changed)?;
     let difference = step("difference", &ours, &changed)?;
     let [our, their] = [&ours, &theirs].map(|file| step("lookups", file, &packages));

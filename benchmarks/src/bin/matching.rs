@@ -307,9 +307,9 @@ fn single_images(data: &Data) {
         work();
         start.elapsed()
     };
-    report("  with a shelf", runs().map(|sbom| watched(&mut || drop(find(sbom)))).collect());
+    report("  with a row cache", runs().map(|sbom| watched(&mut || drop(find(sbom)))).collect());
     let alone = |sbom| watched(&mut || drop(find_matches(sbom, &data.dataset, &options)));
-    report("  without", images.iter().map(alone).collect());
+    report("  without a row cache", images.iter().map(alone).collect());
 }
 
 fn fleet(data: &Data) {
@@ -329,7 +329,7 @@ fn fleet(data: &Data) {
     println!("{IMAGES} images of 300 packages: index of {} names in {time:.2?}", index.len());
     let (found, time) =
         timed(|| images.iter().map(|sbom| of(sbom).find().findings.len()).sum::<usize>());
-    println!("  without a cache: {time:.2?}, {} findings an image", found / IMAGES);
+    println!("  without a cache: {time:.2?}, {} findings per image", found / IMAGES);
     // Change the advisories of one common and one rare package.
     let mut by_use: Vec<(&(Scope, String), &Vec<usize>)> = index
         .iter()
@@ -352,7 +352,7 @@ fn fleet(data: &Data) {
 fn main() {
     let data = build();
     println!(
-        "{} packages known by {} advisories, {} rows",
+        "{} packages named by {} advisories, {} rows",
         data.known.len(),
         data.advisories,
         data.rows

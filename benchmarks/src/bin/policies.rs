@@ -270,7 +270,7 @@ fn main() -> Result<()> {
     times.sort_unstable();
     let at = |percent: usize| times.get((times.len() - 1) * percent / 100).copied();
     let ms = |time: Option<Duration>| {
-        let time = time.context("there is at least one verdict")?;
+        let time = time.context("no evaluation was run")?;
         Ok::<_, anyhow::Error>(format!("{:.1}", time.as_secs_f64() * 1_000.0))
     };
     writeln!(

@@ -78,7 +78,7 @@ pub fn measure(answers: &AdvisoryStore, packages: &Path) -> Result<Step> {
             count += some.len();
         }
         let warm = count as f64 / begin.elapsed().as_secs_f64();
-        step.figures.insert(format!("{name}, again and again"), warm);
+        step.figures.insert(format!("{name}, repeated"), warm);
     }
     Ok(Step { figures: step.figures, ..Step::since(start)? })
 }

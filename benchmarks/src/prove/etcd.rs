@@ -68,8 +68,8 @@ impl Etcd {
             let answer = call(&http, path, Bytes::from_static(&[0; 5]), patience).await;
             let Ok(message) = answer else { continue };
             // StatusResponse: header = 1 (its member_id = 2), leader = 4.
-            let header = field(&message, 1).context("a header")?;
-            let Some(Field::Bytes(header)) = Some(header) else { bail!("no header") };
+            let header = field(&message, 1).context("the etcd status response has no header")?;
+            let Some(Field::Bytes(header)) = Some(header) else { bail!("the etcd status response has an invalid header") };
             let (member, leader) = (field(header, 2), field(&message, 4));
             if let (Some(Field::Number(member)), Some(Field::Number(leader))) = (member, leader)
                 && member == leader

@@ -182,11 +182,11 @@ impl Tally {
         report.line(&format!("- calls {}, of unknown outcome {}", self.calls, self.open));
         report.line(&format!("- histories {}, undecided {}", self.histories, self.undecided));
         report.line(&format!(
-            "- analyses acknowledged {}, with one result of one job {}",
+            "- analyses acknowledged {}, completed exactly once {}",
             self.analyses.len(),
             self.exact
         ));
-        report.line(&format!("- trouble: {:?}", self.troubles));
+        report.line(&format!("- injected faults: {:?}", self.troubles));
         report.line(&format!("- anomalies {}", self.anomalies.len()));
         self.anomalies.iter().for_each(|line| report.line(&format!("- {line}")));
         report

@@ -177,8 +177,8 @@ async fn form(mut program: Program) -> Result<Cluster> {
 
 pub async fn run(options: &Options) -> Result<Report> {
     let (heading, rival_name) = match &options.other {
-        Some(_) => ("Replicated writes beside another build of kedge", "other"),
-        None => ("Replicated writes beside etcd", "etcd"),
+        Some(_) => ("Replicated writes compared with another build of kedge", "other"),
+        None => ("Replicated writes compared with etcd", "etcd"),
     };
     let mut report = Report::new(heading, &options.common);
     for line in ABOUT {

@@ -42,7 +42,7 @@ impl InjectedFault {
             }
             7 => {
                 others(leader).for_each(|other| cluster.network.set(leader, other, Line::Cut));
-                Self::Network(format!("nothing from leader {leader} arrives"))
+                Self::Network(format!("traffic from leader {leader} blocked"))
             }
             _ => {
                 let line = Line::Slow(Duration::from_millis(20 + random.below(200)));

@@ -274,20 +274,21 @@ async fn measure(options: &Options, work: Work, report: &mut Report) -> Result<(
 
     report.line(&format!("\n## {}\n", work.heading()));
     report.line(
-        "| | accepted/s | their time | refused/s | their time | not sent/s | without answer or `Retry-After` |",
+        "| | accepted/s | accepted latency | rejected/s | rejected latency | not sent/s | \
+         without response or `Retry-After` |",
     );
     report.line("|---|---|---|---|---|---|---|");
-    report.line(&peak.row(&format!("all that it can do, {BUSY_CLIENTS} clients"), seconds));
+    report.line(&peak.row(&format!("full capacity, {BUSY_CLIENTS} clients"), seconds));
     report.line(&many.row(&format!("{MANY_CLIENTS} clients"), ONSET_S + half));
-    report.line(&flood.0.row(&format!("flood of {} times that: onset", options.times), ONSET_S));
-    report.line(&flood.1.row("flood: from then on", seconds));
+    report.line(&flood.0.row(&format!("flood at {} times the capacity: onset", options.times), ONSET_S));
+    report.line(&flood.1.row("flood: after the onset", seconds));
     report.line(&after.row(&format!("{BUSY_CLIENTS} clients, a second after the flood"), 1));
     report.line(&alone.row("another account, alone", half));
     report.line(&beside_many.row(&format!("another account, {MANY_CLIENTS} clients"), half));
     report.line(&beside.0.row("another account, onset", ONSET_S));
-    report.line(&beside.1.row("another account, from then on", seconds));
+    report.line(&beside.1.row("another account, after the onset", seconds));
     report.line(&ready.1.row("`/readyz` during the flood", seconds));
-    report.line(&format!("\nMemory: {before_mib} MiB before the flood, at most {most_mib} in it."));
+    report.line(&format!("\nMemory: {before_mib} MiB before the flood, at most {most_mib} MiB during the flood."));
     Ok(())
 }
 

@@ -108,10 +108,10 @@ pub async fn run(options: &Options) -> Result<Report> {
     report.line("");
     report.line(&format!("- {}", tally.line()));
     report.line(&format!(
-        "- dropped by the cuts: {} bytes and {} changes of names that were not synced",
+        "- dropped by the cuts: {} unsynced bytes and {} unsynced directory entry changes",
         tally.unsynced_bytes, tally.unsynced_names
     ));
-    report.line(&format!("- stores set aside and rebuilt by themselves: {}", tally.rebuilt));
+    report.line(&format!("- stores that were set aside and rebuilt automatically: {}", tally.rebuilt));
     for line in tally.lost.iter().chain(&tally.unopened).take(50) {
         report.line(&format!("- {line}"));
     }

@@ -32,7 +32,7 @@ async fn until(node: &Kedge, key: &str, status: u16) -> Result<()> {
     let end = Instant::now() + PATIENCE;
     while Instant::now() < end {
         let mut request = node.request(Method::GET, "/v2/user?stale=ok");
-        let headers = request.headers_mut().context("a request")?;
+        let headers = request.headers_mut().context("failed to build the request")?;
         headers.insert("authorization", format!("Bearer {key}").parse()?);
         if let Ok(answer) = node.send(request, Bytes::new(), PATIENCE).await
             && answer.status == status
@@ -89,13 +89,13 @@ pub async fn run(options: &Options) -> Result<Report> {
     let mut report = Report::new("A revoked API key", &options.common);
     report.line("");
     report
-        .line(&format!("Three nodes, {} keys each; the time until all refuse it.", options.rounds));
+        .line(&format!("Three nodes, {} keys per row. The table shows the time until all nodes reject a key.", options.rounds));
     report.line("");
     report.line("| | median | longest |");
     report.line("|---|---|---|");
     let rows = [
-        ("revoked on one node, refused by all", &together),
-        ("revoked while a node was cut off, refused by it once it is back", &back),
+        ("revoked on one node, rejected by all nodes", &together),
+        ("revoked while a node was partitioned, rejected by that node after it reconnects", &back),
     ];
     for (what, figures) in rows {
         let (median, longest) = (figures.percentile(50), figures.longest());

@@ -81,7 +81,7 @@ pub async fn run(options: &Options) -> Result<Report> {
         reads.latency.longest().as_millis()
     ));
     for (why, count) in writes.retried.iter().chain(&reads.retried).chain(&gaps.retried) {
-        report.line(&format!("- tried again {count} times: {why}"));
+        report.line(&format!("- retried {count} times: {why}"));
     }
     ensure!(failed == 0 && lost == 0, "{}", report.text());
     Ok(report)

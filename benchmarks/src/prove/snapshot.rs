@@ -55,7 +55,7 @@ pub async fn run(options: &Options) -> Result<Report> {
     let during = Probe::start(&nodes, ProbeKind::Write, PACE, TIMEOUT, "snapshot/during");
     let began = Instant::now();
     let index = cluster.add(Topology::Loopback).await?;
-    let wanted = applied(&cluster.nodes[leader].client).await.context("no index")?;
+    let wanted = applied(&cluster.nodes[leader].client).await.context("the leader's status has no applied index")?;
     let token = cluster.nodes[leader].client.token().await?;
     let (at, program) = (cluster.nodes[leader].advertised, cluster.program.clone());
     cluster.nodes[index].spawn(&program, StartMode::Join { at, token: &token })?;
@@ -67,7 +67,7 @@ pub async fn run(options: &Options) -> Result<Report> {
     let sender = cluster.nodes[leader].process().usage()?;
     let receiver = cluster.nodes[index].process().usage()?;
 
-    let mut report = Report::new("A snapshot into a new node", &options.common);
+    let mut report = Report::new("Snapshot transfer to a new node", &options.common);
     report.line("");
     report.line(&format!(
         "State: {} MiB of parameters of 16 KiB, three voters, a fourth node joins.",
@@ -80,7 +80,7 @@ pub async fn run(options: &Options) -> Result<Report> {
         made.as_secs_f64()
     ));
     report.line(&format!(
-        "- from start of the new node to having it all: {:.1} s",
+        "- from the start of the new node until it has the whole state: {:.1} s",
         took.as_secs_f64()
     ));
     report.line(&format!(

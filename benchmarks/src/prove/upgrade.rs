@@ -122,7 +122,7 @@ pub async fn run(options: &Options) -> Result<Report> {
     report.line(&format!("- longest write gap: {} ms", longest_gap(&writes, began).as_millis()));
     let retried: u64 =
         writes.retried.iter().chain(&reads.retried).map(|(_, count)| *count as u64).sum();
-    report.line(&format!("- asked the next node, because one was away: {retried} times"));
+    report.line(&format!("- retries on the next node because a node was unavailable: {retried}"));
     let is_newest = after != before && next == after;
     ensure!(failed == 0 && lost == 0 && is_newest, "{}", report.text());
     Ok(report)

@@ -140,8 +140,8 @@ impl App {
             return Ok(());
         }
         let text = format!(
-            "without {id} the remaining voters have no majority and writes would stop; first start \
-             or remove the unreachable nodes: {}",
+            "without {id}, too few voters are reachable for a quorum and writes would stop; \
+             first start or remove the unreachable nodes: {}",
             down.join(", ")
         );
         Err(Rejection::new(RejectionCode::QuorumAtRisk, text).into())
@@ -228,7 +228,8 @@ impl App {
             // A repetition of an earlier request answers that one's token, whose secret is gone.
             let id = token_id(&token);
             let text = format!(
-                "an earlier attempt of this request created token {id}, which is shown only once"
+                "an earlier attempt of this request created join token {id}, and its value is \
+                 returned only once"
             );
             return Err(AppError::refused(409, "token_shown_before", text));
         }

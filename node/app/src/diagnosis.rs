@@ -214,7 +214,8 @@ fn access(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
     if !facts.notice.is_empty() {
         let advice = match facts.is_drill {
             true => "for a production node, restore again without --drill",
-            false => "set [tls] in the configuration file, or self_signed",
+            false => "set tls.certificate_file and tls.key_file, or tls.self_signed, in the \
+                 configuration file",
         };
         tell(Level::Warn, facts.notice.clone(), advice);
     }

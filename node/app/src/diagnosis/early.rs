@@ -35,11 +35,11 @@ pub(super) fn clock(facts: &Facts, report: Report<'_>) {
     if ahead_ms > 0 {
         let (now, guarded) = (facts.now, facts.now.plus_ms(-ahead_ms));
         let text = format!(
-            "the clock jumped or the cluster was stopped: it is {now}, but deletions and scheduled \
-             reports have only reached {guarded}"
+            "the clock jumped or the cluster was stopped: the clock shows {now}, but deletions \
+             and scheduled reports still use the time {guarded}"
         );
-        let advice = "if the leader's clock is wrong, correct it now: after one to two days of \
-                      operation kedge accepts it and deletes data by it";
+        let advice = "if the leader's clock is wrong, correct it now; after one to two days of \
+             operation, kedge trusts the clock and uses it to delete old data";
         report(Level::Warn, text, advice);
     }
 }
@@ -91,7 +91,7 @@ pub(super) fn keys(facts: &Facts, report: Report<'_>) {
     let keys = &facts.warnings.expiring_keys;
     if !keys.is_empty() {
         let names = listed(keys.iter().map(|(at, name)| format!("{name} ({at})")));
-        let text = format!("API keys expire within {EXPIRY_WARNING_DAYS} days: {names}");
+        let text = format!("these API keys expire within {EXPIRY_WARNING_DAYS} days: {names}");
         report(Level::Warn, text, "create replacement keys, then revoke the old ones");
     }
 }
@@ -103,8 +103,8 @@ pub(super) fn notifications(facts: &Facts, report: Report<'_>) {
         let text = format!(
             "notifications were dead-lettered in the last {DEAD_LETTER_WARNING_DAYS} days: {counts}"
         );
-        let advice = "in each account: kedgectl notification list --state dead; fix the endpoint; \
-                      kedgectl notification send --all ENDPOINT";
+        let advice = "in each account, run 'kedgectl notification list --state dead', fix the endpoint, \
+             then run 'kedgectl notification send --all ENDPOINT'";
         report(Level::Warn, text, advice);
     }
 }

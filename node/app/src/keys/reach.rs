@@ -47,7 +47,7 @@ impl App {
         };
         names.truncate(KEYS_NAMED_MAX);
         let names = names.join(", ");
-        let message = format!("integration keys are valid in every account: {names}{more}");
+        let message = format!("these integration keys are valid in every account: {names}{more}");
         let advice = "create a replacement with 'kedgectl integration add KIND --account admin', deploy \
                       it, then run 'kedgectl user delete USER --account admin' for the old user";
         Ok(Finding::new(Level::Warn, CHECK, message, advice))
