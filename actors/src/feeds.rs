@@ -53,7 +53,7 @@ pub struct Feeds {
     shared: Arc<Shared>,
     matcher: Arc<Matcher>,
     places: FeedLocations,
-    /// The shared copy that replaces the upstreams.
+    /// The shared copy of the feed data to sync from, instead of the upstream sources.
     publisher: Option<shared::Publisher>,
     /// Held while an export is written, which takes seconds.
     exporting: tokio::sync::Mutex<()>,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// Maximum restarts of one actor within [`RESTART_WINDOW`] before the node stops. A fault that
-/// survives this many is not transient.
+/// persists after this many restarts is not transient.
 pub const RESTARTS_MAX: usize = 8;
 /// The period over which restarts are counted.
 pub const RESTART_WINDOW: Duration = Duration::from_secs(120);
@@ -15,8 +15,8 @@ pub const RESTART_BACKOFF_MAX: Duration = Duration::from_secs(20);
 /// Lease timing. It is the same for the whole cluster; tests shorten it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Pace {
-    /// Lease duration. An unresponsive worker's job is then reassigned, and a worker that cannot
-    /// renew for this long drops the job.
+    /// Lease duration. After this time, the job of an unresponsive worker is reassigned. A worker
+    /// that cannot renew its lease for this long drops the job.
     pub lease: Duration,
     /// Renewal interval, which allows three attempts before the lease expires.
     pub heartbeat: Duration,
@@ -27,8 +27,8 @@ pub struct Pace {
     pub slack: Duration,
     /// How often leases are checked.
     pub watch: Duration,
-    /// How long a new leader waits before revoking leases. Every live worker has renewed by then,
-    /// however long there was no leader.
+    /// How long a new leader waits before revoking leases. By then every live worker has renewed
+    /// its leases, even if the cluster had no leader for a long time.
     pub patience: Duration,
 }
 
@@ -45,11 +45,12 @@ impl Default for Pace {
     }
 }
 
-/// How often an idle pool polls for work that no event announced. Up to 50% jitter keeps idle nodes
-/// out of lockstep.
+/// How often an idle pool polls for work that no event announced. Up to 50% jitter prevents idle
+/// nodes from polling at the same time.
 pub const POLL: Duration = Duration::from_secs(2);
-/// Delay between successive nodes' requests for a job, about one commit. The order differs per job,
-/// and usually the first node gets it before the others send a request.
+/// Delay between successive nodes' requests for a job, about the duration of one commit. The order
+/// of the nodes differs per job. Usually the first node gets the job before the other nodes send a
+/// request.
 pub const TURN: Duration = Duration::from_millis(40);
 /// Maximum number of turns that a node waits.
 pub const TURNS_MAX: u32 = 4;
@@ -59,8 +60,8 @@ pub const NOTHING_BACKOFF: Duration = Duration::from_millis(50);
 pub const UNAVAILABLE_BACKOFF: Duration = Duration::from_millis(200);
 /// Maximum backoff between a pool's unsuccessful requests.
 pub const BACKOFF_MAX: Duration = Duration::from_secs(4);
-/// How long a node whose feed sync failed leaves the retry to other nodes. It exceeds the job's own
-/// backoff, or a node without outbound access would use up all attempts.
+/// How long a node whose feed sync failed leaves the retry to other nodes. This must exceed the
+/// job's own backoff. Otherwise a node without outbound access would use up all attempts.
 pub const SYNC_COOLDOWN: Duration = Duration::from_secs(20);
 /// Timeout for one analysis.
 pub const ANALYZE_DEADLINE: Duration = Duration::from_secs(3_600);
@@ -85,17 +86,17 @@ pub const INDEX_WRITE_INTERVAL: Duration = Duration::from_secs(60);
 /// How often the day's counts are recorded. After a crash before midnight, they are at most an hour
 /// old.
 pub const DAY_INTERVAL: Duration = Duration::from_secs(3_600);
-/// How often expired exceptions are checked for, and thus the maximum delay before their images are
-/// re-evaluated.
+/// Interval between checks for expired exceptions. This is also the maximum delay before their
+/// images are re-evaluated.
 pub const EXCEPTIONS_INTERVAL: Duration = Duration::from_secs(60);
-/// How often alerts are reconciled and verdicts from an older policy are checked for.
+/// How often alerts are reconciled and images are checked for verdicts from an older policy.
 pub const ALERTS_INTERVAL: Duration = Duration::from_secs(60);
 /// Images re-evaluated per run after a policy change. The account's other images wait for the next
 /// run, so that analyses continue in between.
 pub const REEVALUATED_AT_A_TIME: usize = 2_000;
 /// Failing verdicts whose reasons are cached: several pages of alerts.
 pub const REASONS_KEPT_MAX: usize = 4_000;
-/// Total findings in those cached reasons, at a few hundred bytes each.
+/// Total findings in the cached reasons of failing verdicts, at a few hundred bytes each.
 pub const REASONS_KEPT_STOPS_MAX: usize = 200_000;
 /// How often analysis progress is reported. Each report is a replicated command.
 pub const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
@@ -106,8 +107,8 @@ pub const INDEX_RETRY: Duration = Duration::from_secs(60);
 /// How often all images are reread to catch missed events. Takes a second of CPU time per 100,000
 /// images.
 pub const INVENTORY_INTERVAL: Duration = Duration::from_secs(3_600);
-/// How long a query waits for unindexed images; recent ones take moments. After the index is lost,
-/// responses state how many images they cover.
+/// How long a query waits for unindexed images. Recently added images are indexed almost
+/// immediately. If the whole index was lost, responses state how many images they cover.
 pub const INDEX_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Bytes of a segment that one request may read.
 pub const SEGMENT_READ_BYTES_MAX: u64 = 4 << 20;
@@ -158,11 +159,11 @@ pub const CACHED_PACKAGES_MAX: usize = 200_000;
 pub const CACHED_FINDINGS_MAX: usize = 50_000;
 /// Maximum size of a VEX document before [`kedge_model::cluster::LARGE_VEX_LEVEL`].
 pub const OLD_VEX_BYTES_MAX: usize = 16 << 20;
-/// Maximum statements in a VEX document before that cluster version.
+/// Maximum statements in a VEX document before the cluster version `LARGE_VEX_LEVEL`.
 pub const OLD_VEX_STATEMENTS_MAX: u64 = 100_000;
 /// Total size of an account's VEX indexes. The index of the largest published document takes 5 MB.
 pub const VEX_INDEXES_BYTES_MAX: usize = 256 << 20;
-/// Total size of VEX indexes in memory. Those of the most recently used account are always
+/// Total size of VEX indexes in memory. The indexes of the most recently used account are always
 /// retained.
 pub const VEX_INDEXES_HELD_BYTES_MAX: usize = 128 << 20;
 /// Compiled policies in the cache, enough for the active policies of this many accounts.
@@ -170,8 +171,9 @@ pub const POLICIES_KEPT_MAX: usize = 256;
 /// Total memory for cached policies. Most take tens of kilobytes; only regular expressions need
 /// more.
 pub const POLICIES_KEPT_BYTES_MAX: usize = 256 << 20;
-/// Lower bound on the requests that may hold a large verdict at once; the actual limit is the CPU
-/// count if higher. Each takes up to 300 MB until its response is written.
+/// Lower bound on the number of requests that may hold a large verdict at once. If the CPU count is
+/// higher, it is the limit instead. Each such request takes up to 300 MB until its response is
+/// written.
 pub const LARGE_VERDICTS_MIN: usize = 2;
 /// Compressed size from which a stored verdict counts as large: a few thousand findings.
 pub const LARGE_VERDICT_BYTES: usize = 64 << 10;
@@ -181,7 +183,7 @@ pub const LARGE_VERDICT_BYTES: usize = 64 << 10;
 pub const PREVIEW_TIMEOUT: Duration = Duration::from_secs(10);
 /// Images per batch for a preview worker.
 pub const PREVIEWED_AT_A_TIME: usize = 64;
-/// Changed images listed in a preview, about 50 MB. All are counted.
+/// Maximum changed images listed in a preview, about 50 MB. The counts include all changed images.
 pub const PREVIEW_CHANGES_MAX: usize = 50_000;
 /// Previews cached for pagination.
 pub const PREVIEWS_KEPT_MAX: usize = 8;
@@ -203,12 +205,13 @@ pub const CACHE_BYTES_MAX: u64 = 2 << 30;
 /// How often the credentials of registries are checked.
 pub const REGISTRY_CHECK_INTERVAL: Duration = Duration::from_secs(300);
 
-/// Maximum memory of one analysis while others run. A lower total would be pointless.
+/// Maximum memory reserved for one analysis while other analyses run. `work.analyzer_memory_mib`
+/// must not be lower.
 pub const ANALYSIS_BYTES: u64 = kedge_source::limits::ANALYSIS_BYTES_MAX;
 
-/// How often due watches are checked for. This is also how long a disabled watch takes to stop.
+/// Interval between checks for due watches. This is also how long a disabled watch takes to stop.
 pub const WATCH_ROUND: Duration = Duration::from_secs(2);
-/// Timeout for checking a tag or tag list. A slower registry is backed off.
+/// Timeout for checking a tag or tag list. After a timeout, requests to the registry back off.
 pub const WATCH_CHECK_TIMEOUT: Duration = Duration::from_secs(20);
 /// Maximum duration of one round of checks. The remainder is due in the next round.
 pub const WATCH_ROUND_MAX: Duration = Duration::from_secs(30);
@@ -216,8 +219,8 @@ pub const WATCH_ROUND_MAX: Duration = Duration::from_secs(30);
 pub const WATCH_LOOKS_MINUTE: u32 = 180;
 /// Burst size for polling requests.
 pub const WATCH_LOOKS_BURST: u32 = 20;
-/// New images resolved per minute and registry, at about four requests each. More could not be
-/// analyzed in that time.
+/// New images resolved per minute and registry, at about four requests each. More images could not
+/// be analyzed in a minute.
 pub const WATCH_FINDS_MINUTE: u32 = 600;
 /// Burst size for resolving new images.
 pub const WATCH_FINDS_BURST: u32 = 60;
@@ -227,7 +230,8 @@ pub const WATCH_REQUESTS_MAX: usize = 4;
 pub const WATCH_INTERVAL_MIN_MS: i64 = 60_000;
 /// Polling interval for unchanged tags when few are watched.
 pub const WATCH_SLEEP_MIN_MS: i64 = 240_000;
-/// Checks that were due up to this long before a node took over run first.
+/// When a node takes over the watches, it first runs the checks that became due up to this long
+/// ago.
 pub const WATCH_TAKEOVER_MS: i64 = 60_000;
 /// Initial backoff for an unresponsive registry; doubles.
 pub const WATCH_BACKOFF_MIN_MS: i64 = 60_000;
@@ -237,7 +241,8 @@ pub const WATCH_BACKOFF_MAX_MS: i64 = 3_600_000;
 pub const WATCH_RECORD_INTERVAL_MS: i64 = 900_000;
 /// Images sampled to estimate how much watching a repository would download.
 pub const WATCH_SAMPLES: usize = 4;
-/// Push notifications handled concurrently. Registries resend the rest.
+/// Push notifications handled concurrently. Further notifications are rejected, and registries
+/// resend them.
 pub const PUSHES_MAX: usize = 64;
 
 /// If a registry requests at least this delay, the job waits that long and the attempt does not
@@ -251,22 +256,23 @@ pub const RENEW_INTERVAL: Duration = Duration::from_secs(300);
 /// A token is not used this close to its expiry, because a pull can take minutes.
 pub const PASS_LEEWAY_MS: i64 = 300_000;
 
-/// Number of locks for token creation. Two registries may share one.
+/// Number of locks for token creation. Two registries may share a lock.
 pub const PASS_STRIPES: usize = 16;
 /// How often agents are checked for missed reports. They report once a minute.
 pub const AGENT_WATCH_INTERVAL: Duration = Duration::from_secs(30);
-/// Maximum duration of a rollout. An agent that overlapped another for longer is a replica, not a
-/// successor, and a successor has this long to report.
+/// Maximum duration of an agent rollout. If two agents run side by side for longer, they are
+/// replicas, and the newer agent is not a successor. A successor also has this long to send a
+/// report.
 pub const AGENT_HANDOVER_MS: i64 = 10 * 60_000;
 /// How long a silent agent without a successor stays listed, so that it is still visible after a
 /// weekend or holiday.
 pub const AGENT_KEPT_MS: i64 = 7 * 24 * 3_600_000;
-/// Above this many agents in an account, silent ones are deleted early, so that new ones do not hit
-/// `INTEGRATIONS_MAX`.
+/// If an account has more agents than this, silent agents are deleted early, so that new agents do
+/// not reach `INTEGRATIONS_MAX`.
 pub const AGENTS_KEPT_MAX: usize = 900;
 
-/// How long after a login a token obtained with it may still work: 12 hours, plus the time that
-/// nodes cache it.
+/// How long a token from a login may remain usable: 12 hours, plus the time for which nodes cache
+/// the token.
 pub const TOKEN_LIFE_MS: i64 = 12 * 3_600_000 + 60_000;
 
 /// Delay before rechecking a tag that was unchanged after a push notification.
@@ -279,7 +285,8 @@ pub const LAST_RUN_RECORD_INTERVAL_MS: i64 = 20 * 3_600_000;
 
 /// Application versions whose combined findings are cached.
 pub const JOINED_KEPT_MAX: usize = 32;
-/// Total findings in that cache, about 150 MB. The most recent version is always cached.
+/// Total findings in the cache of application versions, about 150 MB. The most recent version is
+/// always cached.
 pub const JOINED_FINDINGS_MAX: usize = 500_000;
 /// Images of an application version matched concurrently: the CPU count of a small node.
 pub const JOINED_AT_A_TIME: usize = 4;
@@ -290,8 +297,8 @@ pub const REPORTS_AT_ONCE: usize = 3;
 pub const REPORT_QUEUE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Images per batch in a report. Their distinct findings take a few megabytes.
 pub const REPORT_IMAGES_AT_A_TIME: usize = 2_000;
-/// Distinct items that a report sorts in memory, about 40 MB of findings. More require additional
-/// passes.
+/// Distinct items that a report sorts in memory, about 40 MB of findings. More items require
+/// additional passes.
 pub const REPORT_DISTINCT_MAX: usize = 100_000;
 /// Report rows per chunk.
 pub const REPORT_ROWS_AT_A_TIME: usize = 256;
@@ -299,7 +306,8 @@ pub const REPORT_ROWS_AT_A_TIME: usize = 256;
 pub const REPORT_PIECES_WAITING: usize = 4;
 /// Maximum size of one chunk in a stored report.
 pub const REPORT_LINE_BYTES_MAX: u64 = 64 << 20;
-/// How long a client may take to read the next chunk, because it occupies a report slot.
+/// How long a client may take to read the next chunk. This is limited because the client occupies a
+/// report slot.
 pub const REPORT_READER_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Concurrent notification deliveries. They mostly wait on the network.
@@ -307,20 +315,20 @@ pub const DELIVERIES_AT_A_TIME: usize = 64;
 /// How long a node may take to deliver a message before another node retries. It exceeds every
 /// endpoint timeout.
 pub const DELIVERY_LEASE_MS: i64 = 60_000;
-/// How long before an API key or exception expires a reminder is sent: long enough to find out who
-/// needs it.
+/// How early a reminder is sent before an API key or exception expires. This leaves time to find
+/// out who still needs the key or exception.
 pub const EXPIRY_NOTICE_MS: i64 = 7 * 24 * 3_600_000;
-/// How often upcoming expirations are checked for.
+/// Interval between checks for upcoming expirations.
 pub const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_secs(600);
-/// How often due notifications are checked for.
+/// Interval between checks for due notifications.
 pub const DELIVERY_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum age of an inventory report whose containers count as running. Agents report every few
 /// minutes.
 pub const INVENTORY_CURRENT_MS: i64 = 30 * 60_000;
 /// Images per account that lifecycle policies delete in one run. The next run continues.
 pub const EXPIRED_AT_ONCE_MAX: usize = 10_000;
-/// How often running images that were never added are checked for, so that an image is analyzed
-/// within a minute of its container starting.
+/// Interval between checks for running images that were never added. It is short, so that an image
+/// is analyzed within a minute after its container starts.
 pub const RUNNING_LOOK_INTERVAL: Duration = Duration::from_secs(15);
 /// Running images resolved per account and round, at about four requests each.
 pub const RUNNING_FOUND_MAX: usize = 50;
@@ -331,12 +339,13 @@ pub const RUNNING_RETRY_MIN_MS: i64 = 60_000;
 /// Maximum backoff for a running image that could not be added.
 pub const RUNNING_RETRY_MAX_MS: i64 = 6 * 3_600_000;
 /// Number of transient failures after which an event is recorded, so that a registry restart does
-/// not cause one.
+/// not cause an event.
 pub const RUNNING_FAILURES_BEFORE_EVENT: u32 = 4;
 /// Distinct running images considered per account, at about 300 bytes each.
 pub const RUNNING_NAMES_MAX: usize = 100_000;
 
-/// Time between two searches for outdated analyses. Each reads all image rows: a second for 100,000.
+/// Time between two searches for outdated analyses. Each search reads all image rows, which takes a
+/// second per 100,000 images.
 pub const REANALYSIS_INTERVAL: Duration = Duration::from_secs(300);
 /// Backoff after the first failed re-analysis of an image. Each further failure multiplies it by four.
 pub const REANALYSIS_RETRY_MIN_MS: i64 = 3_600_000;
@@ -349,7 +358,7 @@ pub const FEED_STALE_MS: i64 = 3 * 24 * 3_600_000;
 /// Memory of the process that renders custom notification templates. The program itself needs
 /// about 20 MiB, and a template within `TEMPLATE_FUEL` less than 10 MiB.
 pub const TEMPLATE_MEMORY_BYTES: u64 = 128 << 20;
-/// CPU time of that process. Real templates take a few milliseconds.
+/// CPU time of the process that renders custom templates. Real templates take a few milliseconds.
 pub const TEMPLATE_CPU_SECONDS: u64 = 1;
 /// Concurrent template processes. An account has at most one.
 pub const TEMPLATE_PROCESSES_MAX: usize = 2;
@@ -360,12 +369,14 @@ pub const SMALL_DOCUMENT_BYTES_MAX: usize = 4 << 20;
 pub const SMALL_SBOM_MEMORY_MIB: u64 = 256;
 /// Default of `work.isolation.sbom_memory_mib`: half of the 2 GiB that a node requires.
 pub const SBOM_MEMORY_MIB: u64 = 1_024;
-/// CPU time of the process that parses an SBOM or a VEX document. The largest take seconds.
+/// CPU time of the process that parses an SBOM or a VEX document. The largest documents take
+/// seconds.
 pub const PARSE_CPU_SECONDS: u64 = 300;
 /// Maximum length of a parser's error message in a response, because it may quote the document.
 pub const PARSE_ERROR_CHARS_MAX: usize = 1_000;
-/// Memory of the process that indexes an uploaded VEX document: the lower bound plus
-/// [`VEX_MEMORY_FACTOR`] times the document, up to the upper bound.
+/// Memory of the process that indexes an uploaded VEX document. The process gets the lower bound
+/// plus [`VEX_MEMORY_FACTOR`] times the size of the document, but no more than the upper bound.
 pub const VEX_MEMORY_BYTES: std::ops::RangeInclusive<u64> = 256 << 20..=1 << 30;
-/// Real documents need up to five times their size, and growing lists reserve twice what they hold.
+/// Real documents need up to five times their size, and growing lists reserve twice the memory that
+/// they use.
 pub const VEX_MEMORY_FACTOR: u64 = 16;

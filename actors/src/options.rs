@@ -24,11 +24,12 @@ pub struct Options {
     pub allowed_networks: Vec<String>,
     /// PEM file with additional CA certificates for all outbound connections.
     pub ca_bundle: String,
-    /// Proxy URL for outbound HTTP and HTTPS, without credentials, or `none`. Empty: use the variables.
+    /// Proxy URL for outbound HTTP and HTTPS, without credentials, or `none`. If empty, the proxy
+    /// environment variables apply.
     pub proxy: String,
     /// File with `USER:PASSWORD` for `proxy`.
     pub proxy_credentials_file: String,
-    /// Hosts, domains and networks that bypass the proxy. Empty: use `NO_PROXY`.
+    /// Hosts, domains and networks that bypass the proxy. If empty, `NO_PROXY` applies.
     pub no_proxy: Vec<String>,
     /// The proxy variables of the environment; the binary sets them.
     #[serde(skip)]
@@ -166,15 +167,16 @@ impl Options {
 #[serde(deny_unknown_fields, default)]
 pub struct FeedOptions {
     /// Whether this node may fetch feeds. Disable it on nodes that cannot reach the sources. One
-    /// such node is enough, because the others get the data from it.
+    /// node that fetches feeds is enough, because the other nodes get the data from it.
     pub sync: bool,
     /// Hours between syncs; 0 disables scheduled syncs.
     pub interval_hours: u32,
     /// Directory or URL of a mirror, laid out by host and path. If empty, each feed is fetched from
     /// its source.
     pub mirror: String,
-    /// A copy that `kedgectl db publish` wrote, in place of the upstreams: a directory, a URL, or
-    /// `oci://REGISTRY/REPOSITORY:TAG`. One of `keys` must have signed it.
+    /// A shared copy to sync from instead of the upstream sources, as written by `kedgectl db
+    /// publish`: a directory, a URL, or `oci://REGISTRY/REPOSITORY:TAG`. It must be signed with one
+    /// of `keys`.
     pub from: String,
     /// Base URL or directory by driver name. Takes precedence over `mirror`.
     pub base: std::collections::BTreeMap<String, String>,

@@ -44,7 +44,8 @@ impl Options {
             NONE => Ok(config.with_proxy(None)),
             url => {
                 let mut proxy = Proxy::parse_with_login(url).map_err(bad_url)?;
-                // `kedge config` and the support bundle contain the settings.
+                // Reject credentials in the URL, because the output of `kedge config` and support
+                // bundles contain the settings.
                 if proxy.login().is_some() {
                     return Err(bad_url("move the credentials to work.proxy_credentials_file"));
                 }

@@ -75,7 +75,8 @@ impl Node {
         install_crypto();
         config.work.trust_ca_bundle().map_err(anyhow::Error::msg)?;
         config.work.install_proxy().map_err(anyhow::Error::msg)?;
-        // Bind before opening the store, so that a port conflict does not waste a recovery.
+        // Bind before opening the store, so that a port conflict is reported before time is spent
+        // on recovering the store.
         let listener = listen(config).await?;
         let address = listener.port.local_addr()?;
         let starting = Starting::default();
@@ -391,8 +392,8 @@ pub async fn join(config: &Config, addresses: Vec<String>, token: String) -> Res
             return Ok(JoinOutcome { cluster, node: known.node, remembered, is_new: false });
         }
     }
-    // Hold the port until the token is used: an admitted node that cannot start would be a dead
-    // member.
+    // Hold the port until the token is used. If the cluster admitted a node that then cannot start,
+    // it would have a dead member.
     let _api = listen(config).await?;
     admit(config, addresses, Token { text: token, is_new: false }).await
 }
@@ -400,7 +401,8 @@ pub async fn join(config: &Config, addresses: Vec<String>, token: String) -> Res
 /// A join token.
 pub(crate) struct Token {
     pub(crate) text: String,
-    /// Whether the token was issued for this attempt. Other tokens may have been tried before.
+    /// Whether the token was issued for this attempt. If so, the node generates a new key, because
+    /// an earlier token may already have been used with the existing key.
     pub(crate) is_new: bool,
 }
 

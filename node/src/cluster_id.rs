@@ -131,8 +131,8 @@ pub(crate) async fn wait_for_data_dir(
         let named = match named {
             Some(named) => named,
             // Seeds are members of the cluster that this node is in or should join. A token
-            // identifies the cluster even if no seed responds yet, as when all machines start
-            // together.
+            // identifies the cluster even if no seed responds yet, for example when all machines
+            // start together.
             None => match (at_seeds(config).await, &token) {
                 (Some(named), _) => named,
                 (None, Some(token)) if !config.cluster.seeds.is_empty() => ExpectedCluster {

@@ -1,10 +1,10 @@
 //! Peer discovery: a node without a cluster finds and joins the nodes that share its secret.
 //!
-//! Each node without data polls the configured addresses, and joins as soon as one of them is a
-//! cluster member. If all nodes are new, the node whose address sorts first creates the cluster,
-//! but only after **every** other node has confirmed that it is also new and has the same address
-//! list. Two nodes therefore cannot both be first, and a node that lost its disk cannot create a
-//! second cluster while the others are down.
+//! Each node without data polls the configured addresses, and joins as soon as it finds a cluster
+//! member. If all nodes are new, the node whose address sorts first creates the cluster. It does so
+//! only after **every** other node has confirmed that it is also new and has the same address list.
+//! Two nodes therefore cannot both be first, and a node that lost its disk cannot create a second
+//! cluster while the other nodes are down.
 
 use crate::boot;
 use crate::config::Config;
@@ -75,7 +75,7 @@ impl AddressList {
     }
 }
 
-/// Responds to peers that this node is new.
+/// Answers discovery requests from peers by reporting that this node is new.
 struct NewNodeResponder([u8; 32]);
 
 impl ServeMeet for NewNodeResponder {

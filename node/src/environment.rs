@@ -48,7 +48,7 @@ pub const ANALYZER_COUNT: &str = "KEDGE_ANALYZER_COUNT";
 
 /// Prefix of the variables of Anchore's Harbor adapter (`app.harbor`). See `config/adapter.rs`.
 pub const ADAPTER: &str = "SCANNER_ADAPTER_";
-/// The adapter's user, which its key authenticates as.
+/// The user that requests with the adapter's key are authenticated as.
 pub const ADAPTER_USER: &str = "ANCHORE_USERNAME";
 
 /// Variables that cloud providers set to describe a machine's identity.

@@ -283,9 +283,9 @@ fn run(
         print_line(config.to_toml()?.trim_end());
         return Ok(());
     }
-    // Tasks woken by other threads go to the global queue. By default it is polled only once in a
-    // dozen or more turns, so under a flood of rejected requests, accepted requests would wait
-    // there for seconds.
+    // Tasks woken by other threads go to Tokio's global queue. By default, that queue is polled
+    // only once in a dozen or more turns. Under a flood of rejected requests, accepted requests
+    // would then wait in the queue for seconds.
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     let runtime = runtime.global_queue_interval(2).enable_all().build()?;
     let outcome = runtime.block_on(async {

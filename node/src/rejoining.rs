@@ -1,7 +1,8 @@
-//! Starts the cluster layer, and gets a new node ID first if the old one cannot be used.
+//! Starts the cluster layer. If the node's old ID cannot be used, gets a new node ID first.
 //!
 //! A node that lost its log proves its old ID to a peer. A node that was replaced while it was down
-//! joins again if it has the cluster secret. Both wait, without voting, until the cluster has a quorum.
+//! joins again if it has the cluster secret. In both cases, the node waits without voting until the
+//! cluster has a quorum.
 
 use crate::config::Config;
 use crate::{boot, discovery};
@@ -61,8 +62,8 @@ async fn rejoin(
     }
 }
 
-/// Joins again after a removal that may have been automatic. A node that an operator removed while
-/// it was running stays out, even if its service manager restarts it.
+/// Joins again after a removal that may have been automatic. If an operator removed the node while
+/// it was running, it does not join again, even if its service manager restarts it.
 async fn join_with_secret(
     config: &Config,
     peers: &PeerOptions,

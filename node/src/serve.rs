@@ -30,8 +30,8 @@ type BoxError = Box<dyn std::error::Error + Send + Sync>;
 /// Maximum concurrent connections. The usual limit is 1,024 open files, and the stores need about
 /// 100.
 const CONNECTIONS_MAX: usize = 600;
-/// Maximum concurrent connections per address, so that one client leaves some for other clients and
-/// health probes.
+/// Maximum concurrent connections per address, so that one client cannot take the connections that
+/// other clients and health probes need.
 const CONNECTIONS_PER_SOURCE_MAX: usize = 500;
 /// Response to connections above the per-address limit.
 const TOO_MANY: &[u8] =
@@ -224,7 +224,8 @@ impl Drop for ConnectionGuard {
     }
 }
 
-/// Sends a 503 response. The request must be read first, or the client may not receive it.
+/// Sends a 503 response. The request must be read first, or the client may not receive the
+/// response.
 async fn refuse(mut stream: TcpStream) {
     let mut request = [0; 1 << 10];
     if stream.read(&mut request).await.is_ok() && stream.write_all(TOO_MANY).await.is_ok() {

@@ -15,8 +15,8 @@ use tracing_subscriber::fmt::writer::MakeWriterExt as _;
 const BUFFER_BYTES_MAX: usize = 2 << 20;
 
 /// Returns true if the filter explicitly enables openraft's logs. At `info`, openraft logs every
-/// election step, and at `warn` every heartbeat that a dead peer misses. The cluster layer logs the
-/// relevant events itself.
+/// election step. At `warn`, it logs every heartbeat that a dead peer misses. The cluster layer
+/// logs the relevant events itself.
 fn is_about_engine(filter: &str) -> bool {
     filter.split(',').map(str::trim).any(|directive| match directive.strip_prefix("openraft") {
         Some(rest) => rest != "=warn",

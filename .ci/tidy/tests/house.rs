@@ -294,7 +294,7 @@ fn variables(path: &str) -> BTreeSet<String> {
     quoted.filter(|word| word.starts_with("KEDGE_")).map(str::to_owned).collect()
 }
 
-/// Both binaries often share an environment, and `kedge` rejects unknown variables.
+/// `kedge` and `kedgectl` often share an environment, and `kedge` rejects unknown variables.
 #[test]
 fn the_node_knows_the_variables_of_the_command_line() {
     let (node, cli) = (variables("node/src/environment.rs"), variables("cli/src/environment.rs"));

@@ -1,4 +1,4 @@
-//! Nothing points to a download location that the project does not own.
+//! Checks that no file refers to a download location that the project does not own.
 
 use kedge_tidy::{files, relative, root};
 

@@ -8,7 +8,8 @@ use std::fs;
 
 const EXCEPTIONS: &str = ".ci/tidy/wording.txt";
 
-/// The sum of the counts in the exceptions file. Lower it with them; it never grows.
+/// The sum of the counts in the exceptions file. Lower this when a count is lowered; never raise
+/// it.
 const EXCEPTIONS_MAX: usize = 403;
 
 /// Rejected words, and what to write instead.

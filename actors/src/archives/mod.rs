@@ -1,7 +1,7 @@
 //! Archive rules and lifecycle policies.
 //!
-//! An *archive rule* moves an account's old images to the archive or deletes them from it. A
-//! *lifecycle policy* deletes old images in all accounts. `running` finds the images that agents
+//! An *archive rule* moves an account's old images to the archive or deletes them from the archive.
+//! A *lifecycle policy* deletes old images in all accounts. `running` finds the images that agents
 //! report as running, `plan` selects the images that the rules apply to, and `expiry` applies the
 //! lifecycle policies.
 

@@ -97,8 +97,9 @@ pub(super) struct TagPosition {
     pub(super) newer: usize,
 }
 
-/// Returns the newest image of each tag for which an older image is not in `going`. If the newest
-/// image were removed, the tag would resolve to the older image and return that image's verdict.
+/// Returns the newest image of each tag that has an older image that is not in `going`. If the
+/// newest image were removed, the tag would resolve to the older image and return that image's
+/// verdict.
 pub(super) fn named_by_tags(places: &[TagPosition], going: &HashSet<Digest>) -> HashSet<Digest> {
     let (mut newest, mut staying) = (HashMap::new(), HashMap::new());
     for TagPosition { tag, digest, newer } in places {
@@ -117,8 +118,9 @@ pub(super) fn named_by_tags(places: &[TagPosition], going: &HashSet<Digest>) -> 
 
 /// Returns the images that the rules archive or delete at `now`.
 ///
-/// Running images are always retained, as is the newest image of a tag while an older one is
-/// retained. An image with several tags is selected only if every tag matches a rule.
+/// Running images are always retained. The newest image of a tag is retained as long as an older
+/// image of that tag is retained. An image with several tags is selected only if every tag matches
+/// a rule.
 pub(super) fn plan(rules: &[Rule], images: &[Candidate], now: Timestamp) -> Vec<PlannedTransition> {
     let (mut places, mut kept) = (Vec::new(), HashSet::new());
     for image in images {

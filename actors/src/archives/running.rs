@@ -20,9 +20,9 @@ use std::collections::{HashMap, HashSet};
 pub struct RunningImages {
     /// Image digests reported by agents.
     digests: HashSet<String>,
-    /// Tags (or repositories, if untagged) of containers whose digest is not that of a known image.
-    /// Each maps to the platforms for which the digest still resolves to an image, as that image's
-    /// index.
+    /// The tags of containers whose digest is not the digest of a known image. For a container
+    /// without a tag, the key is its repository. If the container's digest is the index digest of
+    /// known images, the value lists the platforms of those images.
     names: HashMap<String, Vec<Platform>>,
 }
 
@@ -48,7 +48,7 @@ impl RunningImages {
         let mut running = Self::default();
         for Container { image_tag, image_digest } in containers {
             let reference = image_tag.parse::<Reference>().ok();
-            // A container that has not been pulled yet may pin a digest in its reference.
+            // A container whose image has not been pulled yet may pin a digest in its reference.
             let pinned = reference.as_ref().and_then(|it| it.digest);
             let pinned = pinned.filter(|_| image_digest.is_empty()).map(|it| it.to_string());
             let image_digest = pinned.as_ref().unwrap_or(image_digest);
@@ -79,8 +79,8 @@ impl RunningImages {
         running
     }
 
-    /// Returns true if the image may be running. A matching index digest is enough, and so is a
-    /// matching tag if the container's digest is inconclusive.
+    /// Returns true if the image may be running. A container matches if it reports the image's
+    /// digest or index digest. If the container's digest is inconclusive, a matching tag is enough.
     #[must_use]
     pub fn has(&self, image: &Image) -> bool {
         let may_be = |name: String| {

@@ -109,8 +109,8 @@ impl LatestTimes {
         }
         let restore_ms = i64::from(options.test_restore_days) * DAY_MS;
         let is_old = self.restored.is_none_or(|at| now.0 - at.0 >= restore_ms);
-        // A failed restore is likely to fail again and reads the whole backup, so retry only after
-        // a day or with a newer backup.
+        // A failed test restore is likely to fail again, and it reads the whole backup. Retry only
+        // after a day, or when there is a newer backup.
         let is_backing_off = tried.is_some_and(|trial| {
             trial.made == made && (0..DAY_MS).contains(&(now.0 - trial.begun.0))
         });
@@ -122,8 +122,9 @@ impl LatestTimes {
     }
 }
 
-/// Returns the backups created up to `now`, given a list sorted oldest first. A backup dated in the
-/// future by a wrong clock is ignored for scheduling and retention until its time is reached.
+/// Returns the backups created up to `now`, given a list sorted oldest first. A wrong clock can
+/// date a backup in the future. Scheduling and retention ignore such a backup until its time is
+/// reached.
 fn past(kept: &[StoredBackup], now: Timestamp) -> &[StoredBackup] {
     &kept[..kept.partition_point(|backup| backup.at <= now)]
 }
@@ -280,7 +281,8 @@ impl Backups {
             self.make().await?;
             done += 1;
         }
-        // Restore in the same run: with a short interval, the next run has another backup due.
+        // Run the test restore in the same run as the backup. With a short interval, another backup
+        // is already due in the next run.
         if self.due().await? == DueAction::Restore {
             self.restore_newest().await?;
             done += 1;
@@ -289,8 +291,8 @@ impl Backups {
     }
 
     async fn due(&self) -> Result<DueAction, Fault> {
-        // Use the unguarded clock: an extra backup is harmless, but a late backup after an outage
-        // is not.
+        // Use `now` instead of `guarded_now`, which lags after an outage. An extra backup is
+        // harmless, but a late backup is not.
         let now = self.shared.now();
         let known = self.memory.lock().newest;
         let newest = match known {
@@ -364,7 +366,8 @@ impl Backups {
         let files = store.list().await.map_err(failed)?;
         let now = self.shared.now();
         let kept = names::kept(&self.cluster(), &files, now);
-        // Backups dated by a clock that jumped must not take the daily, weekly and monthly slots.
+        // If the clock jumped, backups with wrong dates must not replace the daily, weekly and
+        // monthly backups.
         for old in old(past(&kept, self.shared.guarded_now()?), self.options().keep(), made) {
             for name in names::files_of(&old.name, &files) {
                 store.delete(name).await.map_err(failed)?;

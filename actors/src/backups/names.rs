@@ -54,8 +54,8 @@ pub(crate) fn of_restored(backup: &str, now: Timestamp) -> String {
     format!("{backup}{RESTORED}{}", compact(now))
 }
 
-/// Returns the cluster's backups among `files`, oldest first. Test restores dated in the future by
-/// a wrong clock are ignored, because they would hide all later ones.
+/// Returns the cluster's backups among `files`, oldest first. A test restore that a wrong clock
+/// dated in the future is ignored, because it would hide all test restores that follow it.
 pub(crate) fn kept(
     cluster: &str,
     files: &[kedge_offsite::Entry],

@@ -17,8 +17,8 @@ use serde::{Deserialize, Serialize};
 pub(super) struct CachedFacts {
     /// Version of all inputs to the findings other than the advisory data.
     pub(super) engine: String,
-    /// Contains at most one OS package. Packages are the largest part and few rules read them, so
-    /// they are a separate cache entry.
+    /// The SBOM with at most one OS package. The full package list is a separate cache entry,
+    /// because it is the largest part and few rules read it.
     pub(super) sbom: Sbom,
     pub(super) matches: Matches,
     /// Excludes the contents of retrieved files.
@@ -125,7 +125,8 @@ fn packages_of(name: &str) -> String {
     format!("{name}\0packages")
 }
 
-/// Lists every field, so that adding one forces a decision about caching it.
+/// Copies a finding for the cache. The code names every field, so that a new field does not compile
+/// until its author decides whether to cache it.
 fn finding(finding: &Finding) -> Finding {
     Finding {
         vulnerability: finding.vulnerability.clone(),

@@ -326,7 +326,8 @@ impl Evaluator {
             actions.iter().for_each(|action| self.shared.metrics.evaluated(action.as_str()));
             return Ok(finish);
         }
-        // A single node whose cluster version is not raised yet, so no other node writes verdicts.
+        // The cluster version is too old for that command. The cluster is then a single node, so no
+        // other node writes verdicts.
         if let Command::FinishEvaluation { evaluations, .. } = finish {
             for evaluation in evaluations {
                 self.record(evaluation).await?;
@@ -410,8 +411,8 @@ fn parts(image: &Image, tag: &str) -> ImageTag {
 }
 
 /// Selects the tags to evaluate in the background for an image with more than `IMAGE_TAGS_MAX`
-/// tags: one for each distinct policy selection, so that no mapping is missed, then the newest.
-/// Other tags are evaluated on request.
+/// tags. It first takes one tag for each distinct policy selection, so that no mapping is missed,
+/// and then the newest tags. Other tags are evaluated on request.
 fn representative(tags: &[ImageTag], select: impl Fn(&ImageTag) -> Selection) -> Vec<ImageTag> {
     let mut selections = HashSet::new();
     let (firsts, others): (Vec<&ImageTag>, Vec<&ImageTag>) =

@@ -45,8 +45,8 @@ pub(crate) fn is_within(shared: &Shared, scope: &Scope, image: &Image) -> Result
             if image.tags.iter().any(is_there) {
                 return Ok(true);
             }
-            // Listed images carry only the tags in their own row. Older tags exist only if that row
-            // is full.
+            // An image from a list has only the tags in its own row. It can have older tags only if
+            // that row is full.
             if image.tags.len() != IMAGE_TAGS_MAX {
                 return Ok(false);
             }
@@ -73,7 +73,8 @@ pub(crate) fn add_to_statements(
         return Ok(base);
     }
     let digest = image.digest.to_string();
-    // The text need not be hashed: replacing an exception creates a new one.
+    // The text of an exception need not be hashed, because replacing an exception creates a new
+    // exception.
     let mut named = format!("{}\n{digest}", base.mark);
     for exception in &own {
         let _ = write!(named, "\n{} {}", exception.id, exception.created_at);

@@ -90,8 +90,9 @@ impl Matcher {
         Box::pin(self.segments.open(&self.shared, blob))
     }
 
-    /// Fetches the active generation to this node and, if a generation was already open, opens it
-    /// so that the next query need not wait. Returns true if there is an active generation.
+    /// Fetches the active generation to this node. If an earlier generation was already open, also
+    /// opens the active generation, so that the next query need not wait. Returns true if there is
+    /// an active generation.
     pub async fn prefetch(&self) -> Result<bool, Fault> {
         let blobs = self.shared.handle.read(kedge_state::feed_sync::active_blobs)?;
         for blob in &blobs {
@@ -125,8 +126,9 @@ impl Matcher {
         Ok((content, inputs_key(self.dataset().await?.as_deref(), &statements)))
     }
 
-    /// Explains why a vulnerability is not reported for an image, or states that it is. Also
-    /// returns its suppressed matches in kernel headers, which [`Self::of_image`] does not list.
+    /// Explains why a vulnerability is not reported for an image, or states that it is reported.
+    /// Also returns the vulnerability's suppressed matches in kernel headers, which
+    /// [`Self::of_image`] does not list.
     pub async fn explain_absence(
         &self,
         image: &Image,
@@ -256,7 +258,8 @@ impl Matcher {
     ) -> Result<(), Fault> {
         let (shared, shelf) = (Arc::clone(&self.shared), self.row_cache(Some(&dataset)));
         let note = move || {
-            // A subscription only adds lookups, so these cover every image with this SBOM.
+            // Extended support only adds lookups, so the lookups made with it cover every image
+            // with this SBOM.
             let options = &MatchOptions { extended_support: Some(true), ..MatchOptions::default() };
             let source = &*dataset;
             let matching = Matching { sbom: &sbom, source, options, cache: &shelf };
@@ -293,8 +296,8 @@ impl Matcher {
 
 /// Returns a key for the advisory data and VEX documents that results depend on.
 fn inputs_key(dataset: Option<&Dataset>, statements: &Statements) -> String {
-    // The generation ID covers only the content. Fetch times are separate, and appear in the
-    // coverage.
+    // The generation ID covers only the content. The key also needs the fetch times, because they
+    // appear in a result's coverage.
     let generation = dataset
         .map(|data| format!("{}@{}", data.generation(), data.manifest().built.0))
         .unwrap_or_default();

@@ -17,8 +17,8 @@ impl MemoryBudget {
         Self { shares, reserved: Mutex::default() }
     }
 
-    /// Waits for a share unless the request already has one. Returns true if the share is new, in
-    /// which case the caller may release it if it turns out to be unnecessary.
+    /// Waits for a share unless the request already has one. Returns true if the share is new. The
+    /// caller may release a new share if it turns out to be unnecessary.
     pub(crate) async fn reserve(&self) -> bool {
         let mut reserved = self.reserved.lock().await;
         let is_new = reserved.is_none();

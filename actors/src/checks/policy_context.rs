@@ -97,8 +97,9 @@ fn join(items: impl Iterator<Item = String>) -> String {
     items.collect::<Vec<_>>().join(", ")
 }
 
-/// Quotes an image reference. References are printable ASCII; only a mistyped name in a policy rule
-/// needs more than these escapes, and it then costs one re-evaluation.
+/// Quotes an image reference. Valid references are printable ASCII, so these escapes are enough.
+/// Only a mistyped name in a policy rule can need other escapes, and the cost is then one
+/// re-evaluation.
 fn quote(text: &str) -> String {
     format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
 }
@@ -160,8 +161,8 @@ impl Evaluator {
         Ok(ContextRows { required: asks, evaluations, sources, previous, ancestry, base })
     }
 
-    /// Returns the base image, determined by layers. Trusting the base that an image declares would
-    /// let it pass off its own findings as inherited.
+    /// Returns the base image, determined by layers. If the declared base were trusted, an image
+    /// could present its own findings as inherited.
     async fn base_by_layers(&self, image: &Image) -> Result<Option<Image>, Fault> {
         let ancestors = self.results.ancestors(image).await?;
         let proven = ancestors.iter().filter(|ancestor| ancestor.is_proven);

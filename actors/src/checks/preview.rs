@@ -81,17 +81,17 @@ pub type Rule = [String; 4];
 #[derive(Debug, Clone)]
 pub struct ImageChange {
     pub digest: Digest,
-    /// The evaluated tag. Of several, the one with the strictest new verdict.
+    /// The evaluated tag. If several tags were evaluated, the tag with the strictest new verdict.
     pub tag: String,
     /// The verdict of the baseline policy.
     pub before: Action,
     pub after: Action,
-    /// What causes the stricter of the two verdicts, or what waives it.
+    /// The parts of the policy that cause the stricter of the two verdicts, or that waive it.
     pub causes: Vec<Cause>,
 }
 
-/// Recent previews, cached for pagination, and a lock that allows one preview at a time, because
-/// each uses all CPUs.
+/// Recent previews, cached for pagination. Also holds a lock that allows one preview at a time,
+/// because a preview uses all CPUs.
 pub(super) struct Previews {
     recent: RecentCache<Key, Preview>,
     turn: Mutex<()>,
@@ -197,7 +197,8 @@ impl Evaluator {
         for part in futures::future::try_join_all(workers).await? {
             found.join(part);
         }
-        // Cached images are done. Gather the facts of the others until the deadline.
+        // The images with cached facts are evaluated. Gather the facts of the remaining images
+        // until the deadline.
         let unknown = std::mem::take(&mut found.unknown).into_iter();
         let gathered = unknown.map(|(digest, tag)| async move {
             match Instant::now() < run.deadline {
@@ -460,7 +461,7 @@ impl Run {
         tags.filter(|(_, seen)| is_new(seen)).map(|(index, _)| index).take(IMAGE_TAGS_MAX).collect()
     }
 
-    /// Evaluates an image under each of those tags and returns the strictest outcome.
+    /// Evaluates an image under each tag to evaluate and returns the strictest outcome.
     fn evaluate_facts<'a>(
         &self,
         comparison: &Comparison<'_>,

@@ -64,8 +64,8 @@ impl Statements {
         self.documents.values().any(|index| index.summary().names_repositories)
     }
 
-    /// Returns a copy for one image, which statements may identify by its index digest or by the
-    /// repositories of its tags.
+    /// Returns a copy for one image. Statements may identify the image by its index digest or by
+    /// the repositories of its tags.
     fn with_products(&self, image: &Image, older: &[ImageTag]) -> Arc<Self> {
         let index = Some(&image.parent_digest).filter(|index| **index != image.digest);
         let mut products: Vec<String> = index.iter().map(ToString::to_string).collect();
@@ -75,7 +75,7 @@ impl Statements {
                 products.extend(image_products(registry, repository, Some(tag), Some(digest)));
             }
         }
-        // Use the full digest, as for the documents' key.
+        // Use the full digest, because a collision on a prefix could be crafted.
         let named = format!("{}\n{}", self.mark, products.join("\n"));
         let mark = Digest::of(named.as_bytes()).hex();
         let options = MatchOptions { products, ..self.options.clone() };
@@ -172,8 +172,8 @@ impl VexCache {
             let may_name_index = !all.documents.is_empty() && image.parent_digest != image.digest;
             return Ok(if may_name_index { all.with_products(image, &[]) } else { all });
         }
-        // Listed images carry only the tags in their own row. Older tags exist only if that row is
-        // full.
+        // An image from a list has only the tags in its own row. It can have older tags only if
+        // that row is full.
         let older = match image.tags.len() == IMAGE_TAGS_MAX {
             true => shared.handle.read(|view| query::image::older_tags(view, image))?,
             false => Vec::new(),

@@ -29,7 +29,8 @@ impl Estate {
         Ok(found.images.into_iter().map(|(image, _)| image).collect())
     }
 
-    /// Adds the images that corrections apply to, to the candidates for a vulnerability.
+    /// Extends `images`, the candidates for a vulnerability, with the images that the corrections
+    /// apply to.
     pub(super) async fn add_corrected(
         &self,
         account: &AccountName,

@@ -177,7 +177,8 @@ impl Search<'_> {
     fn match_pending(&mut self) {
         let rows = std::mem::take(&mut self.rows);
         let (row_count, mut finding_count) = (rows.len(), 0);
-        // Match kind by kind, because a problem applies to all packages of a kind in a system.
+        // Match each package kind separately, because a problem applies to all packages of one kind
+        // in a system.
         let mut kinds: BTreeMap<PackageKind, (Vec<Row>, Vec<Numbers>)> = BTreeMap::new();
         for (row, numbers) in rows {
             let (rows, places) = kinds.entry(row.package.kind).or_default();

@@ -122,8 +122,8 @@ impl Indexer {
         Ok(())
     }
 
-    /// Refreshes an image and the others in its image index. A moved tag affects all of them, but
-    /// the event names only one.
+    /// Refreshes an image and the other images in its image index. A moved tag affects all of them,
+    /// but the event names only one image.
     fn refresh_family(&self, account: &AccountName, digest: Digest) -> Result<(), StateError> {
         let mut family = BTreeSet::from([digest]);
         family.extend(self.inventory.read().relatives(account, &digest));
@@ -195,8 +195,8 @@ impl Indexer {
         self.inventory.read().of(account).map(super::inventory::Images::indexed).unwrap_or_default()
     }
 
-    /// Indexes new images, of one account or all, until none are left or `until` is reached.
-    /// Returns the number added.
+    /// Indexes new images, of one account or of all accounts, until none are left or `until` is
+    /// reached. Returns the number of images added.
     pub(super) async fn catch_up(
         self: &Arc<Self>,
         account: Option<&AccountName>,

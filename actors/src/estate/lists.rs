@@ -41,8 +41,9 @@ pub(super) struct Listing {
     pub(super) total: u64,
 }
 
-/// If more than one in this many images matches, walking all images in order fills a page quickly.
-/// Otherwise the matches are collected and sorted.
+/// Threshold for choosing how to fill a page. If more than 1 in `WALK_SHARE` images matches,
+/// walking all images in order fills a page quickly. Otherwise the matches are collected and
+/// sorted.
 pub(super) const WALK_SHARE: u64 = 16;
 
 /// An account's images, indexed for listing. Each image has a list number; freed numbers are

@@ -114,8 +114,8 @@ pub(super) fn licensed(index: &Index, license: &str) -> Result<Numbers, Fault> {
     Ok(found.rows.remove([].as_slice()).unwrap_or_default())
 }
 
-/// Retries a read without any file found to be corrupt. The coverage counts in the response show
-/// what is missing.
+/// Retries a read that found a corrupt file. The retry skips that file, and the coverage counts in
+/// the response show how many images are missing.
 fn retry_on_corruption<T>(read: impl Fn() -> Result<T, Error>) -> Result<T, Fault> {
     let mut result = read();
     for _ in 1..TRIES_MAX {

@@ -104,7 +104,7 @@ impl Indexer {
     }
 
     /// Returns the account's packages that match a filter with a name. Other accounts' packages are
-    /// skipped, so a range that is invalid only for them causes no error.
+    /// skipped, so a version range that is invalid only for those packages causes no error.
     pub(super) fn named_packages(
         &self,
         account: &AccountName,
@@ -226,7 +226,8 @@ impl Indexer {
         let next = if found.len() > limit {
             limit.checked_sub(1).and_then(|last| found.keys().nth(last)).cloned()
         } else if looked_at >= NAMES_MAX {
-            // The last name is complete, so use a kind that sorts after all real kinds.
+            // All packages with the last name were examined, so use a kind that sorts after all
+            // real kinds.
             let name = reached.strip_prefix(row::NAME).unwrap_or_default();
             Some((name.to_owned(), char::MAX.to_string(), String::new()))
         } else {

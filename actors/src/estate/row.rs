@@ -30,7 +30,9 @@ pub(crate) struct System {
     pub(crate) has_go_stdlib: bool,
     /// Whether the packages indicate an extended support subscription.
     pub(crate) has_extended_support: bool,
-    /// Gaps are recorded for a whole system, and only these images need NVD for their OS packages.
+    /// Whether the image may have OS packages that are matched against NVD. This is part of the
+    /// system because gaps are recorded per system, and only such images need NVD for their OS
+    /// packages.
     pub(crate) has_vendor_builds: bool,
 }
 
@@ -49,8 +51,9 @@ impl Row {
 
 /// Term prefix for package names.
 pub(crate) const NAME: &str = "n:";
-/// Term prefix for OS package names that lead to the packages they own. The owner's advisories
-/// affect those packages' findings, but a search for the owner's name must not list them.
+/// Term prefix for the name of an OS package, which leads to the packages that it owns. The owner's
+/// advisories affect those packages' findings, but a search for the owner's name must not list
+/// those packages.
 const OWNER: &str = "o:";
 /// Term prefix for licenses that lead to documents.
 const LICENSE: &str = "l:";
@@ -161,8 +164,8 @@ fn system(sbom: &Sbom) -> System {
     }
 }
 
-/// Strips image-specific data from a package. Lists every field, so that adding one forces a
-/// decision about indexing it.
+/// Strips image-specific data from a package. The code names every field, so that a new field does
+/// not compile until its author decides whether to index it.
 fn bare(package: &Package) -> Package {
     Package {
         id: PackageId(String::new()),

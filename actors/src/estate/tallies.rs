@@ -102,7 +102,7 @@ impl Tallies {
 
     /// Matches packages that have not been seen before and counts their findings.
     fn count(&mut self, new: &mut Vec<(u64, Row, Numbers)>, data: &Dataset) {
-        // Kind by kind, because the matcher reports scopes for a whole batch.
+        // Match each package kind separately, because the matcher reports scopes for a whole batch.
         let mut kinds: BTreeMap<PackageKind, (Vec<Row>, Vec<_>)> = BTreeMap::new();
         for (key, row, numbers) in new.drain(..) {
             let (rows, places) = kinds.entry(row.package.kind).or_default();

@@ -26,8 +26,9 @@ use std::sync::Arc;
 /// are treated as other vulnerabilities.
 const IDS_MAX: usize = 256;
 
-/// Problem codes that mean findings may be missing: too many findings, too many advisory rows, or
-/// unreadable data. The last code can hide the others.
+/// Problem codes that mean findings may be missing: too many findings, too many advisory rows,
+/// unreadable data, or too many problems. A truncated list of problems can hide the other three
+/// codes.
 const GAPS: [&str; 4] = [
     "findings_truncated",
     "advisory_rows_truncated",
@@ -246,7 +247,8 @@ impl AdvisorySource for Source<'_> {
 
     fn rows(&self, scope: &Scope, package: &str) -> Result<Arc<[Candidate]>, SourceError> {
         let rows = self.data.rows(scope, package)?;
-        // When packages share a short name, all rows are needed to determine which one is meant.
+        // When packages share a short name, all rows are needed to determine which package is
+        // meant.
         let Some(subject) = self.subject.filter(|_| !scope.is_short(package)) else {
             return Ok(rows);
         };

@@ -22,7 +22,8 @@ pub struct FeedAge {
     pub is_stale: bool,
 }
 
-/// Returns the oldest feed behind the scopes and the ratings; without scopes, the oldest of all feeds.
+/// Returns the oldest of the feeds that provide `scopes` or the ratings (KEV and EPSS). If `scopes`
+/// is empty, returns the oldest of all feeds.
 #[must_use]
 pub fn oldest(data: &Dataset, scopes: &[String], now: Timestamp) -> Option<FeedAge> {
     let ages = data.groups().into_iter().filter_map(|group| {

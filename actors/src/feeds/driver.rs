@@ -77,8 +77,8 @@ pub(crate) fn driver_configs(options: &FeedOptions, set: &[Driver]) -> Vec<Drive
         let known = set.iter().find(|driver| driver.name == source.name);
         let settings = known.map(|driver| driver.settings.clone()).unwrap_or_default();
         let off = options.disabled.iter().any(|name| name == source.name);
-        // A stored schedule was valid when accepted, so parsing fails only if a newer version wrote
-        // it.
+        // A stored schedule was valid when it was accepted, so parsing fails only if a newer
+        // version wrote the schedule.
         let own = settings.schedule.as_ref().and_then(|text| text.parse().ok());
         let minutes = (options.interval_hours.saturating_mul(60)).max(source.interval_minutes);
         let default = (options.interval_hours > 0).then_some(Schedule::Every { minutes });

@@ -1,5 +1,6 @@
-//! Checks whether a new generation is fit to replace the active one. Each document was already
-//! compared with its predecessor when it was read; this checks the generation as a whole.
+//! Checks whether a new generation is fit to replace the active generation. Each document was
+//! already compared with its previous version when it was read. This module checks the generation
+//! as a whole.
 
 use kedge_artifact::advisory::{AdvisorySource, Scope, SourceError};
 use std::collections::{BTreeMap, BTreeSet};

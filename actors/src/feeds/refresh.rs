@@ -86,7 +86,8 @@ impl Work for RefreshImages {
     }
 }
 
-/// Returns what the new generation may change: everything, if there was no previous one.
+/// Returns the changes that the new generation may cause. Without a previous generation, everything
+/// may change.
 async fn compare(
     before: Option<Arc<Dataset>>,
     after: Arc<Dataset>,
@@ -143,8 +144,8 @@ impl RefreshImages {
         })
     }
 
-    /// Compares all images after `done` and records the changes in batches. Returns the last batch
-    /// unrecorded.
+    /// Compares all images after `done` and records the changes in batches. The last batch is
+    /// returned instead of recorded.
     async fn refresh(
         &self,
         job: &Job,

@@ -1,4 +1,5 @@
-//! Shared copies: the one that this cluster syncs from, and its own segments for `kedgectl`.
+//! Shared copies of feed data. This module opens the shared copy that this cluster syncs from, and
+//! serves this cluster's own segments to `kedgectl`.
 
 use super::Feeds;
 use crate::limits::SEGMENT_READ_BYTES_MAX;
@@ -61,7 +62,7 @@ impl Feeds {
     /// Returns the manifest of the active generation as JSON, or `None` without a generation.
     ///
     /// # Errors
-    /// 409 if the generation is a single file.
+    /// Returns status 409 if the generation is a single file.
     pub async fn manifest(&self) -> Result<Option<Vec<u8>>, Fault> {
         let Some(dataset) = self.matcher.dataset().await? else { return Ok(None) };
         if !dataset.manifest().has_segments() {
@@ -75,7 +76,8 @@ impl Feeds {
     /// Reads part of a segment of the active or the previous generation.
     ///
     /// # Errors
-    /// 404 for any other blob, and 400 for a range that is too large or outside the segment.
+    /// Returns status 404 for any other blob, and 400 for a range that is too large or outside the
+    /// segment.
     pub async fn read_segment(
         &self,
         digest: Digest,

@@ -48,7 +48,7 @@ fn unwritable(path: &Path, error: impl std::fmt::Display) -> Fault {
     Fault::transient("feed_generation_unwritable", 500, format!("{}: {error}", path.display()))
 }
 
-/// Opens a blob, from a peer's copy if this node has none or a damaged one.
+/// Opens a blob. Fetches a peer's copy if this node's copy is missing or corrupt.
 async fn open_blob<T: Send + 'static>(
     shared: &Shared,
     blob: Digest,

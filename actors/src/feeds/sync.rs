@@ -89,7 +89,7 @@ impl Feeds {
             };
             sync.run_observed(SYNC_REPORT_INTERVAL, observe).await
         };
-        // Left by a sync that was killed, if it exists.
+        // Delete any output that a killed sync left behind.
         let _ = std::fs::remove_dir_all(&output);
         let outcome = run.await;
         let finished = match outcome {
@@ -240,7 +240,8 @@ impl Feeds {
         }
         let known = self.shared.handle.read(query::feed::state)?.drivers;
         let drivers = statuses(&reports, known);
-        // Before cluster version 2, the report would end the job, and no other node holds leases.
+        // Before cluster version 2, a failure report that names the job would end the job. The job
+        // can be omitted there, because no other node holds leases.
         let job = (level >= 2 || generation.is_some()).then_some((id, epoch));
         let activate = ActivateGeneration { job, generation, drivers };
         Ok(Command::ActivateGeneration(Box::new(activate)))

@@ -45,8 +45,9 @@ fn still_known(
 }
 
 impl Identities {
-    /// Checks all users who have a session or an API key, or may have a token. Returns their
-    /// number. An unreachable provider changes nothing.
+    /// Checks all users who have a session or an API key, or who may still have a valid token.
+    /// Returns the number of these users. If a provider is unreachable, its users are left
+    /// unchanged.
     pub(crate) async fn check_users(&self) -> Result<u64, Fault> {
         // Save pending results first: some providers' refresh tokens are single-use, so the newest
         // must not be lost.

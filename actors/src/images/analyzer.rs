@@ -253,9 +253,9 @@ impl Analyzer {
     }
 }
 
-/// Decides whether to compute checksums when the policy is unreadable. The attempt fails while a
-/// retry may succeed. After that, checksums are computed as a precaution: a lost policy must not
-/// block analyses, and a recovered one must find the data it needs.
+/// Decides whether to compute checksums when the policy is unreadable. As long as a retry may
+/// succeed, the attempt fails. After that, checksums are computed as a precaution. A lost policy
+/// must not block analyses, and if the policy is recovered, its rules may need the checksums.
 fn without_policy(fault: Fault, attempts: u32) -> Result<bool, Fault> {
     if fault.transient && attempts < JOB_ATTEMPTS_MAX {
         return Err(fault);
@@ -269,7 +269,7 @@ fn unusable(what: String) -> Fault {
     Fault::permanent("invalid_settings", 500, what)
 }
 
-/// Returns true if the problem means that something may be missing.
+/// Returns true if the problem means that the analysis may be incomplete.
 fn is_gap(problem: &Problem) -> bool {
     problem.severity >= ProblemSeverity::Degraded
 }

@@ -1,8 +1,9 @@
 //! Finds the images that an image was built on.
 //!
-//! The base that the image declares takes precedence, then a user's mark, then the layers: an image
-//! in the account whose full layer stack is the bottom of this image's stack. A declared base is
-//! unsigned and therefore not proof.
+//! The base image is chosen in this order: the base that the image declares, an image that a user
+//! marked as a base, and an image found by its layers. An image in the account is found by its
+//! layers if they are the lowest layers of this image. A declared base is unsigned and is therefore
+//! not proof.
 
 use crate::images::results::Results;
 use crate::runtime::fault::Fault;
@@ -32,7 +33,7 @@ pub enum AncestorBasis {
 /// An image that another image was built on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ancestor {
-    /// The manifest digest, or the index digest if only that is declared.
+    /// The manifest digest, or the index digest if the image declares only the index.
     pub digest: Digest,
     /// The index digest, or the image's own digest.
     pub parent_digest: Digest,

@@ -65,8 +65,8 @@ impl Stored for Contents {
     }
 }
 
-/// Prefix of a multi-part document. A single value starts with its format number, which cannot be
-/// confused with this.
+/// Prefix of a multi-part document. A single-part document starts with its format number, which
+/// cannot be confused with this prefix.
 const IN_PARTS: [u8; 4] = *b"part";
 
 /// Approximate size of one part. It is far below the limit for a single value, whatever the file

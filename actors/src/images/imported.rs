@@ -99,8 +99,8 @@ impl Imports {
         Self { shared, results }
     }
 
-    /// Size of the largest SBOM that is worth parsing: the parser holds the document, the SBOM and
-    /// its encoding.
+    /// Returns the size of the largest SBOM that can fit in the parser's memory. The parser holds
+    /// the document, the parsed SBOM and the encoded result at the same time.
     #[must_use]
     pub fn sbom_bytes_max(&self) -> u64 {
         (self.shared.options.isolation.sbom_memory_mib << 20) / 3
@@ -239,9 +239,9 @@ pub fn not_sent() -> Extras {
     Extras { states: names.map(state).into(), ..Extras::default() }
 }
 
-/// Builds a placeholder configuration for an image imported without one. It includes the image
-/// digest, because its own digest is the image ID, which images without layers would otherwise
-/// share.
+/// Builds a placeholder configuration for an image that was imported without a configuration. The
+/// digest of the configuration is the image ID. The placeholder includes the image digest, because
+/// images without layers would otherwise share one image ID.
 fn minimal_config(image: Option<Digest>, platform: &Platform, layers: &[Layer]) -> Vec<u8> {
     let diff_ids: Vec<String> = layers.iter().map(|layer| layer.diff_id.to_string()).collect();
     let mut config = serde_json::json!({

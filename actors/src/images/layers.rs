@@ -1,10 +1,13 @@
 //! The layer cache, stored on this node's disk and shared with peers.
 //!
-//! One copy serves all accounts. It is keyed by the registry and by everything that an image
-//! declares about the layer ([`LayerKey`]): digests, size and media type, all verified before
-//! caching. An account can reach the copy only through its own *note*, so knowing the digests of
-//! another account's layer does not reveal its contents. The note is written when the account pulls
-//! the layer, or when the registry has just confirmed that the account may pull it.
+//! All accounts share one cached copy of a layer. Its key consists of the registry and of
+//! everything that an image declares about the layer ([`LayerKey`]): digests, size and media type.
+//! These values are verified before the layer is cached.
+//!
+//! An account can reach the copy only through a *note*, a cache entry of that account that holds
+//! the copy's key. Knowing the digests of another account's layer therefore does not reveal the
+//! layer's contents. The note is written when the account pulls the layer, or when the registry has
+//! just confirmed that the account may pull it.
 //!
 //! Copies from peers come from cluster members authenticated by certificate. Like local copies,
 //! they are checked against the layer and the catalogers when they are read.
@@ -37,8 +40,8 @@ pub struct Layers {
     metrics: Metrics,
     /// The account's name and creation time, because a deleted account's name can be reused.
     account: String,
-    /// The registry and whether its certificate is verified. Unverified connections share entries
-    /// only with each other.
+    /// The registry and whether its certificate is verified. Layers pulled without verification are
+    /// shared only with other pulls without verification.
     registry: String,
     /// The other nodes, if they can be queried.
     peers: Option<PeerBlobs>,

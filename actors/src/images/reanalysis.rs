@@ -1,9 +1,9 @@
 //! Background re-analysis of images whose result is from an older analyzer.
 //!
-//! The leader pulls one image at a time and stores the new result with the command for imports. An
-//! analysis job would set the image to `not_analyzed` while it waits and to `analysis_failed` if the
-//! registry is gone; this way the image is unchanged until the new result is complete. See
-//! `docs/decisions/027-reanalysis.md`.
+//! The leader pulls one image at a time and stores the new result with the command for imports, so
+//! the image is unchanged until the new result is complete. An analysis job is not used, because it
+//! would set the image to `not_analyzed` while the job waits, and to `analysis_failed` if the
+//! registry no longer exists. See `docs/decisions/027-reanalysis.md`.
 
 use crate::archives::RunningImages;
 use crate::archives::running::containers;
@@ -35,7 +35,8 @@ use std::sync::Arc;
 /// The first cluster version with the command for imports.
 const IMPORTS_SINCE: u32 = 8;
 
-/// An image to analyze again. The order of the fields is the order of the work.
+/// An image to analyze again. Candidates are processed in sort order, which follows the order of
+/// the fields.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Candidate {
     is_idle: bool,
@@ -44,8 +45,8 @@ struct Candidate {
     digest: Digest,
 }
 
-/// Attempts on one result by this analyzer version. They are kept in the node's cache directory, so
-/// that a restart does not reset them.
+/// The attempts of this analyzer version to replace one result. They are kept in the node's cache
+/// directory, so that a restart does not reset them.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 struct Attempts {
     count: u32,
@@ -137,7 +138,8 @@ impl Reanalysis {
         Self { shared, analyzer }
     }
 
-    /// The periodic task: one interval's share of `work.reanalysis.images_an_hour`.
+    /// Runs the periodic task, which re-analyzes the part of `work.reanalysis.images_an_hour` that
+    /// falls in one interval.
     pub(crate) async fn run_scheduled(&self) -> Result<u64, Fault> {
         let options = &self.shared.options.reanalysis;
         if !options.enabled {
@@ -147,8 +149,8 @@ impl Reanalysis {
         self.run(share.div_ceil(3_600)).await
     }
 
-    /// Tries at most `images_max` outdated images: running ones first, then the oldest analysis.
-    /// Returns the number of attempts, including failed ones.
+    /// Tries at most `images_max` outdated images: running images first, then the images with the
+    /// oldest analysis. Returns the number of attempts, including failed attempts.
     pub async fn run(&self, images_max: u64) -> Result<u64, Fault> {
         let shared = &self.shared;
         if shared.handle.read(query::cluster::level)? < IMPORTS_SINCE {
@@ -208,7 +210,8 @@ impl Reanalysis {
             .filter(|reference| earlier.is_due(now) && !paused.contains(&reference.registry));
         let Some(reference) = reference else { return Ok(false) };
         let (registry, attempt) = (reference.registry.clone(), earlier.count + 1);
-        // Recorded first, so that an image that stops the node is not tried at every start.
+        // Record the attempt first, so that an image that crashes the node is not retried at every
+        // start.
         self.record(&key, Attempts { count: attempt, last_at: now }).await?;
         let Err(error) = self.replace(candidate, &image, reference).await else { return Ok(true) };
         if error.transient {
@@ -267,7 +270,8 @@ impl Reanalysis {
             let text = format!("registry {registry}: {budget}");
             return Err(Fault::transient("pull_budget_low", 429, text));
         }
-        // As a first attempt it fails while the policy is unavailable, and is retried later.
+        // Pull as attempt 1, so that the analysis fails while the policy is unavailable. It is
+        // retried later.
         let pull = tokio::time::timeout(ANALYZE_DEADLINE, self.analyzer.pull(image, reference, 1));
         let result = pull.await.map_err(|_| {
             let seconds = ANALYZE_DEADLINE.as_secs();
@@ -278,7 +282,8 @@ impl Reanalysis {
         let seen = match shared.handle.read(|view| current_tag(view, &image))? {
             Some(seen) => Some(seen),
             None if candidate.is_idle => None,
-            // The command points a tag at the image. A tag that has moved on must not move back.
+            // The command points a tag at the image. A tag that now points to another image must
+            // not move back.
             None => (image.tags.first().cloned())
                 .map(|seen| ImageTag { tag: inventory::untagged(&image.digest), ..seen }),
         };
@@ -288,8 +293,11 @@ impl Reanalysis {
         }
     }
 
-    /// Replaces the result of an image, which `seen` pointed to when `image` was read. The command
-    /// is unconditional, so a deletion or a move of the tag since then is applied again afterward.
+    /// Replaces the result of an image. `seen` is a tag that pointed to the image when `image` was
+    /// read.
+    ///
+    /// The command is unconditional, so it can undo a deletion of the image or a move of the tag
+    /// that happened since then. Such a change is applied again afterward.
     pub async fn store(
         &self,
         image: &Image,

@@ -59,7 +59,7 @@ impl Results {
 
     pub async fn sbom(&self, image: &Image) -> Result<Arc<Sbom>, Fault> {
         let mut sbom = self.stored_sbom(image).await?;
-        // Earlier releases stored empty imports without the gap.
+        // Earlier releases did not record a gap for an import without packages.
         if is_empty_import(result(image)?) {
             kedge_sbom::flag_if_empty(Arc::make_mut(&mut sbom));
         }
@@ -157,7 +157,8 @@ fn is_empty_import(result: &AnalysisResult) -> bool {
     result.package_counts.is_empty() && version::is_imported(result)
 }
 
-/// Returns the number of gaps of a result. An empty import has one even if an earlier release stored none.
+/// Returns the number of gaps of a result. An empty import has one gap, even if an earlier release
+/// did not record it.
 #[must_use]
 pub fn gap_count(result: &AnalysisResult) -> u32 {
     result.problem_count.max(u32::from(is_empty_import(result)))

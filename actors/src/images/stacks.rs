@@ -1,6 +1,6 @@
-//! Caches analysis results by layer stack, so that an image with the same layers (rebuilt, or with
-//! another configuration) costs only its documents. The cache is in memory, because results can
-//! change between kedge versions.
+//! Caches analysis results by layer stack. For another image with the same layers (a rebuild, or a
+//! different configuration), only its documents need to be created. The cache is in memory, because
+//! results can change between kedge versions.
 
 use crate::limits::STACK_RESULTS_MAX;
 use crate::runtime::fault::Fault;
@@ -62,7 +62,8 @@ pub(crate) async fn renewed(
     let sbom_content = Digest::of(&sbom);
     let stored = futures::try_join!(
         shared.persist_document(sbom),
-        // Already stored, but storing it again resets its age and prevents garbage collection.
+        // The file list is already stored, but storing it again resets its age and prevents garbage
+        // collection.
         shared.persist(files),
         shared.persist(manifest.bytes.to_vec()),
         shared.persist(config.bytes.to_vec()),

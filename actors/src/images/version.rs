@@ -1,4 +1,4 @@
-//! Which analyzer produced a stored result, and whether this node has a newer one.
+//! Determines which analyzer produced a stored result, and whether this node has a newer analyzer.
 //!
 //! `AnalysisResult::catalogers` is `RELEASE+CATALOGERS[+CLASSIFIERS].rREVISION` for an image that a
 //! node pulled; earlier releases wrote no revision. For an import it is `TOOL VERSION`.
@@ -14,7 +14,8 @@ const DIGEST_DIGITS: usize = 12;
 static CURRENT: LazyLock<String> = LazyLock::new(|| with_revision(&kedge_catalogers::version()));
 
 /// Appends the revision to the version of an SBOM's generator. Cataloger versions only increase, so
-/// their sum orders two builds of one release, which the digest cannot.
+/// their sum shows which of two builds of one release is newer. The digest of the cataloger set
+/// cannot show that.
 pub(super) fn with_revision(generator: &str) -> String {
     let catalogers: u32 = CATALOGERS.iter().map(|cataloger| cataloger.version).sum();
     format!("{generator}.r{}", FACTS_VERSION + binary::VERSION + catalogers)

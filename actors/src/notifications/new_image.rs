@@ -21,7 +21,8 @@ pub(crate) async fn notify_exploited(
     matcher: &Matcher,
     image: &Image,
 ) -> Result<(), Fault> {
-    // Without endpoints, the cluster may not support the command yet.
+    // Stop if there are no endpoints, because the cluster version may then not support the command
+    // yet.
     let mut endpoints = shared.handle.read(|view| notification::endpoints(view, &image.account))?;
     let admin = AccountName::admin();
     endpoints.extend(shared.handle.read(|view| notification::endpoints(view, admin))?);

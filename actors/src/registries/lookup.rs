@@ -85,8 +85,8 @@ impl Registries {
         Ok(made)
     }
 
-    /// Fails, naming the setting, if the credentials use this machine's identity and the account
-    /// may not.
+    /// Fails if the credentials use this machine's identity and the account is not allowed to use
+    /// it. The error names the setting.
     pub fn check_identity(
         &self,
         account: &AccountName,
@@ -115,8 +115,8 @@ impl Registries {
     }
 
     /// Returns the remaining pulls that the registry last reported to this node, without sending a
-    /// request. Returns `None` if it reported none or the credentials cannot be decrypted; pulls
-    /// and checks report that error.
+    /// request. Returns `None` if the registry reported no number or the credentials cannot be
+    /// decrypted. Pulls and checks report the decryption error.
     #[must_use]
     pub fn budget(&self, entry: &Registry) -> Option<Budget> {
         self.shared.registry.budget(&self.stored_endpoint(entry).ok()?)
@@ -193,7 +193,8 @@ impl Registries {
         Ok(found)
     }
 
-    /// Returns the images of a reference that can run on a Linux host, or all of them if none can.
+    /// Returns the images of a reference that can run on a Linux host, or all of its images if none
+    /// can.
     pub async fn resolve_for_linux(
         &self,
         account: &AccountName,

@@ -31,12 +31,13 @@ pub const fn kind_of(kind: RegistryKind) -> Kind {
     }
 }
 
-/// Infers the registry kind from the host. A user who supplies an ECR token has already exchanged
-/// the key.
+/// Infers the registry kind from the host. If the user supplies an ECR token instead of an access
+/// key, no exchange is needed, and the registry counts as a plain Docker registry.
 #[must_use]
 pub fn guess(host: &str, user: &str) -> RegistryKind {
     match Kind::of_host(host).filter(|kind| *kind != Kind::AwsEcr || kind.requires_exchange(user)) {
-        // Without credentials there is nothing to exchange, and the public gallery needs none.
+        // Without credentials there is nothing to exchange, and the ECR Public Gallery needs no
+        // credentials.
         Some(Kind::AwsEcr) if user.is_empty() => RegistryKind::DockerV2,
         Some(Kind::AwsEcr) => RegistryKind::AwsEcr,
         Some(Kind::Acr) => RegistryKind::Acr,
@@ -113,7 +114,8 @@ pub async fn make(
     Ok(Some(shared.registry.exchange_credentials(&order).await?))
 }
 
-/// Returns the cluster's token for a stored registry while it is valid, or else obtains a new one.
+/// Returns the cluster's token for a stored registry while it is valid, or else obtains a new
+/// token.
 pub(crate) async fn for_stored(
     shared: &Shared,
     stored: &StoredRegistry,

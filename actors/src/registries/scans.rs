@@ -59,7 +59,8 @@ async fn endpoint(shared: &Shared, scan: &Scan) -> Result<Endpoint, CredentialEr
         egress: EgressRule::ExplicitHost(scan.host.clone()),
         token_hosts,
         proxy,
-        // Pull only from the host that the scan names. Its credentials are not meant for any other.
+        // Pull only from the host that the scan names. The scan's credentials are not meant for any
+        // other host.
         mirrors: Vec::new(),
         repositories: String::new(),
         ..known

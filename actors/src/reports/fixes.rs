@@ -1,5 +1,5 @@
-//! The time-to-fix report: the time from a tag's first image with a vulnerability to its first
-//! image without it.
+//! The time-to-fix report. It measures the time from a tag's first image with a vulnerability to
+//! the tag's first image without that vulnerability.
 
 use super::ReportContext;
 use super::findings::{exploited, fixed_in, severity};
@@ -82,7 +82,8 @@ pub(super) fn follow(images: &[(Timestamp, &ImageHits)], now: Timestamp) -> Vec<
         let own: BTreeMap<Key, &Arc<Hit>> = looked.hits.iter().map(|hit| (key(hit), hit)).collect();
         let gone: Vec<Key> = open.keys().filter(|key| !own.contains_key(*key)).cloned().collect();
         for key in gone {
-            // A vulnerability published after it was removed was never open.
+            // A vulnerability that was published only after the tag stopped having it was never
+            // open.
             if let Some((hit, found)) = open.remove(&key).filter(|(_, found)| found < since) {
                 rows.push(row(hit, found, Some(*since)));
             }

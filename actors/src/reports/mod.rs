@@ -46,7 +46,8 @@ const GENERATION_CHARS: usize = 12;
 const EXPLOITED_UNKNOWN: &str = "CISA KEV data is missing, so exploited vulnerabilities are unknown. Fetch it with \
                                  'kedgectl feed sync kev'.";
 
-/// Label of the filter list in a report's head. Stored results are authorized by it: do not reword.
+/// Label of the filter list in a report's header. Do not reword it: `result_has_runtime_data` finds
+/// the filters of a stored result by this label to authorize access.
 const FILTERS_FACT: &str = "Only";
 
 /// Generates reports. Cheap to share.

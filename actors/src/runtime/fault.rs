@@ -121,7 +121,8 @@ impl From<kedge_registry::Error> for Fault {
     }
 }
 
-/// Maps a registry error to a status: 4xx if the user can fix it, and 5xx if only the registry can.
+/// Maps a registry error to a status: 4xx if the user can fix the cause, and 5xx if the cause is in
+/// the registry.
 fn registry_status(error: &kedge_registry::Error) -> u16 {
     match error.code() {
         "image_not_found" => 404,
@@ -176,8 +177,8 @@ impl From<Fault> for JobError {
     fn from(fault: Fault) -> Self {
         let Fault { code, message, transient, retry_after_s, .. } = fault;
         let wait = retry_after_s.map(|seconds| Duration::from_secs(u64::from(seconds)));
-        // Only a registry's delay is honored. The cluster's own outages tend to end sooner than
-        // their estimate.
+        // Honor only a delay that a registry requested. An outage of the cluster itself tends to
+        // end sooner than its suggested delay.
         let is_registry = ["rate_limited", "registry_unavailable"].contains(&code.as_str());
         let wait = wait.filter(|wait| is_registry && *wait >= LONG_WAIT);
         Self { code, message, transient, wait }

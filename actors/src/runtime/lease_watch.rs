@@ -1,11 +1,14 @@
 //! Revokes the leases of unresponsive workers.
 //!
 //! Clocks are never compared between nodes. Each member records on its monotonic clock when it
-//! first saw a lease in its current form (job, epoch and end time; a renewal always changes the end
-//! time). The leader revokes leases that are unchanged for a full lease duration. A new leader has
-//! been watching all along, so an election does not extend a dead worker's lease, but it first
-//! gives live workers time to renew. Timing can only start late, so no lease ends early, and
-//! revoking a lease that was renewed in the meantime is rejected.
+//! first saw a lease in its current form: job, epoch and end time. A renewal always changes the end
+//! time. The leader revokes leases that are unchanged for a full lease duration.
+//!
+//! A new leader has already tracked the leases as a member, so an election does not extend a dead
+//! worker's lease. However, a new leader first gives live workers time to renew.
+//!
+//! A member can only see a lease after it was granted, so no lease is revoked early. If a lease was
+//! renewed in the meantime, the cluster rejects its revocation.
 
 use crate::limits::Pace;
 use crate::runtime::duty::Duty;
@@ -116,7 +119,8 @@ impl Actor for LeaseWatch {
     }
 }
 
-/// Returns all leases. There is at most one per permit in the cluster, so a few dozen.
+/// Returns all leases. The cluster has at most one lease per permit, so there are at most a few
+/// dozen.
 fn leases(view: &dyn View) -> Result<Vec<LeaseVersion>, StateError> {
     let mut held = Vec::new();
     for id in schedule::leased(view, PAGE_ROWS_MAX)? {
@@ -143,7 +147,7 @@ async fn revoke(shared: &Shared, held: Vec<LeaseVersion>) {
             tracing::warn!(count, ?jobs, "revoked leases of unresponsive workers");
         }
         Ok(_) => {}
-        // The next check finds them again.
+        // The next check finds these leases again.
         Err(error) => tracing::warn!(%error, "failed to revoke leases"),
     }
 }

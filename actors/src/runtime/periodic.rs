@@ -65,7 +65,7 @@ impl RunsOn {
 pub(crate) struct Task<C> {
     /// The name in metrics, logs and [`Tasks`]: a verb and its object.
     pub(crate) name: &'static str,
-    /// Time between starts. Up to 10% jitter keeps nodes out of lockstep.
+    /// Time between starts. Up to 10% jitter prevents nodes from starting at the same time.
     pub(crate) interval: Duration,
     pub(crate) runs_on: RunsOn,
     /// Whether to run as soon as this node takes the task over, instead of one interval later.

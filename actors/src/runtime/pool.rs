@@ -1,10 +1,11 @@
 //! A worker pool for one kind of job. Work is pulled, never pushed.
 //!
-//! When a permit is free and the local state shows work, the pool waits for its turn (`turn`),
-//! requests a lease on the highest-priority job (`acquire`), runs the job in its own task and
-//! reports the result under the lease's epoch (`hold`). Events only wake the pool; a timer catches
-//! missed events. An idle pool proposes nothing. A panic or a stuck job costs only one attempt of
-//! that job.
+//! When a permit is free and the local state shows work, the pool waits for its turn (`turn`) and
+//! requests a lease on the highest-priority job (`acquire`). It then runs the job in a separate
+//! task and reports the result under the lease's epoch (`hold`).
+//!
+//! Events only wake the pool; a timer catches missed events. An idle pool proposes nothing. A panic
+//! or a stuck job costs only one attempt of that job.
 
 mod acquire;
 mod hold;
@@ -53,8 +54,8 @@ pub trait Work: Send + Sync + 'static {
     const KIND: JobKind;
     /// Timeout for one attempt.
     const DEADLINE: Duration;
-    /// How long this node accepts no job of this kind after a failed attempt, so that a node that
-    /// has what this one lacks can retry.
+    /// How long this node accepts no job of this kind after a failed attempt. The cause may be
+    /// specific to this node, so another node gets the chance to retry.
     const COOLDOWN: Duration = Duration::ZERO;
     /// Whether the last of several permits is reserved for interactive jobs.
     const RESERVES_PERMIT: bool = false;
@@ -125,7 +126,7 @@ pub struct State<W> {
     unavailable: Backoff,
     draining: Option<RpcReplyPort<()>>,
     is_stopping: bool,
-    // Counts how often the node started draining, which invalidates earlier grace periods.
+    // Counts how often the node started draining. A new count invalidates earlier grace periods.
     leaves: u64,
     is_leaving: bool,
     _listeners: [AbortOnDrop<()>; 2],

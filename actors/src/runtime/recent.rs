@@ -21,8 +21,8 @@ impl<K: PartialEq, V: Send + Sync + 'static> RecentCache<K, V> {
         rows.iter().find(|(known, _, _)| known == key).map(|(_, _, value)| Arc::clone(value))
     }
 
-    /// Inserts an entry and returns the evicted values. Dropping them can be slow, so do not do it
-    /// on a thread that serves requests.
+    /// Inserts an entry and returns the evicted values. Dropping them can be slow, so do not drop
+    /// them on a thread that serves requests.
     #[must_use]
     pub(crate) fn insert(&self, key: K, weight: usize, value: &Arc<V>) -> Vec<Arc<V>> {
         let mut rows = self.rows.lock();

@@ -40,8 +40,8 @@ impl Function {
     /// Runs the function and blocks until it returns. The result may use a quarter of the memory
     /// budget, because the node decodes and copies it.
     ///
-    /// `options.enabled` applies to layers only. Only a node embedded in a test has no program to
-    /// start, and calls the function directly.
+    /// `options.enabled` applies only to layers, so it is ignored here. A node that is embedded in
+    /// a test has no program to start. Only such a node calls the function directly.
     pub(crate) fn call(
         self,
         options: &IsolationOptions,

@@ -55,8 +55,8 @@ impl Shared {
         Timestamp(self.handle.now_ms())
     }
 
-    /// Returns the time for deletions and schedules, which does not follow a clock that jumps
-    /// ahead; see [`kedge_state::query::clock`].
+    /// Returns the time for deletions and schedules. Unlike `now`, this time does not follow a
+    /// clock that jumps ahead; see [`kedge_state::query::clock`].
     pub fn guarded_now(&self) -> Result<Timestamp, kedge_state::row::StateError> {
         let now = self.now();
         self.handle.read(|view| kedge_state::query::clock::guarded(view, now))
@@ -103,7 +103,8 @@ impl Shared {
         Ok(plain(self.handle.store_blob_after(writer, name(older)).await?))
     }
 
-    /// Prevents a blob from being removed as a replica that belongs on other nodes.
+    /// Marks a blob as used, so that this node keeps its copy even if the blob is assigned to other
+    /// nodes.
     pub(crate) async fn touch_blob(&self, digest: Digest) -> Result<(), DocumentError> {
         let blobs = self.handle.blobs().clone();
         blocking(move || Ok(blobs.touch(&name(digest)).map(drop)?)).await

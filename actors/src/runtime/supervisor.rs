@@ -31,8 +31,8 @@ pub struct ChildSpec {
 pub enum Message {
     /// Start the child at this position, whose backoff has elapsed.
     Start(usize),
-    /// Stop restarting children, because the tree is shutting down. It needs a reply, because a
-    /// child's exit event overtakes all messages.
+    /// Stop restarting children, because the tree is shutting down. The sender must wait for the
+    /// reply, because a child's exit event is handled before any queued message.
     Stopping(RpcReplyPort<()>),
 }
 

@@ -66,7 +66,8 @@ impl Vault {
         self.account_key(account, wrapped).map(drop)
     }
 
-    /// Records which key this is, after it has been verified.
+    /// Writes the check file that identifies this key. Call it only after the key has been
+    /// verified.
     pub fn write_check(&self, path: &Path) -> Result<(), VaultError> {
         Ok(self.key.write_check(path)?)
     }

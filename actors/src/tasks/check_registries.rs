@@ -54,7 +54,7 @@ async fn check(services: Arc<Services>) -> Result<u64, Fault> {
             );
         }
         // Only the leader records results. A token that could not be renewed still works for a
-        // while, so its recorded failure is not cleared.
+        // while, so a successful check with that token does not clear the recorded renewal failure.
         let is_lasting = !passes::is_renewed(&entry) || passes::is_fresh(shared, &entry)?;
         if is_leader && (failure.is_some() || is_lasting) {
             health::record_result(shared, &entry, failure.as_ref()).await;

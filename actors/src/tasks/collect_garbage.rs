@@ -19,7 +19,8 @@ pub(super) const TASK: Task<Services> = Task {
 };
 
 /// Blobs are removed only when the local state includes every acknowledged write, so all existing
-/// references are known. Recent blobs are exempt, because their rows may be in flight.
+/// references are known. Recent blobs are exempt, because the rows that reference them may not be
+/// committed yet.
 async fn collect(services: Arc<Services>) -> Result<u64, Fault> {
     let shared = &services.shared;
     keep_generation(shared).await;
@@ -46,8 +47,8 @@ async fn collect(services: Arc<Services>) -> Result<u64, Fault> {
     Ok(collected)
 }
 
-/// Marks the active generation as used, because every node matches with it and builds the next one
-/// from it.
+/// Marks the active generation as used, because every node uses it for matching and for building
+/// the next generation.
 async fn keep_generation(shared: &Shared) {
     let keep = async {
         for blob in shared.handle.read(kedge_state::feed_sync::active_blobs)? {

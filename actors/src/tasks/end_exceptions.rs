@@ -24,13 +24,14 @@ async fn end(services: Arc<Services>) -> Result<u64, Fault> {
     let (shared, mut count) = (&services.shared, 0);
     for account in shared.handle.read(query::account::list)? {
         let all = shared.handle.read(|view| kedge_state::exception::list(view, &account.name))?;
-        // An exception is marked as ended once, so a wrong clock would use up its re-evaluation.
+        // An exception is marked as ended only once. If a wrong clock ended it early, its images
+        // would not be re-evaluated when it really expires.
         let now = shared.guarded_now()?;
         for exception in all.into_iter().filter(|it| !it.is_ended && !it.is_active_at(now)) {
             let OutdatedImages { first: images, rest } =
                 services.estate.affected_by(&account.name, &exception.subject).await?;
-            // The exception no longer applies. Until it is marked as ended, a failure causes all of
-            // this to be repeated.
+            // The exception no longer applies. If a step fails before the exception is marked as
+            // ended, the next run repeats all steps.
             services.estate.queue_evaluations(&account.name, &rest).await?;
             let change = Change::End { account: account.name.clone(), id: exception.id, images };
             let change = entities::Change::Exception(change);

@@ -29,8 +29,8 @@ const WRITTEN_MS: i64 = 60_000;
 /// reminder.
 const SHORT_MS: i64 = 24 * 3_600_000;
 
-/// Returns true if an item needs a reminder: it expires within a week, and either did not exist or
-/// was not that close to expiry at the last run.
+/// Returns true if an item needs a reminder. The item must expire within a week. At the last run,
+/// it must either not have existed or have been more than a week from expiry.
 fn needs_reminder(
     before: ReminderCursor,
     now: Timestamp,
@@ -42,7 +42,8 @@ fn needs_reminder(
     is_near && !is_short && made_at <= now && (ends_at > before.until || made_at > last_run_at)
 }
 
-/// Discards a mark that was written by a clock that was ahead: it would suppress every reminder.
+/// Discards a cursor that was written while the clock was ahead, because it would suppress every
+/// reminder.
 fn plausible(before: ReminderCursor, now: Timestamp) -> ReminderCursor {
     match query::clock::is_future(before.until, now.plus_ms(EXPIRY_NOTICE_MS)) {
         true => ReminderCursor::default(),
@@ -96,8 +97,8 @@ async fn send_reminders(services: Arc<Services>) -> Result<u64, Fault> {
     let pages = found.chunks(PAGE_ROWS_MAX);
     let last = pages.len() - 1;
     for (index, endings) in pages.enumerate() {
-        // Only the last page advances the mark. After a failure, the next leader sends the rest; a
-        // duplicate reminder is better than a missing one.
+        // Only the last page advances the cursor. After a failure, the next leader sends the
+        // remaining reminders. A duplicate reminder is better than a missing reminder.
         let until = now.plus_ms(EXPIRY_NOTICE_MS);
         let now = if index == last { ReminderCursor { until } } else { before };
         let change = Change::Remind { before, now, endings: endings.to_vec() };
@@ -116,7 +117,7 @@ mod tests {
     #[test]
     fn each_expiry_gets_one_reminder() {
         let day = |day: i64| Timestamp(day * DAY_MS);
-        // Simulates a daily run, each of which sends some reminder.
+        // Simulates daily runs. Each run sends some reminder, so the cursor advances every day.
         let reminders = |made_at, ends_at| {
             let looks = (0..40).filter(|today| {
                 let before = ReminderCursor { until: day(today - 1).plus_ms(EXPIRY_NOTICE_MS) };

@@ -27,7 +27,7 @@ async fn record(services: Arc<Services>) -> Result<u64, Fault> {
     let shared = &services.shared;
     let accounts = shared.handle.read(query::account::list)?;
     let now = shared.now();
-    // A row for a wrong date would never expire and displace a real one.
+    // A row for a wrong date would never expire, and would displace a real row.
     if now > shared.guarded_now()?.plus_ms(DAY_MS) {
         return Ok(0);
     }

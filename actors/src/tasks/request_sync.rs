@@ -41,8 +41,9 @@ async fn request(services: Arc<Services>) -> Result<u64, Fault> {
     }
 }
 
-/// Sets the feed metrics from the state. A sync sets them only on its own node, and not at all for
-/// data that was imported or fetched before the last start.
+/// Sets the feed metrics from the state. A sync sets them only on the node that runs it. Without
+/// this function, there would be no metrics for data that was imported, or that was fetched before
+/// the last start.
 fn measure(shared: &Shared) -> Result<(), Fault> {
     for report in shared.handle.read(query::feed::reports)? {
         if let Some(at) = report.last_success {

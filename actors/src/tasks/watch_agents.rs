@@ -1,5 +1,6 @@
-//! Marks agents that have stopped reporting, whose inventory is then out of date. Deletes agents
-//! that were replaced or are long gone, because each agent pod registers separately.
+//! Marks agents that have stopped reporting, because their inventory is out of date. Deletes agents
+//! that were replaced or have not reported for a long time, because each agent pod registers
+//! separately.
 
 use crate::limits::{AGENT_HANDOVER_MS, AGENT_KEPT_MS, AGENT_WATCH_INTERVAL, AGENTS_KEPT_MAX};
 use crate::runtime::fault::Fault;

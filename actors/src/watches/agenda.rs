@@ -10,7 +10,8 @@ use kedge_model::tokens::AccountName;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 
-/// A smaller step back of the clock only delays checks by that much.
+/// If the clock is set back by more than this, all checks become due. A smaller step only delays
+/// the checks by the size of the step.
 const CLOCK_STEP_BACK_MS: i64 = 600_000;
 
 /// A tag, or a repository's tag list, to check.
@@ -80,8 +81,9 @@ impl Host {
         }
     }
 
-    /// Makes everything due if the clock was set back, so that no check waits for the old time.
-    /// The allowances keep the registry from being flooded.
+    /// Makes all checks due if the clock was set back, so that no check waits until the clock
+    /// reaches its old time. The rate limits (`Allowance`) prevent a flood of requests to the
+    /// registry.
     fn follow_clock(&mut self, now: i64) {
         if now >= self.latest.saturating_sub(CLOCK_STEP_BACK_MS) {
             self.latest = self.latest.max(now);

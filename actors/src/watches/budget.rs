@@ -1,5 +1,5 @@
-//! Reserves the last pulls of a rate-limited registry for users and pushes. The registry counts the
-//! pulls of all nodes, so it is queried each time.
+//! Reserves the last pulls of a rate-limited registry for users and push notifications. The
+//! registry counts the pulls of all nodes, so it is queried for the remaining number each time.
 
 use super::Watches;
 use crate::runtime::fault::Fault;

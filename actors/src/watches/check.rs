@@ -220,9 +220,9 @@ impl Watches {
         Ok(self.plan_tags(item, &chosen, &seen, &old))
     }
 
-    /// Returns the blob with the tags that existed at the first check, and those tags if still
-    /// needed. They are stored because adding them all takes many minutes and can span restarts and
-    /// backoffs.
+    /// Returns the digest of the blob that lists the tags that existed at the first check. Also
+    /// returns these tags if they are still needed. The list is stored because adding all of its
+    /// tags takes many minutes and can span restarts and backoffs.
     async fn first_tags(
         &self,
         first: Option<Digest>,
@@ -258,8 +258,8 @@ impl Watches {
         Ok(())
     }
 
-    /// Schedules a repository's tags: new ones immediately, and followed ones when due. Returns
-    /// when the tag list is due again.
+    /// Schedules a repository's tags: new tags immediately, and followed tags when they are due.
+    /// Returns the time at which the tag list is due again.
     fn plan_tags(
         &self,
         item: &Arc<Item>,
@@ -347,8 +347,8 @@ impl Watches {
         Ok(last.is_some_and(|last| last.failure.is_some()))
     }
 
-    /// Returns the digests that a registry may report for the tag's latest known image: its own and
-    /// its index's.
+    /// Returns the digests that a registry may report for the tag's latest known image: the image
+    /// digest and the index digest.
     fn known(&self, item: &Item) -> Result<Vec<Digest>, StateError> {
         self.shared.handle.read(|view| {
             let place = &item.place;

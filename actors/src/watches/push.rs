@@ -67,8 +67,8 @@ impl Watches {
         Ok(PushOutcome::Accepted)
     }
 
-    /// Checks a pushed tag, and again if it was unchanged, because Distribution sends its
-    /// notification before it writes the tag.
+    /// Checks a pushed tag. If the tag is unchanged, checks it a second time, because the
+    /// Distribution registry sends its notification before it writes the tag.
     async fn check_with_retry(&self, item: &Arc<Item>) {
         for pause in [Duration::ZERO, PUSH_RECHECK_DELAY] {
             tokio::time::sleep(pause).await;

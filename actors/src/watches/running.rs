@@ -154,8 +154,8 @@ impl Memory {
         count == if fault.transient { RUNNING_FAILURES_BEFORE_EVENT } else { 1 }
     }
 
-    /// Records an attempt: a failure, or whether the added image can be found by its name. Returns
-    /// the fault to report, if any.
+    /// Records the outcome of an attempt. The outcome is either a failure, or whether the added
+    /// image can be found by its name. Returns the fault to report, if any.
     fn note(
         &mut self,
         account: &AccountName,
@@ -171,7 +171,7 @@ impl Memory {
                 self.failed.remove(&(account.clone(), name.clone()));
                 return None;
             }
-            // Back off, or the image would be added again every round. This can be transient:
+            // Back off, or the image would be added again every round. The cause can be transient:
             // analysis was just disabled, or an upgrade is not finalized.
             Ok(false) => {
                 let text =
@@ -282,7 +282,7 @@ impl Watches {
     ) -> Result<BTreeSet<Name>, Fault> {
         let since = self.shared.now().plus_ms(-INVENTORY_CURRENT_MS);
         let known = self.shared.handle.read(|view| inventory::list(view, account))?;
-        // A cluster's nodes are in its report without a namespace.
+        // The nodes of a Kubernetes cluster are in the cluster's report that has no namespace.
         let of_nodes: HashMap<&str, Digest> = known
             .iter()
             .filter(|it| it.runtime == Runtime::Kubernetes && it.namespace.is_empty())
@@ -411,8 +411,9 @@ impl Watches {
             return Err(Fault::permanent("image_too_large", 400, text));
         }
         let reported = reference.digest.unwrap_or(image.parent_digest);
-        // An image records only one index. If that index is running too, the two would replace each
-        // other forever, so record this one as a tag.
+        // An image records only one index. If the recorded index is running too, the two indexes
+        // would replace each other forever. In that case, keep the recorded index and record the
+        // reported index as a tag.
         let known =
             self.shared.handle.read(|view| query::image::brief(view, account, &image.digest))?;
         let kept = known.map(|known| known.parent_digest).filter(|index| {

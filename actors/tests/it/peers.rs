@@ -186,7 +186,7 @@ async fn the_job_of_a_node_that_is_cut_off_is_taken_over_and_its_late_result_ref
     let jobs = peers.until(NodeId(1), |jobs| holder(&jobs[0]).is_some()).await;
     let lost = holder(&jobs[0]).unwrap();
     let others: Vec<NodeId> = NODES.into_iter().filter(|node| *node != lost).collect();
-    // It may also be the leader, in which case the others first elect a new one.
+    // The lost node may also be the leader. The other nodes then first elect a new leader.
     peers.wires.cut.lock().unwrap().insert(lost);
     let taken = |jobs: &[Job]| holder(&jobs[0]).is_some_and(|node| node != lost);
     let jobs = peers.until(others[0], taken).await;

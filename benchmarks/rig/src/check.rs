@@ -134,7 +134,7 @@ fn search<M: Model>(model: &M, calls: &Calls<'_, M::Op, M::Ret>) -> Verdict {
     }
     let start = (AppliedCalls { first: 0, beyond: Vec::new(), open: 0 }, model.initial());
     let (mut seen, mut stack) = (HashSet::from([start.clone()]), vec![start]);
-    // The configuration that explains the most, for the report.
+    // The configuration with the most applied calls, for the report.
     let mut best = (0, Vec::new());
     while let Some((done, state)) = stack.pop() {
         let explained = done.first + done.beyond.len();

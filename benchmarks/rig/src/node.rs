@@ -155,7 +155,8 @@ impl Node {
     pub async fn ready(&mut self) -> Result<()> {
         let end = std::time::Instant::now() + START_TIMEOUT;
         loop {
-            // Check for an exit first: after one, a response would come from another process.
+            // Check for an exit first. If the node has exited, a response would come from another
+            // process.
             let process = self.process.as_mut().context("node was not started")?;
             if let Some(status) = process.ended() {
                 bail!("node {} exited with {status}:\n{}", self.index, process.tail());

@@ -31,8 +31,8 @@ where
     }
 }
 
-/// Ports for nodes. They are below Linux's ephemeral range, so an outgoing connection cannot take
-/// one before its node listens.
+/// Ports for nodes. They are below Linux's ephemeral range, so an outgoing connection cannot take a
+/// port before its node listens on it.
 const PORTS: Range<u16> = 10_000..32_000;
 /// Ports that a process reserves at a time: one lock for many nodes.
 const BLOCK_PORTS: u16 = 100;

@@ -271,7 +271,8 @@ fn after_cut(
 ) -> Vec<u8> {
     let mut content = durable.to_vec();
     let Survival::Pieces(piece) = keep else { return content };
-    // Favor the all and nothing cases, which are more common than independent draws would produce.
+    // Favor the cases in which all or none of the data survives. They are more common in practice
+    // than independent draws would make them.
     let (all, nothing) = (random.below(8) == 0, random.below(8) == 0);
     for (_, edit) in pending {
         match edit {

@@ -2,8 +2,9 @@
 //!
 //! A program runs under `powerloss/shim.c`, which records every change and sync in a directory
 //! ([`journal`]). After the program is killed, [`disk`] replays the journal on the initial contents
-//! and computes what survives a power cut: synced data, and none or a random part of the rest.
-//! [`build`] compiles the shim, and [`Cut`] drives the process for one directory.
+//! and computes which data survives a power cut. All synced data survives. Of the unsynced data,
+//! either nothing or a random part survives. [`build`] compiles the shim, and [`Cut`] runs these
+//! steps for one directory.
 //!
 //! The model assumes ext4's guarantees: syncing a file also makes its name durable, syncing a
 //! directory makes its entry changes durable, entry changes reach the disk in order, and renames

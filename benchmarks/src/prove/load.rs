@@ -28,7 +28,7 @@ const KEYS: u64 = 1_000;
 const WARM_UP: Duration = Duration::from_millis(500);
 /// Maximum wait for the machine to become idle.
 const SETTLE_MAX: Duration = Duration::from_secs(20);
-/// Raises the concurrent request limit, because one user may use only a quarter of it.
+/// Raises the concurrent request limit, because one user may use only a quarter of the limit.
 const SETTINGS: &str = "[rest]\nrequests_max = 4096\n";
 
 /// Options for the write benchmark

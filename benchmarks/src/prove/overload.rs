@@ -31,8 +31,8 @@ const QUIET_RATE: f64 = 50.0;
 const MONITOR_RATE: f64 = 10.0;
 /// Closed-loop clients needed to saturate the node.
 const BUSY_CLIENTS: usize = 16;
-/// Closed-loop clients that model a large thread pool, below the number at which a node rejects
-/// requests.
+/// Closed-loop clients that model a large thread pool. The number is below the threshold at which a
+/// node rejects requests.
 const MANY_CLIENTS: usize = 400;
 /// The start of a flood is reported separately, because a node treats it as a burst.
 const ONSET_S: u64 = 2;

@@ -74,8 +74,9 @@ pub(super) fn overlay(config: &mut Config, environment: &Environment) {
     }
 }
 
-/// Uses the service manager's `cluster-secret` credential if no secret file is configured. Units
-/// cannot omit a credential, so a file with only a newline means that there is no secret.
+/// Uses the service manager's `cluster-secret` credential if no secret file is configured. A
+/// systemd unit cannot omit a credential, so a file with only a newline means that there is no
+/// secret.
 fn use_service_credential(secret_file: &mut PathBuf, folder: &Path) {
     let path = folder.join("cluster-secret");
     let is_there = std::fs::metadata(&path).is_ok_and(|file| file.len() > 1);

@@ -172,7 +172,7 @@ async fn a_join_that_cannot_start_uses_no_token_and_may_be_repeated() {
     }
     cluster.nodes[index].start(&program(), join).await.unwrap();
     cluster.wait_voters(2).await.unwrap();
-    // Like a service that always runs the same command.
+    // Restart with the join command, like a service that always runs the same command.
     cluster.nodes[index].stop().await.unwrap();
     cluster.nodes[index].start(&program(), join).await.unwrap();
     let status = cluster.nodes[0].client.status().await.unwrap();
@@ -238,7 +238,7 @@ async fn a_copied_directory_does_not_make_a_second_node() {
     cluster.restart(2).await.unwrap();
     cluster.wait_voters(3).await.unwrap();
     cluster.spawn(copied).unwrap();
-    // One of the two must stop, but the cluster cannot know which is the original.
+    // One of the two copies must stop, but the cluster cannot know which copy is the original.
     let nodes = std::cell::RefCell::new(&mut cluster.nodes);
     let look = || {
         let mut nodes = nodes.borrow_mut();

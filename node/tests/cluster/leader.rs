@@ -74,7 +74,7 @@ async fn a_leader_that_was_stopped_answers_no_current_read_from_the_past() {
         })
         .collect();
     // The requests must reach the kernel before the node resumes. A successful connection shows
-    // that they have.
+    // that they have arrived.
     tokio::net::TcpStream::connect(address).await.unwrap();
     cluster.nodes[old].process().resume();
     for answer in waiting {

@@ -213,7 +213,8 @@ async fn decisions_that_are_larger_than_a_command_are_recorded() {
     let many: Vec<Value> = (0..400).map(|n| json!({"name": "a", "image": image(n)})).collect();
     let mut large = pod("a");
     large["spec"]["containers"] = many.into();
-    // Each decision exceeds the limit, and so does their total after truncation to the event size.
+    // Each decision exceeds the size limit. Even after each is truncated to the size of an event,
+    // their total exceeds the limit.
     for number in 0..40 {
         large["metadata"]["name"] = format!("large-{number}").into();
         assert_eq!(answer(&node, &path, &large).await["allowed"], false);
@@ -466,7 +467,7 @@ async fn an_sbom_imported_under_an_index_digest_does_not_stand_for_the_index() {
     let message = blocked["status"]["message"].to_string();
     assert!(message.contains("linux/arm64: policy strict"), "{blocked}");
 
-    // An import counts if the registry confirms that its digest is a manifest, and only then.
+    // An import counts only if the registry confirms that its digest is a manifest.
     let other = debian();
     let confirmed = registry.push("shop/web", "imported", &other);
     import_harmless(&node, &confirmed, &other.manifest.digest).await;

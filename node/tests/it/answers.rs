@@ -1,4 +1,4 @@
-//! Searches, pages and status reports must not look better than the facts.
+//! Searches, pages and status reports must not make an incomplete or failed result look clean.
 
 use kedge_testkit::image::{ImageBuilder, debian};
 use kedge_testkit::node::TestNode;

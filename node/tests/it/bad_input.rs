@@ -25,7 +25,7 @@ async fn malformed_bodies_name_the_place() {
     let answer = node.admin.post("/kedge/v1/reports", &unknown).await;
     assert_eq!(answer.status, StatusCode::BAD_REQUEST, "{}", answer.text);
     assert!(answer.text.contains("colour"), "{}", answer.text);
-    // The contract's clients send fields that it does not define.
+    // Anchore's clients send fields that the contract does not define.
     let wrong_type = json!({"registry": "h.io", "colour": "x", "registry_verify": "perhaps"});
     let answer = node.admin.post("/v2/registries", &wrong_type).await;
     assert_eq!(answer.status, StatusCode::BAD_REQUEST);

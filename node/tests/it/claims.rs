@@ -35,7 +35,7 @@ async fn a_layer_with_the_diff_id_of_a_known_one_is_read_and_refused() {
 
     let image = analyze(&node, &registry, "honest", &honest).await;
     assert_eq!(image["analysis_status"], "analyzed", "{image}");
-    // The layer is not cached either, so a retry also fails.
+    // The rejected layer is not cached, so a retry also fails.
     for times in 1..=2 {
         let image = analyze(&node, &registry, "liar", &liar).await;
         assert_eq!(image["analysis_status"], "analysis_failed", "{image}");

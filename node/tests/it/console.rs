@@ -145,7 +145,7 @@ async fn the_api_browser_tries_an_operation() {
     let refused = node.admin.submit(one, &[("action", "try"), ("path.image_digest", MARKUP)]).await;
     assert_is_page(one, &refused);
     assert!(refused.text.contains("class=\"tag critical\">40"), "{}", refused.text);
-    // The first lacks a path parameter, and the second returns an endless stream.
+    // The first operation lacks a path parameter, and the second returns an endless stream.
     for page in [one, "/console/api?operation=stream_events"] {
         let refused = node.admin.submit(page, &[("action", "try")]).await;
         assert_eq!(refused.status, StatusCode::BAD_REQUEST, "{page}: {}", refused.text);

@@ -293,8 +293,8 @@ async fn malformed_queries_are_rejected() {
     }
 }
 
-/// An advisory changes for the Django in most images. Images in which an OS package owns Django are
-/// unaffected, because Debian's data applies.
+/// An advisory changes for the Django version that most images have. Images in which an OS package
+/// owns Django are unaffected, because Debian's data applies.
 #[tokio::test]
 async fn a_changed_record_reaches_the_images_that_have_the_package_and_only_those() {
     let fleet = Fleet::new(12).await;

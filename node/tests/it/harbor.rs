@@ -256,7 +256,7 @@ async fn polling_does_not_repeat_requests_to_a_slow_registry() {
     assert_eq!(report["artifact"]["digest"], image.manifest.digest);
 }
 
-/// Harbor abandons a scan after any other response.
+/// Harbor abandons a scan if it gets a response such as 503 instead of "not ready" (302).
 #[tokio::test]
 async fn a_busy_node_responds_that_the_report_is_not_ready() {
     // Allow one such request at a time.

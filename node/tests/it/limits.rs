@@ -132,7 +132,7 @@ async fn unfinished_sign_ins_do_not_block_the_console() {
             "POST {path} HTTP/1.1\r\nhost: node\r\nexpect: 100-continue\r\ncontent-length: 99\r\n\r\n"
         );
         stream.write_all(head.as_bytes()).await.unwrap();
-        // Sent when the node starts to read the body.
+        // The node sends "100 Continue" when it starts to read the body.
         let mut status = [0; 12];
         stream.read_exact(&mut status).await.unwrap();
         assert_eq!(&status, b"HTTP/1.1 100", "request {index}");

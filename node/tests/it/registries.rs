@@ -156,7 +156,8 @@ async fn a_stored_password_goes_to_no_new_server() {
 }
 
 /// Updates a registry that trusts a token server and has no password. While the update tests the
-/// login, stores a password with these token servers. Returns the update's status and the path.
+/// login, a second request stores a password with these token servers. Returns the update's status
+/// and the registry's path.
 async fn update_during_a_new_password(
     node: &TestNode,
     (field, value): (&str, serde_json::Value),
@@ -197,8 +198,8 @@ async fn update_during_a_new_password(
 #[tokio::test]
 async fn a_password_that_is_stored_during_an_update_gets_none_of_its_servers() {
     let node = TestNode::start().await;
-    // One update adds a token server. The other would restore the server that was removed when the
-    // password was stored.
+    // The first update adds a token server. The second update would restore the token server that
+    // was removed when the password was stored.
     let changes = [
         (("registry_token_hosts", json!(["127.0.0.1:3"])), "\"127.0.0.1:3\""),
         (("registry_name", json!("renamed")), "\"127.0.0.1:2\""),
@@ -217,8 +218,8 @@ async fn a_password_that_is_stored_during_a_harmless_update_is_kept() {
     let change = ("registry_name", json!("renamed"));
     let (status, path) = update_during_a_new_password(&node, change, &["127.0.0.1:2"]).await;
     assert_eq!(status, StatusCode::OK);
-    // Responses never contain the password, but only a registry with a password rejects this
-    // change.
+    // Responses never contain the password. Only a registry with a password rejects this change, so
+    // the rejection proves that the password is still stored.
     let host = path.rsplit('/').next().unwrap();
     let wider = json!({"registry": host, "registry_token_hosts": ["127.0.0.1:3"]});
     let refused = node.admin.put(&format!("{path}?validate=false"), &wider).await;
@@ -244,7 +245,7 @@ async fn only_operators_say_who_sees_the_role_of_the_machine() {
     let mut through = role.clone();
     through["registry_proxy"] = json!("127.0.0.1:2");
     assert_eq!(lead.post(add, &through).await.status, StatusCode::FORBIDDEN);
-    // The change is also rejected in two steps.
+    // The same change is also rejected if it is split into two requests.
     let anonymous = json!({"registry": "127.0.0.1:1", "registry_proxy": "127.0.0.1:2"});
     assert_eq!(lead.post(add, &anonymous).await.status, StatusCode::OK);
     assert_eq!(lead.put(path, &role).await.status, StatusCode::FORBIDDEN);

@@ -123,7 +123,8 @@ fn a_released_log_gives_the_rows_that_it_gave_then() {
     }
 }
 
-/// Equal rows are not enough: a node whose digest differs from that of the others stops.
+/// Equal rows are not enough: a node stops if its state digest differs from that of the other
+/// nodes.
 #[test]
 fn a_released_log_gives_the_digest_that_it_gave_then() {
     for release in RELEASES {

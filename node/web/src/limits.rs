@@ -48,6 +48,6 @@ pub const SIGN_INS_AT_ONCE: usize = 64;
 /// Maximum sign-in forms that are still being received. A new form evicts the oldest.
 pub const PENDING_SIGN_INS_MAX: usize = 128;
 
-/// Maximum forms of signed-in users that are still being received. Each holds a page permit, so
-/// they may use only half of the permits.
+/// Maximum forms of signed-in users that are still being received. Each form holds a page permit,
+/// so these forms may use only half of the permits.
 pub const PENDING_FORMS_MAX: usize = PAGES_AT_ONCE / 2;

@@ -43,9 +43,9 @@ fn query_param(request: &Request<()>, wanted: &str) -> Option<String> {
 /// cookie cannot be as strict as a session cookie.
 const SAME_SITE_LAX: &str = "SameSite=Lax";
 const SAME_SITE_LAX_SECURE: &str = "SameSite=Lax; Secure";
-/// Browsers send only `SameSite=None` cookies with a cross-site form. Over plain HTTP they store
-/// these only for localhost, which is also the only non-TLS address that SAML can be configured
-/// with.
+/// Browsers send only `SameSite=None` cookies with a cross-site form. Over plain HTTP, they store
+/// such cookies only for localhost. That is enough, because localhost is the only address without
+/// TLS that the SAML settings accept.
 const SAME_SITE_NONE: &str = "SameSite=None; Secure";
 
 /// Builds the login state cookie. An empty value deletes the cookie.

@@ -1,5 +1,5 @@
-//! Proxies the event stream for page scripts, because a browser cannot add the account header to
-//! it.
+//! Proxies the event stream for page scripts, because a browser cannot add the account header to an
+//! event stream request.
 
 use crate::client::Client;
 use crate::page::PageError;

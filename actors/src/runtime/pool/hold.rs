@@ -118,8 +118,8 @@ fn postponed(shared: &Shared, job: &Job, failure: Failure, wait: Duration) -> Co
 async fn drive<W: Work>(work: Arc<W>, job: &Job, mut stopped: watch::Receiver<bool>) -> End {
     // Run in a separate task, so that a panic ends the attempt and not the pool.
     let run = job.clone();
-    // Tag the job's log lines with its ID, by which support bundles find them. Use the error level,
-    // so that warnings have the ID even when `info` is disabled.
+    // Tag the job's log lines with the job ID, which support bundles use to find them. The span has
+    // the error level, so that warnings have the ID even when `info` is disabled.
     let span = tracing::error_span!("job", job = job.id.0);
     let running = async move { work.run(run).await };
     let mut task = AbortOnDrop(tokio::spawn(running.instrument(span)));
@@ -138,7 +138,7 @@ async fn drive<W: Work>(work: Arc<W>, job: &Job, mut stopped: watch::Receiver<bo
 }
 
 async fn stop_requested(stopped: &mut watch::Receiver<bool>) {
-    // Also stop if the pool is gone, because its replacement does not count this job against its
+    // Also stop if the pool is gone, because the restarted pool does not count this job against its
     // permits.
     let _ = stopped.wait_for(|stop| *stop).await;
 }

@@ -1,8 +1,8 @@
 //! Staggers the nodes' lease requests, so that usually only one node sends a request.
 //!
-//! All nodes see a waiting job at about the same time. If all requested it at once, all but one
-//! would write a useless log entry. The order differs per job and attempt, is the same on all
-//! nodes, and does not depend on any node being alive.
+//! All nodes see a waiting job at about the same time. If all nodes requested it at once, all but
+//! one would write a useless log entry. The order of the nodes differs per job and attempt. Every
+//! node computes the same order, and the order does not depend on any node being alive.
 
 use crate::limits::{TURN, TURNS_MAX};
 use kedge_model::job::Job;

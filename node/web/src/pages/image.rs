@@ -62,7 +62,8 @@ async fn head(visit: &Visit, tab: &str) -> Result<(AnchoreImage, String, Value),
     Ok((image, path, context))
 }
 
-/// Returns the status of the feeds while their first sync is running. A failure only omits the notice.
+/// Returns the status of the feeds while their first sync is running. If a request fails, the page
+/// omits the notice about the sync.
 async fn first_sync(visit: &Visit) -> Option<FeedStatus> {
     // The status route waits for the image index, so try the cheaper route first.
     let feeds = visit.client.get::<Vec<FeedMetadata>>("/v2/system/feeds").await.ok()?;

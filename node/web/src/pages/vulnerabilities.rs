@@ -83,7 +83,8 @@ async fn installed_names(visit: &Visit, text: &str) -> Result<(Vec<String>, bool
     Ok((names.into_iter().take(NAMES_MAX).collect(), has_more))
 }
 
-/// Merges pages that start at the same cursor into one page and the cursor of the next.
+/// Merges pages that start at the same cursor into one page. Also returns the cursor of the next
+/// page.
 fn merge(pages: Vec<VulnerabilityRecordList>) -> (Vec<VulnerabilityRecord>, Option<String>) {
     let has_more = pages.iter().any(|page| page.next.is_some());
     let mut records: Vec<_> = pages.into_iter().flat_map(|page| page.vulnerabilities).collect();
@@ -183,9 +184,10 @@ pub(super) async fn one(visit: Visit) -> Content {
     );
     let found = records?;
     let mut records = found.vulnerabilities;
-    // Put the advisory with this exact ID first. The others only refer to it.
+    // Put the advisory with this exact ID first. The other advisories only refer to the ID.
     records.sort_by_key(|record| record.id != visit.param("id"));
-    // The advisory with this ID is often unrated, while one that has it as an alias is rated.
+    // The advisory with this ID is often unrated, while an advisory that has the ID as an alias is
+    // rated.
     let is_same = |record: &&VulnerabilityRecord| {
         record
             .aliases

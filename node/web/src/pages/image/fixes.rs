@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 /// Maximum number of updates recommended.
 const FIXES_MAX: usize = 5;
 
-/// Maximum number of fixed versions listed. The newest fixes all findings, but ordering them
-/// requires the ecosystem's version rules.
+/// Maximum number of fixed versions listed. The newest version fixes all findings, but finding the
+/// newest requires the ecosystem's version rules.
 const VERSIONS_MAX: usize = 3;
 
 /// A package to update and its number of fixable findings.

@@ -83,8 +83,8 @@ enum Step {
     Index(usize),
 }
 
-/// Resolves as much as exists of a location such as `rule_sets[0].rules[2].params.severity`. List
-/// items may be addressed by name.
+/// Resolves a location such as `rule_sets[0].rules[2].params.severity`, as far as it exists in the
+/// document. List items may be addressed by name.
 fn resolve_path(document: &Value, place: &str) -> Vec<Step> {
     let (mut at, mut steps) = (document, Vec::new());
     for word in place.split(['.', '[']).map(|word| word.trim_end_matches(']')) {
