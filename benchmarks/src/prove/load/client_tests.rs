@@ -99,8 +99,8 @@ async fn failures_are_counted_and_the_first_is_reported() {
 async fn exceeding_server_limits_is_an_error() {
     let (server, _) = serve(|_| (200, "")).await;
     let error = run(plan(server, vec![7; 70_000], false, 1), 1, 1).await.unwrap_err();
-    assert!(error.to_string().contains("not a body of 70001 bytes"), "{error}");
+    assert!(error.to_string().contains("a body of 70001 bytes exceeds"), "{error}");
     let (server, _) = serve(|_| (200, "")).await;
     let error = run(plan(server, vec![7], false, 9), 9, 1).await.unwrap_err();
-    assert!(error.to_string().contains("not 9 requests at a time"), "{error}");
+    assert!(error.to_string().contains("9 concurrent requests exceed"), "{error}");
 }

@@ -4,7 +4,9 @@ use crate::App;
 use crate::admission::judge::{Asked, Judged, is_one_of};
 use crate::admission::workload::{Workload, renamed};
 use crate::error::AppError;
-use crate::limits::{ADMISSION_MARGIN, ADMISSION_WAIT, IMAGES_JUDGED_AT_ONCE, IMAGES_REVIEWED_MAX};
+use crate::limits::{
+    ADMISSION_MARGIN, ADMISSION_WAIT, IMAGES_JUDGED_AT_ONCE, IMAGES_REVIEWED_MAX, OBJECT_DEPTH_MAX,
+};
 use futures::{FutureExt as _, StreamExt as _, stream};
 use kedge_model::admission::{Decision, Mode, Outcome, Pin, Webhook};
 use serde_json::Value;
@@ -156,7 +158,8 @@ impl App {
         if workload.is_cut {
             // Not judged is not good.
             let text = format!(
-                "the object has more than {IMAGES_REVIEWED_MAX} images or is nested too deeply"
+                "the object has more than {IMAGES_REVIEWED_MAX} images or is nested more than \
+                 {OBJECT_DEPTH_MAX} levels deep"
             );
             return Ok(Reviewed { outcome: Outcome::Block, reason: text, ..Reviewed::passed() });
         }

@@ -81,7 +81,8 @@ fn certificate(certificate: &Certificate, now: Timestamp, report: Report<'_>) {
         Some(at) if at <= now => report(expired, format!("{name} expired at {at}"), advice),
         Some(at) if is_near(at, now) => {
             let days = (at.0 - now.0) / DAY_MS;
-            report(Level::Warn, format!("{name} expires in {days} days, at {at}"), advice);
+            let unit = if days == 1 { "day" } else { "days" };
+            report(Level::Warn, format!("{name} expires in {days} {unit}, at {at}"), advice);
         }
         Some(_) => {}
     }

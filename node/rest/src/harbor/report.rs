@@ -53,8 +53,11 @@ pub(super) fn vulnerability_report(made: &Made, reports: &[ScanReport]) -> Vulne
     let left_out = found.len().saturating_sub(HARBOR_FINDINGS_MAX);
     found.truncate(HARBOR_FINDINGS_MAX);
     if left_out > 0 {
-        let what =
-            format!("{left_out} less severe findings were omitted to fit Harbor's report limit");
+        let subject = if left_out == 1 { "finding was" } else { "findings were" };
+        let what = format!(
+            "{left_out} less severe {subject} omitted to fit Harbor's report limit of \
+             {HARBOR_FINDINGS_MAX} findings"
+        );
         found.push((SeverityRank::Unknown, notice("KEDGE-LEFT-OUT", "report", &what)));
     }
     let worst = found.first().map_or(SeverityRank::Unknown, |(rank, _)| *rank);
