@@ -102,6 +102,11 @@ pub(crate) fn count(number: usize, noun: &str) -> String {
     }
 }
 
+/// Like `count`, for a `u64`.
+pub(crate) fn count_u64(number: u64, noun: &str) -> String {
+    count(usize::try_from(number).unwrap_or(usize::MAX), noun)
+}
+
 /// Quotes a word for a shell command that the user may copy.
 pub(crate) fn shell(word: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:@".contains(c);

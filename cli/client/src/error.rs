@@ -1,6 +1,7 @@
 //! Client errors.
 
 use crate::Refusal;
+use crate::limits::FAILOVER_TIMEOUT;
 use std::error::Error as _;
 
 /// An error creating a client or sending a request.
@@ -27,7 +28,7 @@ pub enum Error {
     #[error("{node} cannot be reached: {}", innermost(source))]
     Unreachable { node: String, source: reqwest::Error },
     /// The node did not start to respond in time.
-    #[error("{node} did not respond in time")]
+    #[error("{node} did not respond within {} seconds", FAILOVER_TIMEOUT.as_secs())]
     Timeout { node: String },
     /// The response exceeds the size limit.
     #[error("the response from {node} exceeds the limit of {limit} bytes")]

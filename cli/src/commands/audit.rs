@@ -133,6 +133,10 @@ async fn verify(session: &Session, args: VerifyArgs) -> Result<(), Failure> {
     session.ui.note(&match verifier.finish()? {
         (0, _) if args.file.is_some() => return Err(verify::empty()),
         (0, _) => "the audit log is empty".to_owned(),
+        (1, end) => format!(
+            "record {} is intact; cluster {} signed it at {} with key {} from {source}",
+            end.last, end.cluster, end.at, end.key_id
+        ),
         (count, end) => format!(
             "{count} records up to {} are intact; cluster {} signed them at {} with key {} from {source}",
             end.last, end.cluster, end.at, end.key_id

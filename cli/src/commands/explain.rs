@@ -60,9 +60,9 @@ pub(crate) fn run(session: &Session, args: &ExplainArgs) -> Result<Exit, Failure
             failure.hint(format!("{packages} not checked; run 'kedgectl scan TARGET --dev -o json'"))
         }
         Ok(rows) if !rows.is_empty() => failure.hint(format!(
-            "the database has {} rows for this ID, but none matches a package in the target; \
+            "the database has {} for this ID, but no row matches a package in the target; \
              see 'kedgectl db search {}'",
-            rows.len(),
+            text::count(rows.len(), "row"),
             args.id
         )),
         Ok(_) | Err(_) => failure,

@@ -167,10 +167,10 @@ async fn import(session: &Session, path: &Path) -> Result<(), Failure> {
 
 fn headline(generation: &FeedGeneration) -> String {
     format!(
-        "generation {}, built {}, {} records",
+        "generation {}, built {}, {}",
         generation.id.chars().take(12).collect::<String>(),
         text::ago_text(&generation.built_at),
-        generation.record_count
+        text::count_u64(generation.record_count, "record")
     )
 }
 

@@ -119,7 +119,8 @@ pub(crate) async fn run(session: &Session, command: GroupCommand) -> Result<Exit
             let place = place(&args.name, "users");
             let users: UserGroupUsers =
                 client.send_json(Method::POST, &place, Query::new(), &body).await?;
-            session.ui.note(&format!("{} has {} members", args.name, users.items.len()));
+            let members = crate::text::count(users.items.len(), "member");
+            session.ui.note(&format!("{} has {members}", args.name));
         }
         GroupCommand::Remove(args) => {
             let mut query = Query::new();

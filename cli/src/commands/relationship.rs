@@ -128,8 +128,8 @@ pub(crate) async fn run(session: &Session, command: RelationshipCommand) -> Resu
             ];
             let rows = differences(&found);
             args.output.list(session.out, "RelationshipDifferenceList", &rows, &columns)?;
-            let same = found.both_unmodified.len();
-            session.ui.note(&format!("{same} packages are the same on both sides"));
+            let same = text::count(found.both_unmodified.len(), "package");
+            session.ui.note(&format!("{same} with the same version in both artifacts"));
         }
         RelationshipCommand::Delete(args) => {
             let mut query = Query::new();

@@ -219,9 +219,8 @@ pub(crate) fn convert(session: &Session, args: &ConvertArgs) -> Result<Exit, Fai
         }
         let carried = losses.iter().filter(|loss| loss.carried).count();
         if carried > 0 && session.ui.verbose {
-            session
-                .ui
-                .note(&format!("{name}: {carried} kinds of data can be read back only by kedge"));
+            let kinds = crate::text::count(carried, "kind");
+            session.ui.note(&format!("{name}: {kinds} of data can be read back only by kedge"));
         }
     }
     if let Some(path) = &args.losses {
@@ -317,7 +316,8 @@ pub(crate) fn join(session: &Session, args: &MergeArgs) -> Result<Exit, Failure>
 pub(crate) fn check(session: &Session, args: &ValidateArgs) -> Result<Exit, Failure> {
     let found = validate(&crate::input::document(&args.file)?);
     let rows = validation_table(&found);
-    let nothing = format!("{}: valid, {} packages", found.format, found.packages);
+    let packages = crate::text::count(found.packages, "package");
+    let nothing = format!("{}: valid, {packages}", found.format);
     report(session, &args.output, ("SbomValidation", &found), (&rows, &nothing))?;
     Ok(gate(!found.is_valid() || (args.strict && !found.issues.is_empty())))
 }

@@ -120,9 +120,8 @@ async fn add(session: &Session, args: AddArgs) -> Result<(), Failure> {
     for UnusableStatements { reason, count, example } in added.unusable_statements.iter().flatten()
     {
         let reason = reason.replace('_', " ");
-        session
-            .ui
-            .warn(&format!("{count} statements cannot apply to anything: {reason} ('{example}')"));
+        let count = text::count_u64(*count, "statement");
+        session.ui.warn(&format!("{count} cannot apply to anything: {reason} ('{example}')"));
     }
     args.output.object(session.out, "VexDocument", &added, facts)
 }

@@ -75,7 +75,8 @@ fn run_helper(child: &mut Child, server: &str) -> std::io::Result<(String, bool)
         if Instant::now() > until {
             child.kill()?;
             child.wait()?;
-            return Err(std::io::Error::new(ErrorKind::TimedOut, "timed out"));
+            let what = format!("timed out after {} seconds", HELPER_TIMEOUT.as_secs());
+            return Err(std::io::Error::new(ErrorKind::TimedOut, what));
         }
         std::thread::park_timeout(HELPER_TIMEOUT / 1_000);
     }

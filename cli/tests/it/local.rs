@@ -376,7 +376,7 @@ fn explain_prints_the_match_details() {
     assert!(suppressed.contains("not_fixed"), "{suppressed}");
     let other = home.run(&["explain", "CVE-2030-0003", "--in", "result.json"]);
     assert_eq!(other.code, 3);
-    assert!(other.stderr.contains("none matches a package"), "{other:?}");
+    assert!(other.stderr.contains("no row matches a package"), "{other:?}");
 }
 
 #[test]

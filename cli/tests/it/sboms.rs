@@ -60,7 +60,8 @@ fn losses_are_reported_and_can_fail() {
     fs::write(home.path("in.json"), foreign).unwrap();
     let all = ["sbom", "convert", "in.json", "-o", "spdx-json", "--losses", "losses.json"];
     let run = home.ok(&all);
-    assert!(run.stderr.contains("not in spdx-json@2.3: vulnerabilities (1)"), "{run:?}");
+    let loss = "spdx-json@2.3 cannot represent this data: vulnerabilities (1)";
+    assert!(run.stderr.contains(loss), "{run:?}");
     assert_eq!(run.json()["name"], "in.json");
     let losses: serde_json::Value =
         serde_json::from_slice(&fs::read(home.path("losses.json")).unwrap()).unwrap();

@@ -215,8 +215,9 @@ fn status(session: &Session, args: &StatusArgs) -> Result<Exit, Failure> {
 /// Returns a one-line summary of a generation.
 fn headline(manifest: &Manifest) -> String {
     let records: u64 = manifest.drivers.iter().map(|driver| driver.records).sum();
+    let records = text::count_u64(records, "record");
     format!(
-        "generation {}, format {}, built {} ({}), {records} records",
+        "generation {}, format {}, built {} ({}), {records}",
         manifest.generation.chars().take(12).collect::<String>(),
         manifest.format,
         text::ago(manifest.built, text::now()),

@@ -60,7 +60,8 @@ pub(super) async fn run(
         if ticks % TICKS_PER_INSTALL == 0 {
             for feed in done.iter().filter(|feed| feed.records > 0 && listed.insert(feed.feed)) {
                 let received = text::bytes(feed.received_bytes);
-                let detail = format!("{} records, {received} downloaded", feed.records);
+                let records = text::count_u64(feed.records, "record");
+                let detail = format!("{records}, {received} downloaded");
                 session.ui.finished(&format!("Feed {}", feed.feed), &detail);
             }
             if let (Some(store), Ok(Some(partial))) = (store, sync.take_partial())

@@ -27,10 +27,10 @@ pub(crate) struct DiffArgs {
 fn generation_cell(generation: Option<&FeedGeneration>) -> Cell {
     let Some(generation) = generation else { return Cell::toned("none", Tone::Dim) };
     format!(
-        "{}, built {}, {} records",
+        "{}, built {}, {}",
         short(&generation.id),
         text::ago_text(&generation.built_at),
-        generation.record_count
+        text::count_u64(generation.record_count, "record")
     )
     .into()
 }

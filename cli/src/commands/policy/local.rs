@@ -140,7 +140,7 @@ pub(crate) async fn test(session: &Session, args: TestArgs) -> Result<Exit, Fail
     ];
     args.output.list(session.out, "PolicyTests", &rows, &columns)?;
     let failed = rows.iter().filter(|row| !row.passed).count();
-    session.ui.note(&format!("{} tests, {failed} failed", rows.len()));
+    session.ui.note(&format!("{}, {failed} failed", crate::text::count(rows.len(), "test")));
     Ok(if failed == 0 { Exit::Ok } else { Exit::GateFailed })
 }
 

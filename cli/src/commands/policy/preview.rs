@@ -126,14 +126,16 @@ fn print_summary(session: &Session, preview: &PolicyPreview) {
             _ => "",
         };
         session.ui.warn(&format!(
-            "{} images not evaluated ({}), for example {}{hint}",
-            left_out.images, left_out.reason, left_out.example
+            "{} not evaluated ({}), for example {}{hint}",
+            crate::text::count_u64(left_out.images, "image"),
+            left_out.reason,
+            left_out.example
         ));
     }
     if seen.incomplete > 0 {
         session.ui.warn(&format!(
-            "the policy cannot be evaluated completely for {} images",
-            seen.incomplete
+            "the policy cannot be evaluated completely for {}",
+            crate::text::count_u64(seen.incomplete, "image")
         ));
     }
     if preview.next.is_some() {

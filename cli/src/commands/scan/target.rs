@@ -412,7 +412,10 @@ fn extras(flags: &TargetFlags) -> Result<ExtrasOptions, Failure> {
 
 fn layers(analysis: &TargetAnalysis) -> String {
     if analysis.analysis.sbom.target.layers.is_empty() {
-        return format!("{} files and directories", analysis.analysis.files.len());
+        return match analysis.analysis.files.len() {
+            1 => "1 file or directory".to_owned(),
+            count => format!("{count} files and directories"),
+        };
     }
     let layers = text::count(analysis.analysis.sbom.target.layers.len(), "layer");
     let mut line = format!("{layers}, {}", text::bytes(analysis.compressed_bytes));

@@ -43,7 +43,7 @@ impl Documents {
             }
             session.ui.finished(
                 "VEX document",
-                &format!("{}, {usable_count} statements", path.display()),
+                &format!("{}, {}", path.display(), text::count_u64(*usable_count, "statement")),
             );
             Ok((path.display().to_string(), Arc::new(index)))
         };

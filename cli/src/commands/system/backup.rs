@@ -67,8 +67,10 @@ async fn base_of(session: &Session, path: &Path, text: &str) -> Result<BackupBas
     digests.sort_unstable();
     let blobs = STANDARD.encode(digests.concat());
     if blobs.len() + 4_096 > BACKUP_BODY_BYTES_MAX {
-        let what =
-            "the base backup has too many blobs for an incremental backup; create a full backup";
+        let what = format!(
+            "the base backup has too many blobs for an incremental backup (request size limit: \
+             {BACKUP_BODY_BYTES_MAX} bytes); create a full backup"
+        );
         return Err(Failure::error(what));
     }
     Ok(BackupBase { backup: contents.header.backup.to_string(), blobs })

@@ -40,9 +40,10 @@ pub(super) async fn run(session: &Session, command: BackupsCommand) -> Result<()
             "scheduled backups are disabled; set work.backups.to and \
              work.backups.passphrase_file in the nodes' configuration",
         ),
-        Some(to) => session
-            .ui
-            .note(&format!("backups are stored in {to} every {} minutes", found.interval_minutes)),
+        Some(to) => {
+            let interval = text::count_u64(u64::from(found.interval_minutes), "minute");
+            session.ui.note(&format!("backups are stored in {to} at an interval of {interval}"));
+        }
     }
     if let Some(error) = &found.error {
         session.ui.note(&format!("the last backup failed: {error}"));

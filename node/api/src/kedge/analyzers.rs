@@ -46,8 +46,8 @@ pub struct SecretReport {
     pub line: u64,
     /// Name of the rule.
     pub rule: String,
-    /// Digest of the value, for recognizing the same secret elsewhere. Null for values that a
-    /// person chose, such as passwords.
+    /// Digest of the value, for recognizing the same secret elsewhere. Null for a value that a
+    /// person chose, because such a value could be guessed from its digest.
     pub fingerprint: Option<String>,
     /// Whether the value's embedded checksum or structure is valid.
     pub checked: bool,
