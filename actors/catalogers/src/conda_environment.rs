@@ -122,7 +122,7 @@ fn add_locked(lock: &mut Listing, entry: &Yaml<'_>) {
             let development = text("category") == "dev";
             lock.put(Package { development, ..package });
         }
-        None => lock.degraded(MALFORMED, format_args!("package {name:?}")),
+        None => lock.degraded(MALFORMED, format_args!("invalid entry for package {name:?}")),
     }
 }
 
@@ -145,7 +145,7 @@ fn add_of_pixi(lock: &mut Listing, entry: &Yaml<'_>) {
             .field("conda")
             .or(entry.field("pypi"))
             .is_some_and(|it| it.starts_with('.')) => {}
-        None => lock.degraded(MALFORMED, format_args!("package {name:?}")),
+        None => lock.degraded(MALFORMED, format_args!("invalid entry for package {name:?}")),
     }
 }
 

@@ -105,7 +105,7 @@ pub static EVIDENCE: &[Evidence] = {
         unsupported_lock(K::Npm, &["bun.lockb"],
             "run `bun install --save-text-lockfile --frozen-lockfile --lockfile-only`"),
         other(Role::PackageLoader, &[".pnp.cjs", ".pnp.js"],
-            "read its yarn.lock with `--catalogers +declared`"),
+            "add `--catalogers +declared` to read the project's yarn.lock"),
 
         manifest(K::Python, Beside, &["pyproject.toml"], "run `uv lock` or `poetry lock`"),
         manifest(K::Python, Beside, &["Pipfile"], "run `pipenv lock`"),

@@ -49,7 +49,7 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
     }
     let mut lock = Listing::of(file.path);
     if let Some(line) = directives.odd {
-        lock.degraded("go_mod_line_malformed", format_args!("line {line:?}"));
+        lock.degraded("go_mod_line_malformed", format_args!("cannot parse line {line:?}"));
     }
     for (path, version) in &directives.require {
         if directives.exclude.contains(&(*path, *version)) {
@@ -69,7 +69,7 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
         }
         match listed(path, version) {
             Some(package) => lock.put(package),
-            None => lock.degraded("go_mod_line_malformed", format_args!("module {path:?}")),
+            None => lock.degraded("go_mod_line_malformed", format_args!("invalid path or version for module {path:?}")),
         }
     }
     lock.finish()

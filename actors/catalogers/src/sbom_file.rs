@@ -64,8 +64,8 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
     let mut packages: Vec<Package> =
         others.into_iter().filter_map(|package| stated(package, &tool)).collect();
     let what = format!(
-        "packages listed in this SBOM, not verified by kedge: {} (omitted: {} OS packages, {} \
-         without a name)",
+        "packages listed in this SBOM but not verified by kedge: {} (omitted OS packages: {}, \
+         omitted packages without a name: {})",
         packages.len(),
         os.len(),
         total - packages.len() - os.len()

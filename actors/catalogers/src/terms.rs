@@ -71,7 +71,7 @@ impl<'a> Term<'a> {
 
 /// A syntax error or an exceeded limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("byte {at}: {what}")]
+#[error("cannot parse Erlang or Elixir terms at byte {at}: {what}")]
 pub(super) struct TermError {
     /// Byte offset.
     pub(super) at: usize,
@@ -141,10 +141,10 @@ impl<'a> Reader<'a> {
     fn term(&mut self, depth: usize) -> Result<Term<'a>, TermError> {
         self.terms += 1;
         if depth > TERM_DEPTH_MAX {
-            return self.error("nested more than 64 levels deep");
+            return self.error("terms are nested more than 64 levels deep");
         }
         if self.terms > TERMS_MAX {
-            return self.error("more than 500000 terms");
+            return self.error("the file has more than 500000 terms");
         }
         let erlang = self.dialect == Dialect::Erlang;
         match self.peek() {

@@ -172,7 +172,7 @@ impl<'a> Reader<'a> {
     fn deeper(&mut self) -> Result<(), YamlError> {
         self.depth += 1;
         match self.depth > NESTING_MAX {
-            true => Err(self.error("nested more than 64 levels deep")),
+            true => Err(self.error("YAML is nested more than 64 levels deep")),
             false => Ok(()),
         }
     }

@@ -101,7 +101,7 @@ impl Capture {
             readers.push((name.to_owned(), version));
             readers.len() - 1
         });
-        u16::try_from(index).expect("there are fewer catalogers than that")
+        u16::try_from(index).expect("the number of catalogers fits in a u16")
     }
 
     fn add(&mut self, row: u32, name: &str, version: u32, body: Body) {

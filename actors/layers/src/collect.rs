@@ -148,7 +148,7 @@ impl Collector {
     fn link_text(&mut self, new: &NewEntry<'_>, path: &str) -> Option<String> {
         let text = match new.kind {
             FileKind::Hardlink => links::normalize_path(new.link).map(|path| path.into_owned()),
-            FileKind::Symlink if new.link.len() > PATH_BYTES_MAX => Err("link target is too long"),
+            FileKind::Symlink if new.link.len() > PATH_BYTES_MAX => Err("link target is too long (limit: 4096 bytes)"),
             FileKind::Symlink => Ok(links::escaped(new.link).into_owned()),
             FileKind::File | FileKind::Directory | FileKind::Special => Ok(String::new()),
         };
@@ -220,8 +220,8 @@ impl Collector {
             && new.size > bytes_max
         {
             let what = format!(
-                "file was not read, so packages listed only in it are missing: its size is {} bytes, and the {} \
-                 cataloger's limit is {bytes_max}",
+                "file was not read because its size is {} bytes and the {} cataloger's limit is \
+                 {bytes_max} bytes; packages that only this file lists are missing",
                 new.size, cataloger.name
             );
             if let Some(capture) = &mut self.capture {

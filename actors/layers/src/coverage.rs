@@ -356,7 +356,8 @@ fn outcome(item: &Item<'_>, cover: &Cover<'_>) -> (Option<Leftover>, bool) {
             if item.is_read && !has_any || cover.locks.cover(&project, place, declaration) {
                 return (None, false);
             }
-            let cause = "no lock file in the target lists its dependencies, so only exact versions were checked";
+            let cause = "no lock file lists the dependencies of this manifest, so only dependencies \
+                 with exact versions were checked";
             let code =
                 if is_project && !needs { DEVELOPMENT_NOT_READ } else { "lock_file_missing" };
             return (item.leftover(code, is_project && needs, cause), is_project);
@@ -381,16 +382,16 @@ fn outcome(item: &Item<'_>, cover: &Cover<'_>) -> (Option<Leftover>, bool) {
         _ if item.is_read || item.has_packages() => None,
         Role::LockFile(kind) if cover.read_locks.contains(&(kind, item.root())) => None,
         Role::LockFile(_) if item.evidence.remedy.is_empty() => {
-            let cause = "its cataloger is disabled, which is the default for images; add `--catalogers \
-                 +declared`";
+            let cause = "the cataloger for this lock file is disabled, which is the default for images; \
+                 add `--catalogers +declared`";
             item.leftover("lock_file_not_read", false, cause)
         }
-        Role::LockFile(_) => item.leftover("lock_file_not_read", is_project, "unsupported format"),
+        Role::LockFile(_) => item.leftover("lock_file_not_read", is_project, "the lock file has an unsupported format"),
         Role::PackageLoader if cover.read_locks.contains(&(PackageKind::Npm, item.root())) => None,
         Role::PackageLoader => item.leftover(
             "lock_file_not_read",
             true,
-            "Yarn Plug'n'Play stores packages in archives",
+            "Yarn Plug'n'Play stores packages in archives, which were not read",
         ),
         Role::PackageDatabase => {
             item.leftover(DATABASE_NOT_READ, true, "package database was not read")

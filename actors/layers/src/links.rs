@@ -10,7 +10,7 @@ use std::borrow::Cow;
 /// leaves the root. Invalid UTF-8 is escaped as `\xNN`.
 pub(crate) fn normalize_path(path: &[u8]) -> Result<Cow<'_, str>, &'static str> {
     if path.len() > PATH_BYTES_MAX {
-        return Err("path is too long");
+        return Err("path is too long (limit: 4096 bytes)");
     }
     if path.contains(&0) {
         return Err("path contains NUL");
@@ -20,7 +20,7 @@ pub(crate) fn normalize_path(path: &[u8]) -> Result<Cow<'_, str>, &'static str> 
         Cow::Owned(text) => Cow::Owned(plain(&text).into_owned()),
     };
     if plain.bytes().filter(|byte| *byte == b'/').count() >= PATH_DEPTH_MAX {
-        return Err("path has too many components");
+        return Err("path has too many components (limit: 512)");
     }
     Ok(plain)
 }

@@ -42,8 +42,8 @@ fn module(packages: &[Package]) -> Option<Problem> {
     let count = packages.iter().filter(is_unknown).count();
     (count > 0).then(|| {
         let message = format!(
-            "the document does not name the module streams of {count} rpm packages: their findings \
-             may be of other streams"
+            "RPM packages without a module stream in the SBOM: {count}; their findings may come \
+             from advisories for other streams"
         );
         Problem::info(MODULE_NOT_STATED, "", message)
     })
@@ -56,8 +56,8 @@ fn owner(packages: &[Package]) -> Option<Problem> {
     let has_language = packages.iter().any(|package| package.kind.family() == Family::Language);
     let has_owner = packages.iter().any(|package| package.owned_by.is_some());
     (has_os && has_language && !has_owner).then(|| {
-        let message = "the document says of no language package that the distribution brought it: \
-                       findings may be ones that the distribution has fixed";
+        let message = "the SBOM does not record which language packages were installed by OS packages, so \
+             findings may include vulnerabilities that the distribution has fixed";
         Problem::info(OWNER_NOT_STATED, "", message)
     })
 }

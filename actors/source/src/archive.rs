@@ -58,8 +58,8 @@ impl Archive {
     pub(crate) fn notes(&self) -> Vec<Problem> {
         let what = |bytes: u64| {
             let what = format!(
-                "{bytes} bytes after the end of the archive were not read: `docker load` and other \
-                 tools also ignore them"
+                "data after the end of the archive was not read ({bytes} bytes); `docker load` \
+                 and other tools also ignore it"
             );
             Problem::info("archive_data_after_end", "", what)
         };
@@ -87,7 +87,7 @@ impl Archive {
                 }
             }
         }
-        let what = format!("too many levels of links to '{}'", shown(&name));
+        let what = format!("too many levels of links to '{}' (limit: 8)", shown(&name));
         Err(TargetError::form(&self.path, what))
     }
 
@@ -383,21 +383,23 @@ fn is_of_image(file: File) -> std::io::Result<bool> {
 pub(crate) fn detect(path: &Path) -> Result<TargetSpec, SpecError> {
     let fail = |what| SpecError::File { path: path.to_owned(), what };
     if !path.is_file() {
-        return Err(fail("to scan a stream, send it to standard input and use docker-archive:-"));
+        return Err(fail("it is not a regular file; to scan a stream, send it to standard input and use the \
+             target `docker-archive:-`"));
     }
     let file = File::open(path).map_err(|_| fail("the file cannot be read"))?;
     if is_packed(path) {
         // A corrupt archive is treated as not being an image.
         return match is_of_image(file).unwrap_or(false) {
             true => Ok(TargetSpec::DockerArchive { path: path.to_owned(), name: None }),
-            false => Err(fail("use the file: prefix to scan it as a single file")),
+            false => Err(fail("it is compressed, and no manifest.json or oci-layout was found in it; to scan \
+                 it as a single file, put `file:` before the path")),
         };
     }
     let is_tar = path.extension().is_some_and(|ending| ending == "tar") || is_tar(file);
     if !is_tar {
         return Ok(TargetSpec::File(path.to_owned()));
     }
-    let archive = Archive::open(path).map_err(|_| fail("the file is corrupt"))?;
+    let archive = Archive::open(path).map_err(|_| fail("the file is not a valid tar archive"))?;
     let (path, name) = (path.to_owned(), None);
     // Newer engines write both formats. Prefer OCI, which has the manifest digest.
     if archive.has("oci-layout") && archive.has("index.json") {
@@ -405,7 +407,8 @@ pub(crate) fn detect(path: &Path) -> Result<TargetSpec, SpecError> {
     } else if archive.has("manifest.json") {
         Ok(TargetSpec::DockerArchive { path, name })
     } else {
-        Err(fail("it has neither index.json nor manifest.json"))
+        Err(fail("the archive contains neither manifest.json nor an OCI layout (oci-layout and \
+             index.json)"))
     }
 }
 

@@ -107,8 +107,8 @@ impl Skim {
         }
         if hidden > 0 {
             let what = format!(
-                "skipped {hidden} members that are not in the central directory; Java ignores \
-                 them too"
+                "archive members skipped because they are not in the central directory: \
+                 {hidden}; Java ignores them too"
             );
             problems.push(Problem::info("java_members_unlisted", place, what));
         }

@@ -309,7 +309,7 @@ pub(super) fn toml(bytes: &[u8]) -> Result<toml::Table, String> {
     text.parse::<toml::Table>().map_err(|error| {
         let at = error.span().map_or(0, |span| span.start.min(text.len()));
         let line = memchr::memchr_iter(b'\n', &text.as_bytes()[..at]).count() + 1;
-        format!("line {line}: {}", error.message())
+        format!("invalid TOML at line {line}: {}", error.message())
     })
 }
 

@@ -97,20 +97,20 @@ fn parse(text: &str, is_lenient: bool) -> Result<Element, String> {
     loop {
         let event = reader.read_event();
         let at = reader.buffer_position();
-        let event = event.map_err(|error| format!("byte {at}: {error}"))?;
+        let event = event.map_err(|error| format!("invalid XML at byte {at}: {error}"))?;
         match event {
             Event::Start(start) => {
                 count += 1;
                 if open.len() == XML_NESTING_MAX || count > XML_ELEMENTS_MAX {
                     return Err(
-                        "XML has more than 64 levels of nesting or 200000 elements".to_owned()
+                        "XML has more than 64 levels of nesting or more than 200000 elements".to_owned()
                     );
                 }
                 open.push(element(&start)?);
             }
             Event::End(_) => {
                 let Some(mut done) = open.pop() else {
-                    return Err(format!("byte {at}: unexpected closing tag"));
+                    return Err(format!("invalid XML at byte {at}: unexpected closing tag"));
                 };
                 let trimmed = done.text.trim();
                 if trimmed.len() < done.text.len() {
@@ -133,7 +133,7 @@ fn parse(text: &str, is_lenient: bool) -> Result<Element, String> {
                 match character.or_else(|| latin_1_entity(&name).filter(|_| is_lenient)) {
                     Some(character) => push(&mut open, character.encode_utf8(&mut [0; 4])),
                     None if is_lenient => push(&mut open, &format!("&{name};")),
-                    None => return Err(format!("byte {at}: unknown entity")),
+                    None => return Err(format!("invalid XML at byte {at}: unknown entity")),
                 }
             }
             Event::DocType(_) if is_lenient => {}

@@ -40,7 +40,7 @@ impl<'a> Value<'a> {
 /// Parses a whole file. Errors include the byte offset.
 pub(super) fn read(bytes: &[u8]) -> Result<Value<'_>, String> {
     let mut reader = Reader { bytes, at: 0, values: 0 };
-    reader.value(0).map_err(|what| format!("byte {}: {what}", reader.at))
+    reader.value(0).map_err(|what| format!("cannot parse serialized PHP data at byte {}: {what}", reader.at))
 }
 
 struct Reader<'a> {
@@ -53,10 +53,10 @@ impl<'a> Reader<'a> {
     fn value(&mut self, depth: usize) -> Result<Value<'a>, &'static str> {
         self.values += 1;
         if self.values > VALUES_MAX {
-            return Err("more than 500000 values");
+            return Err("the file has more than 500000 values");
         }
         if depth > NESTING_MAX {
-            return Err("nested more than 64 levels deep");
+            return Err("arrays are nested more than 64 levels deep");
         }
         match self.byte()? {
             b'N' => self.expect(b";").map(|()| Value::Other),
@@ -90,7 +90,7 @@ impl<'a> Reader<'a> {
     /// Returns the bytes before `end` and skips `end`. Searches at most 64 bytes.
     fn until(&mut self, end: u8) -> Result<&'a [u8], &'static str> {
         let rest = &self.bytes[self.at..self.bytes.len().min(self.at + 64)];
-        let length = memchr::memchr(end, rest).ok_or("unterminated number")?;
+        let length = memchr::memchr(end, rest).ok_or("a number does not end within 64 bytes")?;
         self.at += length + 1;
         Ok(&rest[..length])
     }
@@ -99,7 +99,7 @@ impl<'a> Reader<'a> {
         self.expect(b":")?;
         let digits = self.until(b':')?;
         let text = std::str::from_utf8(digits).ok();
-        text.and_then(|text| text.parse::<usize>().ok()).ok_or("length is not a number")
+        text.and_then(|text| text.parse::<usize>().ok()).ok_or("the length of a string or array is not a number")
     }
 
     /// Parses a string after its `s`.

@@ -57,13 +57,14 @@ pub struct Retrieve {
 pub enum RetrieveError {
     #[error("too many files to retrieve: {found} (limit: {max})")]
     Many { found: usize, max: usize },
-    #[error("maximum size of a retrieved file is too large: {found} bytes (limit: {max})")]
+    #[error("the configured size limit for retrieved files is {found} bytes, but it must be at most \
+         {max} bytes")]
     Large { found: u64, max: u64 },
-    #[error("'{0}' is not an absolute file path")]
+    #[error("cannot retrieve '{0}' because it is not an absolute file path")]
     Path(String),
     #[error(
-        "cannot retrieve '{0}' because it contains password hashes; accounts are listed without \
-         them"
+        "cannot retrieve '{0}' because it contains password hashes; the accounts analyzer lists \
+         user accounts without their hashes"
     )]
     Secret(String),
 }

@@ -168,11 +168,11 @@ pub(super) fn compare(
     let mut notes = StateNotes::new();
     if found.len() > ALTERED_FILES_MAX {
         let more = found.len() - ALTERED_FILES_MAX;
-        notes.push((format!("too many altered files: {more} more are not listed"), true));
+        notes.push((format!("too many altered files (limit: 100000); files not listed: {more}"), true));
         found.truncate(ALTERED_FILES_MAX);
     }
     if unread > 0 {
-        notes.push((format!("{unread} package files were not read"), true));
+        notes.push((format!("package files that were not read: {unread}"), true));
     }
     if databases.iter().any(|database| database.is_cut) {
         notes.push(("a package database was not read completely".to_owned(), true));

@@ -259,7 +259,8 @@ fn retrieved(
         let large = layer.is_some_and(|(_, extras)| extras.too_large.contains(&place.1));
         match kept {
             Some(content) if total + content.len() > RETRIEVED_BYTES_TOTAL_MAX => {
-                notes.push((format!("/{path} exceeds the total limit of {RETRIEVED_BYTES_TOTAL_MAX} bytes for retrieved files"), true));
+                notes.push((format!("/{path} was not retrieved because the retrieved files would exceed the \
+                     total limit of {RETRIEVED_BYTES_TOTAL_MAX} bytes"), true));
             }
             Some(content) => {
                 total += content.len();
@@ -281,7 +282,7 @@ fn retrieved(
     }
     if absent > 0 {
         notes.push((
-            format!("{absent} of {} files are not in the image", list.paths().len()),
+            format!("files to retrieve that are not in the image: {absent} of {}", list.paths().len()),
             false,
         ));
     }
@@ -306,7 +307,7 @@ fn accounts_of(
     match file(accounts::PASSWD) {
         Some(AccountFile::Passwd { accounts, skipped }) => {
             if *skipped > 0 {
-                notes.push((format!("{skipped} lines of /etc/passwd were skipped"), false));
+                notes.push((format!("lines skipped in /etc/passwd: {skipped}"), false));
             }
             (accounts::join(accounts, shadow), notes)
         }

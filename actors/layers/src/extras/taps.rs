@@ -68,7 +68,7 @@ const BINARY: &str = "binary";
 const BY_PATH: &str = "excluded by path";
 const UNREADABLE: &str = "not readable";
 const SPARSE: &str = "sparse";
-const DROPPED: &str = "with findings omitted (too many in one layer)";
+const DROPPED: &str = "with findings omitted (limit: 10000 findings per layer)";
 
 enum Session {
     Closed,
@@ -248,7 +248,7 @@ impl Taps {
                     self.out.accounts.push((wanted.row, file));
                 }
                 None => {
-                    self.count(analyzer::ACCOUNTS, "over the size limit for account files", true)
+                    self.count(analyzer::ACCOUNTS, "over the size limit of 1 MiB for account files", true)
                 }
             }
         }
@@ -261,9 +261,9 @@ impl Taps {
         let (what, gap) = match reached {
             ScanExtent::End => (SEEN, false),
             ScanExtent::Binary => (BINARY, false),
-            ScanExtent::Size => ("partly searched (size limit reached)", true),
-            ScanExtent::Candidates => ("partly searched (too many keyword matches)", true),
-            ScanExtent::Findings => ("partly searched (too many secrets)", true),
+            ScanExtent::Size => ("partly searched (limit: 32 MiB per file)", true),
+            ScanExtent::Candidates => ("partly searched (limit: 1048576 keyword matches per file)", true),
+            ScanExtent::Findings => ("partly searched (limit: 100 secrets per file)", true),
         };
         self.count(analyzer::SECRETS, what, gap);
         for hit in hits {
@@ -285,7 +285,7 @@ impl Taps {
         let (what, gap) = match searched {
             SearchExtent::All => (SEEN, false),
             SearchExtent::Binary => (BINARY, false),
-            SearchExtent::Cut => ("partly searched (size or matching line limit reached)", true),
+            SearchExtent::Cut => ("partly searched (limit: 32 MiB per file, or 1000 matching lines per expression)", true),
         };
         self.count(analyzer::CONTENT, what, gap);
         for (index, lines) in found {

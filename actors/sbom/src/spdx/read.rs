@@ -223,14 +223,14 @@ fn heading(document: &mut DocumentIn, gathered: &mut DocumentBuilder) {
         gathered.issue(Level::Error, code, "document", what);
     };
     if document.id != DOCUMENT {
-        error(gathered, "document_id_invalid", "the SPDXID of the document is SPDXRef-DOCUMENT");
+        error(gathered, "document_id_invalid", "the document's SPDXID must be SPDXRef-DOCUMENT");
     }
     if document.data_license != "CC0-1.0" {
-        error(gathered, "data_license_invalid", "the data licence is CC0-1.0");
+        error(gathered, "data_license_invalid", "the document's data license must be CC0-1.0");
     }
     let namespace = &document.document_namespace;
     if namespace.contains('#') || !namespace.contains(':') {
-        error(gathered, "namespace_invalid", "the namespace is a URI without a fragment");
+        error(gathered, "namespace_invalid", "the document's namespace must be a URI without a fragment");
     }
     if document.name.is_empty() {
         error(gathered, "name_missing", "the document has no name");
@@ -249,11 +249,11 @@ fn heading(document: &mut DocumentIn, gathered: &mut DocumentBuilder) {
     let creation = document.creation_info.take().unwrap_or_default();
     match creation.created.parse() {
         Ok(time) => (gathered.info.created, gathered.dated) = (Some(time), true),
-        Err(_) => error(gathered, "timestamp_invalid", "creationInfo has no valid time"),
+        Err(_) => error(gathered, "timestamp_invalid", "creationInfo has no valid creation time"),
     }
     let creators = creation.creators.unwrap_or_default();
     if creators.is_empty() {
-        error(gathered, "creators_missing", "creationInfo names no creator");
+        error(gathered, "creators_missing", "creationInfo lists no creators");
     }
     let tool = creators.iter().find_map(|creator| creator.strip_prefix("Tool: ")).unwrap_or("");
     let (name, version) = tool.split_once('-').unwrap_or((tool, ""));
@@ -319,7 +319,7 @@ fn package_entry(
     gathered: &mut DocumentBuilder,
 ) -> PackageEntry {
     if package.id.is_empty() || package.name.is_empty() {
-        gathered.issue(Level::Error, "name_missing", &package.id, "a package has no id or no name");
+        gathered.issue(Level::Error, "name_missing", &package.id, "a package is missing its ID or name");
     }
     let id = package.annotations.iter().flatten().find_map(|it| it.comment.strip_prefix("PkgID: "));
     let name = with_capitals(package.name, id);

@@ -232,7 +232,7 @@ fn package_in(package: ElementIn, gathered: &mut DocumentBuilder) -> PackageIn {
 fn creation(sorted: &mut ElementsByType, gathered: &mut DocumentBuilder) {
     gathered.info.name = std::mem::take(&mut sorted.document_name);
     let Some(creation) = sorted.creation.take() else {
-        gathered.issue(Level::Error, "creation_missing", "", "there is no CreationInfo");
+        gathered.issue(Level::Error, "creation_missing", "", "the document has no CreationInfo element");
         return;
     };
     if let Some(version) = creation.spec_version.filter(|version| !version.starts_with("3.0")) {
@@ -241,7 +241,7 @@ fn creation(sorted: &mut ElementsByType, gathered: &mut DocumentBuilder) {
     match creation.created.as_deref().unwrap_or("").parse() {
         Ok(time) => (gathered.info.created, gathered.dated) = (Some(time), true),
         Err(_) => {
-            let what = "CreationInfo has no valid time";
+            let what = "CreationInfo has no valid creation time";
             gathered.issue(Level::Error, "timestamp_invalid", "CreationInfo", what);
         }
     }

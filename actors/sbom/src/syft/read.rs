@@ -272,7 +272,7 @@ fn layer(layer: &LayerIn) -> Option<Layer> {
 
 fn package_entry(artifact: ArtifactIn, gathered: &mut DocumentBuilder) -> PackageEntry {
     if artifact.id.is_empty() || artifact.name.is_empty() {
-        let what = "an artifact has no id or no name";
+        let what = "an artifact is missing its ID or name";
         gathered.issue(Level::Error, "name_missing", &artifact.id, what);
     }
     let none = HashMap::new();

@@ -83,7 +83,7 @@ fn serve(read: ReadLayer) -> io::Result<()> {
             return Err(io::Error::other("invalid request from the parent process"));
         };
         if running.fetch_add(1, Ordering::Relaxed) >= CHILD_LAYERS_MAX {
-            return Err(io::Error::other("too many concurrent layers"));
+            return Err(io::Error::other("too many concurrent layers (limit: 32)"));
         }
         let layer = ChildLayer {
             reader: Box::new(File::from(pipe)),

@@ -121,8 +121,8 @@ pub(crate) fn check_same(archive: &Archive, image: &Image) -> Result<(), TargetE
     if !has_other {
         return Ok(());
     }
-    let what = "index.json and manifest.json name different images, so the loaded image \
-                depends on the tool";
+    let what = "index.json and manifest.json name different images, so different tools would load \
+         different images";
     Err(TargetError::form(archive.path(), what))
 }
 

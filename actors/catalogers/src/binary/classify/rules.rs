@@ -257,9 +257,9 @@ fn without_hashes(file_name: &str) -> Option<String> {
 fn rule(row: Row) -> Result<Rule, String> {
     let check = |good: bool, what: &str| if good { Ok(()) } else { Err(what.to_owned()) };
     let short = |text: &str| is_token(text) && text.len() <= CLASSIFIER_TEXT_BYTES_MAX;
-    check(short(&row.name), "'name' is empty, too long or contains whitespace")?;
-    check(short(&row.package), "'package' is empty, too long or contains whitespace")?;
-    check(row.group.is_empty() || short(&row.group), "'group' is too long or contains whitespace")?;
+    check(short(&row.name), "'name' is empty, is longer than 256 bytes or contains whitespace")?;
+    check(short(&row.package), "'package' is empty, is longer than 256 bytes or contains whitespace")?;
+    check(row.group.is_empty() || short(&row.group), "'group' is longer than 256 bytes or contains whitespace")?;
     check(
         (1..=CLASSIFIER_FILES_MAX).contains(&row.files.len()),
         "'files' must have 1 to 32 entries",
@@ -270,7 +270,8 @@ fn rule(row: Row) -> Result<Rule, String> {
     };
     check(
         row.files.iter().all(is_name),
-        "a file name is too short, too long, or contains a slash or whitespace",
+        "each entry of 'files' must have 2 to 256 bytes and no slash or whitespace; leading and \
+         trailing wildcards do not count toward the minimum",
     )?;
     let scripts = !row.text || row.files.iter().all(|file| !file.contains(['*', '?']));
     check(scripts, "file names must not contain * or ? when 'text' is set")?;

@@ -106,7 +106,7 @@ impl SecretSearch {
     #[must_use]
     pub fn builtin() -> Arc<Self> {
         static RULES: LazyLock<Arc<SecretSearch>> = LazyLock::new(|| {
-            Arc::new(SecretSearch::read(BUILTIN, &[]).expect("a test reads the rules"))
+            Arc::new(SecretSearch::read(BUILTIN, &[]).expect("a test verifies that the built-in rules are valid"))
         });
         RULES.clone()
     }
@@ -237,7 +237,7 @@ impl Rule {
     /// Returns the compiled expression. Does not panic: a test compiles the built-in rules, and
     /// `parse` compiles all others.
     pub(crate) fn regex(&self) -> &Regex {
-        self.compile().expect("it was compiled once before")
+        self.compile().expect("the expression was already compiled successfully")
     }
 
     fn compile(&self) -> Result<&Regex, RulesError> {
