@@ -21,7 +21,8 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     catalog,
 };
 
-/// Real files are about 10 KB, including document types and permissions.
+/// Maximum size of an `Info.plist`. Real files are about 10 KB, including document types and
+/// permissions.
 const BYTES_MAX: u64 = 4 << 20;
 /// Maximum entries in a binary property list. Real files have fewer than 100.
 const ENTRIES_MAX: usize = 10_000;
@@ -145,7 +146,8 @@ impl Binary<'_> {
     }
 
     fn string(&self, index: usize) -> Option<String> {
-        // Many keys can reference one string, and a long string would be copied for each.
+        // Skip long strings: many keys can reference the same string, and it would be copied for
+        // each key.
         let short = |object: &(u8, usize, usize)| object.1 <= BUNDLE_TEXT_MAX;
         let (kind, count, start) = self.object(index).filter(short)?;
         let body = |bytes: usize| self.bytes.get(start..start.checked_add(bytes)?);

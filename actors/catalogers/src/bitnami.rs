@@ -130,7 +130,8 @@ struct Relationship {
     to: String,
 }
 
-/// Adds only the packages with a `pkg:bitnami` purl. No file here confirms the others.
+/// Adds only the packages with a `pkg:bitnami` purl. The document's other packages are skipped,
+/// because no file that this cataloger reads confirms them.
 fn packages(document: Document, problems: &mut FileProblems, found: &mut CatalogResult) {
     let mut rows: HashMap<String, u32> = HashMap::new();
     if document.packages.len() > PACKAGES_MAX {

@@ -114,8 +114,8 @@ fn listed(name: &str, version: &str, source: &str) -> Option<Package> {
     listed.package().map(|package| Package { origin: origin.map(str::to_owned), ..package })
 }
 
-/// Returns the origin, named as in the Rust binary scanner, and the key and value of the purl
-/// qualifier.
+/// Returns the crate's origin, and the key and value of its purl qualifier. Origins have the same
+/// names as in the Rust binary scanner.
 fn origin(source: &str) -> (Option<&'static str>, &'static str, String) {
     if CRATES_IO.contains(&source) {
         return (None, "repository_url", String::new());

@@ -1,7 +1,7 @@
 //! Chiseled Ubuntu: `manifest.wall` lists the packages whose slices were installed.
 //!
-//! Format: Chisel's documentation, "Chisel manifest": zstd-compressed, one JSON object per line. It
-//! lacks the source package names that Ubuntu's advisories use, so they come from
+//! Format: Chisel's documentation, "Chisel manifest": zstd-compressed, one JSON object per line.
+//! Ubuntu's advisories use source package names, which the manifest lacks. These names come from
 //! `data/ubuntu-sources.txt`.
 
 use crate::limits::{MANIFEST_BYTES_MAX, OWNED_BYTES_MAX, STANZAS_MAX};

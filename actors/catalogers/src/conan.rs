@@ -2,7 +2,8 @@
 //!
 //! Format: docs.conan.io/1 ("conaninfo.txt"): sections of lines. The package's own name comes from
 //! its Conan 1 directory (`<name>/<version>/<user>/<channel>/package/<id>/`), and `full_requires`
-//! lists the exact versions that it was linked with. Conan 2 writes neither.
+//! lists the exact versions that it was linked with. Conan 2 writes neither this directory layout
+//! nor `full_requires`.
 
 use super::listing::Listing;
 use super::places::{components, is_named};

@@ -3,8 +3,9 @@
 //!
 //! Formats: docs.conda.io, "Creating an environment file manually" and "Package match
 //! specifications"; conda/conda-lock, "conda-lock.yml"; pixi.sh, "The lock file". `==1.2` and
-//! `=1.2=build` are exact. `=1.2` matches every 1.2.x, so this form is treated as exact only if the
-//! file was exported (`prefix:`) or the version has at least three parts, since few have more.
+//! `=1.2=build` are exact. `=1.2` matches every 1.2.x, so this form is treated as exact in only two
+//! cases: the file was exported (it has `prefix:`), or the version has at least three parts. Few
+//! versions have more than three parts.
 
 use super::listing::{Listing, json, limits::LOCK_BYTES_MAX, malformed};
 use super::places::file_name;
@@ -109,7 +110,7 @@ fn conda(name: &str, version: &str, build: &str, channel: &str) -> Option<Packag
     blank::with_purl(PackageKind::Conda, name, version, &qualifiers)
 }
 
-/// Adds an entry of `conda-lock.yml`, which has one per platform.
+/// Adds an entry of `conda-lock.yml`. The file has one entry per package and platform.
 fn add_locked(lock: &mut Listing, entry: &Yaml<'_>) {
     let text = |key: &str| entry.field(key).unwrap_or_default();
     let (name, version) = (text("name"), text("version"));

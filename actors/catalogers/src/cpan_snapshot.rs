@@ -32,7 +32,8 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
         return malformed(file.path, MALFORMED, "not a Carton snapshot");
     }
     let mut list = Listing::new(file.path, MALFORMED);
-    // `dist` is set until its `pathname` line is read, and `index` from then on.
+    // `dist` holds the current distribution until its `pathname` line is read. After that line,
+    // `index` refers to the distribution's package.
     let (mut dist, mut index, mut key) = ("", None, "");
     for line in content.lines() {
         let text = line.trim();

@@ -1,8 +1,9 @@
 //! Determines which packages in a lock file are development dependencies.
 //!
-//! Some lock files mark every package, some mark only the direct dependencies, and some mark
-//! nothing, so the manifest is needed. An unmarked package is a development dependency if it is
-//! reachable from a direct development dependency and from no direct runtime dependency.
+//! Some lock files mark every package, and some mark only the direct dependencies. Others mark
+//! nothing, and then the manifest is needed. An unmarked package is a development dependency if it
+//! is reachable from a direct development dependency and is not reachable from any direct runtime
+//! dependency.
 
 use super::{CatalogResult, Need};
 use kedge_artifact::package::{Package, PackageKind};
@@ -16,7 +17,8 @@ pub(super) const DEPENDENCIES_CUT: &str = "dependencies_cut";
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DirectDependency {
     pub kind: PackageKind,
-    /// The name and any aliases that the lock file may use. The first one present is used.
+    /// The name and any aliases that the lock file may use. The first name that is in the lock file
+    /// is used.
     pub any_of: Vec<String>,
     /// Exact version. Empty matches any locked version.
     pub version: String,
@@ -41,7 +43,8 @@ impl DirectDependency {
 /// have none.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Purpose {
-    /// Direct dependencies, from the manifest or from a lock file that does not record their scope.
+    /// Direct dependencies. They come from the manifest, or from a lock file that does not record
+    /// their scope.
     pub asked: Vec<DirectDependency>,
     /// The project name, if this file is the manifest and the lock file also lists the project.
     pub project: String,
@@ -87,8 +90,8 @@ pub(super) fn mark(mut found: CatalogResult, direct: &[DirectDependency]) -> Cat
 }
 
 /// Returns the indexes of a lock file's development-only packages. `projects` are the packages
-/// whose manifests contributed to `direct`. Their edges are ignored, because the lock file does not
-/// record which are needed at runtime.
+/// whose manifests contributed to `direct`. The dependency edges of these projects are ignored,
+/// because the lock file does not record which of the edges are needed at runtime.
 #[must_use]
 pub fn development_only(
     found: &CatalogResult,
@@ -99,7 +102,8 @@ pub fn development_only(
         return Vec::new();
     }
     let graph = Graph::of(found, projects);
-    // Cargo locks every direct dependency, so a missing one is locked under an unknown name.
+    // Cargo locks every direct dependency. If a dependency is not found in the lock file, it is
+    // locked under an unknown name.
     let is_lost =
         |one: &DirectDependency| one.kind == PackageKind::Rust && graph.name(one).is_none();
     if direct.iter().any(|one| !one.development && is_lost(one)) {

@@ -15,9 +15,9 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     catalog,
 };
 
-/// Release files in the order that the squash prefers them. `os-release(5)` puts `/etc` before
-/// `/usr/lib`, and the rest cover images that predate os-release. A derived distribution comes
-/// before its parent, whose file it may also ship (CentOS has `redhat-release`).
+/// Release files, in the squash's order of preference. `os-release(5)` puts `/etc` before
+/// `/usr/lib`. The other files cover images that predate os-release. A derived distribution comes
+/// before its parent, because it may also ship the parent's file (CentOS has `redhat-release`).
 pub const PRECEDENCE: &[&str] = &[
     "etc/os-release",
     "usr/lib/os-release",
@@ -88,8 +88,8 @@ fn os_release(content: &str) -> Result<Distro, &'static str> {
         }
     }
     if distro.id.is_empty() {
-        // os-release(5): "If not set, defaults to ID=linux". The name is more specific, so prefer
-        // it.
+        // os-release(5): "If not set, defaults to ID=linux". The `NAME` field is more specific than
+        // this default, so prefer `NAME`.
         distro.id = name.split_ascii_whitespace().next().unwrap_or("linux").to_ascii_lowercase();
     }
     if distro.pretty_name.is_empty() {
@@ -108,8 +108,8 @@ fn os_release(content: &str) -> Result<Distro, &'static str> {
     Ok(distro)
 }
 
-/// Returns true for lowercase letters, digits, dots, underscores and dashes that cannot form a
-/// path.
+/// Returns true if `id` has only lowercase letters, digits, dots, underscores and dashes, and
+/// cannot form a path.
 fn is_id(id: &str) -> bool {
     let plain = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b"._-".contains(&b);
     !id.is_empty() && id.len() <= 64 && id.bytes().all(plain) && !id.starts_with('.')

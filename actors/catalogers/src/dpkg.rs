@@ -224,8 +224,9 @@ fn package(stanza: &Stanza<'_>, is_database: bool) -> Result<Option<Package>, St
     }))
 }
 
-/// Parses `Status: want flag state`. Only the state determines whether files are present: a package
-/// marked for removal is still installed, and one that was removed but not purged is not.
+/// Parses `Status: want flag state`. Only the state determines whether files are present. A package
+/// that is marked for removal is still installed. A package that was removed but not purged is not
+/// installed.
 fn is_installed(status: Option<&str>, name: &str) -> Result<bool, String> {
     let Some(status) = status else { return Err(format!("package {name} has no Status field")) };
     match status.split_ascii_whitespace().nth(2) {

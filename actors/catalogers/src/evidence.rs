@@ -1,8 +1,9 @@
-//! The table of files that indicate that software is present.
+//! The table of *evidence*: files that indicate that software is present.
 //!
 //! A cataloger can only report a problem with a file that it reads. This table also lists files
-//! that no cataloger reads, or that are incomplete on their own. The squash accounts for every
-//! match: it is read, covered by another file, or reported.
+//! that no cataloger reads, or that are incomplete on their own. The squash checks every file that
+//! matches the table: the file must be read or be covered by another file, and otherwise it is
+//! reported.
 
 use crate::places::file_name;
 use kedge_artifact::package::PackageKind;
@@ -26,7 +27,8 @@ pub enum Role {
     Manifest(PackageKind, LockPlace),
     /// Lists all dependencies of a project.
     LockFile(PackageKind),
-    /// Yarn Plug'n'Play's loader: the packages stay in archives, and only the lock file names them.
+    /// The loader of Yarn Plug'n'Play. The packages stay in archives, and only the lock file names
+    /// them.
     PackageLoader,
     /// Lists the packages of an operating system.
     PackageDatabase,
@@ -294,8 +296,8 @@ const INSTALL_DIRECTORIES: [&str; 22] = [
     "site-packages",
 ];
 
-/// Returns true if the file belongs to an installed package. The package itself is checked, and the
-/// dependencies that such a file declares matter only to its authors.
+/// Returns true if the file belongs to an installed package. The package itself is checked. The
+/// dependencies that such a file declares matter only to the package's authors.
 #[must_use]
 pub fn is_in_installed_package(path: &str) -> bool {
     let has = |part: &str| path.starts_with(&part[1..]) || path.contains(part);

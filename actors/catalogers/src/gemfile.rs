@@ -60,7 +60,8 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
             4 if section.in_specs => {
                 current = gem(&mut lock, &section, body);
                 if let Some((index, name)) = current {
-                    // If a gem is locked for several platforms, its name resolves to the first.
+                    // If a gem is locked for several platforms, its name resolves to the first
+                    // entry.
                     by_name.entry(name).or_insert(index);
                 }
             }

@@ -1,7 +1,7 @@
 //! `*.gguf` model files, as used by llama.cpp. Only the key-value metadata at the start is read.
 //!
 //! Format: github.com/ggml-org/ggml "docs/gguf.md", versions 1 to 3, little-endian. Few models
-//! record a version; the others are listed without one.
+//! record a version. The other models are listed without a version.
 
 use super::{CatalogResult, Cataloger, CatalogerInput, Reads, Want, blank, text};
 use kedge_artifact::package::{Package, PackageKind};

@@ -5,9 +5,9 @@
 //! the file.
 //!
 //! An action is named by its repository, as in advisories. The text after `@` is the version,
-//! whether a tag, a branch or a commit. If a commit has its release in a comment, as Dependabot and
-//! Renovate write it, the release is the version. Local actions (`./here`) and container images
-//! (`docker://`) are skipped.
+//! whether it is a tag, a branch or a commit. Dependabot and Renovate write the release of a commit
+//! in a comment. If there is such a comment, the release is the version. Local actions (`./here`)
+//! and container images (`docker://`) are skipped.
 
 use super::listing::Listing;
 use super::places::components;

@@ -1,6 +1,6 @@
 //! `go.mod`: the main module's requirements after applying `replace` and `exclude`. Since Go 1.17
-//! it lists every module in the build. `go.sum` is not read because it also lists unused modules,
-//! nor is `go.work`, which lists directories.
+//! the file lists every module in the build. `go.sum` is not read, because it also lists unused
+//! modules. `go.work` is not read, because it lists directories.
 //!
 //! Format: go.dev/ref/mod, "go.mod files".
 
@@ -53,7 +53,8 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
     }
     for (path, version) in &directives.require {
         if directives.exclude.contains(&(*path, *version)) {
-            // Go selects the next higher version, which this file does not record.
+            // The required version is excluded. Go selects the next higher version, which this file
+            // does not record.
             lock.without_version(PackageKind::Go, path);
             continue;
         }

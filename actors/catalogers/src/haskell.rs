@@ -2,7 +2,8 @@
 //! `cabal.project.freeze`.
 //!
 //! Formats: docs.haskellstack.org ("Lock files", "extra-deps"), cabal.readthedocs.io ("cabal
-//! freeze"). These files do not list the packages of a snapshot, so those are not reported.
+//! freeze"). The packages of a Stack snapshot are not reported, because these files do not list
+//! them.
 
 use super::listing::{Listing, malformed};
 use super::places::{is_named, vcs_url};

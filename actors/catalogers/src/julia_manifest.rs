@@ -59,7 +59,8 @@ fn locked(name: &str, entry: &Value, julia_version: &str, list: &mut Listing) {
     let elsewhere = text("path").is_some() || text("git-tree-sha1").is_some();
     let version = match text("version") {
         Some(version) => version,
-        // A project directory, or a standard library of an unknown Julia version.
+        // The entry is a project directory, or a standard library package in a file that does not
+        // record the Julia version.
         None if elsewhere || julia_version.is_empty() => return,
         None => julia_version,
     };

@@ -35,7 +35,7 @@ fn wants(path: &str, _mode: u32, size: u64) -> Want {
     let named = |name: &str| {
         path.strip_suffix(name).is_some_and(|before| before.is_empty() || before.ends_with('/'))
     };
-    // Many unrelated files have this name, and a large one is not from a JDK.
+    // Many unrelated files have this name, and a large file is not from a JDK.
     if named("release") && size <= OS_RELEASE_BYTES_MAX {
         return Want::Whole { bytes_max: OS_RELEASE_BYTES_MAX };
     }
@@ -133,7 +133,7 @@ fn package(content: &str, path: &str) -> Option<Package> {
     } else if value(content, "BUILD_TYPE") == Some("commercial") {
         ("oracle", kit)
     } else {
-        // OpenJDK's advisories apply to every vendor's build of it, including Oracle's.
+        // OpenJDK's advisories apply to every vendor's OpenJDK build, including Oracle's.
         ("oracle", "openjdk")
     };
     let repository = value(content, "SOURCE_REPO").or_else(|| value(content, "BUILD_SOURCE_REPO"));
@@ -193,7 +193,8 @@ fn version(content: &str) -> Option<&str> {
     [runtime, full, java].into_iter().flatten().find(plain)
 }
 
-/// Returns true for a JDK, based on `IMAGE_TYPE`, else the module list, else the path.
+/// Returns true for a JDK. Uses `IMAGE_TYPE` if it is present, then the module list, and finally
+/// the path.
 fn is_jdk(content: &str, path: &str) -> bool {
     if let Some(kind) = value(content, "IMAGE_TYPE") {
         return !kind.eq_ignore_ascii_case("jre");

@@ -130,10 +130,11 @@ pub struct CatalogResult {
     pub provides: Vec<ProvidedName>,
     /// Nesting among `packages`, such as a JAR inside a JAR.
     pub holds: Vec<Containment>,
-    /// Packages listed without a version. `version_not_exact` is not a gap if all of them are
-    /// installed.
+    /// Packages that the file lists without a version. If all of them are installed,
+    /// `version_not_exact` is not reported as a gap.
     pub unversioned: Vec<UnversionedPackage>,
-    /// Declared dependencies, used only if no other file covers this one; see [`evidence`].
+    /// Declared dependencies. They are used only if no other file, such as a lock file, covers this
+    /// file; see [`evidence`].
     pub declaration: Option<Box<Declaration>>,
     /// Data for separating development dependencies from runtime dependencies.
     pub purpose: Option<Box<Purpose>>,
@@ -142,8 +143,8 @@ pub struct CatalogResult {
 /// Problem code for a file that lists packages without a version.
 pub const VERSION_NOT_EXACT: &str = "version_not_exact";
 
-/// Remark code that replaces [`VERSION_NOT_EXACT`] if all such packages are development
-/// dependencies.
+/// Remark code that replaces [`VERSION_NOT_EXACT`] if all packages without a version are
+/// development dependencies.
 pub const DEVELOPMENT_VERSION_NOT_EXACT: &str = "development_version_not_exact";
 
 /// Remark code that replaces any other gap that affects only development dependencies.
@@ -308,15 +309,15 @@ pub struct Cataloger {
     /// Incremented when the output for the same input changes. Part of every cache key.
     pub version: u32,
     /// Path suffixes, ignoring ASCII case. `wants` is called only if the last four bytes of a path
-    /// match one, or for every file if the list is empty.
+    /// match one of the suffixes. If the list is empty, `wants` is called for every file.
     pub endings: &'static [&'static str],
     /// Returns how much of a file to capture.
     pub wants: fn(path: &str, mode: u32, size: u64) -> Want,
     pub catalog: fn(file: CatalogerInput<'_>) -> CatalogResult,
 }
 
-/// All file catalogers. A file goes to the first one that accepts it. Executables that none accepts
-/// go to [`binary`].
+/// All file catalogers. A file goes to the first cataloger that accepts it. Executables that no
+/// cataloger accepts go to [`binary`].
 pub const CATALOGERS: &[Cataloger] = &[
     dpkg::CATALOGER,
     apk::CATALOGER,

@@ -27,8 +27,8 @@ pub const COPYRIGHT_BYTES_MAX: u64 = 1 << 20;
 /// Stanzas of one package database; all of Debian has 65,000 packages.
 pub const STANZAS_MAX: usize = 250_000;
 
-/// Fields per stanza. Each takes 20 times its shortest form in memory. Real stanzas have a few
-/// hundred at most.
+/// Fields per stanza. In memory, a field takes 20 times as many bytes as its shortest text form.
+/// Real stanzas have a few hundred fields at most.
 pub const STANZA_FIELDS_MAX: usize = 10_000;
 
 /// Total bytes of the file names in one package database or list, plus [`OWNED_FILE_BYTES`] per

@@ -55,7 +55,8 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
 /// Maximum direct dependencies per project. The longest known lists have a few hundred.
 const DIRECT_DEPENDENCIES_MAX: usize = 10_000;
 
-/// Manifests with a cataloger of their own come earlier in the table.
+/// A manifest that has its own cataloger is not read here, because that cataloger comes earlier in
+/// the table.
 fn wants(path: &str, _mode: u32, _size: u64) -> Want {
     let is_manifest = |found: Match<'_>| matches!(found.evidence.role, Role::Manifest(..));
     let has_own = matches!(file_name(path), "package.json" | "pom.xml" | "setup.py" | "setup.cfg")

@@ -16,7 +16,7 @@ const RUBY: &[u8] = b"# -*- encoding";
 const SOURCE_MAP: &[u8] = b"{\"version\":3";
 
 /// Returns true if a cataloger of installed packages might read this content: a database, a JSON
-/// object, or text that begins with a field. Errs toward `true`.
+/// object, or text that begins with a field. False positives are acceptable.
 pub fn may_be_metadata(bytes: &[u8]) -> bool {
     if rpm::is_database(bytes) || bytes.starts_with(sqlite::MAGIC) {
         return true;

@@ -74,7 +74,7 @@ fn split(path: &str) -> Option<(&str, &str)> {
         Some((version, output)) if OUTPUTS.contains(&output) => version,
         _ => version,
     };
-    // `linux-6.6.8-modules` and the like have a version, `foo-.config` has none.
+    // Names such as `linux-6.6.8-modules` have a version, but `foo-.config` does not.
     (version.starts_with(|c: char| c.is_ascii_digit())).then_some((name, version))
 }
 

@@ -30,7 +30,7 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
     let mut depends =
         stated.iter().filter(|string| string.field == "depends" && string.filter < 2).peekable();
     while let Some(name) = depends.next() {
-        // Constraints follow the package name. A name without one is not locked.
+        // Constraints follow the package name. A name without a constraint is not locked.
         let version = depends.next_if(|string| string.filter == 1 && string.equals);
         while depends.next_if(|string| string.filter == 1).is_some() {}
         let version = version.map_or("", |string| string.text.as_ref());

@@ -1,8 +1,9 @@
 //! Installed Erlang/OTP applications: `ebin/*.app`.
 //!
 //! Format: Erlang/OTP "Application Resource File" (`{application, Name, [{vsn, "1.0"}, …]}.`).
-//! Elixir and Erlang releases have one per application. The file does not record whether an
-//! application came from hex.pm, so all get the purl type `otp`, following purl-spec.
+//! Elixir and Erlang releases have one such file per application. The file does not record whether
+//! an application came from hex.pm, so all applications get the purl type `otp`, following
+//! purl-spec.
 
 use super::listing::{Listing, malformed};
 use super::places::components;
@@ -41,7 +42,7 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
         return malformed(file.path, MALFORMED, "not an application resource file");
     }
     let mut list = Listing::new(file.path, MALFORMED);
-    // purl-spec requires lowercase, which application names normally are.
+    // purl-spec requires a lowercase name. Application names are normally lowercase already.
     let name = name.text().unwrap_or("").to_ascii_lowercase();
     let version = keys.value("vsn").and_then(Term::text).unwrap_or("");
     if let Some(from) = list.add(blank::installed_with_purl(PackageKind::Otp, &name, version, &[]))

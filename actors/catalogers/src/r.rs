@@ -1,8 +1,8 @@
 //! Installed R packages: a `DESCRIPTION` that has a `Built` field or is in an R library.
 //!
 //! Format: "Writing R Extensions", "The DESCRIPTION file": Debian control format. `R CMD INSTALL`
-//! adds `Built:`, so source trees lack it and are skipped. R's own `translations` package also
-//! lacks it, and is recognized by its location in the library.
+//! adds the `Built` field, so source trees lack the field and are skipped. R's own `translations`
+//! package also lacks the field, and is recognized by its location in the library.
 
 use super::listing::Listing;
 use super::places::is_named;

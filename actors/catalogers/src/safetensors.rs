@@ -2,8 +2,8 @@
 //!
 //! Format: huggingface.co/docs/safetensors: an eight-byte length, then a JSON object.
 //! `__metadata__` is free-form; `modelspec.*` is the convention of
-//! github.com/Stability-AI/ModelSpec. Most files have only `format: pt`, and are listed only if
-//! their path in the Hugging Face cache names them.
+//! github.com/Stability-AI/ModelSpec. Most files have only `format: pt`. Such a file is listed only
+//! if it is in the Hugging Face cache, where its path contains the model name.
 
 use super::gguf::{Model, nameless};
 use super::{CatalogResult, Cataloger, CatalogerInput, Reads, Want};

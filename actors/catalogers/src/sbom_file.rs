@@ -100,7 +100,8 @@ fn stated(package: Package, tool: &str) -> Option<Package> {
     })
 }
 
-/// Removes stated packages that were also detected, so that a statement never replaces a detection.
+/// Removes stated packages that a cataloger also detected, so that a stated package never replaces
+/// a detected package.
 pub fn keep_unseen<T>(sightings: &mut Vec<T>, package: impl Fn(&T) -> &Package) {
     if !sightings.iter().any(|sighting| is_stated(package(sighting))) {
         return;

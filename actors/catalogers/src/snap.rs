@@ -5,8 +5,8 @@
 //! `snap/snapcraft.yaml`, and `usr/share/snappy/dpkg.yaml` in base snaps (`packages:
 //! [name:arch=version]`).
 //!
-//! A recipe stages Debian packages without versions, so only the files that record versions are
-//! used for them.
+//! A recipe lists its staged Debian packages without versions, so Debian packages are read only
+//! from the files that record versions.
 
 use crate::limits::MANIFEST_BYTES_MAX;
 use crate::yaml::{self, Yaml};

@@ -1,8 +1,8 @@
 //! The file checksums that package databases record. Comparing them with an image's files shows
 //! which files changed after installation.
 //!
-//! Configuration files are omitted because they are meant to be changed, as are files that the
-//! package manager generates.
+//! Configuration files are omitted, because they are meant to be changed. Files that the package
+//! manager generates are also omitted.
 
 use crate::limits::{FILE_LIST_BYTES_MAX, OWNED_BYTES_MAX, PACKAGE_DATABASE_BYTES_MAX};
 use crate::{own, rpm};

@@ -5,8 +5,8 @@
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-/// Patterns read from one project. Large monorepos list a few hundred; members beyond the limit are matched
-/// like public packages.
+/// Maximum patterns read from one project. Large monorepos list a few hundred. Workspace members
+/// beyond the limit are matched against advisories like public packages.
 pub(crate) const PATTERNS_MAX: usize = 2_000;
 
 /// Bytes of one pattern, which is a relative path.
@@ -26,7 +26,8 @@ pub(crate) fn patterns(field: Option<&RawValue>) -> Vec<String> {
 #[must_use]
 pub fn includes(patterns: &[String], directory: &str) -> bool {
     let path: Vec<&str> = directory.split('/').collect();
-    // pnpm's lock file lists every member by its path, and each manifest is compared with all of them.
+    // Try an exact comparison first, because it is cheap: pnpm's lock file lists every member by
+    // its path, and each manifest is compared with all of these paths.
     let is_included = patterns.iter().any(|pattern| pattern == directory)
         || patterns.iter().any(|pattern| !pattern.starts_with('!') && matches(pattern, &path));
     let mut exclusions =
@@ -39,7 +40,8 @@ fn matches(pattern: &str, path: &[&str]) -> bool {
     if !pattern.contains('*') {
         return components.eq(path.iter().copied());
     }
-    // Whether the components so far can consume the first `index` components of the path.
+    // `reached[index]` is true if the pattern components so far can match the first `index`
+    // components of the path.
     let mut reached = vec![false; path.len() + 1];
     reached[0] = true;
     for component in components {

@@ -3,7 +3,8 @@
 /// A bit buffer and the remaining input.
 #[derive(Clone, Copy)]
 pub(crate) struct BitReader<'a> {
-    /// Above the valid bits, this may contain part of the following bytes.
+    /// The buffered bits. The positions above the valid bits may contain part of the following
+    /// bytes.
     bits: u64,
     /// Number of valid bits. Only the lowest six bits are significant, so that a whole
     /// [`crate::codes::Entry`] can be subtracted.
@@ -48,8 +49,8 @@ impl<'a> BitReader<'a> {
         self.count |= 56;
     }
 
-    /// Refills the buffer to at least 56 bits, or with all remaining input, and zeros the bits
-    /// above.
+    /// Refills the buffer to at least 56 bits, or with all remaining input. Sets the bits above the
+    /// valid bits to zero.
     pub(crate) fn fill(&mut self) {
         (self.bits, self.count) = self.kept();
         while self.count < 56 {

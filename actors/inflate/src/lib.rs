@@ -88,8 +88,8 @@ impl Inflater {
     }
 
     /// Decodes `input` into `window` at `start`, and returns the numbers of bytes consumed and
-    /// written. The bytes before `start` must be the most recent output: at least 32 KiB, or all of
-    /// it. Bytes after the written range may be overwritten.
+    /// written. The bytes before `start` must be the most recent output: at least 32 KiB, or all
+    /// output so far if there is less. Bytes after the written range may be overwritten.
     ///
     /// Stops when the input is exhausted, the window is full or the stream ends. If the window is
     /// full, call again even if no input is left. Input after the end of the stream is not

@@ -7,13 +7,13 @@ use crate::codes::{Codes, Entry, Table};
 
 /// Input that [`many`] needs per iteration, in which it refills the bit buffer twice.
 const INPUT_BYTES: usize = 16;
-/// Output space that it needs per iteration: three literals and the longest match, copied in
+/// Output space that [`many`] needs per iteration: three literals and the longest match, copied in
 /// chunks.
 const OUTPUT_BYTES: usize = 3 + 258 + COPIED_BYTES;
 /// Bytes that are copied at a time.
 const COPIED_BYTES: usize = 16;
 
-/// The caller's window, and the end of what is written.
+/// The caller's window, and the offset at which the written output ends.
 pub(crate) struct Output<'a> {
     pub(crate) window: &'a mut [u8],
     pub(crate) end: usize,

@@ -148,7 +148,8 @@ pub(crate) fn append(body: &mut Vec<u8>, chunk: &[u8], size: usize) {
 }
 
 /// Grants permits to hold file bodies in memory. Acquiring a permit may block the thread, so the
-/// caller supplies the implementation. No layer holds two bodies at once, so it cannot deadlock.
+/// caller supplies the implementation. No layer holds two bodies at once, so waiting for a permit
+/// cannot deadlock.
 #[derive(Clone)]
 pub struct Gate(Arc<dyn Fn(u64) -> Permit + Send + Sync>);
 

@@ -1,10 +1,10 @@
 //! Captures the input of the catalogers, so that a new version of kedge can catalog a layer again
 //! without pulling it.
 //!
-//! The entries are already in the facts. A capture adds the files that catalogers parsed. For a
-//! file that is too large to store, it records only the cataloger, whose results stay valid until
-//! its version changes. [`replay`] returns `None` if it needs data that was not captured, and the
-//! layer is then read again, so results are never incomplete.
+//! The layer's facts already contain its entries. A capture adds the files that catalogers parsed.
+//! If a file is too large to store, the capture records only which cataloger read it. The results
+//! for that file stay valid until the cataloger's version changes. [`replay`] returns `None` if it
+//! needs data that was not captured. The layer is then read again, so results are never incomplete.
 
 use crate::collect::Collector;
 use crate::entries::{EntryTable, NewEntry};
@@ -20,7 +20,8 @@ use std::collections::HashMap;
 use std::io::{Read as _, Write as _};
 use std::sync::Arc;
 
-/// A fast level: the bodies are text, and compression must not slow down reading the layer.
+/// A fast compression level: the bodies are text, and compression must not slow down reading the
+/// layer.
 const ZSTD_LEVEL: i32 = 1;
 
 /// The captured cataloger input of one layer.
@@ -187,8 +188,8 @@ impl Capture {
     }
 
     /// Finishes the capture. `now` maps each row to its row after sorting. Returns `None` if
-    /// compression failed or if a captured path occurs twice in the archive, because a replay could
-    /// not reproduce the problems of the first occurrence.
+    /// compression failed. Also returns `None` if a captured path occurs twice in the archive,
+    /// because a replay could not reproduce the problems of the first occurrence.
     pub(crate) fn finish(self, now: impl Fn(u32) -> Option<u32>) -> Option<Box<Captured>> {
         let mut captured = self.captured;
         captured.packed = self.encoder.finish().ok()?;

@@ -191,7 +191,7 @@ impl Collector {
             self.count_whiteout(path.len())?;
             self.whiteouts.push(match directory {
                 "" => hidden.to_owned(),
-                // Not `format!`, which reserves up to twice the bytes.
+                // Avoid `format!`, which reserves up to twice as many bytes as needed.
                 directory => [directory, "/", hidden].concat(),
             });
         }
@@ -407,10 +407,11 @@ impl Collector {
         self.file_problem(problem);
     }
 
-    /// Records a problem with one file, which recurs when the file is cataloged again.
+    /// Records a problem with one file. The same problem occurs when the file is cataloged again.
     fn file_problem(&mut self, problem: Problem) {
         if self.problems.len() + 1 >= PROBLEMS_MAX {
-            // Which problems are dropped depends on their order in the layer.
+            // Discard the capture, because the order of the problems in the layer determines which
+            // problems are dropped.
             self.capture = None;
         }
         if self.problems.len() >= PROBLEMS_MAX {
@@ -423,9 +424,9 @@ impl Collector {
         }
     }
 
-    /// Returns the files that other files include. A source with random access passes each to
-    /// [`Collector::include`] and calls this again. In a stream they are no longer available and
-    /// become gaps.
+    /// Returns the files that other files include. A source with random access passes each file to
+    /// [`Collector::include`] and then calls this method again. In a stream, the included files are
+    /// no longer available, so they are reported as gaps.
     pub fn includes(&mut self) -> Vec<Include> {
         let mut includes = self.projects.includes(&self.entries);
         includes.retain(|it| self.catalogers.select(&it.path, 0o644, it.size).is_none());

@@ -1,5 +1,6 @@
-//! Accounts for every piece of [evidence](kedge_catalogers::evidence) in a target. Each is read, is
-//! covered by another file, or is left over and reported.
+//! Checks every piece of [evidence](kedge_catalogers::evidence) in a target, that is, every file
+//! that indicates that software is present. A file that is neither read nor covered by another file
+//! is a *leftover*, and is reported.
 
 use crate::databases::{APK_DATABASES, DPKG_STATUS};
 use crate::links::split;
@@ -63,7 +64,8 @@ impl Item<'_> {
     }
 }
 
-/// Evidence that is neither read nor covered, unless a package turns out to own the file.
+/// An evidence file that is neither read nor covered. It is reported unless a package owns the
+/// file.
 pub(crate) struct Leftover {
     /// Path without leading slash.
     pub(crate) path: String,
@@ -85,8 +87,7 @@ struct Cover<'i> {
 }
 
 impl<'a> Squash<'a> {
-    /// Finds the evidence that is left over, and adds to `sightings` the packages that uncovered files
-    /// declare.
+    /// Finds the leftovers. Also adds to `sightings` the packages that uncovered files declare.
     pub(crate) fn account(
         &mut self,
         sightings: &mut Vec<Sighting>,
@@ -119,7 +120,7 @@ impl<'a> Squash<'a> {
     fn modules_without_metadata(&self, sightings: &[Sighting]) -> Vec<Leftover> {
         const DIRECTORY: &str = "site-packages/";
         let python = sightings.iter().filter(|it| it.package.kind == PackageKind::Python);
-        // Metadata further down belongs to a vendored copy.
+        // Metadata in a deeper directory belongs to a vendored copy.
         let metadata = python.filter_map(|it| it.path.split_once(DIRECTORY));
         let described: HashSet<&str> = metadata
             .filter(|(_, file)| file.matches('/').count() <= 1 || file.contains(".egg/"))
@@ -228,8 +229,9 @@ impl<'a> Squash<'a> {
         cover
     }
 
-    /// Drops the problem for a list without versions if all its packages are locked or installed.
-    /// In a project, Python packages count only for their own directory and its subdirectories.
+    /// Removes the problem of a file that lists packages without versions, if all these packages
+    /// are locked or installed. In a project's source tree, a Python package counts only for files
+    /// in its own project directory or below.
     fn find_versions(&mut self, sightings: &[Sighting], cover: &Cover<'_>) {
         if !self.problems.iter().any(is_inexact) {
             return;
@@ -271,7 +273,8 @@ impl<'a> Squash<'a> {
         }
     }
 
-    /// Reports the leftovers that no package owns: each gap, and one remark per message.
+    /// Reports the leftovers that no package owns. Each gap is reported separately, and remarks
+    /// with the same message are combined.
     pub(crate) fn report(&mut self, leftovers: Vec<Leftover>, owners: &HashMap<String, PackageId>) {
         let mut remarks: BTreeMap<(&str, String), (String, usize)> = BTreeMap::new();
         for Leftover { path, code, message, is_gap } in leftovers {

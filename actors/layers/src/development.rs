@@ -1,6 +1,6 @@
-//! Identifies development dependencies when this takes several files. Some lock files leave the
-//! direct dependencies to the adjacent manifest, and modules installed in a working tree do not
-//! record why they were installed.
+//! Identifies the development dependencies that cannot be identified from a single file. Some lock
+//! files do not list the direct dependencies, so the adjacent manifest is needed. Modules installed
+//! in a working tree do not record why they were installed, so the lock file is needed.
 
 use crate::limits::WORKSPACE_DEPTH_MAX;
 use crate::links::split;

@@ -21,7 +21,7 @@ const MAGIC: [u8; 2] = [0x1f, 0x8b];
 
 #[derive(Debug)]
 pub(crate) enum GunzipError {
-    /// The source failed and stores the error.
+    /// Reading from the source failed. The source stores the error.
     Source,
     Truncated,
     Corrupt(String),

@@ -24,7 +24,8 @@ fn package_name(package: &Package) -> PackageName<'_> {
 }
 
 impl<'a> History<'a> {
-    /// Returns the lowest layer from which the package is in every later version of the database.
+    /// Returns the layer that installed the package. This is the lowest layer whose version of the
+    /// database lists the package, provided that all later versions list it too.
     pub(crate) fn origin(
         &mut self,
         layers: &'a [Arc<LayerFacts>],

@@ -162,7 +162,7 @@ pub struct LayerFacts {
     pub found: Vec<FileFacts>,
     /// Sorted.
     pub problems: Vec<Problem>,
-    /// [`Limits::version`] of the catalogers that read it.
+    /// [`Limits::version`] of the catalogers that read the layer.
     pub catalogers: String,
     /// Results of the optional analyzers.
     pub extras: LayerExtras,
@@ -171,7 +171,7 @@ pub struct LayerFacts {
 }
 
 impl LayerFacts {
-    /// Adds the results of an earlier pass over the same layer that this pass lacks.
+    /// Adds the results that an earlier pass over the same layer found and this pass did not find.
     pub fn add_missing(&mut self, before: &Self) {
         let known: HashSet<u32> = self.found.iter().map(|file| file.row).collect();
         let missing = before.found.iter().filter(|file| !known.contains(&file.row));
@@ -227,8 +227,8 @@ fn pump(decoder: &mut Decoder<impl Read>, walk: &mut LayerWalk) -> Result<(), La
     Ok(())
 }
 
-/// Finishes a layer after the output of `decoder` was fed to a walk, or after either failed.
-/// Returns the same errors as [`read_layer`].
+/// Finishes a layer after the output of `decoder` was fed to a [`LayerWalk`]. Also call it if the
+/// decoder or the walk failed. Returns the same errors as [`read_layer`].
 pub fn finish_layer(
     mut decoder: Decoder<impl Read>,
     walked: Result<LayerWalk, LayerError>,

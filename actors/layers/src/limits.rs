@@ -34,8 +34,8 @@ pub const FILES_LISTED_MAX: usize = 1_000_000;
 /// Components of one path. Kernels allow 2,048 in `PATH_MAX`; the deepest installed trees have 60.
 pub const PATH_DEPTH_MAX: usize = 512;
 
-/// Total size of a layer's paths, link targets and whiteouts: three million 90-byte names, or
-/// twenty times the entries of the largest measured image.
+/// Total size of a layer's paths, link targets and whiteouts. Enough for three million 90-byte
+/// names, which is twenty times the number of entries in the largest measured image.
 pub const PATH_BYTES_TOTAL_MAX: usize = 256 << 20;
 
 /// Memory for the facts of all layers and the squash of one analysis, as estimated by
@@ -62,28 +62,28 @@ pub const PROBLEMS_MAX: usize = 1000;
 /// 65,000. [`HELD_BYTES_MAX`] limits their memory.
 pub const PACKAGES_PER_LAYER_MAX: usize = 250_000;
 
-/// Captured files up to this size get their sha256 in the file list; hashing more would cost as
-/// much as reading the layer.
+/// Captured files up to this size get their SHA-256 in the file list. Hashing larger files would
+/// cost as much as reading the layer.
 pub const FILE_HASH_BYTES_MAX: usize = 1 << 20;
 
 /// Size of one file that is captured for replay. The largest measured package databases are 20 MB.
 pub const CAPTURED_BODY_BYTES_MAX: usize = 32 << 20;
 
-/// Total size of a layer's captured files, which compress to a quarter. The measured layers have up
-/// to 30 MB of package metadata.
+/// Total size of a layer's captured files before compression, which reduces them to a quarter. The
+/// measured layers have up to 30 MB of package metadata.
 pub const CAPTURED_BYTES_MAX: usize = 48 << 20;
 
-/// Memory per analysis for files with opaque names that are buffered until hard links identify
-/// them. A store of 1,000 Node modules has about 20 MB of JSON, and a CoreOS package database is 30
-/// MB. If a file does not fit, its layer is read a second time.
+/// Memory per analysis for buffering files with opaque names, such as hashes, until hard links
+/// identify the files. A store of 1,000 Node modules has about 20 MB of JSON, and a CoreOS package
+/// database is 30 MB. If a file does not fit, its layer is read a second time.
 pub const ASIDE_BYTES_MAX: u64 = 96 << 20;
 
 /// Size of one file that is read under a hard link's name. Large package databases are 90 MB.
 pub const ASIDE_BODY_BYTES_MAX: u64 = 128 << 20;
 
-/// Bytes per layer that are read under hard link names, counting a file once for each name that
-/// needs its own pass. The largest bootable images have 1 GB of modules and binaries. The limit
-/// keeps a million links to one file from taking hours.
+/// Bytes per layer that are read under hard link names. A file counts once for each name under
+/// which it must be read separately. The largest bootable images have 1 GB of modules and binaries.
+/// Without this limit, a million links to one file could take hours.
 pub const LINKED_BYTES_MAX: u64 = 4 << 30;
 
 /// Total size of the link names for a second pass over a layer; about 10,000 names.

@@ -6,13 +6,14 @@
 //!
 //! If the links are known in advance ([`LinkNames`], from a table of contents or an earlier pass),
 //! each file is read under all of its names. Otherwise, files with opaque names are buffered in a
-//! [`Reserve`] that all layers share. Possible package metadata is buffered until the layer ends.
-//! Any other file is buffered until the next one, because ostree puts a file's links directly after
-//! it.
+//! [`Reserve`] that all layers share. A file that may be package metadata is buffered until the
+//! layer ends. Any other file is buffered only until the next file starts, because ostree puts a
+//! file's links directly after the file.
 //!
-//! The squash finds the files that did not fit ([`unread_links`](super::tree::unread_links)), and
-//! their layers are read again. The same applies to files identified only by a symbolic link in any
-//! layer, as in model caches. A layer without opaque names costs only a check of each name.
+//! The squash finds the files that did not fit in the reserve
+//! ([`unread_links`](super::tree::unread_links)), and their layers are read again. Layers are also
+//! read again for files that only a symbolic link in any layer identifies, as in model caches. For
+//! a layer without opaque names, the only cost is a check of each name.
 
 use crate::budget::{Gate, Permit, Reservation, Reserve, append};
 use crate::captured::{Capture, PendingBody};
@@ -56,7 +57,8 @@ pub struct LinkNames {
 static NO_NAMES: BTreeSet<String> = BTreeSet::new();
 
 impl LinkNames {
-    /// Collects the hard links whose names select a cataloger that their targets' names do not.
+    /// Collects the hard links whose names select a cataloger that the name of the link target does
+    /// not select.
     #[must_use]
     pub fn among<'a>(entries: impl Iterator<Item = NewEntry<'a>> + Clone, limits: &Limits) -> Self {
         let mut links = Vec::new();
@@ -153,7 +155,8 @@ pub(crate) struct NameSelector<'a> {
 }
 
 impl NameSelector<'_> {
-    /// Returns true if the link's name requires cataloging that the target's name does not.
+    /// Returns true if the file must also be cataloged under the link's name, because cataloging it
+    /// under the target's name is not enough.
     pub(crate) fn more(&self, link: Name<'_>, target: Name<'_>, size: u64) -> bool {
         let select = |(path, mode): Name<'_>| self.catalogers.select(path, mode, size);
         if size == 0 {
@@ -390,7 +393,7 @@ impl LinkReader {
             {
                 Some(catalog(cataloger, path, bytes, true, capture))
             }
-            // Larger than any buffered file.
+            // The file was not buffered whole, or is too large for the cataloger.
             SelectedReader::Whole { .. } | SelectedReader::Skimmed { .. } => None,
             SelectedReader::Head { cataloger, bytes: wanted } => {
                 let end = bytes.len().min(usize::try_from(wanted).unwrap_or(usize::MAX));

@@ -7,8 +7,8 @@ use kedge_artifact::package::PackageKind;
 use kedge_catalogers::OwnedFiles;
 use std::collections::HashMap;
 
-/// Debian stores most file lists twice (`.list`, `.md5sums`). Keeps only the longest per package
-/// and directory.
+/// Debian stores most file lists twice (`.list`, `.md5sums`). Keeps only the longest list per
+/// package and directory.
 pub(crate) fn drop_repeated_lists(found: &mut [FileFacts], entries: &EntryTable) {
     type Key<'a> = (&'a str, String, String);
     let key = |row: u32, owned: &OwnedFiles| -> Key<'_> {
@@ -29,7 +29,8 @@ pub(crate) fn drop_repeated_lists(found: &mut [FileFacts], entries: &EntryTable)
             if owned.kind != PackageKind::Deb {
                 return true;
             }
-            // Keep the first list of maximum length. The sentinel keeps later lists from matching.
+            // Keep the first list of maximum length. Then store `usize::MAX` as the length, so that
+            // later lists of the same length do not match.
             match longest.get_mut(&key(row, owned)) {
                 Some(files) if *files == owned.files.len() => {
                     *files = usize::MAX;

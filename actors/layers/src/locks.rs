@@ -145,7 +145,8 @@ impl Locks {
         let lock = |directory: &str| self.locked.get(&(kind, directory.to_owned()));
         let is_locked_above = upward(root).any(|at| lock(at).is_some());
         let is_in_place = match place {
-            // npm's lock files list every dependency, so a missing one shows that they are out of date.
+            // npm's lock files list every dependency. If a dependency is missing, the lock file is
+            // out of date.
             LockPlace::Beside => {
                 lock(root).is_some_and(|is_complete| kind != PackageKind::Npm || !is_complete)
                     || upward(root).any(|at| self.locked_trees.contains(&(kind, at.to_owned())))

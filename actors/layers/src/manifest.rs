@@ -285,7 +285,7 @@ fn index(media_type: oci::MediaType, mut raw: Value) -> Result<ImageIndex, Manif
     let child = |(read, platform): (&oci::Descriptor, Option<Value>)| {
         let marked = |them: &HashMap<String, String>| them.contains_key(REFERENCE_TYPE);
         let platform = platform.map(|raw| platform_of(&raw));
-        // Runtimes pick by platform and ignore the annotation.
+        // Container runtimes select an image by its platform and ignore the annotation.
         let attestation = match &platform {
             Some(platform) => platform.os == UNKNOWN_OS,
             None => read.annotations().as_ref().is_some_and(marked),
@@ -335,7 +335,8 @@ fn manifest(media_type: oci::MediaType, mut raw: Value) -> Result<ImageManifest,
     })
 }
 
-/// Go encodes an empty layer list as `null`, which normalization has removed.
+/// Parses a normalized manifest. The layer list may be absent: Go encodes an empty list as `null`,
+/// and normalization removes `null` values.
 fn read_manifest(raw: &mut Value) -> Result<oci::ImageManifest, ManifestError> {
     if let Some(fields) = raw.as_object_mut() {
         fields.entry("layers").or_insert_with(|| Value::Array(Vec::new()));

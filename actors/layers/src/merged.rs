@@ -1,4 +1,4 @@
-//! Merges the sightings of a package into one record.
+//! Merges all occurrences (*sightings*) of a package into one record.
 
 use crate::relations::PackageFile;
 use kedge_artifact::package::{Package, PackageDetails, PackageId, PackageKind};

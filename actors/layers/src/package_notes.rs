@@ -9,14 +9,15 @@ use std::collections::{BTreeMap, HashMap};
 const LIBCRYPTO: &str = "classifier:libcrypto";
 
 /// Removes binaries whose note names an installed package or its source package. The note records
-/// the package that a file was built for, while the database records the installed package. A file
-/// from elsewhere with a different version is retained.
+/// the package that a file was built for, while the database records the installed package. If the
+/// note has a different version, the file came from elsewhere and is retained.
 pub(crate) fn remove_installed(
     others: &mut Vec<Sighting>,
     installed: &BTreeMap<Key, Package>,
     owners: &HashMap<String, PackageId>,
 ) {
-    // Nearly every image gets this library from a package, whose own advisories apply.
+    // Drop libcrypto if a package owns the file. Nearly every image gets this library from a
+    // package, and that package's advisories apply instead.
     others.retain(|it| !has_evidence(&it.package, LIBCRYPTO) || !owners.contains_key(&it.path));
     if !others.iter().any(|sighting| is_noted(&sighting.package)) {
         return;

@@ -209,9 +209,10 @@ impl<'a> Squash<'a> {
 
     /// Returns true if the entry is only another name for a binary that is already reported.
     ///
-    /// A hard link to a visible binary is such a name, unless a later layer replaced the target.
-    /// For metadata files, each name is a separate location, as in package stores that link every
-    /// file. A binary with an opaque name is reported at its first descriptive link (`named`).
+    /// A hard link to a visible binary is such a name, unless a later layer replaced the target. A
+    /// hard link to a metadata file is not: each of its names is a separate location, as in package
+    /// stores that link every file. A binary with an opaque name is reported at its first link with
+    /// a descriptive name, which `named` provides.
     fn is_second_name(&self, visible: &VisibleEntry<'_>, named: &NumberMap<Place, Place>) -> bool {
         let entry = self.stack.entry(visible.place);
         let content = self.stack.content(visible.place);

@@ -1,5 +1,5 @@
-//! Marks npm and Python packages that do not come from a registry, when this takes several files to
-//! determine.
+//! Marks npm and Python packages that do not come from a registry, in cases where this cannot be
+//! determined from a single file.
 
 use crate::limits::WORKSPACE_DEPTH_MAX;
 use crate::links::split;
@@ -66,8 +66,9 @@ impl Squash<'_> {
         }
     }
 
-    /// pnpm's lock file is not read in images, so the workspace members are unknown and advisories
-    /// still apply.
+    /// Returns true if the directory is in a pnpm workspace whose lock file was not read, as is the
+    /// default in images. The workspace members are then unknown, so advisories still apply to
+    /// them.
     fn is_pnpm_workspace(&self, directory: &str) -> bool {
         let has = |root: &str, name: &str| self.stack.find(&join(root, name)).is_some();
         ancestors(directory).any(|root| {
@@ -103,8 +104,8 @@ fn is_git_dependency(project: &Purpose, name: &str) -> bool {
     })
 }
 
-/// `setup.py develop` writes `NAME.egg-info` into the source tree. An installation has a version in that
-/// name, or is in `site-packages`.
+/// Returns true for the `NAME.egg-info` that `setup.py develop` writes into the source tree. The
+/// `egg-info` of a regular installation has a version in its name, or is in `site-packages`.
 fn is_develop(path: &str) -> bool {
     let stem = path.strip_suffix(".egg-info/PKG-INFO");
     stem.is_some_and(|stem| !split(stem).1.contains('-') && !stem.contains("-packages/"))
@@ -123,8 +124,9 @@ fn apply_direct_urls(others: &mut Vec<Sighting>) {
     }
 }
 
-/// Gives a package below a lock file the package URL that the lock file has for it, unless the lock file also
-/// lists a registry package of that name and version.
+/// Replaces the package URL of a package with the URL from a lock file in the same or a parent
+/// directory. Does nothing if the lock file also lists a registry package with that name and
+/// version.
 fn apply_lock_files(others: &mut [Sighting]) {
     let is_candidate =
         |it: &Sighting| matches!(it.package.kind, PackageKind::Npm | PackageKind::Python);
@@ -150,8 +152,8 @@ fn apply_lock_files(others: &mut [Sighting]) {
         let nearest = ancestors(split(&sighting.path).0).find_map(|at| own.get(&key(at, sighting)));
         let Some(Some(purl)) = nearest else { continue };
         let (locked, found) = (Provenance::of(purl), Provenance::of(&sighting.package.purl));
-        // Workspace members are linked. A copy instead of a link came from a registry: dependency
-        // confusion.
+        // Package managers install workspace members as links. If there is a copy instead of a
+        // link, the copy came from a registry. This indicates dependency confusion.
         let is_substitute = (locked, found) == (Provenance::Local, Provenance::Registry)
             && ["node_modules/", "-packages/"].iter().any(|it| sighting.path.contains(it));
         if locked >= found && !is_substitute {

@@ -1,9 +1,10 @@
 //! Resolves declared dependencies into relationships between the packages of an image.
 //!
 //! A dependency (a *need*) resolves to the package that the ecosystem's own tools would use. For an
-//! installed Node module, that is the nearest `node_modules` upward. Otherwise it is the package of
-//! that name in the nearest file, starting with the same file. An unresolved dependency is ignored,
-//! because optional dependencies are common.
+//! installed Node module, that is the package in the nearest `node_modules` directory toward the
+//! root. Otherwise it is the package of that name in the nearest file, starting with the file that
+//! declares the dependency. An unresolved dependency is ignored, because optional dependencies are
+//! common.
 
 use crate::limits::{NAMESAKES_MAX, RELATIONSHIPS_MAX};
 use crate::links::split;

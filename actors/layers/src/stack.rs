@@ -44,7 +44,8 @@ pub(crate) struct Stack<'a> {
     going_on: &'a dyn Fn() -> bool,
 }
 
-/// Mode of a non-executable file, used for symbolic links, whose own mode is meaningless.
+/// Mode of a non-executable file. It is used for symbolic links, because the mode of a symbolic
+/// link is meaningless.
 const FILE_MODE: u32 = 0o644;
 
 /// Entries between two checks for cancellation.
@@ -209,7 +210,8 @@ impl<'a> Stack<'a> {
         let is_replaced = hidden.rows.len() > before;
         hidden.coalesce();
         self.visible = merge(lower, upper, &hidden);
-        // Otherwise the links that applied during extraction are still correct.
+        // Rebuild the link table only if entries were redirected or hidden. In all other cases, the
+        // links that applied during extraction are still correct.
         if is_moved || is_replaced {
             self.links = self.visible_links();
         }

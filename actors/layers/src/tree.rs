@@ -43,7 +43,7 @@ pub struct SquashOptions {
     pub files: bool,
     /// The catalogers that the layers were read with.
     pub catalogers: Selection,
-    /// The classifiers that they were read with.
+    /// The classifiers that the layers were read with.
     pub classifiers: UserClassifiers,
     /// The analyzers that the layers were read with.
     pub extras: ExtrasOptions,
@@ -161,7 +161,7 @@ pub fn unread_links(
     let mut unread: BTreeMap<usize, LinkNames> = BTreeMap::new();
     for link in stack.unread() {
         let file = stack.content(link.place);
-        // A link into another layer has no entry in the target's layer.
+        // If the target is in another layer, that layer has no entry for the link.
         if file.0 == link.place.0 {
             let (file, name) = (stack.entry(file).path, stack.entry(link.place).path);
             unread.entry(link.place.0.into()).or_default().add(file, name);

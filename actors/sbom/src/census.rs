@@ -1,5 +1,5 @@
-//! Checks the size limits of a JSON document before parsing, and counts its fields so that those
-//! that are not imported can be reported.
+//! Checks the size limits of a JSON document before parsing. Also counts the document's fields, so
+//! that fields that are not imported can be reported.
 
 use crate::SbomError;
 use crate::limits::{

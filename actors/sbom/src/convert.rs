@@ -67,7 +67,8 @@ fn sorted(mut losses: Vec<Loss>) -> Vec<Loss> {
     losses
 }
 
-/// The native format has no name or timestamp, so that the same content produces the same bytes.
+/// Returns the losses of the native format. It has no name or timestamp, so that the same content
+/// produces the same bytes.
 fn native(info: &DocumentInfo) -> Vec<Loss> {
     vec![
         Loss::gone("document name", usize::from(!info.name.is_empty())),

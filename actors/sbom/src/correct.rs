@@ -71,8 +71,8 @@ fn kinds(word: &str) -> impl Fn(PackageKind) -> bool {
 }
 
 impl Correction {
-    /// Validates the correction. Rejects one that could never apply or could not make its
-    /// replacements.
+    /// Validates the correction. Rejects a correction that could never match a package, or whose
+    /// replacements cannot be made.
     ///
     /// # Errors
     /// A user-facing description of the first mistake.

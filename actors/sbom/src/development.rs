@@ -58,8 +58,9 @@ pub fn is_group(name: &str) -> bool {
     !words.clone().any(|word| has(&is_running, word)) && words.any(|word| has(&WORDS, word))
 }
 
-/// Returns the IDs of packages that are reachable only through development relationships. Run-time
-/// reachability starts at nodes without dependents: the project and standalone packages.
+/// Returns the IDs of packages that are reachable only through development relationships. The
+/// search for runtime packages starts at the nodes that nothing depends on, which are the project
+/// and standalone packages.
 pub(super) fn development_only_ids(edges: &[(String, String, Edge)]) -> HashSet<&str> {
     let labeled: Vec<&str> = ends(edges, Edge::DevelopsWith).map(|(_, to)| to).collect();
     if labeled.is_empty() {

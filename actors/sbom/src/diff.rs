@@ -126,7 +126,8 @@ pub fn diff(old: &Sbom, new: &Sbom) -> SbomDiff {
     }
 }
 
-/// Returns the license changes. A package with no known license on either side is not a change.
+/// Returns the license changes. A package is skipped if its license is unknown in one or both
+/// SBOMs.
 fn relicensed(old: &Licenses, new: &Licenses) -> Vec<LicenseChange> {
     let rows = old.iter().filter_map(|(package, from)| {
         let to = new.get(package)?;

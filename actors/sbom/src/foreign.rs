@@ -44,8 +44,8 @@ pub(super) fn from_purl(text: &str, distro: &mut Option<Distro>) -> Option<Packa
     if has_epochs && !["", "0"].contains(&&*epoch) && !version.contains(':') {
         version = format!("{epoch}:{version}");
     }
-    // Trivy writes the Go standard library's version with a `v` prefix, and the main module's
-    // without.
+    // Trivy writes the version of the Go standard library with a `v` prefix, and the version of the
+    // main module without the prefix.
     if kind == PackageKind::Go {
         let bare = version.trim_start_matches('v');
         if bare.starts_with(|c: char| c.is_ascii_digit()) {
@@ -81,9 +81,9 @@ pub(super) fn subject(purl: &str) -> Option<Problem> {
 /// A placeholder for the author while a CPAN purl without one is parsed.
 const NO_AUTHOR: &str = "NO-AUTHOR";
 
-/// Adds a namespace to a CPAN purl that lacks one, as kedge's catalogers write it and the parser
-/// requires. Syft puts the author in a qualifier, if anywhere, and also uses this type for the Perl
-/// interpreter.
+/// Adds the author as the namespace of a CPAN purl that has no namespace. kedge's catalogers write
+/// this form, and the purl parser requires it. Syft puts the author in a qualifier or omits it.
+/// Syft also uses the `cpan` type for the Perl interpreter, which gets the type `generic` here.
 fn cpan_with_author(text: &str) -> Option<String> {
     let rest = text.strip_prefix("pkg:cpan/")?;
     let name = rest.split(['@', '?', '#']).next().filter(|name| !name.contains('/'))?;

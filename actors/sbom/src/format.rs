@@ -9,7 +9,7 @@ pub enum CycloneDx {
     V1_4,
     /// Adds evidence occurrences, and tools as components.
     V1_5,
-    /// ECMA-424. Adds marking a license as declared.
+    /// ECMA-424. Adds a field that marks a license as declared.
     V1_6,
     /// The fields that kedge writes are the same as in 1.6.
     V1_7,

@@ -183,8 +183,8 @@ pub fn read(bytes: &[u8]) -> Result<Sbom, SbomError> {
 }
 
 /// Like [`read`], for a document that represents a target in CI gates. A document without packages
-/// is usually the output of a failed tool rather than a description of an empty target, so it gets
-/// a gap.
+/// gets a gap, because it usually comes from a tool that failed and rarely describes an empty
+/// target.
 pub fn import(bytes: &[u8]) -> Result<Sbom, SbomError> {
     let mut sbom = read(bytes)?;
     flag_if_empty(&mut sbom);

@@ -1,8 +1,8 @@
 //! The limits of this crate and their rationale. Exceeding one is reported as an error or a
 //! problem.
 
-/// Maximum size of an input document, which is also what `kedgectl` reads from a file. An export of
-/// [`SBOM_PACKAGES_MAX`] packages fits in every format; SPDX 3 is the largest.
+/// Maximum size of an input document. `kedgectl` uses the same limit when it reads a file. An
+/// export of [`SBOM_PACKAGES_MAX`] packages fits in every format; SPDX 3 is the largest.
 pub const SBOM_DOCUMENT_BYTES_MAX: usize = 1 << 30;
 
 /// Maximum objects in a JSON input. A small object takes a hundred times its size in memory. The
@@ -10,11 +10,13 @@ pub const SBOM_DOCUMENT_BYTES_MAX: usize = 1 << 30;
 /// may have more; see [`SBOM_OBJECT_BYTES`].
 pub const SBOM_OBJECTS_MAX: usize = 2_000_000;
 
-/// Maximum values in a JSON input, counted by commas: five per object.
+/// Maximum values in a JSON input, estimated by counting commas. This allows five values per
+/// object.
 pub const SBOM_VALUES_MAX: usize = 10_000_000;
 
 /// A document with more than [`SBOM_OBJECTS_MAX`] objects must have at least this many bytes per
-/// object, and a fifth of that per value, so memory use is at most linear in the document's size.
+/// object, and a fifth of this number per value. Memory use is therefore at most linear in the
+/// document's size.
 pub const SBOM_OBJECT_BYTES: usize = 100;
 
 /// Maximum packages in an input document: 60 times the largest measured image.
@@ -50,7 +52,8 @@ pub const SBOM_XML_DEPTH_MAX: usize = 96;
 /// Maximum issues recorded per document. The rest are truncated.
 pub const SBOM_ISSUES_MAX: usize = 1000;
 
-/// Maximum distinct names of data that is not imported. The rest are counted together.
+/// Maximum number of distinct names under which data that is not imported is counted. Data with
+/// further names is counted together.
 pub const SBOM_LEFT_NAMES_MAX: usize = 200;
 
 /// Maximum nesting of components in a CycloneDX input.

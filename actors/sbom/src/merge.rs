@@ -151,8 +151,8 @@ fn join(kept: &mut Package, other: Package) {
             kept.licenses.push(license);
         }
     }
-    // A package that is owned in only one image counts as unowned: the owner's fix would not reach
-    // both.
+    // If the inputs differ in the package's owner, the package counts as unowned, because a fix in
+    // the owner would not apply to both images.
     if kept.owned_by != other.owned_by {
         kept.owned_by = None;
     }

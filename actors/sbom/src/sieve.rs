@@ -101,7 +101,7 @@ impl Sieve {
         let is_mark = |byte: &u8| matches!(byte, b'"' | b'{' | b'}' | b'[' | b']' | b',' | b':');
         let at = piece.iter().position(is_mark).unwrap_or(piece.len());
         let (before, rest) = piece.split_at(at);
-        // Keep an entry that is not a file, so that the reader rejects it.
+        // Keep an entry that is not a file object, so that the reader rejects it.
         if !self.is_inside || self.depth == ENTRIES {
             out.extend_from_slice(before);
         }
@@ -139,7 +139,8 @@ impl Sieve {
             b'{' | b'[' => {
                 self.depth += 1;
                 if self.depth == FILE {
-                    // Keep a list in place of a file, so that the reader rejects it.
+                    // If an entry is a list instead of a file object, keep the list so that the
+                    // reader rejects it.
                     (self.is_id, self.has_id) = (false, mark == b'[');
                     out.extend_from_slice(if self.has_id { b"[]" } else { b"" });
                 }

@@ -30,8 +30,8 @@ pub struct AnalyzeOptions {
     /// Maximum number of threads that read layers, typically the core count. Each holds the inflate
     /// window and the captured files of one layer.
     pub permits: NonZeroUsize,
-    /// Limits per layer. Each analysis gets its own budget, of the size of `held`, and its own gate
-    /// for file bodies.
+    /// Limits per layer. Each analysis gets its own memory budget, with the same size as `held`,
+    /// and its own gate for file bodies.
     pub limits: Limits,
     /// Whether the list of files is part of the result.
     pub files: bool,
@@ -188,8 +188,9 @@ impl PreparedTarget {
         }
     }
 
-    /// Returns the inputs shared by images that differ only in their target. `None` unless the
-    /// manifest and configuration identify every layer.
+    /// Returns the analysis inputs other than the target. Images that differ only in their target
+    /// share these inputs. Returns `None` unless the manifest and configuration identify every
+    /// layer.
     #[must_use]
     pub fn stack(&self) -> Option<Stack> {
         let (Some(_), Some(_)) = self.documents() else { return None };

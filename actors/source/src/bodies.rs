@@ -30,7 +30,7 @@ impl Drop for BodyPermit {
 }
 
 /// Returns a gate that admits at most `max` bytes at once. A larger body is admitted alone. Permit
-/// holders never wait for a second permit, so it cannot deadlock.
+/// holders never wait for a second permit, so the gate cannot deadlock.
 pub(crate) fn gate(max: u64) -> Gate {
     let bodies = Arc::new(Bodies { max, held: Mutex::new(0), freed: Condvar::new() });
     Gate::new(move |bytes| -> Permit {

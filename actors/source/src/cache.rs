@@ -8,8 +8,8 @@ use kedge_layers::layer::LayerFacts;
 use std::fmt;
 
 /// Everything that an image declares about a layer. Facts are stored under a key only after each
-/// field has been verified. A false declaration is therefore a cache miss: the layer is read and
-/// the image is rejected.
+/// field has been verified. A false declaration therefore causes a cache miss. The layer is then
+/// read, its verification fails, and the image is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct LayerKey {
     /// Digest of the blob, from the manifest.

@@ -1,7 +1,7 @@
 //! Counts the threads that read the layers of one analysis.
 //!
-//! Each layer has one thread. Once all layers have started, idle threads help with the remaining
-//! ones, because the last layer of an image is often large.
+//! Each layer has one thread. Once all layers have started, idle threads help with the layers that
+//! are not finished, because the last layer of an image is often large.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

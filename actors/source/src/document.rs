@@ -65,8 +65,8 @@ pub(crate) async fn follow(
     Err(TargetError::Manifest { place: place.to_owned(), source })
 }
 
-/// Returns the distinct platforms of the images under `root`, in index order. Images without a
-/// platform in the index use their configuration and come last.
+/// Returns the distinct platforms of the images under `root`, in index order. If the index has no
+/// platform for an image, the platform comes from the image's configuration and is listed last.
 pub(crate) async fn platforms(
     documents: &dyn Documents,
     place: &str,
@@ -145,8 +145,8 @@ pub(crate) fn assemble(
         encoding: layer.encoding(),
         diff_id: Some(*diff_id),
     };
-    // Registries usually lack the foreign base layers of Windows, which is reported as a gap
-    // anyway.
+    // Skip the foreign base layers of Windows images, because registries usually do not have them.
+    // Windows is reported as a gap in any case.
     let is_windows = image_config.platform().os == "windows";
     let layers = manifest.layers.iter().zip(&image_config.diff_ids);
     let layers = layers.filter(|(layer, _)| !(is_windows && layer.foreign)).map(layer).collect();

@@ -38,7 +38,7 @@ struct Traversal<'a> {
     documents: &'a dyn Documents,
     place: &'a str,
     root: Digest,
-    /// Children to visit with their depth, the next one last.
+    /// Children to visit, each with its depth. The last element is visited next.
     pending: Vec<(IndexChild, usize)>,
     images: Vec<ListedImage>,
 }
@@ -65,8 +65,9 @@ pub(crate) async fn images(
         traversal.check_limit(count, max, "index", "children")?;
         traversal.check_limit(depth, INDEX_DEPTH_MAX, "index", "nesting levels")?;
         match traversal.visit(&child, depth).await {
-            // No runtime picks this platform. BuildKit's attestations end here because their layers are
-            // not file systems, or because a mirror did not copy them.
+            // Ignore the error, because no runtime selects this platform. BuildKit's attestations
+            // reach this branch because their layers are not file systems, or because a mirror did
+            // not copy them.
             Err(error) if os.as_deref() == Some(UNKNOWN_OS) && !error.is_transient() => {}
             result => result?,
         }
@@ -76,7 +77,8 @@ pub(crate) async fn images(
     Ok(traversal.images)
 }
 
-/// An empty name means the host's operating system to containerd, which also ignores case.
+/// Returns true if the name can mean Linux. containerd ignores case, and treats an empty name as
+/// the host's operating system.
 fn may_mean_linux(os: &str) -> bool {
     os.is_empty() || os.eq_ignore_ascii_case("linux")
 }

@@ -66,7 +66,8 @@ pub const CHILD_MEMORY_BYTES: u64 = 512 << 20;
 /// about five minutes.
 pub const CHILD_CPU_SECONDS: u64 = 900;
 
-/// Layers that one analysis process reads concurrently; more than any node has permits.
+/// Layers that one analysis process reads concurrently. This is more than the number of permits
+/// that any node has.
 pub const CHILD_LAYERS_MAX: usize = 32;
 
 /// Size of a layer's pipe and of one read from it: the kernel's default maximum for unprivileged
@@ -132,8 +133,8 @@ pub const TABLE_BYTES_MAX: u64 = 256 << 20;
 /// Size of one range request.
 pub const RANGE_BYTES_MAX: u64 = 4 << 20;
 
-/// Largest gap between two selected files that is downloaded to save a request. It transfers faster
-/// than another round trip.
+/// Largest distance between two selected files for which the bytes between them are downloaded too,
+/// to save a request. Downloading these bytes is faster than another round trip.
 pub const RANGE_GAP_BYTES_MAX: u64 = 128 << 10;
 
 /// Concurrent range requests.

@@ -1,6 +1,6 @@
-//! Reads one layer on one thread, and on two once another thread is free. The first then hashes and
-//! decompresses the blob, and the second hashes and parses the tar. The result does not depend on
-//! when the second thread joins.
+//! Reads one layer on one thread, and on two threads once another thread is free. The first thread
+//! then hashes and decompresses the blob, and the second thread hashes and parses the tar. The
+//! result does not depend on when the second thread joins.
 
 use crate::crew::Crew;
 use crate::limits::PIPELINE_CHUNKS;

@@ -1,8 +1,8 @@
 //! Runs the squash, and reads layers again if it finds unread link targets.
 //!
-//! A hard link can give a file a name that a cataloger recognizes after the file has already
-//! streamed past. The file is usually still buffered. If it did not fit, the layer is pulled and
-//! read a second time with the link names known.
+//! A hard link can give a file a name that a cataloger recognizes, but the link comes after the
+//! file in the stream. Usually the file is still buffered at that point. If the file did not fit in
+//! the buffer, the layer is pulled and read a second time with the link names known.
 
 use crate::error::TargetError;
 use crate::reading::{LayerLoader, UnreadLayer};

@@ -268,9 +268,12 @@ fn complete(modules: &mut Vec<Module>, program: &str, linker_flags: &str) {
     }
 }
 
-/// Since Go 1.24 a build from an untagged commit has a pseudo-version (`v2.0.0-DATE-COMMIT`,
-/// `v1.2.4-0.DATE-COMMIT`), which is a lower bound of the release. A linked version below that bound, or
-/// `0.0.0`, is a placeholder or the version of something else.
+/// Returns true if `version` is a pseudo-version and `linked`, the version from a linker flag,
+/// should replace it.
+///
+/// Since Go 1.24, a build from an untagged commit has a pseudo-version (`v2.0.0-DATE-COMMIT`,
+/// `v1.2.4-0.DATE-COMMIT`). The pseudo-version is a lower bound of the release. A linked version
+/// that is below this bound, or is `0.0.0`, is a placeholder or the version of something else.
 fn supersedes_pseudo(linked: &str, version: &str) -> bool {
     let mut tail = version.split('+').next().unwrap_or(version).rsplit(['-', '.']);
     let mut has = |length: usize, is_digit: fn(&u8) -> bool| {
@@ -285,9 +288,9 @@ fn supersedes_pseudo(linked: &str, version: &str) -> bool {
     is_pseudo && numbers(linked) >= numbers(version) && numbers(linked) != [0; 3]
 }
 
-/// Returns the version set by a linker flag (`-X main.version=1.2.3`), which a main module built
-/// from a checkout has instead of a module version. Returns `None` if there is none or several
-/// disagree.
+/// Returns the version set by a linker flag (`-X main.version=1.2.3`). A main module that was built
+/// from a checkout has such a flag instead of a module version. Returns `None` if no flag sets a
+/// version, or if several flags disagree.
 fn linked_version(flags: &str) -> Option<String> {
     let mut versions = Vec::new();
     let mut words = flags.split([' ', '"', '\'', '\\']).filter(|word| !word.is_empty());
@@ -313,9 +316,9 @@ fn linked_version(flags: &str) -> Option<String> {
     if versions.len() == 1 { versions.pop() } else { None }
 }
 
-/// Applies a `replace` directive, because the replacement is the code that was compiled in. A
-/// directory has no name or version that an advisory could match, so the module then keeps its name
-/// and loses its version.
+/// Applies a `replace` directive, because the replacement is the code that was compiled in. If the
+/// replacement is a directory, it has no name or version that an advisory could match. In that
+/// case, the module keeps its name and loses its version.
 fn replace(module: &mut Module, path: &str, version: &str, sum: &str) {
     let is_directory = version.is_empty() || version == DEVEL || path.starts_with(['.', '/']);
     if is_directory || path.len() > NAME_BYTES_MAX || version.len() > NAME_BYTES_MAX {

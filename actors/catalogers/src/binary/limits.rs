@@ -20,7 +20,8 @@ pub(super) const GO_MODULES_MAX: usize = 20_000;
 /// Writable data buffered for a Go binary that may predate Go 1.18. Kubernetes has 2 MB.
 pub(super) const GO_DATA_BYTES_MAX: u64 = 16 << 20;
 
-/// Candidate toolchain version strings in such a binary. Real binaries have about ten.
+/// Candidate toolchain version strings in a binary that may predate Go 1.18. Real binaries have
+/// about ten.
 pub(super) const GO_VERSION_TEXTS_MAX: usize = 10_000;
 
 /// Length of a toolchain version such as `go1.16.7 X:regabi`.
@@ -39,8 +40,8 @@ pub(super) const GO_FUNCTION_BYTES_MAX: usize = 4096;
 /// Go function names per binary. The largest seen has 212,000.
 pub(super) const GO_FUNCTIONS_MAX: usize = 1_000_000;
 
-/// Functions per Go module kept in the SBOM, at about nine bits each. The standard library
-/// contributes up to 17,000; modules with more are generated interfaces.
+/// Functions per Go module that are kept in the SBOM. Each takes about nine bits. The standard
+/// library contributes up to 17,000, and modules with more functions are generated interfaces.
 pub(super) const GO_MODULE_FUNCTIONS_MAX: usize = 20_000;
 
 /// Decompressed size of a cargo-auditable dependency list. cargo-auditable uses the same limit.
@@ -49,7 +50,7 @@ pub(super) const AUDIT_JSON_BYTES_MAX: usize = 8 << 20;
 /// Crates per dependency list.
 pub(super) const AUDIT_CRATES_MAX: usize = 20_000;
 
-/// Candidate dependency lists kept until the section table identifies the real one.
+/// Candidate dependency lists that are kept until the section table identifies the real list.
 pub(super) const AUDIT_CANDIDATES_MAX: usize = 4;
 
 /// Possible starts of a dependency list tried per file; each costs a few microseconds. Random
@@ -62,7 +63,8 @@ pub(super) const SECTION_TABLE_BYTES_MAX: u64 = 65_280 * 64;
 /// Length of a name or version.
 pub(super) const NAME_BYTES_MAX: usize = 1024;
 
-/// Streams fully decompressed per file, so that a file made of such streams cannot take minutes.
+/// Compressed streams that are fully decompressed per file. Without this limit, a file that
+/// consists of such streams could take minutes.
 pub(super) const AUDIT_STREAMS_MAX: usize = 16;
 
 /// Size of a note segment. The largest seen are 2 KB.
@@ -103,8 +105,8 @@ pub(super) const CLASSIFIER_TEXT_BYTES_MAX: usize = 256;
 /// Size of a compiled pattern. `.{0,1000}` takes about 100 KB.
 pub(super) const CLASSIFIER_REGEX_BYTES_MAX: usize = 2 << 20;
 
-/// Bytes read of a Windows version resource. Translations make it long, but the first has every
-/// field.
+/// Bytes read of a Windows version resource. Translations make the resource long, but the first
+/// translation has every field.
 pub(super) const PRODUCT_INFO_BYTES_MAX: usize = 8 << 10;
 
 /// UTF-16 code units per string in the version resource.

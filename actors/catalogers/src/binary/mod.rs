@@ -39,7 +39,7 @@ use self::scan::{Format, Scan};
 use super::CatalogResult;
 use std::sync::Arc;
 
-/// Incremented when a classifier changes, or the output for the same input does.
+/// Incremented when a classifier changes, or when the output for the same input changes.
 pub const VERSION: u32 = 12;
 
 /// The `evidence` value of a binary identified by a package note.

@@ -52,7 +52,7 @@ impl Names {
         self.function_count += hashes.len() - before;
     }
 
-    /// Returns true if the names include Go's runtime, as those of every Go binary do.
+    /// Returns true if the names include functions of Go's runtime, which every Go binary contains.
     pub(super) fn is_of_program(&self) -> bool {
         self.numbers.contains_key(&b"runtime"[..])
     }
@@ -77,7 +77,7 @@ impl Names {
                 b"main" => program.to_owned(),
                 package => unescaped(package),
             };
-            // Vendored by a build without modules.
+            // In a build without modules, the path of a vendored package contains `/vendor/`.
             let path = path.rsplit_once("/vendor/").map_or(path.as_str(), |(_, path)| path);
             match module_of(path, &numbers) {
                 Some((number, inside)) => own[number].add(inside, functions),
@@ -144,7 +144,7 @@ fn split(name: &[u8]) -> Option<(&[u8], &[u8])> {
         match byte {
             b'/' => end = None,
             b'.' if end.is_none() => end = Some(at),
-            // Types may contain their own paths.
+            // A type in the name may contain its own package path, so stop before the type.
             b'(' | b'[' | b'{' | b' ' => break,
             _ => {}
         }

@@ -5,8 +5,8 @@
 //! the file locate it.
 //!
 //! The package is listed as a binary, not as an OS package, because the note describes only one
-//! file. The distribution's database, if present, is authoritative, and the squash drops packages
-//! that it already lists.
+//! file. The distribution's database, if present, is authoritative: the squash drops a note's
+//! package if the database already lists that package.
 
 use super::ELF_NOTE;
 use super::limits::NAME_BYTES_MAX;

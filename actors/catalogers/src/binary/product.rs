@@ -31,7 +31,8 @@ const KNOWN: [(&str, &str, &str, &str); 7] = [
 /// Streaming search for the version resource.
 #[derive(Default)]
 pub(super) struct Product {
-    /// The most recent bytes until the marker is found; afterwards, the bytes from the marker on.
+    /// Until the marker is found, the most recent bytes. After that, the bytes that start at the
+    /// marker.
     bytes: Vec<u8>,
     is_found: bool,
     /// True for a .NET assembly.
@@ -39,7 +40,7 @@ pub(super) struct Product {
 }
 
 impl Product {
-    /// Returns `None` if the file is not a Windows program or a .NET assembly.
+    /// Returns `None` if the file is neither a Windows program nor a .NET assembly.
     pub(super) fn of(head: &[u8]) -> Option<Box<Self>> {
         let header =
             u32_at(head, 0x3c, Order::Little).filter(|_| head.starts_with(b"MZ"))? as usize;
@@ -90,8 +91,9 @@ impl Product {
         }
     }
 
-    /// A NuGet package is usually named after its assembly, and the SDK writes its version to
-    /// `ProductVersion`. Resource and reference assemblies contain no code.
+    /// Infers the NuGet package of a .NET assembly. A package is usually named after its assembly,
+    /// and the SDK writes the package version to `ProductVersion`. Resource assemblies and
+    /// reference assemblies are skipped, because they contain no code.
     fn assembly(&self, path: &str) -> Declaration {
         let has_code = !path.ends_with(".resources.dll")
             && !path.split('/').any(|part| matches!(part, "ref" | "refint" | "refs"));

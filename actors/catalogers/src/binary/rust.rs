@@ -59,7 +59,8 @@ const START_BYTES: usize = 2 + 16;
 
 /// Returns true if a dependency list could start here: zlib with a 32 KiB window, a valid header
 /// check, no dictionary, and a plausible first deflate block (RFC 1951, section 3.2). Random data
-/// passes a few times per hundred million bytes, so the more expensive trial is rare.
+/// passes this test a few times per hundred million bytes, so the more expensive trial
+/// decompression is rarely needed.
 pub(super) fn may_start(bytes: &[u8]) -> bool {
     let Some([0x78, flags, block @ ..]) = bytes.get(..START_BYTES) else { return false };
     let checked = (0x7800 + u16::from(*flags)) % 31 == 0;
@@ -77,8 +78,8 @@ pub(super) fn may_start(bytes: &[u8]) -> bool {
     }
 }
 
-/// Checks the header of a block with dynamic codes: its counts must be in range and its code length
-/// code complete, as inflate requires.
+/// Checks the header of a block with dynamic codes. As inflate requires, the counts must be in
+/// range, and the Huffman code for the code lengths must be complete.
 fn has_complete_code(bits: u128) -> bool {
     let (literals, distances, lengths) = (bits & 31, bits >> 5 & 31, (bits >> 10 & 15) + 4);
     let used: u32 = (0..lengths)
@@ -110,8 +111,8 @@ impl Inflater {
         Self { engine: Decompress::new(true), json: Vec::new() }
     }
 
-    /// Returns true, and resets for a new stream, if `start` begins a dependency list. Decompresses
-    /// only enough to check the prefix.
+    /// Returns true if `start` begins a dependency list, and in that case resets the decompressor
+    /// for a new stream. Decompresses only enough to check the prefix.
     pub(super) fn begins(&mut self, start: &[u8]) -> bool {
         let mut first = [0u8; JSON_START.len()];
         self.engine.reset(true);

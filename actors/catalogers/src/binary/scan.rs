@@ -39,8 +39,8 @@ pub(super) enum Format {
     MachOFat,
 }
 
-/// A fat Mach-O shares its magic with Java classes, where the next number is the class file
-/// version, 45 or more.
+/// Maximum number of architectures in a fat Mach-O file. Java class files have the same magic
+/// number. In a class file, the next number is the format version, which is 45 or more.
 const FAT_ARCHITECTURES_MAX: u32 = 30;
 
 impl Format {
@@ -99,7 +99,8 @@ impl RangeCapture {
     }
 }
 
-/// Returns the part of `bytes`, which starts at file offset `base`, from file offset `next` on.
+/// Returns the part of `bytes` that starts at file offset `next`. `base` is the file offset of the
+/// first byte of `bytes`.
 fn part(base: u64, bytes: &[u8], next: u64) -> Option<&[u8]> {
     bytes.get(usize::try_from(next.checked_sub(base)?).ok()?..).filter(|part| !part.is_empty())
 }
@@ -126,7 +127,8 @@ pub(super) struct Scan {
     /// Offset of the next byte that is fed.
     position: u64,
     carry: Vec<u8>,
-    /// Set for a Go binary until inline build info is found.
+    /// The search for the toolchain version of binaries older than Go 1.18. Set for a Go binary
+    /// until inline build info is found.
     pointed: Option<Box<LegacyToolchain>>,
     functions: Option<Box<Functions>>,
     /// The target platform.
@@ -166,8 +168,8 @@ impl Scan {
         let order = match format {
             Format::Elf(elf) => Some(elf.order),
             Format::Pe | Format::MachO => Some(Order::Little),
-            // The build info would describe one binary, but the functions would come from all of
-            // them.
+            // A fat file contains several binaries. The build info would describe only one of them,
+            // but the functions would come from all of them.
             Format::MachOFat => None,
         };
         let fits = |range: &Range<u64>| range.end - range.start <= AUDIT_JSON_BYTES_MAX as u64;

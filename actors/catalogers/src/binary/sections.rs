@@ -40,7 +40,7 @@ fn pe_sections(head: &[u8]) -> Option<(&[u8], impl Iterator<Item = &[u8]>)> {
 /// Returns a section's address relative to the image base, its file offset and its size.
 fn pe_place(section: &[u8]) -> Option<(u64, u64, u64)> {
     let field = |at| u32_at(section, at, Order::Little).map(u64::from);
-    // The raw size is padded to the file alignment; the virtual size is the true one.
+    // The raw size is padded to the file alignment; the virtual size is the actual size.
     Some((field(12)?, field(20)?, field(8)?.min(field(16)?)))
 }
 

@@ -373,7 +373,7 @@ fn dependency_list_outside_a_section_is_ignored() {
     let found = scan(&program.finish(), 4096);
     assert_eq!(found.packages, []);
     assert_eq!(found.problems[0].code, "rust_audit_unconfirmed");
-    // Next to a real list, it is not reported at all.
+    // If the binary also has a real list, the unconfirmed list is not reported at all.
     let mut program = Program::new(true, false);
     program.section(&inside);
     program.section(&zlib(audit().as_bytes(), 9));

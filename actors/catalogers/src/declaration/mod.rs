@@ -77,8 +77,8 @@ impl Declaration {
     }
 }
 
-/// Manifests that are programs or have no parser: a file name or suffix, and strings that indicate
-/// a dependency.
+/// Manifests that are programs or have no parser. Each row has a file name or suffix, and the
+/// strings that indicate a dependency in such a file.
 const MARKERS: [(&str, &[&str]); 15] = [
     ("deno.json", &["npm:", "jsr:"]),
     ("deno.jsonc", &["npm:", "jsr:"]),
@@ -165,7 +165,8 @@ fn cargo(manifest: &Table) -> Declaration {
                 let version = version.map(str::trim).filter(|version| is_exact(version, 3));
                 let pinned =
                     version.and_then(|it| blank::with_purl(PackageKind::Rust, name, it, &[]));
-                // The workspace may rename the crate, and its lock file lists it in any case.
+                // An inherited dependency is treated as conditional: the workspace may rename the
+                // crate, and the workspace's lock file lists the crate in any case.
                 let is_inherited = dependency.get("workspace").is_some();
                 let is_conditional = is_inherited && usage == Usage::Required;
                 declaration.add(
@@ -226,8 +227,8 @@ fn gemfile(text: &str, direct: &[crate::development::DirectDependency]) -> Decla
     declaration
 }
 
-/// Other tuples in `mix.exs` look like dependencies, so only those with a version or a Git source
-/// are used.
+/// Uses only the tuples that have a version or a Git source, because other tuples in `mix.exs` also
+/// look like dependencies.
 fn mix(text: &str, direct: &[crate::development::DirectDependency]) -> Declaration {
     let mut declaration = Declaration::default();
     let tuples = text.split("{:").skip(1).filter_map(|tuple| tuple.split_once(','));

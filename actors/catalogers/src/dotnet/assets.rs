@@ -117,7 +117,8 @@ fn direct_dependencies(project: &Project<'_>, found: &CatalogResult) -> Vec<Dire
     asked.collect()
 }
 
-/// Adds the packages of one target, and inserts those deployed with the application into `running`.
+/// Adds the packages of one target. Packages that are deployed with the application are also
+/// inserted into `running`.
 fn read_target(lock: &mut Listing, rows: json::Rows<'_>, running: &mut HashSet<u32>) {
     let mut edges = Edges::default();
     for (key, raw) in rows.0 {

@@ -117,7 +117,7 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
     lock.finish()
 }
 
-/// Returns the runtime target: the named one, or else the only one.
+/// Returns the runtime target that the document names, or else the document's only target.
 fn target<'a>(document: &Document<'a>) -> Option<HashMap<Cow<'a, str>, &'a RawValue>> {
     let targets = &document.targets.as_ref()?.0;
     let name = document.runtime_target.and_then(|raw| {

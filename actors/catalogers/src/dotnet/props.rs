@@ -134,7 +134,8 @@ fn read_item(item: &Element, group_applies: bool) -> Option<Item> {
     };
     let name = item.attribute("Include").or_else(|| item.attribute("Update"))?;
     let version = metadata("VersionOverride").or_else(|| metadata("Version"));
-    // A conditional reference is used by some build, but a central version must be unambiguous.
+    // A conditional reference is kept, because some build uses it. A conditional central version is
+    // ignored, because a central version must be unambiguous.
     let applies = usage != Use::Version || group_applies && always(item);
     let version = version.filter(|_| applies).map(str::to_owned);
     Some(Item { name: name.trim().to_owned(), version, usage })
@@ -164,7 +165,7 @@ pub(crate) fn catalog_all(files: &[CatalogerInput<'_>]) -> Vec<CatalogResult> {
 
 /// The data shared between the project files of a tree.
 struct Tree<'a> {
-    /// Files that others inherit from, by directory.
+    /// Files that other project files inherit from, by directory.
     shared: HashMap<&'a str, Vec<&'a Document<'a>>>,
     /// Lowercase names of referenced packages, mapped to true if only development uses them.
     referenced: HashMap<String, bool>,

@@ -1,9 +1,10 @@
-//! Gradle's lock files: `gradle.lockfile` and `buildscript-gradle.lockfile`, and the older
-//! `gradle/dependency-locks/*.lockfile` of one configuration each.
+//! Gradle's lock files: `gradle.lockfile`, `buildscript-gradle.lockfile`, and the older
+//! `gradle/dependency-locks/*.lockfile` (one file per configuration).
 //! `gradle/verification-metadata.xml` also lists every resolved library.
 //!
-//! Format: docs.gradle.org, "Locking Versions": `group:artifact:version=configurations`, one a line,
-//! `empty=` for configurations without dependencies.
+//! Format: docs.gradle.org, "Locking Versions". Each line is
+//! `group:artifact:version=configurations`. The line `empty=` lists the configurations without
+//! dependencies.
 
 use super::listed;
 use crate::listing::{Listing, json, limits::TEXT_BYTES_MAX, malformed, xml};

@@ -38,7 +38,8 @@ pub(super) fn itself(
     if let Some(index) = by(&same_name) {
         return ArchiveIdentity::Stated(index);
     }
-    // Renamed by a distribution or application: one set of coordinates and no conflicting version.
+    // A distribution or an application renamed the archive: it has only one set of coordinates, and
+    // its file name has no conflicting version.
     if let [only] = coordinates
         && (version.is_none() || same_version(only))
     {

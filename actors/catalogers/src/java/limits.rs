@@ -1,7 +1,8 @@
 //! Limits of the Java catalogers, with their reasons.
 
 /// Largest archive that is buffered whole, which is the fastest way to read it. The largest common
-/// ones (jenkins.war, Flink) are about 120 MB. Larger archives of any size are skimmed.
+/// archives (jenkins.war, Flink) are about 120 MB. Larger archives of any size are *skimmed*:
+/// reduced to their relevant members while they stream.
 pub(super) const ARCHIVE_BYTES_MAX: u64 = 128 << 20;
 
 /// Size of a skimmed archive: all member names plus the relevant content. A 280 MB archive with
@@ -52,8 +53,8 @@ pub(super) const PACKAGES_MAX: usize = 50_000;
 /// Bytes read of a `pom.xml` in an archive. The largest real ones are about 100 KB.
 pub(super) const POM_BYTES_MAX: usize = 1 << 20;
 
-/// Components kept of the Java package that holds most classes. Deeper ones do not help to identify
-/// the group.
+/// Name components kept of the Java package that holds most classes. Further components do not help
+/// to identify the group.
 pub(super) const CLASS_PACKAGE_DEPTH_MAX: usize = 8;
 
 /// Properties substituted in one value of a POM; they may refer to each other.
@@ -66,10 +67,10 @@ pub(super) const VALUE_BYTES_MAX: usize = 512;
 /// fewer than ten links.
 pub(super) const CHAIN_MAX: usize = 32;
 
-/// Steps (entries evaluated, lookups, exclusions compared) for all Maven projects of a tree: a thousand
-/// modules that inherit ten thousand managed versions each.
+/// Resolution steps (entries evaluated, lookups, exclusions compared) for all Maven projects of a
+/// tree. Enough for a thousand modules that each inherit ten thousand managed versions.
 pub(super) const RESOLUTION_STEPS_MAX: usize = 20_000_000;
 
-/// Dependencies and BOM entries held for all Maven projects of a tree: a thousand modules with 300
-/// dependencies each, and the POMs of those.
+/// Dependencies and BOM entries held for all Maven projects of a tree. Enough for a thousand
+/// modules with 300 dependencies each, and for the POMs of these dependencies.
 pub(super) const RESOLUTION_ENTRIES_MAX: usize = 1_000_000;

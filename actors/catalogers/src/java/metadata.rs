@@ -116,7 +116,8 @@ impl Manifest {
     }
 }
 
-/// A version has a digit and no space: `Implementation-Version` is free text in some builds.
+/// Returns true if the text has a digit and no space. The check is needed because
+/// `Implementation-Version` is free text in some builds.
 fn is_version(text: &str) -> bool {
     text.bytes().any(|byte| byte.is_ascii_digit())
         && !text.contains("${")

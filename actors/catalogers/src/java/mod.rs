@@ -256,7 +256,8 @@ impl Walk {
             self.degraded("java_member_count", place, message);
         }
         if starts && !is_listed {
-            // A member was removed from the directory, or another archive is prepended to this one.
+            // A member was removed from the central directory, or another archive is prepended to
+            // this archive.
             let what = "skipped members at the start of the archive that are not in its central \
                  directory; Java ignores them too";
             self.problems.push(Problem::info("java_members_unlisted", place, what));
@@ -394,7 +395,7 @@ impl Walk {
     }
 }
 
-/// The packages of one archive: those from index `first` on. One may be the archive itself.
+/// The packages of one archive, starting at index `first`. One of them may be the archive itself.
 struct ArchivePackages {
     first: usize,
     itself: Option<usize>,

@@ -1,11 +1,13 @@
-//! Maven's `pom.xml`: the project and its direct and indirect dependencies, resolved from the other
-//! projects in the tree and from the local Maven repository. Nothing is downloaded. A project whose
-//! runtime dependencies stay incomplete has a partial [`Declaration`], which the squash reports.
+//! Maven's `pom.xml`: the project and its direct and indirect dependencies. Dependencies are
+//! resolved from the other projects in the tree and from the local Maven repository. Nothing is
+//! downloaded. If the runtime dependencies of a project remain incomplete, the project has a
+//! partial [`Declaration`], and the squash reports it.
 //!
 //! `file` parses one POM, `model` computes the effective POM from its parents and imported BOMs
 //! (lists of managed versions), and `graph` resolves the dependencies.
 //!
-//! The scope `test` is for development. `provided` is not: the server supplies it at runtime.
+//! Dependencies with the scope `test` are development dependencies. Dependencies with the scope
+//! `provided` are runtime dependencies, because the server supplies them at runtime.
 //!
 //! Format: maven.apache.org, "POM Reference" and "Introduction to the Dependency Mechanism".
 
@@ -71,8 +73,9 @@ pub(super) fn coordinates(bytes: &[u8]) -> Option<Coordinates> {
 pub(super) fn licenses(bytes: &[u8]) -> Vec<String> {
     const END: &[u8] = b"</licenses>";
     let Some(at) = memchr::memmem::find(bytes, END) else { return Vec::new() };
-    // This runs for most archives, and the list is near the top. The shortened document is well-formed
-    // only if the list is the project's, and not a plugin's or part of a comment.
+    // Parse only up to the end of the license list, because this code runs for most archives and
+    // the list is near the top. The shortened document is well-formed only if the list belongs to
+    // the project. A list in a plugin or a comment makes it malformed.
     let head = [&bytes[..at], END, b"</project>"].concat();
     let root = xml::lenient_document(&head).or_else(|_| xml::lenient_document(bytes));
     root.map(|root| file::licenses(&root)).unwrap_or_default()

@@ -46,8 +46,9 @@ pub fn place(path: &str) -> Option<RepositoryEntry> {
     })
 }
 
-/// Picks the entry that identifies an archive: the only one, or the only one with its artifact or
-/// version. Repositories also list some archives under the names of the artifacts they replace.
+/// Picks the entry that identifies an archive. If there are several entries, this is the only entry
+/// that has the archive's artifact or version. There can be several because repositories also list
+/// some archives under the names of the artifacts that they replace.
 fn one<'p>(
     places: &'p [RepositoryEntry],
     artifact: &str,
@@ -82,8 +83,8 @@ pub fn rename(archive: &mut Package, places: &[RepositoryEntry]) {
     (archive.name, archive.version, archive.purl) = (named.name, version, named.purl);
 }
 
-/// Sets a still unknown group from the known project whose classes the archive contains. `classes`
-/// is kept, because the group is inferred.
+/// If the group is still unknown, takes it from the known project whose classes the archive
+/// contains. `classes` is kept, because it marks the group as inferred.
 pub fn name_by_project(archive: &mut Package) {
     let PackageDetails::Java { group, artifact, classes, .. } = &mut archive.details else {
         return;
@@ -96,7 +97,7 @@ pub fn name_by_project(archive: &mut Package) {
 }
 
 /// Builds the package for an archive that contains no version. Returns `None` if the repositories
-/// have none either.
+/// do not provide a version either.
 pub fn named(path: &str, places: &[RepositoryEntry]) -> Option<Package> {
     let place = one(places, &names::parse(path).artifact, "")?;
     let version = cut(place.version.clone()?, NAME_BYTES_MAX);

@@ -1,10 +1,12 @@
-//! Skimming reduces an archive that is too large to buffer while it streams.
+//! *Skimming* reduces an archive while it streams. It is used for archives that are too large to
+//! buffer.
 //!
 //! A ZIP archive can be read forward by its local headers. Relevant members are kept, nested
 //! archives are skimmed recursively, and everything else is skipped. The central directory at the
-//! end is authoritative, as in Java. The result is a small archive with every listed member, in
-//! which irrelevant members are empty, and it is cataloged like any other. A member that was not at
-//! its listed offset is corrupt in the result, and an unlisted member is reported.
+//! end is authoritative, as in Java. The result is a small archive that has every member of the
+//! central directory, but the irrelevant members are empty. It is cataloged like any other archive.
+//! A member that was not at its listed offset is written as a corrupt member. A member that the
+//! central directory does not list is reported.
 //!
 //! Source: PKWARE APPNOTE.TXT 6.3.10, sections 4.3.7 (local header), 4.3.9 (data descriptor).
 //! Streaming writers (`jar`, Maven) do not know a member's size when they write its header. Such a
@@ -233,9 +235,9 @@ impl Walk {
         }
     }
 
-    /// Advances to the next header. If `data` is the start of a member of unknown length, only a
-    /// header that follows its descriptor is accepted, and the preceding bytes belong to the
-    /// member.
+    /// Advances to the next header. If `data` is set, it is the start of a member of unknown
+    /// length. In that case, a header is accepted only if it follows the member's data descriptor,
+    /// and the bytes before the descriptor belong to the member.
     fn search(&mut self, bytes: &[u8], data: Option<u64>, left: &mut Budget) -> usize {
         // The header is usually close. A small window avoids copying the same bytes repeatedly.
         let bytes = &bytes[..bytes.len().min(if data.is_some() { 16 << 10 } else { 256 })];
@@ -382,8 +384,8 @@ impl Walk {
         // The directory is freed on return, so refund its bytes.
         left.bytes += directory.len().saturating_sub(4);
         let Ok(archive) = Archive::open_end(&directory, self.directory_at) else {
-            // Drop the kept data: a nested archive's directory could be mistaken for this
-            // archive's.
+            // Drop the kept data, because the central directory of a nested archive could be
+            // mistaken for the central directory of this archive.
             let is_archive = !self.name.is_empty() || !directory.is_empty();
             return (if is_archive { LOCAL.to_vec() } else { Vec::new() }, self.hidden);
         };

@@ -189,8 +189,9 @@ fn without_a_pom_file_name_or_manifest_is_used_and_group_is_unknown() {
     );
 }
 
-/// Other scanners invent a group from the symbolic name, main class or vendor, list a second
-/// package next to the POM's, or find nothing without a checksum database.
+/// For these archives, other scanners guess a group from the symbolic name, main class or vendor.
+/// Some also list a second package in addition to the POM's package, or find nothing without a
+/// checksum database.
 #[test]
 fn groups_are_not_invented_and_nothing_is_listed_twice() {
     let bare = |lines: &str| Jar::default().manifest(lines).end();

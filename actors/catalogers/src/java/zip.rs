@@ -146,7 +146,8 @@ impl<'a> Archive<'a> {
 }
 
 /// Returns the offset of the end record. Prefers the last record whose comment length is
-/// consistent, so that a comment cannot forge one, and falls back to the last record.
+/// consistent, so that text in a comment is not mistaken for an end record. Falls back to the last
+/// record.
 fn end_record(bytes: &[u8]) -> Option<usize> {
     let from = bytes.len().saturating_sub(END_BYTES + COMMENT_BYTES_MAX);
     let tail = &bytes[from..];

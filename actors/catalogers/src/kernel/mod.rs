@@ -5,8 +5,9 @@
 //! 0x20e) and "Booting AArch64 Linux" (magic at 56, no version); `include/linux/module.h` for
 //! `.modinfo`, whose entries are NUL-terminated `key=value` strings.
 //!
-//! On architectures other than x86, the version is in the compressed part of the image. It is taken
-//! from the file name that the distribution assigns instead (`vmlinuz-6.1.0-18-arm64`).
+//! On architectures other than x86, the version is in the compressed part of the image. For these
+//! kernels, the version is taken from the file name that the distribution assigns
+//! (`vmlinuz-6.1.0-18-arm64`).
 
 pub(crate) mod compressed;
 mod limits;
@@ -164,7 +165,7 @@ fn module(
     };
     let stem = name.split(".ko").next().unwrap_or(name).replace('-', "_");
     let kernel = info.kernel.as_deref().unwrap_or("");
-    // In-tree modules rarely have a version, so they use the kernel's.
+    // In-tree modules rarely have their own version, so the kernel's version is used.
     let version = info.version.as_deref().unwrap_or(kernel);
     let own_name = info.name.as_deref().unwrap_or(&stem);
     let Some(mut package) = blank::with_purl(PackageKind::KernelModule, own_name, version, &[])

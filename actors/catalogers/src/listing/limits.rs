@@ -8,8 +8,9 @@ pub(crate) const LOCK_BYTES_MAX: u64 = 256 << 20;
 /// parsed tree of a malicious file.
 pub(crate) const TOML_BYTES_MAX: u64 = 32 << 20;
 
-/// Keys, tables and arrays per TOML file, estimated from punctuation before parsing. A table in
-/// memory takes 100 times its shortest form. A 3 MB `uv.lock` has about 60,000.
+/// Keys, tables and arrays per TOML file, estimated from punctuation before parsing. In memory, a
+/// table takes 100 times as many bytes as its shortest text form. A 3 MB `uv.lock` has about 60,000
+/// of these items.
 pub(crate) const TOML_MARKS_MAX: usize = 500_000;
 
 /// Size of a manifest or lock file in XML or a line-based format. Real files are under 1 MB.

@@ -110,8 +110,8 @@ impl Listing {
     }
 
     /// Adds a package and returns its index. Packages with the same purl and architecture are
-    /// merged. Returns `None` if the entry is invalid, or if the limit is reached, which is
-    /// reported.
+    /// merged. Returns `None` if the entry is invalid or the package limit is reached. Reaching the
+    /// limit is reported as a problem.
     pub(super) fn add(&mut self, package: impl Into<Option<Package>>) -> Option<u32> {
         let Some(package) = package.into() else {
             self.add_unusable();
@@ -276,7 +276,8 @@ impl Listing {
                     .info(DEVELOPMENT_VERSION_NOT_EXACT, cut(message, MESSAGE_BYTES_MAX)),
             }
         }
-        // A partial list cannot show that all the packages are installed.
+        // If the list of names is truncated, it cannot be used to show that all the packages are
+        // installed.
         if self.left_out > UNVERSIONED_MAX {
             self.unversioned.clear();
         }
@@ -353,8 +354,8 @@ pub(super) mod testing {
         found.problems.iter().map(|problem| problem.code.as_str()).collect()
     }
 
-    /// Asserts that `read` returns for truncated or corrupted copies of `bytes`, with hardly more
-    /// output than for the original.
+    /// Asserts that `read` does not panic on truncated or corrupted copies of `bytes`, and that it
+    /// finds at most three more packages than in the original.
     pub(crate) fn survives(bytes: &[u8], read: impl Fn(&[u8]) -> CatalogResult) {
         let whole = read(bytes).packages.len();
         let step = (bytes.len() / 120).max(1);

@@ -132,7 +132,8 @@ fn package<'a>(
         version = own.as_ref().and_then(|info| json::string(info.version))?;
     }
     if !is_version(&version) {
-        // A repository or archive URL has no version. A project directory needs none.
+        // A repository or archive URL has no version, so it is counted as unversioned. A project
+        // directory does not need a version.
         if !is_local_directory(rest) {
             lock.without_version(PackageKind::Npm, ident);
         }

@@ -120,8 +120,8 @@ fn package(manifest: &Manifest<'_>, path: &str) -> Option<Package> {
     })
 }
 
-/// The author of a registry package controls its manifest, so no field is trusted inside
-/// `node_modules`.
+/// Returns where a module comes from. Inside `node_modules`, no manifest field is trusted, because
+/// the author of a registry package controls its manifest.
 fn provenance(manifest: &Manifest<'_>, path: &str) -> Provenance {
     if is_installed_module(path) {
         return Provenance::Registry;
@@ -178,8 +178,8 @@ fn direct_dependencies(manifest: &Manifest<'_>) -> Vec<DirectDependency> {
     asked
 }
 
-/// Skips peer dependencies, which the consumer installs, and local paths, which are part of the
-/// project.
+/// Returns the dependencies that a manifest declares. Skips peer dependencies, because the consumer
+/// installs them. Also skips local paths, because they are part of the project.
 fn declaration(manifest: &Manifest<'_>) -> Declaration {
     let project = text::cut(&manifest.text("name").unwrap_or_default());
     let mut declaration = Declaration { project, ..Declaration::default() };

@@ -28,7 +28,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     catalog,
 };
 
-/// Depth of nested `node_modules`, in both forms; real ones have up to ten.
+/// Depth of nested `node_modules`, in all lock file versions. Real trees have up to ten levels.
 const NESTING_MAX: usize = 32;
 
 /// Maximum length of an install path. Real paths have 400 bytes at ten levels.
@@ -53,7 +53,7 @@ struct Document<'a> {
     dependencies: Option<json::Rows<'a>>,
 }
 
-/// An entry of either form.
+/// An entry of `packages` (since version 2) or `dependencies` (version 1).
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Entry<'a> {
@@ -65,7 +65,8 @@ struct Entry<'a> {
     resolved: Option<&'a RawValue>,
     #[serde(default)]
     link: bool,
-    /// A package that an optional dependency also needs has `devOptional` instead.
+    /// True for a development-only package. If an optional dependency also needs the package, npm
+    /// sets `devOptional` instead.
     #[serde(default)]
     dev: bool,
     #[serde(borrow)]
@@ -284,7 +285,8 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Returns the directory that contains a module or a project directory.
+/// Returns the parent directory of a project directory, or the directory whose `node_modules`
+/// contains a module.
 fn above(folder: &str) -> &str {
     match folder.rfind("node_modules/") {
         Some(at) => folder[..at].trim_end_matches('/'),

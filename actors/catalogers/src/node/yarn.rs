@@ -1,8 +1,9 @@
 //! Yarn's `yarn.lock`: the line format of version 1, and the YAML of versions 2 to 4 (Berry).
 //!
 //! Sources: yarnpkg/yarn, src/lockfile; yarnpkg/berry, packages/yarnpkg-core/sources/Project.ts. In
-//! both formats an entry is keyed by all the descriptors (`name@range`) that it satisfies, which is
-//! how edges are resolved. The direct dependencies are in the `package.json` next to the file.
+//! both formats an entry is keyed by all the descriptors (`name@range`) that it satisfies.
+//! Dependency edges are resolved by these descriptors. The direct dependencies are in the
+//! `package.json` next to the file.
 
 use super::names::{Source, aliased, is_local_directory, is_own_lock, is_version, listed, split};
 use crate::development;

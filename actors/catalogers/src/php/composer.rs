@@ -60,7 +60,7 @@ pub(super) fn add<'a>(lock: &mut Listing, rows: impl Iterator<Item = (&'a RawVal
         }
         requirements.extend(entry.require.map(|require| (index, require)));
     }
-    // A real package takes precedence over one that replaces or provides its name.
+    // A real package takes precedence over another package that replaces or provides its name.
     for (name, index) in others {
         lock.provide(index, &name);
         by_name.entry(name).or_insert(index);

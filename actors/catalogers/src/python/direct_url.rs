@@ -1,7 +1,9 @@
-//! `*.dist-info/direct_url.json`: the origin of a distribution that was not installed from an index.
+//! `*.dist-info/direct_url.json`: the origin of a distribution that was not installed from an
+//! index.
 //!
-//! Format: packaging.python.org, "Direct URL Data Structure". The package returned here only carries the
-//! provenance; the squash transfers it to the `METADATA` in the same directory.
+//! Format: packaging.python.org, "Direct URL Data Structure". The package returned here only
+//! carries the provenance. The squash transfers the provenance to the package from the `METADATA`
+//! file in the same directory.
 
 use super::names::installed;
 use crate::limits::MANIFEST_BYTES_MAX;
@@ -26,8 +28,9 @@ fn wants(path: &str, _mode: u32, _size: u64) -> Want {
     }
 }
 
-/// An archive (`archive_info`) may be a download from an index, and so may the origin in an unreadable file:
-/// both are matched against every record.
+/// Reports only distributions that were installed from a repository or a directory. An archive
+/// (`archive_info`) may have been downloaded from an index. The same is true if this file is
+/// unreadable. In both cases, the distribution is matched against every advisory.
 fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
     let origin: Value = serde_json::from_slice(file.bytes).unwrap_or_default();
     let is_source = ["vcs_info", "dir_info"].iter().any(|key| origin.get(key).is_some());

@@ -36,7 +36,8 @@ pub(crate) fn includes(file: CatalogerInput<'_>) -> Vec<String> {
     references.filter_map(|it| joined(file.path, it.written)).take(INCLUDES_MAX).collect()
 }
 
-/// How a file is reached from the files that are named like requirements files.
+/// How a file is used, directly or through includes, by the files that have the name of a
+/// requirements file.
 #[derive(Default, Clone)]
 struct Usage {
     is_installed: bool,

@@ -150,7 +150,7 @@ fn package(
 fn is_local_directory(row: &Table) -> bool {
     let source = row.get("source").and_then(Value::as_table);
     let named = |key: &str| source.is_some_and(|source| source.contains_key(key));
-    // uv; poetry; PEP 751; pdm.
+    // The checks are for uv, Poetry, PEP 751 and PDM, in this order.
     ["editable", "virtual", "directory"].iter().any(|key| named(key))
         || source.and_then(|source| text(source, "type")) == Some("directory")
         || row.contains_key("directory")

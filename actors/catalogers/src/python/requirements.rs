@@ -1,6 +1,8 @@
-//! pip's requirements files. Only exact versions become packages; the rest is counted.
+//! pip's requirements files. Only requirements with an exact version become packages. Other
+//! requirements are counted as unversioned.
 //!
-//! Format: pip's documentation, "Requirements File Format". Files written on Windows are often UTF-16.
+//! Format: pip's documentation, "Requirements File Format". Files written on Windows are often
+//! UTF-16.
 
 use super::names::{pinned_requirement, requirement_name};
 use crate::listing::{Listing, json, limits::TEXT_BYTES_MAX};
@@ -43,8 +45,8 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
     super::includes::catalog_all(&[file]).pop().unwrap_or_default()
 }
 
-/// Returns the lines without comments, joining those that end in a backslash. As in pip, a
-/// comment-only line is never continued.
+/// Returns the lines without comments. A line that ends in a backslash is joined with the next
+/// line. As in pip, a comment-only line is never continued.
 pub(super) fn logical_lines(bytes: &[u8]) -> Vec<String> {
     let content = decoded(bytes);
     if content.starts_with("dependencies:") {

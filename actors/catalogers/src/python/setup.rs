@@ -57,7 +57,8 @@ fn of_settings<'a>(content: &'a str, list: &str) -> Vec<&'a str> {
     std::iter::once(first).chain(lines.take_while(is_inside)).collect()
 }
 
-/// The strings of `install_requires=[…]`, also through one variable. `None` if the list is computed.
+/// Returns the strings of `install_requires=[…]`. The list may also be in a variable that the
+/// argument names. Returns `None` if the list is computed.
 fn of_program<'a>(content: &'a str, list: &str) -> Option<Vec<&'a str>> {
     let mut values = assigned(content, list).peekable();
     if values.peek().is_none() {

@@ -30,7 +30,8 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
     let mut listing = Listing::of(file.path);
     let lines = logical_lines(file.bytes);
     let packages = lines.iter().filter_map(|line| pinned_requirement(line));
-    // pip copies only `pkg_resources` out of setuptools, and none of the code that its advisories name.
+    // Skip setuptools: pip copies only `pkg_resources` from it, and none of the code that the
+    // advisories for setuptools refer to.
     for package in packages.filter(|package| package.name != "setuptools") {
         listing.put(package);
     }

@@ -21,8 +21,8 @@ pub(super) mod tag {
     pub(crate) const LICENSE: u32 = 1014;
     pub(crate) const ARCH: u32 = 1022;
     pub(crate) const OLDFILENAMES: u32 = 1027;
-    /// Rarely read, so this tag and the next are not in `ALL`: corruption in them must not
-    /// invalidate the header.
+    /// This tag and the next tag are rarely read, so they are not in `ALL`. Corruption in them must
+    /// not invalidate the header.
     pub(crate) const FILEDIGESTS: u32 = 1035;
     pub(crate) const FILEFLAGS: u32 = 1037;
     pub(crate) const SOURCERPM: u32 = 1044;

@@ -1,6 +1,6 @@
-//! The "new" rpm database, one file `Packages.db`: a header of 32 bytes, pages of 16-byte slots,
-//! then blobs in 16-byte blocks, each with a head, the rpm header and a tail with an Adler-32.
-//! All numbers are little-endian.
+//! The "new" rpm database (ndb), which is the single file `Packages.db`. The file has a 32-byte
+//! header, pages of 16-byte slots, and then blobs in 16-byte blocks. Each blob has a head, the rpm
+//! header, and a tail with an Adler-32 checksum. All numbers are little-endian.
 //!
 //! Source: rpm, lib/backend/ndb/rpmpkg.c (layout of header, slots and blobs).
 

@@ -153,9 +153,9 @@ pub(super) fn package(facts: Facts) -> Package {
     }
 }
 
-/// Parses `name-version-release.src.rpm` from the end. The file name has no epoch, so for a package
-/// with an epoch the source version always differs and is kept. Comparisons must not treat the
-/// missing epoch as 0 (matching rule 5).
+/// Parses `name-version-release.src.rpm` from the end. The file name has no epoch. If the package
+/// has an epoch, the source version therefore always differs from the package version, and is kept.
+/// Comparisons must not treat the missing epoch as 0 (matching rule 5).
 fn source(source_rpm: &str, version: &str) -> Option<SourcePackage> {
     let stem = source_rpm.strip_suffix(".rpm")?;
     let (stem, _arch) = stem.rsplit_once('.')?;

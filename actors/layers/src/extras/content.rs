@@ -195,7 +195,7 @@ impl Lines {
         }
         for index in search.set.matches(line) {
             let lines = &mut self.found[index];
-            // Keep one extra line to detect truncation.
+            // Keep one line number more than the limit, to detect truncation.
             if lines.last() != Some(&self.line) && lines.len() <= CONTENT_LINES_MAX {
                 lines.push(self.line);
             }

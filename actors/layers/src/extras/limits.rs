@@ -17,7 +17,8 @@ pub const SECRET_WINDOW_BYTES: usize = 4096;
 /// Bytes buffered before a search, so that small chunks are as efficient as large ones.
 pub const SEARCH_BLOCK_BYTES: usize = 128 << 10;
 
-/// Secrets reported per file. Dumps contain thousands of the same kind, and the first ones suffice.
+/// Secrets reported per file. A data dump can contain thousands of secrets of the same kind, and
+/// reporting the first secrets is enough.
 pub const SECRETS_PER_FILE_MAX: usize = 100;
 
 /// Keyword matches examined per file: one per 32 bytes of the largest file. Only malicious files

@@ -21,9 +21,9 @@ impl NotableMode {
     }
 }
 
-/// Returns the security-relevant bits of a file. Ignores setgid on directories (which only makes
-/// the group inherited), world-writable directories with the sticky bit (`/tmp`), and the modes of
-/// symbolic links and devices.
+/// Returns the security-relevant bits of a file. Ignores setgid on a directory, which only makes
+/// new files inherit the directory's group. Also ignores world-writable directories with the sticky
+/// bit (`/tmp`), and the modes of symbolic links and devices.
 #[must_use]
 pub fn notable(file: &FileEntry) -> Vec<NotableMode> {
     let program = matches!(file.kind, FileKind::File | FileKind::Hardlink);

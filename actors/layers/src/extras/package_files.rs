@@ -23,8 +23,8 @@ pub(crate) struct PackageFiles {
     databases: Vec<Database>,
 }
 
-/// The checksums of a file. Package managers use different algorithms, and the one that applies may
-/// be unknown until the last layer is read.
+/// The checksums of a file, in every algorithm. Package managers use different algorithms, and the
+/// algorithm that applies may be unknown until the last layer is read.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Sums {
     row: u32,

@@ -32,7 +32,8 @@ pub(crate) struct SquashView<'a> {
 }
 
 impl SquashView<'_> {
-    /// Returns the absolute path of an entry, and true if it is not visible in the container.
+    /// Returns the absolute path of an entry, and a flag that is true if the entry is not visible
+    /// in the container.
     fn path(&self, place: Place) -> (String, bool) {
         match self.shown.get(&place) {
             Some(path) => (format!("/{path}"), false),

@@ -364,7 +364,7 @@ impl Taps {
 
     fn count(&mut self, analyzer: &'static str, what: impl Into<String>, gap: bool) {
         let mut what = what.into();
-        // A scanner can return any number of distinct messages, so limit them.
+        // A scanner can return any number of distinct messages, so limit the number of outcomes.
         if self.counts.len() >= COUNTS_MAX {
             what = "with other outcomes".into();
         }

@@ -164,7 +164,7 @@ fn time(read: &Option<String>) -> Option<Timestamp> {
     read.as_ref().and_then(|text| text.parse().ok())
 }
 
-/// `oci-spec` returns map keys in random order.
+/// Sorts map keys, because `oci-spec` returns them in random order.
 fn sorted(read: &Option<Vec<String>>) -> Vec<String> {
     let mut names = read.clone().unwrap_or_default();
     names.sort();

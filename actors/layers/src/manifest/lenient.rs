@@ -1,13 +1,14 @@
 //! Normalizes real-world documents so that `oci-spec` can parse them.
 //!
-//! The types of `oci-spec` (0.10) reject a document that lacks any required field, even an unused
-//! one. Real images lack `schemaVersion`, a descriptor's `mediaType`, `rootfs` or part of a
-//! platform, and have `null` where Go encoded an empty slice. Normalization retains only the fields
-//! of a [`Shape`], treats `null` as absent, and gives absent required fields an empty value.
+//! The types of `oci-spec` (0.10) reject a document that lacks any required field, even a field
+//! that kedge does not use. Real images lack `schemaVersion`, a descriptor's `mediaType`, `rootfs`
+//! or part of a platform, and have `null` where Go encoded an empty slice. Normalization retains
+//! only the fields of a [`Shape`], treats `null` as absent, and gives absent required fields an
+//! empty value.
 //!
 //! No other part of the document is held in memory, and lists are truncated just above their limit,
 //! so memory use is at most a fixed multiple of the input size. Duplicate fields are rejected,
-//! because other parsers might use the other value.
+//! because parsers might disagree on which of the values to use.
 
 use super::ManifestError;
 use base64::Engine as _;

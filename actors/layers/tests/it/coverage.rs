@@ -1,4 +1,4 @@
-//! Every kind of evidence ends as read, covered or reported.
+//! Every kind of evidence is read, covered by another file or reported.
 
 use crate::support::{deb, image, module, tar};
 use kedge_artifact::image::Platform;

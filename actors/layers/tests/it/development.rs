@@ -1,4 +1,4 @@
-//! Development dependencies that take several files to identify.
+//! Development dependencies that can be identified only from several files.
 
 use crate::support::image;
 use crate::support::tar;

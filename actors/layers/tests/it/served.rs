@@ -1,6 +1,6 @@
 //! Documents as real registries and builders serve them. Missing, null, extra or unusual fields
-//! must not prevent an analysis. `manifest::lenient` exists for those that `oci-spec` alone would
-//! reject or misread.
+//! must not prevent an analysis. `manifest::lenient` exists for the documents that `oci-spec` alone
+//! would reject or misread.
 
 use kedge_layers::decode::Encoding;
 use kedge_layers::manifest::{

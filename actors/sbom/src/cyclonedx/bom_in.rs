@@ -377,9 +377,10 @@ fn components(found: Vec<ComponentIn>, gathered: &mut DocumentBuilder) -> Result
     Ok(())
 }
 
-/// Some documents list the kernel as an operating system, but it is a package, not the
-/// distribution. kedge's documents do not, although they use the name `linux` for a distribution
-/// without an ID.
+/// Returns true if an operating system component is the Linux kernel. Some documents list the
+/// kernel in this way, but the kernel is a package and not the distribution. kedge's own
+/// distribution component is never treated as the kernel, although it has the name `linux` if the
+/// distribution has no ID.
 fn is_kernel(component: &ComponentIn) -> bool {
     let named = ["kernel", "linux", "linux-kernel", "linux_kernel"];
     let cpe = component.cpe.as_deref().unwrap_or("");

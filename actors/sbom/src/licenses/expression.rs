@@ -1,5 +1,6 @@
-//! License expressions as packages write them: SPDX's syntax with operators in any case, `/` and `|`
-//! for a choice, and commas, which bind weakest (Debian's copyright format 1.0, section 7.2).
+//! Parses license expressions as packages write them. The syntax is that of SPDX, with three
+//! extensions: operators may be uppercase or lowercase, `/` and `|` mean a choice, and commas are
+//! operators with the lowest precedence (Debian's copyright format 1.0, section 7.2).
 
 use super::names;
 use crate::limits::{SBOM_LICENSE_BYTES_MAX, SBOM_LICENSE_DEPTH_MAX};
@@ -62,7 +63,8 @@ impl<'a> Expression<'a> {
         Self::Malformed(terms)
     }
 
-    /// Returns the denied licenses that a user of the package cannot avoid by choosing another.
+    /// Returns the denied licenses that a user of the package cannot avoid by choosing another
+    /// license.
     pub fn unavoidable(&self, is_denied: &dyn Fn(&Term<'a>) -> bool) -> Vec<&Term<'a>> {
         match self {
             Self::Term(term) => is_denied(term).then_some(term).into_iter().collect(),

@@ -51,8 +51,8 @@ const EXCEPTION_ALIASES: &[(&str, &[&str])] = &[
     ("Universal-FOSS-exception-1.0", &["Universal FOSS"]),
 ];
 
-/// Keys of SPDX licenses that packages also use for others. Vim's `OPL-1+` is the Open Publication
-/// License, not the Open Public License.
+/// Keys of SPDX licenses that packages also use for other licenses. Vim's `OPL-1+` is the Open
+/// Publication License, not the Open Public License.
 const AMBIGUOUS_KEYS: &[&str] = &["opl 1"];
 
 /// The abbreviations of license families, longest phrase first.
@@ -69,7 +69,7 @@ const FAMILIES: &[(&str, &str)] = &[
 
 const FILLER_WORDS: &[&str] = &["the", "gnu", "license", "licence", "version", "v", "only"];
 
-/// Locations whose remaining path names a license, and the text to put before that path.
+/// URL prefixes that are followed by a license name, each with the text to put before that name.
 const URL_PREFIXES: &[(&str, &str)] = &[
     ("apache.org/licenses/", "apache "),
     ("boost.org/license_1_0", "boost"),

@@ -44,7 +44,7 @@ fn golden_documents() {
     }
 }
 
-/// The first release neither writes nor reads Java class packages and development flags.
+/// The first release of kedge neither writes nor reads Java class packages and development flags.
 #[test]
 fn documents_of_the_first_release_are_read() {
     let text = String::from_utf8(write(&sample(), Format::Native, &info())).unwrap();

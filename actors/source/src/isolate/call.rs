@@ -1,7 +1,7 @@
-//! Runs one function from bytes to bytes in a sandboxed child process.
+//! Runs a function that takes bytes and returns bytes in a sandboxed child process.
 //!
 //! A failed allocation or a stack overflow aborts a Rust process and cannot be caught. Work whose
-//! memory use is chosen by its input therefore runs here, where the kernel enforces the limits.
+//! memory use depends on its input therefore runs in a child, where the kernel enforces the limits.
 //!
 //! The child reads three little-endian `u64` (memory limit, CPU limit, input length) and the input
 //! from standard input, and writes its result to standard output.
@@ -14,7 +14,7 @@ use std::process::{Child, ExitCode, Stdio};
 /// Why a call returned no result.
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
-    /// The child exceeded its memory limit or its stack, or returned too much.
+    /// The child exceeded its memory limit, overflowed its stack, or returned too much output.
     #[error("memory limit exceeded")]
     Memory,
     /// The child exceeded its CPU limit.
@@ -47,7 +47,8 @@ pub fn call(
     }
 }
 
-/// Both pipes are closed on return, so a child that still uses one exits.
+/// Sends the input and reads the output. Both pipes are closed on return, so a child that still
+/// uses either pipe exits.
 fn exchange(
     child: &mut Child,
     isolation: &Isolation,

@@ -48,8 +48,8 @@ fn limit(memory: u64, cpu_seconds: u64) -> rustix::io::Result<()> {
         (Resource::Core, 0),
         (Resource::Memlock, 0),
     ];
-    // The process limit counts every thread of the user, so no value is correct. The seccomp filter
-    // forbids new processes instead.
+    // No process limit is set: that limit counts every thread of the user, so no value would be
+    // correct. The seccomp filter forbids new processes instead.
     let mut worst = Ok(());
     for (resource, value) in limits {
         let set = setrlimit(resource, Rlimit { current: Some(value), maximum: Some(value) });
@@ -154,7 +154,8 @@ fn rules() -> Result<BTreeMap<i64, Vec<SeccompRule>>, seccompiler::Error> {
 fn filter() -> Result<(), Box<dyn std::error::Error>> {
     let architecture = std::env::consts::ARCH.try_into()?;
     let errno = u32::try_from(libc::ENOSYS)?;
-    // Programs are prepared for ENOSYS, and the C library has fallbacks for it.
+    // Other calls fail with ENOSYS. Programs handle this error, and the C library has fallbacks for
+    // it.
     let others = SeccompAction::Errno(errno);
     let allowed = SeccompFilter::new(rules()?, others, SeccompAction::Allow, architecture)?;
     let deadly = FATAL_CALLS.into_iter().map(|call| (call, Vec::new())).collect();

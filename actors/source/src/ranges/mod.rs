@@ -1,9 +1,9 @@
 //! Partial pulls: for a layer with a table of contents (`table`), downloads only the files that
 //! catalogers select (`pieces`).
 //!
-//! This requires trusting the image. Only the digests of the downloaded files are verified, not the
-//! layer's, so the image's author can hide a file by omitting it from the table. Partial pulls are
-//! therefore opt-in, are noted in the result, and are never cached.
+//! This requires trusting the image. The digests of the downloaded files are verified, but the
+//! layer's digest is not. The image's author can therefore hide a file by omitting it from the
+//! table. For this reason, partial pulls are opt-in, are noted in the result, and are never cached.
 
 mod pieces;
 mod table;

@@ -102,9 +102,9 @@ fn config(archive: &Archive, name: &str) -> Result<Vec<u8>, TargetError> {
     archive.bytes(name, ("bytes", CONFIG_DOCUMENT_BYTES_MAX as u64))
 }
 
-/// Checks that `manifest.json` does not name a different image for the platform than `index.json`,
-/// from which `image` was resolved. Newer engines write both files, and tools differ in which one
-/// they load.
+/// Checks that `manifest.json` and `index.json` do not name different images for the same platform.
+/// `image` was resolved from `index.json`. Newer engines write both files, and tools differ in
+/// which file they load.
 pub(crate) fn check_same(archive: &Archive, image: &Image) -> Result<(), TargetError> {
     // Without a valid `manifest.json`, there is no other image to load.
     let entries = entries(archive).unwrap_or_default();
@@ -143,7 +143,8 @@ fn find(
         return Err(TargetError::Manifest { place, source });
     }
     let layer = |(name, diff_id): (String, &Digest)| {
-        // Identical layers link to one member. Using its name ensures that it is read once.
+        // Identical layers are links to one member. Using that member's name ensures that the
+        // member is read only once.
         let (place, size) = archive.member(&name)?;
         Ok(LayerSource {
             size,

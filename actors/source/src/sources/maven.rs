@@ -28,7 +28,8 @@ impl MavenRepository {
         root.is_dir().then_some(Self { root })
     }
 
-    /// Paths come from coordinates in scanned files, so they must not lead outside.
+    /// Returns the full path, unless it would be outside the repository. The check is needed
+    /// because paths come from coordinates in scanned files.
     fn inside(&self, path: &str) -> Option<PathBuf> {
         let is_plain = Path::new(path).components().all(|it| matches!(it, Component::Normal(_)));
         is_plain.then(|| self.root.join(path))

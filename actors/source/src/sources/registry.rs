@@ -133,7 +133,8 @@ impl ImageSource for RegistrySource {
         async move {
             let Some(digest) = layer.blob else { return false };
             let repository = &self.reference.repository;
-            // Any error recurs, and is reported, when the layer is pulled.
+            // Ignore errors. The same error occurs again when the layer is pulled, and is reported
+            // then.
             self.client.has_blob(&self.endpoint, repository, digest).await.unwrap_or(false)
         }
         .boxed()

@@ -38,7 +38,8 @@ impl UserClassifiers {
     /// Parses a user's classifier file. See [`Classifiers::parse`] for the signature requirement.
     ///
     /// # Errors
-    /// Fails like [`Classifiers::parse`], or if the combined set exceeds `CLASSIFIERS_MAX`.
+    /// Fails like [`Classifiers::parse`], or if the user's and the built-in classifiers together
+    /// exceed `CLASSIFIERS_MAX`.
     pub fn parse(bytes: &[u8]) -> Result<Self, ClassifierError> {
         let own = Classifiers::parse(bytes)?;
         let names = own.names().map(str::to_owned).collect();

@@ -185,7 +185,8 @@ impl Classifiers {
         set
     }
 
-    /// Merges in `more`, whose classifiers come first and replace any with the same name.
+    /// Adds the classifiers of `more`. They are evaluated first, and replace existing classifiers
+    /// with the same name.
     ///
     /// # Errors
     /// Fails if the result exceeds `CLASSIFIERS_MAX`.
@@ -231,7 +232,7 @@ impl Classifiers {
         found
     }
 
-    /// Returns true if `name` matches a classifier that `other` does not.
+    /// Returns true if some classifier matches the file name `name` but not the file name `other`.
     pub fn has_more_for(&self, name: &str, other: &str) -> bool {
         let others = self.of_name(other);
         self.of_name(name).iter().any(|rule| !others.contains(rule))

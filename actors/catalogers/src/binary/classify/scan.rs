@@ -92,7 +92,7 @@ impl ClassifierScan {
             let Some(rule) = self.set.rule(hunt.rule) else { continue };
             let number = if rule.number_of_name { self.number.as_str() } else { "" };
             for (pattern, found) in rule.patterns.iter().zip(&mut hunt.found) {
-                // This pattern has matched, so those with lower priority are not needed.
+                // This pattern has matched, so the patterns with lower priority are not needed.
                 if found.is_some() {
                     break;
                 }
@@ -116,8 +116,9 @@ impl ClassifierScan {
     }
 }
 
-/// Returns the first valid version in the window. A match that reaches the end of a window other
-/// than the last may be incomplete, and is found again in the next window.
+/// Returns the first valid version in the window. A match that reaches the end of the window may be
+/// incomplete. Unless this is the last window, such a match is skipped here and found again in the
+/// next window.
 fn version(regex: &Regex, window: &[u8], is_last: bool, number: &str) -> Option<String> {
     let complete = |end: usize| is_last || end < window.len();
     regex.captures_iter(window).find_map(|captures| {

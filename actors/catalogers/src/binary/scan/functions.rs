@@ -1,10 +1,10 @@
 //! Reads a Go binary's function table, which names every function that the linker kept. Stripped
-//! binaries have it too.
+//! binaries have this table too.
 //!
 //! Source: Go, src/debug/gosym/pclntab.go (the layouts) and src/cmd/link/internal/ld/pcln.go (their
-//! content). Since Go 1.16 the names have their own region. Before that, they are interleaved with
-//! the function descriptors, and on little-endian targets each follows a non-text byte. Both
-//! layouts include functions that were inlined everywhere.
+//! content). Since Go 1.16 the names have their own region. In older versions, the names are
+//! interleaved with the function descriptors, and on little-endian targets each name follows a
+//! non-text byte. Both layouts include functions that were inlined everywhere.
 
 use super::{RangeCapture, part};
 use crate::binary::limits::{
@@ -194,7 +194,8 @@ impl Table {
     }
 }
 
-/// Appends up to the length limit. The start of a name holds its package and function.
+/// Appends to a name, up to the length limit. Truncation is harmless, because the package and the
+/// function are at the start of the name.
 fn extend(name: &mut Vec<u8>, more: &[u8]) {
     let room = GO_FUNCTION_BYTES_MAX.saturating_sub(name.len());
     name.extend_from_slice(&more[..more.len().min(room)]);

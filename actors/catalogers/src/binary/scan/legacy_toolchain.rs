@@ -1,8 +1,9 @@
 //! Finds the toolchain version of binaries older than Go 1.18.
 //!
-//! Their build info points to a string header in the writable data, which points to the string. To
-//! follow both pointers in a binary of any size, the scan buffers only the writable data, which is
-//! small, and every string that could be the version.
+//! Their build info points to a string header in the writable data, and that header points to the
+//! version string. The scan must follow both pointers without buffering the whole binary. It
+//! therefore buffers only the writable data, which is small, and every string that could be the
+//! version.
 
 use super::RangeCapture;
 use crate::binary::golang::Form;

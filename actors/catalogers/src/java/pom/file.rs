@@ -3,7 +3,7 @@
 use crate::listing::xml::{self, Element};
 use std::collections::HashMap;
 
-/// Elements that hold only elements, and decide which dependencies a project has.
+/// Elements that contain only other elements, and that determine which dependencies a project has.
 const CONTAINERS: [&str; 7] = [
     "dependencies",
     "dependency",
@@ -166,15 +166,16 @@ fn has_entity(container: &Element) -> bool {
     container.text.contains('&') || inner.any(has_entity)
 }
 
-/// The profiles of a build without `-P` and `-D` on a current JDK (Maven, "Introduction to Build
-/// Profiles"). Those that depend on the operating system or on files are left out.
+/// Returns the profiles that are active in a build on a current JDK without `-P` or `-D` (Maven,
+/// "Introduction to Build Profiles"). Profiles that depend on the operating system or on files are
+/// omitted.
 fn active_profiles(root: &Element) -> Vec<&Element> {
     let profiles = root.all("profiles").flat_map(|list| list.all("profile"));
     let profiles: Vec<(&Element, &Element)> =
         profiles.filter_map(|profile| Some((profile, profile.child("activation")?))).collect();
     let activated: Vec<_> = profiles.iter().filter(|(_, it)| is_activated(it)).collect();
-    // Another active profile disables the default profiles. A JDK condition does not, because the
-    // JDK is only assumed.
+    // The default profiles are disabled if another profile is active. A profile that a JDK
+    // condition activates does not disable them, because the JDK version is only an assumption.
     let has_defaults = activated.iter().all(|(_, it)| it.child("jdk").is_some());
     let defaults = profiles.iter().filter(|(_, activation)| {
         let flag = activation.text_of("activeByDefault");

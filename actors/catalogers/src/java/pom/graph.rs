@@ -1,5 +1,6 @@
-//! The dependency graph of one project, mediated as Maven 3 does it: breadth first, so that the nearest
-//! declaration wins, and the first among equally near ones.
+//! The dependency graph of one project. Version conflicts are resolved (*mediated*) breadth first,
+//! as in Maven 3: the declaration nearest to the project wins. Among declarations at the same
+//! depth, the first wins.
 
 use super::file::{ArtifactId, Dependency, fill};
 use super::model::{Library, Lineage, Management, Resolver};
@@ -7,7 +8,7 @@ use crate::java::limits::CHAIN_MAX;
 use std::collections::HashMap;
 use std::rc::Rc;
 
-/// A dependency that won the mediation.
+/// A dependency that version mediation selected.
 pub(super) struct Node {
     pub(super) dependency: Rc<Dependency>,
     /// `None` if the version is not known exactly.
@@ -75,14 +76,16 @@ impl Graph {
             || self.nodes.iter().any(|node| !node.is_development && !node.is_resolved)
     }
 
-    /// The first POM that run-time dependencies depend on and that was not found.
+    /// Returns the first POM that is needed to resolve the runtime dependencies and was not found.
     pub(super) fn first_missing(&self) -> Option<String> {
         let unresolved = self.nodes.iter().filter(|it| !it.is_development && !it.is_resolved);
         let mut ids = unresolved.filter_map(|it| Some(it.dependency.id(it.version.as_ref()?)));
         self.missing_project_pom().cloned().or_else(|| ids.next()).map(|id| id.to_string())
     }
 
-    /// A parent can add dependencies, while a BOM only changes those that exist.
+    /// Returns the project's missing parent or BOM. A missing parent always matters, because it can
+    /// add dependencies. A BOM only changes existing dependencies, so it matters only if the
+    /// project has runtime dependencies.
     fn missing_project_pom(&self) -> Option<&ArtifactId> {
         let has_dependencies = self.nodes.iter().any(|node| !node.is_development);
         let bom = self.management.missing.as_ref().filter(|_| has_dependencies);
@@ -128,7 +131,8 @@ impl Graph {
         resolver: &mut Resolver<'_>,
     ) -> Node {
         resolver.spend(1, 1);
-        // Management completes direct dependencies, but overrides indirect ones.
+        // `dependencyManagement` only fills in the missing fields of a direct dependency, but it
+        // overrides the fields of an indirect dependency.
         let managed = parent.and_then(|_| resolver.managed(&self.management, &dependency.key()));
         let overriding = |field: fn(&Dependency) -> &String| {
             managed.as_deref().map(field).filter(|text| !text.is_empty())
@@ -177,7 +181,8 @@ impl Graph {
         })
     }
 
-    /// An indirect dependency is needed at run time if any node that needs it is.
+    /// Marks an indirect dependency as needed at run time if any node that depends on it is needed
+    /// at run time.
     fn derive_scopes(&mut self) {
         let mut pending: Vec<usize> =
             (0..self.nodes.len()).filter(|index| !self.nodes[*index].is_development).collect();
@@ -193,7 +198,8 @@ impl Graph {
     }
 }
 
-/// The dependency under the coordinates that its POM redirects to, if they differ.
+/// Returns the dependency with its new coordinates, if its POM relocates it to different
+/// coordinates.
 fn relocated(node: &Node) -> Option<Dependency> {
     let mut target = node.library.as_ref()?.relocation.clone()?;
     let source = node.dependency.id(node.version.as_ref()?);

@@ -73,7 +73,8 @@ impl Lineage {
         }
     }
 
-    /// Substitutes properties. The result contains `${` if one is unknown, too long or cyclic.
+    /// Substitutes properties. The result contains `${` if a property is unknown, too long or
+    /// cyclic.
     fn substitute(&self, written: &str) -> String {
         if written.len() > VALUE_BYTES_MAX {
             return "${VALUE_BYTES_MAX}".to_owned();
@@ -97,9 +98,10 @@ impl Lineage {
 pub(super) struct Management {
     /// By [`Dependency::key`].
     entries: HashMap<String, Rc<Dependency>>,
-    /// Imported BOMs in order of precedence. These have their own imports merged into `entries`.
+    /// Imported BOMs in order of precedence. Each BOM's own imports are already merged into its
+    /// `entries`.
     imports: Vec<Rc<Management>>,
-    /// The first imported BOM, or parent of one, that was not found.
+    /// The first imported BOM, or parent of an imported BOM, that was not found.
     pub(super) missing: Option<ArtifactId>,
 }
 
@@ -201,7 +203,8 @@ impl<'a> Resolver<'a> {
         lineage
     }
 
-    /// `depth` counts the BOMs that import this project.
+    /// Computes the effective `dependencyManagement`. `depth` is the length of the chain of BOM
+    /// imports that led to this project.
     pub(super) fn management(&mut self, lineage: &Lineage, depth: usize) -> Management {
         let mut management = Management::default();
         let mut imports: Vec<ArtifactId> = Vec::new();
@@ -218,7 +221,7 @@ impl<'a> Resolver<'a> {
                     own.insert(entry.key(), Rc::new(entry));
                 }
             }
-            // The nearer POM wins.
+            // A child's entries override its parent's entries.
             own.extend(management.entries);
             management.entries = own;
         }
@@ -316,8 +319,9 @@ impl<'a> Resolver<'a> {
         library
     }
 
-    /// The version to use for `id`, whose version may be a range. For a range it is the highest in
-    /// the repository, where Maven's last resolution left its choice.
+    /// Returns the version to use for `id`, whose version may be a range. For a range, this is the
+    /// highest matching version in the local repository, because Maven stored the version that it
+    /// last resolved there.
     pub(super) fn version(&mut self, id: &ArtifactId) -> Option<String> {
         if id.group.is_empty() || id.artifact.is_empty() || id.to_string().contains("${") {
             return None;

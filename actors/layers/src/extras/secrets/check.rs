@@ -5,7 +5,8 @@ use super::rules::RulesError;
 /// A structural check of a token format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Check {
-    /// The last six characters are the CRC-32 of the thirty before in base 62 (GitHub, npm).
+    /// The last six characters are the base 62 encoding of the CRC-32 of the preceding thirty
+    /// characters (GitHub, npm).
     Crc32Base62,
     /// The first part is base64url of a JSON object with `alg` (RFC 7515).
     Jwt,
@@ -35,8 +36,8 @@ impl Check {
         })
     }
 
-    /// Returns true if a value is unlikely to pass by chance. The other checks test only the
-    /// character classes.
+    /// Returns true if a value is unlikely to pass this check by chance. Returns false for the
+    /// checks that test only character classes.
     pub(crate) const fn proves(self) -> bool {
         match self {
             Self::Crc32Base62 | Self::Jwt | Self::BasicAuth | Self::Pypi => true,

@@ -2,12 +2,13 @@
 //!
 //! `rules` loads the rules from `data/secrets.toml`. A rule has keywords and a regular expression
 //! that is anchored at a keyword. `scan` finds all keywords with one automaton and runs an
-//! expression only there, so the search takes linear time. `check` filters matches by entropy and
-//! by the checksum or structure of the token format. Values with words typical of examples are
-//! ignored.
+//! expression only where a keyword is found, so the search takes linear time. `check` filters
+//! matches by entropy and by the checksum or structure of the token format. Values with words
+//! typical of examples are ignored.
 //!
-//! A secret's value exists only in this module's buffer. The result contains its location, the rule
-//! name and, if the value cannot be guessed from it, a hash.
+//! A secret's value exists only in this module's buffer. The result contains the secret's location
+//! and the rule name. It also contains a hash of the value, unless the value could be guessed from
+//! the hash.
 
 mod check;
 mod rules;

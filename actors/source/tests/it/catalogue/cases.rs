@@ -20,7 +20,8 @@ pub(crate) enum Promise {
 }
 
 pub(crate) struct Case {
-    /// Catalog number: A layers, B compression, C manifests, E package data.
+    /// Case ID. Its letter is the category: A for layers, B for compression, C for manifests and E
+    /// for package data.
     pub(crate) id: &'static str,
     /// Human-readable description.
     pub(crate) what: &'static str,
