@@ -147,7 +147,7 @@ mod tests {
         }
         let list = problems.finish();
         assert_eq!(list.len(), PROBLEMS_PER_FILE_MAX + 1);
-        assert!(list.last().unwrap().message.starts_with("7 more"));
+        assert!(list.last().unwrap().message.contains("are not listed: 7 ("));
     }
 
     #[test]
@@ -162,7 +162,7 @@ mod tests {
         assert_eq!(list.len(), PROBLEMS_PER_FILE_MAX + 1);
         assert!(list.iter().any(|problem| problem.code == "grave"));
         assert!(list.iter().all(|problem| problem.code != "late"));
-        assert!(list.last().unwrap().message.starts_with("2 more"));
+        assert!(list.last().unwrap().message.contains("are not listed: 2 ("));
     }
 
     #[test]

@@ -145,8 +145,8 @@ mod tests {
         assert_eq!(found.problems[0].code, "sbom_stated");
         assert_eq!(
             found.problems[0].message,
-            "packages listed in this SBOM, not verified by kedge: 2 (omitted: 1 OS packages, 0 \
-             without a name)"
+            "packages listed in this SBOM but not verified by kedge: 2 (omitted OS packages: 1, \
+             omitted packages without a name: 0)"
         );
     }
 

@@ -346,8 +346,8 @@ mod tests {
         }
         let deep = "[".repeat(100_000);
         let error = terms(&deep, Dialect::Erlang).unwrap_err();
-        assert_eq!(error.what, "nested more than 64 levels deep");
+        assert_eq!(error.what, "terms are nested more than 64 levels deep");
         let many = format!("[{}].", "1,".repeat(TERMS_MAX));
-        assert_eq!(terms(&many, Dialect::Erlang).unwrap_err().what, "more than 500000 terms");
+        assert_eq!(terms(&many, Dialect::Erlang).unwrap_err().what, "the file has more than 500000 terms");
     }
 }

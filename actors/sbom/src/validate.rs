@@ -96,7 +96,8 @@ fn check_native(document: &Document, issues: &mut Vec<Issue>) {
             issues.push(error("id_repeated", &package.id.0, "duplicate package ID"));
         }
         if !package.purl.is_empty() && PackageUrl::from_str(&package.purl).is_err() {
-            issues.push(error("purl_invalid", &package.id.0, &package.purl));
+            let what = format!("invalid package URL: {}", package.purl);
+            issues.push(error("purl_invalid", &package.id.0, &what));
         }
     }
     let ends = sbom.relationships.iter().flat_map(|edge| [&edge.from, &edge.to]);
@@ -156,7 +157,7 @@ fn of_package(package: &Package, issues: &mut Vec<Issue>) {
     }
     for license in package.licenses.iter().filter(|license| *license != NONE) {
         if normal(license).is_none() {
-            warn("license_unlisted", license);
+            warn("license_unlisted", &format!("not a recognized SPDX license: {license}"));
         }
     }
 }

@@ -14,8 +14,9 @@
 //! Only the first two are used, in this order; the others would produce wrong groups. Without a
 //! group, the squash consults the Maven repositories in the image, then [`PROJECTS`].
 //!
-//! Only Maven metadata and a repository path are certain. Every other archive keeps the package of
-//! its classes, which marks its group as inferred: the matcher then looks it up by artifact.
+//! A group is certain only if it comes from Maven metadata or a repository path. For every other
+//! archive, the Java package of its classes is recorded. This marks the group as inferred, so the
+//! matcher also looks up advisories by artifact name.
 
 use super::limits::{CLASS_PACKAGE_DEPTH_MAX, NAME_BYTES_MAX};
 use super::metadata::Manifest;

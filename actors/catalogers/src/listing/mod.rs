@@ -446,7 +446,7 @@ mod tests {
     #[test]
     fn malformed_toml_is_reported_with_its_line() {
         assert_eq!(toml(b"\xef\xbb\xbfa = 1").unwrap().len(), 1);
-        assert!(toml(b"a = 1\nb = ").unwrap_err().starts_with("line 2: "));
+        assert!(toml(b"a = 1\nb = ").unwrap_err().starts_with("invalid TOML at line 2: "));
         assert!(toml("a = [".repeat(100_000).as_bytes()).is_err());
         assert!(toml("[a.".repeat(100_000).as_bytes()).is_err());
         let dotted = "a.b.c.d=1\n".repeat(TOML_MARKS_MAX / 4 + 1);

@@ -72,7 +72,7 @@ struct Reader {
 
 impl Reader {
     fn malformed(&mut self, what: &str) {
-        self.lock.degraded("yarn_lock_entry_malformed", format_args!("{what:?}"));
+        self.lock.degraded("yarn_lock_entry_malformed", format_args!("invalid entry {what:?}"));
     }
 
     fn add_dependency(&mut self, from: u32, name: &str, range: &str) {

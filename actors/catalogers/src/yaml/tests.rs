@@ -122,11 +122,11 @@ fn unsupported_syntax_is_reported_with_its_line() {
 fn bounds() {
     let deep = |count: usize| "- ".repeat(count);
     assert!(document(&deep(NESTING_MAX - 1)).is_ok());
-    refused(&deep(100_000), 1, "nested more than 64 levels deep");
-    refused(&"[".repeat(100_000), 1, "nested more than 64 levels deep");
-    refused(&"{a: ".repeat(100_000), 1, "nested more than 64 levels deep");
+    refused(&deep(100_000), 1, "YAML is nested more than 64 levels deep");
+    refused(&"[".repeat(100_000), 1, "YAML is nested more than 64 levels deep");
+    refused(&"{a: ".repeat(100_000), 1, "YAML is nested more than 64 levels deep");
     let nested: String = (0..200).map(|depth| format!("{}a:\n", " ".repeat(depth))).collect();
-    refused(&nested, NESTING_MAX + 1, "nested more than 64 levels deep");
+    refused(&nested, NESTING_MAX + 1, "YAML is nested more than 64 levels deep");
     let wide = format!("[{}]", "a,".repeat(NODES_MAX + 1));
     refused(&wide, 1, "more than 1000000 YAML nodes");
 }

@@ -180,7 +180,7 @@ mod tests {
         let error = Retrieve::new(many.iter().map(String::as_str), 10).unwrap_err();
         assert!(error.to_string().contains("too many files to retrieve"));
         let error = Retrieve::new(["/a"], u64::MAX).unwrap_err();
-        assert!(error.to_string().contains("retrieved file is too large"));
+        assert!(error.to_string().contains("size limit for retrieved files"));
     }
 
     #[test]

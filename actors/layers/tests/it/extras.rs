@@ -87,7 +87,7 @@ fn lines_kept_files_and_accounts() {
     let retrieved = row(analyzer::RETRIEVED);
     assert_eq!(retrieved.state, State::Partial);
     let reported = "/etc/os-release resolves to /usr/lib/os-release, which is not in the list of \
-                files to retrieve; 1 of 3 files are not in the image";
+                files to retrieve; files to retrieve that are not in the image: 1 of 3";
     assert_eq!(retrieved.why, reported);
     let accounts: Vec<_> =
         extras.accounts.iter().map(|it| (it.name.as_str(), it.password)).collect();

@@ -182,7 +182,7 @@ fn packages_without_purls_are_kept_and_non_packages_are_reported() {
             ("components.copyright", 1),
             ("components.hashes", 1),
             ("metadata.lifecycles", 1),
-            ("packages without a purl, and without a name or a version", 1),
+            ("packages that have no valid purl and lack a name or version", 1),
             ("services", 1),
             ("vulnerabilities", 1),
         ]

@@ -139,7 +139,7 @@ fn trailing_data_is_reported() {
     let notes = archive.notes();
     let [note] = &notes[..] else { panic!("{notes:?}") };
     assert_eq!(note.code, "archive_data_after_end");
-    assert!(note.message.starts_with("10752 bytes after the end"), "{note:?}");
+    assert!(note.message.contains("was not read (10752 bytes)"), "{note:?}");
 }
 
 #[test]
