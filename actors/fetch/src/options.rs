@@ -121,7 +121,7 @@ impl Options {
     fn upstream(&self, url: &str) -> Location {
         match &self.mirror {
             Some(mirror) => mirror.join(url.trim_start_matches("https://")),
-            None => url.parse().expect("a test parses every base of the table"),
+            None => url.parse().expect("a test checks that every base URL in the feed table is valid"),
         }
     }
 

@@ -186,7 +186,7 @@ impl CronDateTime for Utc {
             number(time.minute()),
             number(time.second()),
         )
-        .expect("jiff's dates exist")
+        .expect("a date from jiff is always valid")
     }
 
     fn civil_weekday(&self) -> Weekday {

@@ -404,8 +404,8 @@ impl StatementSource for Index {
                 }
                 if found.len() == VEX_STATEMENTS_PER_VULNERABILITY {
                     let text = format!(
-                        "more than {VEX_STATEMENTS_PER_VULNERABILITY} statements may apply to one \
-                         vulnerability"
+                        "too many statements may apply to one vulnerability (limit: \
+                         {VEX_STATEMENTS_PER_VULNERABILITY})"
                     );
                     return Err(StatementError(text));
                 }

@@ -140,15 +140,15 @@ pub(super) const PARAMS: &[Param] = &[
     ),
     optional(
         "only_new",
-        "Match only packages that were not in the previous image with the same tag in the same \
-         version.",
+        "Match only packages that are new or have a different version, compared with the \
+         previous image with the same tag.",
         "true",
         Validator::Boolean,
     ),
     optional(
         "inherited_from_base",
-        "Match only packages that are (true) or are not (false) in the base image in the same \
-         version.",
+        "Match only packages that the base image contains (true) or does not contain (false) \
+         with the same version.",
         "false",
         Validator::Boolean,
     ),
