@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 struct Document<'a> {
     /// `v3.19`, `edge`; rolling distributions have none.
     distroversion: Option<String>,
-    /// `null` in repositories without fixes (community of v3.3).
+    /// `null` in repositories without fixes, such as the `community` repository of v3.3.
     #[serde(borrow)]
     packages: Option<Vec<&'a RawValue>>,
 }
@@ -147,7 +147,8 @@ fn package(driver: &str, scope: &Scope, place: &str, package: &Package, out: &mu
 
 /// Returns the IDs in one list item and their shared aliases. An item may contain several IDs
 /// (`CVE-2017-7228 XSA-212`) and misspellings (`CVE 2018-16859`). A non-CVE ID is an alias only if
-/// the item has exactly one CVE; with several CVEs, it identifies the group.
+/// the item has exactly one CVE. If the item has several CVEs, the non-CVE ID identifies the whole
+/// group and is not an alias.
 fn ids(item: &str) -> (Vec<String>, Vec<String>) {
     let mut cves: Vec<String> = Vec::new();
     let mut others: Vec<String> = Vec::new();
@@ -179,7 +180,8 @@ fn ids(item: &str) -> (Vec<String>, Vec<String>) {
 }
 
 fn advisory(driver: &str, scope: &Scope, name: &str, id: String, statement: Statement) -> Advisory {
-    // If the ID is listed under both a version and `0`, the fix is the safer interpretation.
+    // If the ID is listed under both a fixed version and `0`, use the fixed version, because that
+    // is the safer interpretation.
     let affected = match statement.fixed.as_slice() {
         [] if statement.is_open => record::open(scope, name, Level::Source, FixState::NotFixed),
         [] => record::unaffected(scope, name, Level::Source),

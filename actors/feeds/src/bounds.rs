@@ -79,8 +79,8 @@ impl Versions {
         fixes
     }
 
-    /// Returns `row` with these versions, followed by a "not affected" row for any exclusive lower
-    /// bounds. Returns no rows if there are no versions.
+    /// Returns `row` with these versions. If there are exclusive lower bounds, a second row marks
+    /// them as "not affected". Returns no rows if there are no versions.
     pub(crate) fn rows(mut self, row: Affected) -> Vec<Affected> {
         if self.ranges.is_empty() && self.listed.is_empty() {
             return Vec::new();

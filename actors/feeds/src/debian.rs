@@ -173,8 +173,8 @@ fn has_not_affected_note(state: &State) -> bool {
     NOT_AFFECTED_NOTES.iter().any(|words| note.contains(words))
 }
 
-/// Returns the fix state of an open issue. `ignored` and end of life are final; the other `no-dsa`
-/// reasons defer the fix to a point release.
+/// Returns the fix state of an open issue. `ignored` and end of life mean that there will be no
+/// fix. The other `no-dsa` reasons defer the fix to a point release.
 fn unfixed(state: &State) -> FixState {
     let nodsa = state.nodsa.is_some() || state.nodsa_reason.is_some();
     match (state.nodsa_reason.as_deref(), state.urgency.as_str()) {

@@ -24,8 +24,8 @@ const DISTRIBUTIONS: [(&str, &str); 7] = [
 
 const DEBIAN: &str = "debian";
 
-/// Days from a Debian release to the end of its long-term support, which is free and included in
-/// Debian's own data: five years (<https://wiki.debian.org/LTS>).
+/// Days from a Debian release to the end of its long-term support: five years
+/// (<https://wiki.debian.org/LTS>). Long-term support is free, and Debian's own data includes it.
 const DEBIAN_DAYS: i64 = 1_826;
 
 #[derive(Deserialize)]

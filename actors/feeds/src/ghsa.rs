@@ -18,8 +18,8 @@ use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 
 /// The query for one page. `after` is the cursor of the previous page and `since` is the time of
-/// the last sync; both are initially null. A list returns at most 100 entries, so the query
-/// requests an advisory's packages from both ends.
+/// the last sync; both are initially null. The API returns at most 100 entries of a list, so the
+/// query requests both the first and the last packages of an advisory.
 pub(crate) const QUERY: &str = "\
 query($after: String, $since: DateTime) {
   securityAdvisories(first: 100, after: $after, updatedSince: $since,

@@ -39,7 +39,8 @@ pub const OVAL_TESTS: usize = 8_000_000;
 /// Criteria in one OVAL definition. Kernel vulnerabilities list about 10,000 builds.
 pub const OVAL_CRITERIA: usize = 200_000;
 
-/// Fixed packages in all notices of a distribution that are joined with its CVE records.
+/// Fixed packages in all security notices of a distribution. The notices are joined with the
+/// distribution's CVE records.
 pub const NOTICE_ROWS: usize = 2_000_000;
 
 /// Bytes of a JSON document read as one piece (Alpine, KEV): the largest is about 2 MiB.
@@ -178,9 +179,9 @@ pub const VEX_STATEMENTS_PER_VULNERABILITY: usize = 20_000;
 /// contain them is slower than matching all images again.
 pub const TOUCHED_PACKAGES: usize = 200_000;
 
-/// Vulnerabilities with a changed rating for which the affected images are looked up by package.
-/// Beyond this, matching all images again is faster. A new EPSS model, for example, changes most
-/// scores.
+/// Vulnerabilities with a changed rating. Up to this number, the affected images are looked up by
+/// package. Beyond it, matching all images again is faster. A new EPSS model, for example, changes
+/// most scores.
 pub const TOUCHED_IDS: usize = 50_000;
 
 /// Bytes of a registry's list of packages and versions. The list of rubygems.org was about 25 MB in

@@ -307,8 +307,8 @@ fn entry_severities(entry: &Entry, source: &str, found: &mut Vec<Severity>) {
 /// Programs whose records name a repository instead of a package, with their `vendor:product`.
 const PROGRAMS: [(&str, &str); 1] = [("https://github.com/python/cpython", "python:python")];
 
-/// Returns the row for such a program, with the affected tags as its versions. Commits alone cannot
-/// be compared with an installed version.
+/// Returns the row for a program in `PROGRAMS`, with the affected tags as its versions. Commits
+/// alone cannot be compared with an installed version.
 fn program(entry: &Entry) -> Option<Affected> {
     let repository = |known: &&(&str, &str)| entry.ranges.iter().any(|range| range.repo == known.0);
     let (_, package) = PROGRAMS.iter().find(repository)?;

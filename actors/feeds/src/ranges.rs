@@ -128,7 +128,8 @@ fn sort(scheme: Scheme, events: &mut [Event<'_>]) -> bool {
     if !events.iter().all(valid) {
         return false;
     }
-    // The epoch policy for matching is not a total order over versions with and without epochs.
+    // Treat a missing epoch as zero. The epoch policy for matching cannot be used for sorting,
+    // because it is not a total order over versions with and without epochs.
     let options = Options { rpm_epoch: EpochPolicy::Zero };
     events.sort_by(|a, b| {
         let order = match (a.version() == "0", b.version() == "0") {
@@ -188,8 +189,9 @@ mod tests {
         assert_eq!(ranges[0].fixed.as_deref(), Some("2.0.0"));
     }
 
-    /// Comparisons can form cycles, on which `sort_by` panics: when invalid versions are compared
-    /// as text among valid ones, and when RPM versions with and without epochs are mixed.
+    /// Comparisons can form cycles, on which `sort_by` panics. This happens when invalid versions
+    /// are compared as text among valid versions, and when RPM versions with and without epochs are
+    /// mixed.
     #[test]
     fn inconsistent_order_does_not_panic() {
         let dirty: Vec<String> =

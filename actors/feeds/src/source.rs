@@ -16,11 +16,12 @@ mod others;
 
 pub use index::ReleaseIndex;
 
-/// The catalog of Amazon Linux 2 extras, and the name of the document with the errata of all topics.
+/// The path of the catalog of Amazon Linux 2 extras. It is also the name of the document that holds
+/// the errata of all topics (extra repositories).
 pub const AMAZON_EXTRAS: &str = "2/extras-catalog.json";
 
-/// File name suffix of that document's members. Each member is the `updateinfo` of the topic that
-/// it is named after.
+/// File name suffix of the members of the `AMAZON_EXTRAS` document. Each member is the `updateinfo`
+/// of the topic that it is named after.
 pub const TOPIC_ENDING: &str = ".updateinfo";
 
 /// The file that names a CSAF provider's newest archive, and the name of the resulting document.
@@ -66,12 +67,13 @@ pub enum Documents {
     AlpineReleases,
     /// Responses of a paginated API, packed into one archive in page order.
     Pages(Paging),
-    /// NVD's yearly files with the file of recent changes. A source without them is read through the
-    /// API, as [`Documents::Pages`].
+    /// NVD's yearly files and its file of recent changes. If the source does not have these files,
+    /// the API is used, as with [`Documents::Pages`].
     Nvd(Paging),
     /// A dated archive of CSAF documents, named in `archive_latest.txt`, plus `changes.csv` and
-    /// `deletions.csv` for later changes. The first of these directories that has the archive is
-    /// used, because publishers move their data and mirrors follow later.
+    /// `deletions.csv` for later changes. The listed directories are tried in order until one has
+    /// the archive. There are several because publishers move their data, and mirrors adopt the new
+    /// path later.
     CsafArchive(&'static [&'static str]),
     /// A small JSON file at this path that points to the newest document with `latest_url` and
     /// `sha256`. The target is stored under the pointer's path.
@@ -123,9 +125,9 @@ pub enum Updates {
     /// osv.dev: `modified_id.csv` next to the archive lists `time,id`, newest first, and each
     /// record is at `<id>.json`.
     ModifiedIds,
-    /// The same, for a small subset of an export: the records in `folder` whose IDs start with
-    /// `prefix` are fetched individually. If there are none, the document is read as with
-    /// [`Updates::ModifiedIds`].
+    /// Like `ModifiedIds`, but for a small subset of an export: the records in `folder` whose IDs
+    /// start with `prefix` are fetched individually. If there are no such records, the document is
+    /// read as with [`Updates::ModifiedIds`].
     ByPrefix {
         /// Directory relative to the base URL.
         folder: &'static str,
@@ -290,14 +292,15 @@ impl Source {
         }
     }
 
-    /// Returns a second base URL: that of NVD's files, or a fallback for a feed with one document.
+    /// Returns a second base URL. For NVD, it is the location of the feed files. For a feed with
+    /// one document, it is a fallback.
     #[must_use]
     pub fn second_base_url(&self) -> Option<&'static str> {
         match self.name {
             "nvd" => Some("https://nvd.nist.gov"),
             // CISA's own mirror, for networks that www.cisa.gov blocks.
             "kev" => Some("https://raw.githubusercontent.com/cisagov/kev-data/main"),
-            // The former host, which existing mirrors have.
+            // The former host, which existing mirrors still use in their paths.
             "epss" => Some("https://epss.cyentia.com"),
             _ => None,
         }

@@ -20,9 +20,9 @@ pub(crate) fn is_version(text: &str) -> bool {
 /// Returns the ranges for `fixes`, lowest first, each with the index of its fix. Invalid versions
 /// and rebuilds of an already fixed stream get no range.
 ///
-/// If `minors` is set, a new release number within the same upstream version starts a stream, as
-/// needed where minor releases share a scope (RHEL). Otherwise only a new upstream version does
-/// (SUSE).
+/// If `minors` is set, a new release number within the same upstream version starts a stream. This
+/// is needed where minor releases share a scope (RHEL). Otherwise only a new upstream version
+/// starts a stream (SUSE).
 pub(crate) fn ranges(fixes: &[&str], minors: bool) -> Vec<(usize, Range)> {
     let mut order: Vec<usize> =
         (0..fixes.len()).filter(|index| is_version(fixes[*index])).collect();
@@ -86,7 +86,8 @@ pub(crate) fn join_builds(rows: Vec<Affected>) -> Vec<Affected> {
 
 /// Compares two RPM versions. Returns `Equal` if either is invalid.
 pub(crate) fn compare(a: &str, b: &str) -> Ordering {
-    // The epoch policy for matching is not a total order over versions with and without epochs.
+    // Treat a missing epoch as zero. The epoch policy for matching cannot be used for sorting,
+    // because it is not a total order over versions with and without epochs.
     let options = Options { rpm_epoch: EpochPolicy::Zero };
     Scheme::Rpm.compare_with(a, b, options).unwrap_or(Ordering::Equal)
 }

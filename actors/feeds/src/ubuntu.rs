@@ -244,7 +244,8 @@ fn without_pro(pro: &Affected, mut row: Affected) -> Affected {
         channel.clear();
     }
     row.ranges.clone_from(&pro.ranges);
-    // If both list the package as unfixed, the fix state remains unknown.
+    // If both the base release and Ubuntu Pro list the package as unfixed, the fix state remains
+    // unknown.
     if pro.fix.state == FixState::Fixed || !listed {
         row.fix = kedge_artifact::advisory::Fix {
             state: FixState::WontFix,

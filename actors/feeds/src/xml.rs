@@ -189,7 +189,7 @@ fn piece(event: &Event<'_>, want: DecodeMode) -> Result<Piece, ParseError> {
 fn open(start: &BytesStart<'_>, empty: bool) -> Result<Element, ParseError> {
     let mut attributes = Vec::new();
     for attribute in start.attributes() {
-        // The duplicate check is quadratic in the number of attributes.
+        // Limit the number of attributes, because the check for duplicates takes quadratic time.
         if attributes.len() == limits::XML_ATTRIBUTES {
             return Err(over("number of XML attributes", limits::XML_ATTRIBUTES as u64));
         }

@@ -2,10 +2,10 @@
 //! CSAF providers (`changes.csv` and `deletions.csv`, <https://docs.oasis-open.org/csaf/csaf/v2.0>
 //! §7.1.13).
 //!
-//! The archive is downloaded once and not kept. The cache keeps the lists that the segment reflects
-//! (a *snapshot*), and a later sync fetches only the records that differ in the newer lists.
-//! Timestamps are compared only for equality, because records appear in the lists later than their
-//! timestamps suggest.
+//! The archive is downloaded once and not kept. Instead, the cache keeps a *snapshot*: the lists as
+//! they were when the segment was built. A later sync fetches only the records that differ in the
+//! newer lists. Timestamps are compared only for equality, because records appear in the lists
+//! later than their timestamps suggest.
 
 use crate::cache::{Note, Validators};
 use crate::content::{Base, ChangeArchive, Content};
@@ -133,8 +133,9 @@ impl<'a> IncrementalArchive<'a> {
         self.whole(&snapshot).await
     }
 
-    /// Returns the lists that the segment reflects, or older ones if another node updated it. The newest
-    /// lists do not qualify if their sync was interrupted or its generation was rolled back.
+    /// Returns the snapshot from which the segment was built, or an older snapshot if another node
+    /// updated the segment. The newest snapshot is not used if its sync was interrupted or its
+    /// generation was rolled back.
     fn snapshot_of(&self, previous: &InputManifest) -> Result<Option<Note>, FetchError> {
         let [newest, base] = ["newest", "base"].map(|slot| self.site.cache.note(&self.key(slot)));
         let is_reflected = |note: &&Note| {
@@ -171,7 +172,7 @@ impl<'a> IncrementalArchive<'a> {
             if count > CHANGES_MAX || (count > 10 && share > CHANGES_PERCENT) {
                 return Ok(None);
             }
-            // Red Hat never prunes its deletions.
+            // Use only the new deletions, because Red Hat never removes entries from that list.
             gone.extend(new.deleted.difference(&old.deleted).cloned());
         } else if before.validators != now.validators {
             // A mirror's archive was replaced without a new list.
@@ -271,7 +272,8 @@ impl<'a> IncrementalArchive<'a> {
         Ok(singles)
     }
 
-    /// Stores the snapshot. Records that were not found keep their old version and are requested again.
+    /// Stores the snapshot. Records that were not found keep their old version and are requested
+    /// again in the next sync.
     fn content(
         &self,
         snapshot: &Note,
@@ -371,7 +373,7 @@ fn state_of(snapshot: &Note) -> String {
 }
 
 /// Parses a list with rows of `path,time` (CSAF providers) or `time,id` (osv.dev). Rows with an
-/// unsafe name are skipped; any such record comes with the archive.
+/// unsafe name are skipped, so their records are read only from the archive.
 fn rows(text: &[u8], paths_first: bool) -> Result<BTreeMap<String, String>, String> {
     let mut rows = BTreeMap::new();
     let mut reader = csv::ReaderBuilder::new().has_headers(false).flexible(true).from_reader(text);

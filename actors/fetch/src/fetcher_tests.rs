@@ -170,7 +170,8 @@ impl Fixture {
     }
 }
 
-/// Returns the members of an archive of [`Writer`], or any other file without a name.
+/// Returns the members of an archive that [`Writer`] created. Any other file is returned as one
+/// record with an empty name.
 pub(crate) fn records(path: &Path) -> Records {
     let Ok(plain) = zstd::decode_all(File::open(path).unwrap()) else {
         return vec![(String::new(), fs::read_to_string(path).unwrap())];

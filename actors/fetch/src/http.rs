@@ -264,7 +264,7 @@ impl Http {
             set(&mut headers, header::RANGE, &format!("bytes={have}-"));
             set(&mut headers, header::IF_RANGE, validator);
         } else {
-            // Bytes are stored decoded, so an attempt without gzip can continue them.
+            // Bytes are stored decoded, so a later attempt can resume the download without gzip.
             headers = accept_gzip(url, conditions(known));
         }
         let response = self.send(Method::GET, url, headers, None).await?;

@@ -17,7 +17,8 @@ pub const REDIRECTS: usize = 5;
 /// recovers within seconds or not at all.
 pub const ATTEMPTS: u32 = 4;
 
-/// The same for a source that has delivered data in this sync, and for NVD's API: about four minutes.
+/// Consecutive attempts without progress, for NVD's API and for a source that has delivered data in
+/// this sync. These attempts take about four minutes.
 pub const ATTEMPTS_PATIENT: u32 = 10;
 
 /// Bytes that count as progress of a download.
@@ -32,7 +33,8 @@ pub const PARALLEL: usize = 4;
 /// Individual records of one document that are fetched concurrently.
 pub const PARALLEL_RECORDS: usize = 8;
 
-/// Documents parsed at the same time, for large feeds and for the others. Each takes up to 300 MiB.
+/// Documents parsed at the same time. The limit applies separately to large feeds and to all other
+/// feeds. Each document takes up to 300 MiB.
 pub const PARSERS_MAX: usize = 3;
 
 /// Segments up to this size are held in memory instead of as open files.
@@ -44,7 +46,8 @@ pub const ON_DEMAND_INTERVAL_MS: i64 = 6 * 3_600_000;
 /// A scan that does not require a failed feed retries it after ten minutes.
 pub const ON_DEMAND_RETRY_MS: i64 = 600_000;
 
-/// NVD's file of changes covers eight days. One day is the margin.
+/// Maximum period that is updated from NVD's file of recent changes. The file covers eight days,
+/// which leaves a margin of one day.
 pub const NVD_CHANGES_MS: i64 = 7 * 86_400_000;
 
 /// Bytes of a landing page, a list of mirrors or a `repomd.xml`.
@@ -96,7 +99,7 @@ pub const PAGE_BYTES: u64 = 128 << 20;
 /// Pages of one API. NVD has about 200, and GitHub about 3,000.
 pub const PAGES: usize = 20_000;
 
-/// An interrupted download of all pages can be resumed for this long: one day.
+/// An interrupted full download from a paginated API can be resumed for this long: one day.
 pub const PAGES_AGE_MS: i64 = 86_400_000;
 
 /// The longest date range that NVD accepts in one query: 120 days
@@ -140,7 +143,7 @@ pub const SEGMENT_BYTES: u64 = 2 << 30;
 /// Requests to a shared copy that run at the same time.
 pub const PARALLEL_RANGES: usize = 16;
 
-/// A scan downloads a shared copy's segments in full up to this size.
+/// A scan downloads a segment of a shared copy in full if it is at most this size.
 pub const REMOTE_WHOLE_BYTES: u64 = 256 << 10;
 
 /// Blocks that are at most this far apart are fetched in one request.

@@ -1,5 +1,6 @@
 //! Incrementally updates long lists that are sorted newest first. If rows were only added or
-//! updated, fetching the start is enough: the rest is the old list without the rows that moved up.
+//! updated, it is enough to fetch the start of the list. The remainder equals the old list without
+//! the rows that moved to the start.
 
 use crate::cache::{Note, Validators};
 use crate::http::{FetchError, FetchOutcome};

@@ -15,7 +15,7 @@ use std::io::{self, BufReader};
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
-/// The file for this year also includes the CVEs since 1999.
+/// The file for 2002 also includes the CVEs since 1999.
 const FIRST_YEAR: u16 = 2002;
 
 /// The file of recent changes, split by the year in the CVE ID.
@@ -68,7 +68,8 @@ impl RecentChanges {
         let split = move || {
             let recent = Self::split(&cache, &note);
             if recent.is_err() {
-                // A truncated response can have valid validators.
+                // Force an unconditional download next time, because a truncated response can have
+                // a valid `ETag` or `Last-Modified` header.
                 cache.invalidate(&note.digest)?;
             }
             recent
@@ -111,7 +112,8 @@ impl RecentChanges {
         FIRST_YEAR..=years.fold(year_of(self.newest.unwrap_or(site.now)), u16::max)
     }
 
-    /// Fetches a year: only its recent changes, if they reach back to the previous segment.
+    /// Fetches one year. If the file of recent changes covers the whole time since the previous
+    /// segment was updated, only those changes are used.
     pub(crate) async fn year(
         &self,
         site: &Site<'_>,
@@ -137,7 +139,7 @@ impl RecentChanges {
                 let bytes = std::fs::metadata(&path).map_or(0, |file| file.len());
                 Ok(Some(content(Base::Download { path, key: place.key() }, bytes, changes)))
             }
-            // The file of a new year appears after its first CVEs.
+            // The file for a new year is published only after that year's first CVEs.
             FetchOutcome::Absent | FetchOutcome::Unchanged if year == *self.years(site).end() => {
                 Ok(changes.map(|changes| content(Base::Empty, 0, Some(changes))))
             }

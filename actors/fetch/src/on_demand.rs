@@ -40,8 +40,9 @@ fn has_feed(manifest: Option<&Manifest>, name: &str) -> bool {
 }
 
 impl OnDemand {
-    /// Restricts `options` to the feeds of `scopes` that are missing or stale. Returns false if there
-    /// are none. NVD is deferred unless `scopes` has [`Scope::Cpe`] or the database has NVD already.
+    /// Restricts `options` to the feeds of `scopes` that are missing or stale. Returns false if
+    /// there are none. NVD is deferred unless `scopes` contains [`Scope::Cpe`] or the database
+    /// already has NVD's data.
     pub fn select(
         &self,
         options: &mut Options,
@@ -84,7 +85,8 @@ impl OnDemand {
                 DriverState::Updated | DriverState::Unchanged => interval_ms(source),
                 DriverState::Failed { .. } if scopes.iter().any(is_lacking) => 0,
                 DriverState::Failed { .. } if result.records == 0 && can_cause_gap(source) => 0,
-                // A scan that has a result should not wait for a broken upstream every time.
+                // Scans can produce a result without this feed, so they should not each wait for a
+                // broken upstream.
                 DriverState::Failed { .. } | DriverState::Absent { .. } => ON_DEMAND_RETRY_MS,
                 DriverState::NotRequested | DriverState::Disabled => continue,
             };

@@ -204,8 +204,8 @@ impl<'a> Pages<'a> {
         self.write(None, sorter, note).await
     }
 
-    /// Reads a local directory of responses instead of the API. Each must have the first page's
-    /// number.
+    /// Reads a local directory of responses instead of the API. Each response must be numbered as
+    /// the first page.
     async fn read_directory(&self) -> Result<Option<Note>, FetchError> {
         let Location::Directory(folder) = self.place() else { return Ok(None) };
         let (paging, mut sorter) = (self.paging, Sorter::new(self.site.cache));

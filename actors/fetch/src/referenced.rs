@@ -1,6 +1,6 @@
-//! Fetches documents that another document references with a checksum: the `updateinfo` of an RPM
-//! repository (<https://linux.duke.edu/projects/metadata/>), and the target of a pointer to the
-//! newest dated file.
+//! Fetches documents that another document references with a checksum. There are two kinds: the
+//! `updateinfo` of an RPM repository (<https://linux.duke.edu/projects/metadata/>), and the newest
+//! dated file that a pointer file names.
 
 use crate::cache::Note;
 use crate::http::{FetchError, FetchOutcome};

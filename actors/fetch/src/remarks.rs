@@ -5,8 +5,8 @@ use crate::outcome::{DocumentResult, DocumentState};
 use kedge_artifact::time::Timestamp;
 use kedge_feeds::Source;
 
-/// Returns a warning if the source's clock is far off. The sync does not depend on that clock, but
-/// the source's own timestamps do.
+/// Returns a warning if the source's clock differs greatly from the local clock. The sync does not
+/// depend on the source's clock, but the source's own timestamps do.
 pub(crate) fn wrong_clock(source: Timestamp, now: Timestamp) -> Option<String> {
     let off = source.0 - now.0;
     let way = if off > 0 { "ahead of" } else { "behind" };

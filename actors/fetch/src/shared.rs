@@ -1,4 +1,4 @@
-//! A *shared copy* of the feeds, which serves many consumers: a node, or signed segments in a
+//! A *shared copy* of the feeds serves many consumers. It is either a node, or signed segments in a
 //! directory or an OCI registry.
 //!
 //! A `Publication` is a signed generation that `Directory` or `Repository` publishes. [`pull`]

@@ -23,7 +23,8 @@ pub(crate) struct Site<'a> {
     pub(crate) base: Location,
     /// Whether the base is a mirror instead of the upstream.
     pub(crate) mirrored: bool,
-    /// Whether the base was configured for this feed alone, so its documents may be directly in it.
+    /// Whether the base was configured for this feed alone. If so, the documents may be directly
+    /// under the base, without upstream's directories.
     pub(crate) is_own: bool,
     pub(crate) now: Timestamp,
     pub(crate) http: &'a Http,
@@ -231,8 +232,9 @@ impl<'a> Site<'a> {
         }
     }
 
-    /// Returns the names to try for a document: its own, then with other compression suffixes or
-    /// none. Upstreams change compression too (SUSE has used `.gz` and `.bz2`).
+    /// Returns the names to try for a document: first its own name, then the name with each other
+    /// compression suffix, then without a suffix. This also applies to upstreams, which sometimes
+    /// change the compression (SUSE has used `.gz` and `.bz2`).
     fn names(&self, path: &str) -> Vec<String> {
         let mut names = vec![path.to_owned()];
         let plain = COMPRESSION_SUFFIXES.iter().find_map(|ending| path.strip_suffix(ending));

@@ -100,7 +100,7 @@ pub struct FeedSync {
     has_dropped_feed: bool,
     state: Mutex<State>,
     parsers: Semaphore,
-    /// Large feeds have parsers of their own, so that the others do not wait for minutes.
+    /// Large feeds have their own parsers, so that small feeds do not wait for minutes.
     large_parsers: Semaphore,
     urgent: watch::Sender<BTreeSet<Scope>>,
     is_stopped: Arc<AtomicBool>,
@@ -181,7 +181,8 @@ impl FeedSync {
         let mut documents = drivers.iter().flat_map(|driver| &driver.documents);
         let is_fresh = documents
             .any(|it| matches!(it.state, DocumentState::Updated | DocumentState::Unchanged));
-        // A feed that failed before, and that the mirror now omits.
+        // Detects a feed that was missing from the previous generation and that the mirror does not
+        // have.
         let is_withdrawn = |feed: &DriverResult| {
             matches!(feed.state, DriverState::Absent { .. })
                 && self.previous_missing.iter().any(|missing| missing.driver == feed.driver)
@@ -194,8 +195,8 @@ impl FeedSync {
         Ok(SyncOutcome { dataset, changed, drivers, previous_damaged })
     }
 
-    /// Like [`FeedSync::run`], and calls `observe` at an interval. A running call is never
-    /// canceled.
+    /// Like [`FeedSync::run`], but also calls `observe` at an interval. A running call of `observe`
+    /// is never canceled.
     pub async fn run_observed<F: Future<Output = ()>>(
         &self,
         interval: Duration,

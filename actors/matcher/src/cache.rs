@@ -217,8 +217,8 @@ impl<K: Clone + Ord, V: Clone> TwoGenerationCache<K, V> {
         Some(value)
     }
 
-    /// `most` is the young half's limit on names and weight. An entry without weight never triggers
-    /// eviction by weight.
+    /// `most` holds the young half's limits: the number of names and the total weight. An entry
+    /// with zero weight never triggers eviction by weight.
     fn put(&mut self, key: &K, name: &str, known: WeightedValue<V>, most: (usize, usize)) {
         let is_heavy = known.weight > 0 && self.weight.saturating_add(known.weight) > most.1;
         if self.names >= most.0 || is_heavy {

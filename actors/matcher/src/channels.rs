@@ -62,7 +62,8 @@ impl Channels {
             }
             ("sles", _) => channels.general = scopes(versions, &["ltss"]),
             ("rhel", [minors @ .., major]) => {
-                // ELS continues the last minor release, and only releases 7 and older have had it.
+                // ELS (extended lifecycle support) continues the last minor release. Only RHEL 7
+                // and older have had ELS.
                 if is_subscribed || major.parse::<u32>().is_ok_and(|major| major <= 7) {
                     channels.general = scopes(std::slice::from_ref(major), &["els"]);
                 }
@@ -84,12 +85,13 @@ impl Channels {
     pub(crate) fn scopes(&self, package: &Package) -> Vec<(&Scope, Role)> {
         let minor = (!self.by_minor.is_empty()).then(|| minor_release(package)).flatten();
         let own = minor.as_ref().and_then(|minor| self.by_minor.get(minor)).into_iter().flatten();
-        // A build for a later minor release has a higher version than an earlier stream's fix, with or
-        // without that fix.
+        // Skip the channels of earlier minor releases. A build for a later minor release always has
+        // a higher version than their fixes, even if it does not contain those fixes.
         let general = self.general.iter().filter(|scope| !is_before(scope, minor.as_deref()));
         let all = general.chain(own.filter(|scope| !self.general.contains(scope)));
         let mut scopes: Vec<_> = all.map(|scope| (scope, Role::Channel)).collect();
-        // `2.fips.1` sorts after every regular revision `2.N`, so only the channel can show a missing fix.
+        // A FIPS revision such as `2.fips.1` sorts after every regular revision `2.N`. So only the
+        // FIPS channel's data can show that a fix is missing.
         for scope in self.fips.iter().filter(|_| is_fips(package)) {
             scopes.extend([(scope, Role::Base), (scope, Role::Channel)]);
         }

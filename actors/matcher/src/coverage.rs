@@ -214,7 +214,7 @@ fn cause(scope: &Scope, source: &dyn AdvisorySource) -> Option<String> {
 }
 
 /// Returns a remark if a Debian release is covered only by the lists of DSAs and DLAs. Every
-/// release has OpenSSL advisories, so their sources show which feeds have data.
+/// release has OpenSSL advisories, so the origin of those advisories shows which feeds have data.
 fn without_history(scope: &Scope, source: &dyn AdvisorySource) -> Option<Problem> {
     if !matches!(scope, Scope::Distro { id, .. } if id == "debian") {
         return None;

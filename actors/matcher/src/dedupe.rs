@@ -1,8 +1,8 @@
 //! Merges records into one finding per package and vulnerability.
 //!
-//! Records that share an ID or alias form a cluster. Its primary record is the distribution's, or
-//! else the ecosystem database's, GHSA's or a CVE record, in that order. The other records are
-//! listed as related and contribute their severities.
+//! Records that share an ID or alias form a cluster. The cluster's primary record is chosen in this
+//! order of preference: the distribution's record, the ecosystem database's record, a GHSA record,
+//! a CVE record. The other records are listed as related and contribute their severities.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -233,8 +233,8 @@ fn draft(
     Draft { finding, same, undecided }
 }
 
-/// Returns the records' severities. An erratum has the severity of its worst CVE, so it counts for
-/// a single CVE only if no record rates that CVE alone.
+/// Returns the records' severities. An erratum has the severity of its worst CVE. That severity is
+/// therefore used for a single CVE only if no record rates that CVE alone.
 fn statements(cluster: &Cluster<'_, '_>) -> Vec<Severity> {
     let of = |hits: &mut dyn Iterator<Item = &&Hit<'_>>| -> Vec<Severity> {
         hits.flat_map(|hit| &hit.vulnerability().severities).cloned().collect()

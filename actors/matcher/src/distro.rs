@@ -223,7 +223,8 @@ pub(crate) fn choose(
         (None, Some((base, fetched))) => (base, Some(fetched), None),
         (None, None) => (scope(family.feed, versions.first()?, ""), None, None),
     };
-    // A rebuild's feed is small and arrives minutes before the upstream's.
+    // A rebuild's own feed is small, so its download finishes minutes before the upstream
+    // distribution's feed.
     if let (Some(id), Some(version)) = (family.upstream, versions.last())
         && fetched.is_some()
         && !is_upstream_covered

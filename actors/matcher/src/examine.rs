@@ -262,8 +262,9 @@ impl<'a> Nearest<'a> {
     }
 }
 
-/// Returns the IDs that the distribution's own feed covers; upstream disclosures add only other
-/// IDs. "Not affected" rows are excluded, so that the match is kept and then visibly suppressed.
+/// Returns the IDs that the distribution's own feed covers. The upstream distribution's advisories
+/// are used only for other IDs. "Not affected" rows are excluded, so that the upstream match is
+/// kept and then listed as suppressed.
 fn known(base: &[(Arc<Rows>, &Lookup<'_>)], package: &Package, context: &Context<'_>) -> Ids {
     let rows = base.iter().flat_map(|(rows, lookup)| rows.of(lookup.level));
     rows.map(|(_, candidate, _)| candidate)

@@ -46,7 +46,8 @@ impl Matching<'_> {
         let mut names = BTreeSet::new();
         for PlannedPackage { plan, .. } in planned(self.sbom, &context) {
             let keys = plan.lookups.into_iter().map(|lookup| (lookup.scope, lookup.name));
-            // The first advisory for such a name turns it into a gap.
+            // Include skipped lookups too. As soon as an advisory has that name, the skipped
+            // package becomes a gap.
             let keys = keys.chain(plan.skipped);
             names.extend(keys.map(|(scope, name)| (scope.clone(), name.into_owned())));
         }
@@ -64,7 +65,8 @@ impl Matching<'_> {
             return None;
         }
         let setting = ImageSetup::of(self);
-        // After end of life, NVD may be consulted as well.
+        // After the distribution's end of life, NVD may be consulted as well, which changes the
+        // lookups.
         let ended = |problems: &[Problem]| problems.iter().any(|p| p.code == END_OF_LIFE);
         if ended(&setting.problems) != ended(&earlier.problems) {
             return None;

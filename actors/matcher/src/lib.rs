@@ -6,14 +6,14 @@
 //! the resulting *findings*. See `docs/reference/matching.md` for the user's view.
 //!
 //! The crate does no I/O of its own and reads no clock, so the same inputs produce the same bytes.
-//! It reads normalized rows through [`AdvisorySource`], knows nothing about feed formats, and
-//! leaves verdicts to the policy engine.
+//! It reads normalized rows through [`AdvisorySource`], does not depend on feed formats, and leaves
+//! verdicts to the policy engine.
 //!
 //! Missing data never looks like a clean result. Packages without data appear in `coverage` and in
-//! a problem, versions that cannot be compared are problems, and suppressed matches are listed in
-//! `suppressed` with the rule that suppressed them.
+//! a problem. Versions that cannot be compared are reported as problems. Suppressed matches are
+//! listed in `suppressed` with the rule that suppressed them.
 //!
-//! Use [`find_matches`] for a single scan. To match many SBOMs, share a [`AdvisoryCache`] and use
+//! Use [`find_matches`] for a single scan. To match many SBOMs, share an [`AdvisoryCache`] and use
 //! [`Matching`], which can also list its lookups, update a result incrementally, and explain why a
 //! vulnerability was not reported.
 

@@ -1,4 +1,4 @@
-//! The advisory data that an SBOM needs, before any of it is available.
+//! Determines which advisory data an SBOM needs, before any data is available.
 
 use crate::{AdvisoryCache, MatchOptions, Matching};
 use kedge_artifact::advisory::{
@@ -8,7 +8,7 @@ use kedge_artifact::sbom::Sbom;
 use kedge_artifact::time::Timestamp;
 use std::collections::BTreeSet;
 
-/// Claims to cover every scope, so that every lookup is planned.
+/// An advisory source that reports every scope as covered, so that every lookup is planned.
 struct Everything;
 
 impl AdvisorySource for Everything {
@@ -41,8 +41,8 @@ impl AdvisorySource for Everything {
     }
 }
 
-/// Returns the releases and ecosystems in which the SBOM's packages are looked up. Support channels
-/// come with their release, and NVD is not included.
+/// Returns the releases and ecosystems in which the SBOM's packages are looked up. A release
+/// implies its support channels. NVD is not included.
 #[must_use]
 pub fn needed_scopes(sbom: &Sbom, options: &MatchOptions) -> BTreeSet<Scope> {
     // Kernel headers count toward the coverage of their release.

@@ -39,9 +39,10 @@ impl<'a> Ratings<'a> {
         Self { source, shelf, known: HashMap::new(), problems: BTreeSet::new() }
     }
 
-    /// Adds the severities of other records for the finding's CVEs. For an unrated finding, the
-    /// highest within a scheme applies. A finding with only a qualitative vendor rating gets NVD's
-    /// scores, which policies need, and keeps the vendor's severity.
+    /// Adds the severities of other records for the finding's CVEs. An unrated finding gets the
+    /// highest rating within a rating scheme, such as CVSS 3.1. A finding that has only a
+    /// qualitative vendor rating keeps that severity, but also gets NVD's scores, because policies
+    /// need them.
     pub(crate) fn fill_in(&mut self, finding: &mut Finding) {
         let is_rated = finding.severity != SeverityRank::Unknown;
         if is_rated && finding.severities.iter().any(|statement| statement.score.is_some()) {
@@ -79,7 +80,8 @@ impl<'a> Ratings<'a> {
         rating
     }
 
-    /// Returns true if the finding has CVEs and all of them were rejected. Feeds lag behind rejections.
+    /// Returns true if the finding has CVEs and all of them were rejected. Other feeds may still
+    /// list a CVE after NVD has rejected it.
     pub(crate) fn is_rejected(&mut self, finding: &Finding) -> bool {
         !finding.cves.is_empty() && finding.cves.iter().all(|cve| self.read(cve).is_rejected)
     }

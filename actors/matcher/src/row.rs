@@ -70,8 +70,9 @@ fn text(range: &Range) -> String {
     if parts.is_empty() { "all versions".to_owned() } else { parts.join(", ") }
 }
 
-/// The first two numbers of a version, used as a prefilter. Equal versions have equal leads, and
-/// comparing leads is 100 times faster than parsing versions. Some rows list hundreds of versions.
+/// The first two numbers of a version, called its *lead*. Equal versions have equal leads, and
+/// comparing leads is 100 times faster than parsing versions. Leads are used as a prefilter,
+/// because some rows list hundreds of versions.
 type Lead = Option<(u32, u32)>;
 
 /// A row's versions, prepared for comparison.
@@ -136,8 +137,9 @@ impl Versions {
     }
 }
 
-/// Returns `None` for versions that need the scheme, such as `1!2.0`, `1:2.0-1` or `latest`. The
-/// second number is used only for language ecosystems, where it always follows a dot.
+/// Returns `None` for versions that only the version scheme can interpret, such as `1!2.0`,
+/// `1:2.0-1` or `latest`. The second number is used only for language ecosystems, where it always
+/// follows a dot.
 fn lead(scope: &Scope, version: &str) -> Lead {
     if version.contains([':', '!']) {
         return None;
@@ -284,8 +286,8 @@ const fn is_open(range: &Range) -> bool {
 }
 
 /// Handles a row without versions. A distribution row or a "not affected" row covers all versions.
-/// An affected OSV row cannot be evaluated, and an affected NVD row means that the versions are
-/// unknown.
+/// An OSV row with the verdict "affected" cannot be evaluated. In an NVD row, that verdict means
+/// that the affected versions are unknown.
 fn without_versions(row: &Affected) -> Result<Place, ComparisonError> {
     match (&row.scope, row.verdict) {
         (Scope::Distro { .. }, _) | (Scope::Ecosystem { .. } | Scope::Cpe, Verdict::Unaffected) => {

@@ -123,8 +123,8 @@ pub(crate) struct Run<'a> {
     context: &'a Context<'a>,
     examiner: Examiner<'a>,
     ratings: Ratings<'a>,
-    /// Kernel headers alone would exceed the lookup limit. A separate budget keeps them from
-    /// causing a gap or unrated findings.
+    /// Kernel headers alone would exceed the limit on severity lookups. They have a separate
+    /// budget, so that they cause neither a gap nor unrated findings.
     header_ratings: Ratings<'a>,
     statements: Option<Statements<'a>>,
     coverage: CoverageTracker<'a>,
@@ -237,7 +237,8 @@ impl<'a> Run<'a> {
             if let Some(statements) = &mut self.statements {
                 draft.finding.vex = statements.about(&draft.finding, &draft.same, package);
             }
-            // Last, because it reads NVD's record, and most suppressed findings never need that.
+            // This rule is checked last because it reads NVD's record, which is unnecessary if
+            // another rule has already suppressed the finding.
             let rejected = || {
                 let is_rejected =
                     !draft.finding.is_malware() && ratings.is_rejected(&draft.finding);
@@ -259,8 +260,8 @@ impl<'a> Run<'a> {
         if self.owner.as_ref().is_some_and(|(known, _)| std::ptr::eq(*known, owner)) {
             return;
         }
-        // The owner's problems are reported when it is matched itself. The examiner deduplicates
-        // its own.
+        // The problems of the owner's plan are reported when the owner itself is matched. The
+        // examiner's problems are deduplicated, so examining the owner twice is harmless.
         let plan = matchers::plan(owner, self.context);
         self.examiner.is_owned = false;
         let verdicts = self.examiner.examine(owner, &plan.lookups, self.context).verdicts();

@@ -1,7 +1,8 @@
 //! OS packages from a vendor's own repository, such as nginx.org or Remi.
 //!
-//! The distribution's advisories describe its own builds, with other versions and patches. A package counts as
-//! a vendor's only on positive evidence, because a mistake loses the distribution's findings.
+//! The distribution's advisories describe the distribution's builds, which have different versions
+//! and patches. A package counts as a vendor's build only if there is clear evidence, because a
+//! wrong classification would hide the findings from the distribution's advisories.
 
 use kedge_artifact::package::{Package, PackageDetails, PackageKind};
 use kedge_artifact::sbom::Sbom;
@@ -27,8 +28,9 @@ const MAINTAINERS: [&str; 13] = [
 /// Parts of versions that only vendors use, even when a Debian team is the maintainer.
 const VERSION_MARKS: [&str; 6] = ["pgdg", ".remi", ".ngx", "nodesource", "deb.sury.org", "+0~20"];
 
-/// Vendors put the codename into the version (`1.27.0-2~bookworm`). Debian has used numbers since jessie
-/// (`+deb12u1`, `~bpo12+1`), and Ubuntu's exceptions have an Ubuntu maintainer.
+/// Vendors put the codename into the version (`1.27.0-2~bookworm`). Debian has used numbers instead
+/// since jessie (`+deb12u1`, `~bpo12+1`). Ubuntu packages that do contain a codename have an Ubuntu
+/// maintainer.
 const CODENAMES: [&str; 10] = [
     "stretch", "buster", "bullseye", "bookworm", "trixie", "forky", "bionic", "focal", "jammy",
     "noble",

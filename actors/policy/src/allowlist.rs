@@ -74,8 +74,8 @@ impl<'a> ActiveAllowlists<'a> {
         allowances
     }
 
-    /// Returns the first item that waives a finding, by its current trigger ID or an ID from an
-    /// `older` release. `gate` must be lowercase.
+    /// Returns the first item that waives a finding. An item may match the current trigger ID, or
+    /// one of the IDs from earlier releases that `older` returns. `gate` must be lowercase.
     pub(crate) fn find(
         &mut self,
         gate: &str,

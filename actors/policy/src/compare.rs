@@ -34,7 +34,7 @@ pub struct Comparison<'a> {
 pub struct Change {
     pub before: Action,
     pub after: Action,
-    /// The causes of the stricter verdict, or the entry that overrides it.
+    /// The causes of the stricter verdict, or the image list entry that overrides the rules.
     pub causes: Vec<Cause>,
 }
 

@@ -133,8 +133,8 @@ struct RuleResults<'a> {
 }
 
 impl RuleResults<'_> {
-    /// Stops the target if a mapping or image list reached the backtracking limit: other rules may apply,
-    /// or the image may be denied.
+    /// Stops the target if a pattern in a mapping or image list reached the backtracking limit. In
+    /// that case, it is unknown whether other rules should apply or whether the image is denied.
     fn stopped_if(mut self, has_overrun: bool) -> Self {
         if has_overrun {
             let details =
@@ -199,7 +199,8 @@ struct Run<'a> {
     names: OnceCell<VulnerabilityIds>,
     /// Gaps caused by the policy, as opposed to gaps in the data.
     policy_gaps: Vec<Problem>,
-    /// Cached descriptions of the gaps in the contents, and in contents and advisories together.
+    /// Two cached descriptions: of the gaps in the image's contents, and of the gaps in the
+    /// contents and the advisory data together.
     missing: [OnceCell<Option<String>>; 2],
 }
 
@@ -228,8 +229,8 @@ impl Run<'_> {
                 rules.iter().for_each(|rule| self.rule(policy, set, rule));
             } else {
                 self.not_applicable(set, subjects(mapped.artifact));
-                // This mapping overrode the source mappings, under which this rule set might have
-                // stopped the SBOM.
+                // An SBOM mapping overrides the source mappings. With a source mapping, this rule
+                // set might have stopped the SBOM, so the SBOM must not pass.
                 is_stopped |= mapped.artifact == ArtifactType::Sbom;
             }
         }
@@ -294,8 +295,9 @@ impl Run<'_> {
         self.findings.push(place, EVALUATION_ERROR.to_owned(), message, Action::Warn);
     }
 
-    /// Records a failure of the rule itself; gaps in the data are reported once for all rules. A
-    /// failed `STOP` rule leaves a gap unless an allowlist waives the finding.
+    /// Records a failure that the rule itself caused. Gaps in the data are not recorded here,
+    /// because they are reported once for all rules. A failed `STOP` rule leaves a gap unless an
+    /// allowlist waives the finding.
     fn policy_gaps(&mut self, place: &RuleLocation<'_>, message: String) {
         self.failed(place, message.clone());
         let is_accepted = self.findings.listed.last().is_some_and(|finding| finding.allowlisted);

@@ -174,8 +174,8 @@ impl Evaluation {
     }
 }
 
-/// Derives the gaps of a verdict stored by the first release from the classes and texts of its
-/// problems.
+/// Derives the gaps of a verdict from the classes and texts of its problems. Used for verdicts that
+/// the first release stored.
 pub fn gaps_of<'a>(problems: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<NotChecked> {
     let gaps: Vec<Problem> = problems.filter_map(|(class, text)| as_stored(class, text)).collect();
     not_checked(&gaps)

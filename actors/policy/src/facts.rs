@@ -147,8 +147,9 @@ impl<'a> ImageFacts<'a> {
         ImageName { registry, repository, tag, digest, image_id }
     }
 
-    /// Returns when a vulnerability was first detected in the image. Falls back to the later of its
-    /// publication and the time the image was first seen.
+    /// Returns when a vulnerability was first detected in the image. If that was not recorded,
+    /// returns the vulnerability's publication time or the time when the image was first seen,
+    /// whichever is later.
     pub(crate) fn detected(&self, finding: &Finding) -> Option<Timestamp> {
         let key = || (finding.vulnerability.clone(), finding.package.clone());
         let seen = self.first_seen.and_then(|seen| seen.get(&key()).copied());

@@ -57,7 +57,7 @@ fn denied_in<'a>(tokens: &[Token<'a>], is_denied: &dyn Fn(&str) -> bool) -> Vec<
 }
 
 /// Returns true if two names refer to the same license. `GPL-2.0` is the deprecated form of
-/// `GPL-2.0-only`, and `+` of `-or-later`.
+/// `GPL-2.0-only`, and the suffix `+` is the deprecated form of `-or-later`.
 pub(crate) fn is_same(own: &str, wanted: &str) -> bool {
     own.eq_ignore_ascii_case(wanted) || modern(own) == modern(wanted)
 }

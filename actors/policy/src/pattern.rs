@@ -1,5 +1,5 @@
 //! Wildcards and regular expressions in policy documents. An expression runs on a linear-time
-//! engine unless it requires backtracking, which is limited.
+//! engine unless it requires backtracking. The number of backtracking steps is limited.
 
 use crate::limits::{
     EXPRESSIONS_KEPT_MAX, REGEX_BACKTRACKING_BYTES_MAX, REGEX_BACKTRACKS_MAX, REGEX_BYTES_MAX,
@@ -203,7 +203,8 @@ fn linear(raw: &str) -> Result<Expression, regex::Error> {
 fn backtracking(raw: &str, linear_error: &regex::Error) -> Result<Expression, String> {
     // Parsed alone first, so that an unbalanced parenthesis cannot escape the group.
     if let Err(error) = fancy_regex::Expr::parse_tree(raw) {
-        // The linear engine's message is clearer, unless it is about a feature that we do support.
+        // The linear engine's message is clearer. It is not used if it calls a feature unsupported,
+        // because the backtracking engine supports more features.
         let message = describe(linear_error);
         return Err(match message.contains("not supported") {
             true => format!("invalid regular expression: {error}"),

@@ -38,7 +38,7 @@ pub struct Policy {
 pub(crate) struct ResolvedPolicy {
     /// The rules of each rule set.
     pub(crate) rules: Vec<Vec<ResolvedRule>>,
-    /// Problems for patterns that can never match but that earlier releases accepted.
+    /// Problems that report patterns that can never match. Earlier releases accepted such patterns.
     pub(crate) flaws: Vec<EvaluationProblem>,
 }
 

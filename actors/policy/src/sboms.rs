@@ -1,8 +1,8 @@
 //! `sbom_mappings`, which select the rules for a standalone SBOM by its name and version.
 //!
-//! Stored documents may contain arbitrary values in this list. A mistake in it, or in a rule set
-//! that only it refers to, is therefore a validation warning and stops only the SBOMs that the
-//! mapping matches.
+//! Stored documents may contain arbitrary values in this list. A mistake in the list is therefore
+//! only a validation warning, and stops only the SBOMs that the mapping matches. The same applies
+//! to a mistake in a rule set that only this list refers to.
 
 use crate::document::{ArtifactType, PolicyDocument, SourceMappingRule};
 use crate::facts::ImageFacts;
@@ -76,8 +76,9 @@ pub(crate) fn read(bytes: &[u8]) -> Result<PolicyDocument, serde_json::Error> {
 }
 
 /// Returns the class, location and message of each mistake in the mappings. The list is truncated
-/// to fit beside `found_count` other problems, because exceeding the limit is an error that would
-/// make a previously accepted document stop all images.
+/// so that, together with the `found_count` other problems, it stays within the limit on problems.
+/// Exceeding that limit is an error, which would make a previously accepted document stop all
+/// images.
 pub(crate) fn flaws(
     document: &PolicyDocument,
     found_count: usize,

@@ -1,10 +1,12 @@
 //! Arch Linux versions, following vercmp(8) and pacman's `lib/libalpm/version.c`.
 //!
 //! The format is `[epoch:]pkgver[-pkgrel]`, and a missing epoch is zero. The comparison is like
-//! rpm's without `~` and `^`, except that a word directly after a number makes the version older
-//! (`1.0rc1`) and a longer separator makes it newer. pacman ignores the pkgrel if one side lacks
-//! it, which is not a total order. Here a version without a pkgrel sorts first, and
-//! [`crate::ranges`] applies pacman's rule to inclusive bounds.
+//! rpm's without `~` and `^`, with two exceptions: a word directly after a number makes the version
+//! older (`1.0rc1`), and a longer separator makes it newer.
+//!
+//! pacman ignores the pkgrel if one side lacks it, so its comparison is not a total order. Here a
+//! version without a pkgrel sorts first, and [`crate::ranges`] applies pacman's rule to inclusive
+//! bounds.
 
 use std::cmp::Ordering;
 
@@ -44,8 +46,8 @@ fn parse(text: &str) -> Result<Evr<'_>, VersionError> {
     Ok(Evr { epoch, version, release })
 }
 
-/// A version token, in sort order. A word without a separator can only follow a number, and vice
-/// versa.
+/// A version token, in sort order. Without a separator, a word can only follow a number, and a
+/// number can only follow a word.
 #[derive(PartialEq, Eq)]
 enum Token<'a> {
     GluedWord(&'a str),

@@ -3,9 +3,14 @@
 //!
 //! Runs of digits and letters are compared in turn, and the shorter version is padded with zeros. A
 //! word marks a pre-release, unless it is a known post-release word or directly follows the last
-//! number (`1.0a`). Unlike in libversion, whole words are compared instead of their first letters,
-//! `p1` is a patch (OpenSSH, sudo, ntp), text after a plus never makes a version older, and words
-//! before the first number are ignored as the project name.
+//! number (`1.0a`).
+//!
+//! The differences from libversion are:
+//!
+//! - Whole words are compared instead of their first letters.
+//! - `p1` is a patch (OpenSSH, sudo, ntp).
+//! - Text after a plus never makes a version older.
+//! - Words before the first number are treated as the project name and ignored.
 
 use std::cmp::Ordering;
 
@@ -37,7 +42,7 @@ enum Rank {
     /// A word that makes the version newer.
     After,
     Number,
-    /// A word that directly follows a number and is not directly followed by one.
+    /// A word that directly follows a number and is not directly followed by another number.
     Letter,
 }
 

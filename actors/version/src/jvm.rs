@@ -13,8 +13,8 @@ use crate::text::{
 use crate::{Scheme, VersionError};
 
 /// Compares two Java versions. A version without a build number is older than the same version with
-/// one. Fails if a version is empty or too long, does not start with a number, or has an unexpected
-/// separator.
+/// a build number. Fails if a version is empty or too long, does not start with a number, or has an
+/// unexpected separator.
 pub fn compare(a: &str, b: &str) -> Result<Ordering, VersionError> {
     let (a, b) = (parse(a)?, parse(b)?);
     Ok(compare_digits(a.feature, b.feature)

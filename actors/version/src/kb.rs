@@ -1,8 +1,8 @@
 //! Windows updates, identified by their Microsoft Knowledge Base article number (`KB5031356`).
 //!
-//! Numbers are assigned chronologically across all products, so a higher number does not
-//! necessarily include a lower one. They are ordered only so that lists can be sorted; range
-//! expressions accept only `=` and `!=`.
+//! Numbers are assigned chronologically across all products, so an update with a higher number does
+//! not necessarily include an update with a lower number. Updates are ordered only so that lists
+//! can be sorted; range expressions accept only `=` and `!=`.
 
 use std::cmp::Ordering;
 

@@ -77,9 +77,9 @@ pub(crate) fn is_at_least(
     compare_with_bound(scheme, options, bound, version).map(Ordering::is_le)
 }
 
-/// Strips the part that the scheme ignores when only one side has it, or that only distinguishes
-/// builds of the same source. Debian and Gentoo treat a missing revision as zero, and apk always
-/// compares it, so their versions are unchanged.
+/// Strips the build part of a version. This is the part that only distinguishes builds of the same
+/// source, or that the scheme ignores when only one side has it. Debian and Gentoo treat a missing
+/// revision as zero, and apk always compares the revision, so their versions are unchanged.
 fn without_build(scheme: Scheme, version: &str) -> &str {
     match scheme {
         // PEP 440, "Version matching"; build metadata of semver.org §10.

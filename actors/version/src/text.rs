@@ -1,4 +1,4 @@
-//! Validation, digit string and list helpers that all schemes share.
+//! Helpers that all schemes share: validation, and comparison of digit strings and lists.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;

@@ -13,7 +13,8 @@ use kedge_sha256::Sha256;
 /// zstd levels for heads, which matching decompresses constantly, and for texts.
 const LEVELS: [i32; 2] = [6, 6];
 
-/// On average, one in this many records starts a new block once the current block is large enough.
+/// Once the current block is large enough, each record starts a new block with a probability of 1
+/// in `RECORDS`.
 const RECORDS: u64 = 16;
 
 /// Minimum size of a block's heads, except in the last block of a part.
@@ -118,7 +119,8 @@ impl BlockWriter {
         Ok(slot)
     }
 
-    /// Discards the buffered records, when an existing block contains exactly the same ones.
+    /// Discards the buffered records. Used when an existing block contains exactly the same
+    /// records.
     pub(super) fn clear(&mut self) {
         self.heads.clear();
         self.texts.clear();

@@ -239,7 +239,8 @@ impl<W: Write> GenerationBuilder<W> {
         Ok(&self.parts[self.parts.len() - 1])
     }
 
-    /// Returns the records whose rows are replaced by another feed's record with the same ID.
+    /// Returns the records whose rows are replaced because another feed has a record with the same
+    /// ID.
     fn replaced(&self) -> HashSet<(u32, u16)> {
         let own = || self.ids.iter().filter(|(_, place)| place.row == IdKind::Own.number());
         let of = |driver: &str, place: &Place| {

@@ -76,7 +76,7 @@ const SHARD_CAPACITY: usize = limits::CACHED_ROWS / SHARDS / 2;
 
 impl RowCache {
     fn shard(&self, key: u64) -> MutexGuard<'_, Shard<Arc<[Candidate]>>> {
-        // Use different bits than the hash map uses for its buckets.
+        // Select the shard with different bits of the key than the hash map uses for its buckets.
         let shard = (key >> 32) as usize % SHARDS;
         self.0[shard].lock().unwrap_or_else(PoisonError::into_inner)
     }

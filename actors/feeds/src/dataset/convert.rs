@@ -40,9 +40,9 @@ impl Dataset {
         builder.finish_segment()
     }
 
-    /// Collects the rows of a document whose scopes are no longer in `current`, because upstream
-    /// drops releases at their end of life. Returns the part for a segment and the origin of the
-    /// rows, or `None` if there are no such rows.
+    /// Collects the rows of a document whose scopes are no longer in `current`. Scopes disappear
+    /// because upstream drops releases at their end of life. Returns a part with these rows, to be
+    /// written as a segment, and the origin of the rows. Returns `None` if there are no such rows.
     pub fn retired_rows(
         &self,
         driver: &str,

@@ -149,7 +149,7 @@ impl Comparison<'_> {
         for record in [change.before, change.after].into_iter().flatten() {
             self.rows(record);
         }
-        // If this record replaces another feed's rows, their packages are affected too.
+        // If this record replaces another feed's rows, the packages in those rows are affected too.
         let replaces = Source::named(change.driver).and_then(Source::replaces);
         let id = change.after.or(change.before).map(|record| &record.vulnerability.id);
         if let (Some(driver), Some(id)) = (replaces, id) {
@@ -219,7 +219,7 @@ fn same(before: Option<&Advisory>, after: Option<&Advisory>) -> bool {
     before == *after
 }
 
-/// Iterates over the records in the blocks of a part that the other generation lacks.
+/// Iterates over the records of a part, reading only the blocks that the other generation lacks.
 struct Records<'a> {
     dataset: &'a Dataset,
     blocks: VecDeque<u32>,

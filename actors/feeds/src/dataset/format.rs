@@ -69,7 +69,7 @@ impl Span {
     }
 }
 
-/// Odd numbers with as many ones as zeros, from the digits of pi.
+/// Odd numbers with as many 1 bits as 0 bits, taken from the digits of pi.
 const FACTORS: [u64; 3] = [0x243f_6a88_85a3_08d3, 0x1319_8a2e_0370_7345, 0xa409_3822_299f_31d1];
 
 /// Hashes several strings to a 64-bit key. The hash is fast and platform-independent, but not

@@ -308,7 +308,8 @@ fn places<'a>(
 }
 
 /// Returns the oldest fetch time for each covered scope. A scope is not covered while one of its
-/// documents is missing, because the others alone would make a vulnerable package look clean.
+/// documents is missing, because the remaining documents alone would make a vulnerable package look
+/// clean.
 fn coverage(parts: &[Part], manifest: &Manifest) -> BTreeMap<Scope, Timestamp> {
     let mut coverage: BTreeMap<Scope, Timestamp> = BTreeMap::new();
     for part in parts {

@@ -1,6 +1,6 @@
 //! Joins, at read time, the rows that several documents of a distribution have for one package.
 //!
-//! Documents are fetched, parsed and replaced independently, so a parser cannot do this.
+//! Documents are fetched, parsed and replaced independently, so a parser cannot join their rows.
 
 use super::{Dataset, DatasetError};
 use kedge_artifact::advisory::{Advisory, Candidate, FixState, Scope};

@@ -105,7 +105,7 @@ impl Dataset {
         Ok(candidates)
     }
 
-    /// Returns true if another feed has a record whose rows replace those of this one.
+    /// Returns true if another feed has a record whose rows replace the rows of `record`.
     fn is_replaced(&self, record: &Vulnerability) -> Result<bool, DatasetError> {
         let replacing = SOURCES.iter().find(|source| source.replaces() == Some(&record.driver));
         let Some(Source { name, .. }) = replacing else { return Ok(false) };

@@ -200,7 +200,7 @@ impl Manifest {
         self.inputs().filter_map(|(_, input)| input.segment)
     }
 
-    /// Returns the feed whose missing documents a scope needs.
+    /// Returns the name of a feed that lacks a document that `scope` requires.
     #[must_use]
     pub fn pending_feed(&self, scope: &Scope) -> Option<&'static str> {
         self.missing.iter().find_map(|missing| {

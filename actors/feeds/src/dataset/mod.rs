@@ -63,7 +63,7 @@ pub use touched::{ChangedPackages, lookup_key, touched};
 /// so that unchanged inputs are parsed again.
 pub const NORMALIZER_VERSION: u32 = 7;
 
-/// Suffix of the name of a part that contains releases that upstream has dropped.
+/// Name suffix of a part that contains the releases dropped by upstream.
 pub const RETIRED: &str = "#retired";
 
 /// Random access to the bytes of a dataset. Crates that do I/O implement it for files.

@@ -1,6 +1,6 @@
 //! Patches between generations. A patch is a small dataset with the blocks that only the newer
-//! generation has. Applied to the older generation, it reproduces the newer one byte for byte, up
-//! to the manifest.
+//! generation has. Applying it to the older generation reproduces the newer generation byte for
+//! byte, except for the manifest and what follows it in the file.
 //!
 //! Only record blocks are transferred. The indexes are rebuilt from them, because a new block
 //! shifts the block numbers in every index entry.

@@ -1,7 +1,7 @@
 //! Looks up packages by short name ([`Scope::short_name`]).
 //!
-//! The index in the file uses full names. This index is built on first use, because few SBOMs need
-//! it and this works for generations of every version.
+//! The index in the file uses full names. The index of short names is built on first use, because
+//! few SBOMs need it. Building it at read time also works for generations of every version.
 
 use super::record::{Head, Pieces, decode};
 use super::{Dataset, DatasetError};

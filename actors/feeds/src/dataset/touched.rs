@@ -40,7 +40,7 @@ pub fn touched(old: &Dataset, new: &Dataset) -> Result<ChangedPackages, DatasetE
         dataset.manifest().missing.iter().map(|missing| missing.driver.clone()).collect()
     };
     if old.coverage_all().keys().ne(new.coverage_all().keys()) || pending(old) != pending(new) {
-        // Coverage changed, so packages are now looked up in different scopes.
+        // The set of covered scopes changed, so packages are now looked up in different scopes.
         return Ok(all);
     }
     // Findings show ratings from records of other packages too.
@@ -48,7 +48,7 @@ pub fn touched(old: &Dataset, new: &Dataset) -> Result<ChangedPackages, DatasetE
     let found = difference(old, new, &mut |change| {
         let records = [change.before, change.after];
         let [before, after] = records.map(ratings);
-        // A rejection suppresses the findings of every record about the CVE.
+        // When a CVE is rejected, the findings from every record about that CVE are suppressed.
         let [was_rejected, is_rejected] = records.map(|record| {
             record.is_some_and(|it| it.vulnerability.status == VulnerabilityStatus::Rejected)
         });

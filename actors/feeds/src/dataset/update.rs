@@ -18,7 +18,7 @@ struct OldRecord {
     key: String,
     head: Vec<u8>,
     texts: Vec<u8>,
-    /// Its block, unless a record of that block was removed.
+    /// The block that contains the record. `None` if any record of that block was removed.
     block: Option<u32>,
     is_first: bool,
     is_last: bool,
@@ -33,14 +33,15 @@ struct Merge<'a, W: Write> {
     unread: Range<u32>,
     waiting: VecDeque<OldRecord>,
     writer: BlockWriter,
-    /// The old block whose first records the writer holds, and whether it holds all of them.
+    /// Set if the records in the writer are the first records of an old block: that block's number,
+    /// and whether the writer holds all of its records.
     copy_of: Option<(u32, bool)>,
 }
 
 impl<W: Write> GenerationBuilder<W> {
     /// Writes a part with the records of `changes` and the records that `old` has for the same
-    /// document, except the IDs in `removed`. The IDs in `removed` must be uppercase and include
-    /// those of `changes`.
+    /// document. Old records whose IDs are in `removed` are omitted. The IDs in `removed` must be
+    /// uppercase and must include the IDs in `changes`.
     ///
     /// # Errors
     /// Fails if `old` lacks the document or is damaged, a record exceeds a limit, or writing fails.
@@ -85,7 +86,8 @@ impl<W: Write> GenerationBuilder<W> {
 }
 
 impl<W: Write> Merge<'_, W> {
-    /// Writes the old records that sort before `key`, or all that are left.
+    /// Writes the old records that sort before `key`. If `key` is `None`, writes all remaining old
+    /// records.
     fn keep_until(&mut self, key: Option<&[u8]>) -> Result<(), BuildError> {
         loop {
             while self.waiting.is_empty() {
@@ -103,7 +105,7 @@ impl<W: Write> Merge<'_, W> {
         }
     }
 
-    /// Reads and counts the records of an old block that are not removed.
+    /// Reads an old block, and queues and counts each record that is not removed.
     fn read(&mut self, number: u32) -> Result<(), DatasetError> {
         let (heads, texts) = (self.old.half((number, false))?, self.old.half((number, true))?);
         let count = Pieces(&heads).count();

@@ -85,7 +85,8 @@ fn read(affected: &RawValue, cna: &str) -> Option<Rows> {
             products.extend(json::part::<Vec<Product>>(raw).ok()?);
         }
     }
-    // A product can be listed once for each branch, and the branches limit each other.
+    // A product can be listed once for each release branch. Its entries are combined, because the
+    // ranges of one branch limit the ranges of the others.
     let mut listed: BTreeMap<Name, Vec<&Product>> = BTreeMap::new();
     let (mut rows, mut entry_count) = (Rows::default(), 0);
     for product in &products {
@@ -140,8 +141,9 @@ impl Product {
         cpes.iter().map(name).collect()
     }
 
-    /// Returns true if vendor and product identify the affected software. A package in a registry
-    /// may share its name with an unrelated program, and a package in a product has its own versions.
+    /// Returns true if vendor and product identify the affected software. They do not for a package
+    /// in a registry, which may share its name with an unrelated program. They also do not for a
+    /// package inside a product, which has its own versions.
     fn is_named_by(&self, vendor: &str, product: &str) -> bool {
         let is_name = |word: &str| {
             !matches!(word, "" | "-" | "unknown" | "unspecified")
@@ -154,7 +156,8 @@ impl Product {
             && (self.package_name.is_empty() || cpe_word(&self.package_name) == product)
     }
 
-    /// Returns the target software for `platforms`, or `None` if no image has one of them.
+    /// Returns the CPE target software for `platforms`. Returns `None` if they include neither
+    /// Linux nor Windows, so that no image is affected.
     fn system(&self) -> Option<&'static str> {
         let platforms: Vec<String> = self.platforms.iter().map(|it| cpe_word(it)).collect();
         let includes_linux = |platform: &String| {

@@ -128,9 +128,10 @@ fn parsed<'a>(node: &'a Node, left_out: &mut usize) -> Vec<ParsedName<'a>> {
     node.names.iter().filter_map(parse).collect()
 }
 
-/// Ranks a platform condition for cases where several must hold but a row can store only one. Lower
-/// is more useful: an operating system is the most informative for an image, and hardware the
-/// least. Dropping a condition can only cause false positives.
+/// Ranks a platform condition. A row can store only one condition, so the rank decides which to
+/// keep when several must hold. A lower value is more useful: for an image, an operating system is
+/// the most informative and hardware the least. Dropping a condition can only cause false
+/// positives.
 fn weight<'a>(names: impl Iterator<Item = &'a ParsedName<'a>> + Clone) -> u8 {
     let mut parts = names.map(|name| name.cpe.part.as_str());
     match parts.clone().next() {

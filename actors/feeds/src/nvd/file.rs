@@ -24,7 +24,8 @@ struct Window<'a> {
 }
 
 impl Window<'_> {
-    /// Reads more. The end of the file is an error, because the list of records is not closed yet.
+    /// Reads the next chunk. Reaching the end of the file is an error, because the list of records
+    /// is not closed yet.
     fn fill(&mut self) -> Result<(), ParseError> {
         self.bytes.drain(..self.start);
         self.start = 0;
@@ -79,7 +80,8 @@ pub fn each_item(
                 count += 1;
                 window.start += next + values.byte_offset();
             }
-            // A number that ends early (`8.`) is reported as a syntax error.
+            // A number that is cut off at the end of the chunk (`8.`) is reported as a syntax
+            // error.
             Some(Err(error)) if !error.is_eof() && !ends_in_number(rest) => {
                 return Err(error.into());
             }

@@ -21,8 +21,10 @@ pub(super) fn releases(entry: &Entry, scope: &Scope) -> Option<Vec<EventRange>> 
     (!ranges.is_empty()).then_some(ranges)
 }
 
-/// Returns a range for the module's own versions, unless a release range starts that low. These
-/// versions do not identify a release, so they remain affected, as the record states.
+/// Returns a range for the module's own versions, which are lower than the application's release
+/// numbers. These versions do not identify a release, so they remain affected, as the record
+/// states. If a release range starts among them, the result covers only commits before the first
+/// tag.
 pub(super) fn below_releases(module: &str, releases: &[Range]) -> Option<Range> {
     let major = |version: &str| version.split('.').next()?.parse::<u32>().ok();
     let suffix = module.rsplit_once("/v").and_then(|(_, number)| number.parse().ok());
@@ -44,8 +46,8 @@ pub(super) fn below_releases(module: &str, releases: &[Range]) -> Option<Range> 
 }
 
 /// Returns the affected packages and symbols (vuln.go.dev, "ecosystem_specific.imports"). An
-/// incomplete list would hide findings, so an incomplete package list means the whole module, and
-/// an incomplete symbol list means the whole package.
+/// incomplete list would hide findings. So if the package list is incomplete, the whole module
+/// counts as affected. If a symbol list is incomplete, the whole package counts as affected.
 pub(super) fn imports(specific: &Value) -> Vec<GoImport> {
     let list = specific["imports"].as_array().map(Vec::as_slice).unwrap_or_default();
     let import = |value: &Value| {

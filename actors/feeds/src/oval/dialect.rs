@@ -64,7 +64,7 @@ pub(super) fn leaf(dialect: Dialect, tables: &Tables, comment: &str, test: &str)
 fn oracle(comment: &str) -> Leaf {
     if let Some((name, version)) = comment.split_once(" is earlier than ") {
         // Live patching and FIPS builds have higher versions than fixed regular builds. An RPM does
-        // not identify its build line, so those lines are skipped.
+        // not record which kind of build it is, so the tests for these builds are skipped.
         if version.contains("ksplice") || version.ends_with("_fips") {
             return Leaf::Ignored;
         }

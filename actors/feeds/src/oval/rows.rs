@@ -231,8 +231,8 @@ fn up_to(scope: &Scope, name: &str, level: Level, version: &str) -> Affected {
     row
 }
 
-/// Returns the newest of the kernels that SUSE lists individually because each has its own live
-/// patches.
+/// Returns the newest individually listed kernel. SUSE lists kernels individually because each has
+/// its own live patches.
 fn last_patched<'a>(condition: impl Iterator<Item = &'a VersionCondition>) -> Option<&'a str> {
     let exact = |condition: &'a VersionCondition| match condition {
         VersionCondition::Exactly(version) => Some(version.as_str()),
@@ -270,9 +270,9 @@ fn build_after<'a>(
 }
 
 /// Returns the base release's scope if it should inherit these rows. SUSE continues to update the
-/// same packages for paid extended support (LTSS, SAP), and its images contain them. Data that
-/// exists only for those channels also applies to the base release, which would otherwise have
-/// none.
+/// same packages in its paid extended support channels (LTSS, SAP), and its images contain those
+/// updates. If only these channels have data for a package, that data also applies to the base
+/// release.
 fn inherited_scope(grouped: &BTreeMap<Key<'_>, Tests<'_>>, key: &Key<'_>) -> Option<Scope> {
     let Scope::Distro { id, version, channel } = &key.scope else { return None };
     let has_tests = |channel: &str| {

@@ -199,8 +199,8 @@ fn fixes<'a>(
 }
 
 /// After support for a major release ends, fixes are available only through paid extended support
-/// (ELS). If the base release has no statement of its own, it is affected up to that fix and marked
-/// as "will not fix".
+/// (ELS). If the base release has no statement of its own, this returns a "will not fix" row for
+/// it, in which versions before the ELS fix are affected.
 fn without_support(
     key: &Key<'_>,
     package_status: &PackageStatus<'_>,

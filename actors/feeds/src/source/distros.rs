@@ -184,7 +184,7 @@ pub(super) const RHEL: Source = Source {
     attribution: "Red Hat",
     is_redistributable: true,
     base_url: "https://security.access.redhat.com/data/csaf/v2",
-    // `vex-feed/` is used since 2026. Older mirrors have `vex/`.
+    // Upstream has used `vex-feed/` since 2026. Older mirrors have `vex/`.
     documents: Documents::CsafArchive(&["vex-feed/", "vex/"]),
     format: Format::RedHatVex,
     interval_minutes: 360,
@@ -328,7 +328,8 @@ pub(super) const FEDORA: Source = Source {
     is_redistributable: true,
     base_url: "https://bodhi.fedoraproject.org",
     documents: Documents::Pages(Paging::Bodhi {
-        // Bodhi 4 dropped `active_releases`. It is not sent, but the name identifies stored data.
+        // Bodhi 4 dropped the `active_releases` parameter, so it is not sent. It stays in this path
+        // because the path is also the name of the stored data.
         path: "updates/?status=stable&type=security&active_releases=true&rows_per_page=100",
     }),
     format: Format::Bodhi,

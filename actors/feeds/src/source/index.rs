@@ -111,7 +111,8 @@ impl Source {
         SERIES.iter().filter(|series| series.feed == self.name)
     }
 
-    /// SUSE lists each document in several variants and compression formats.
+    /// Returns the document that a listed file belongs to. SUSE lists each document in several
+    /// variants and compression formats.
     fn document_of_file(&self, file: &str) -> Option<String> {
         let stem = file.split_once(".xml")?.0.trim_end_matches("-affected");
         let mut compiled = self.document_names().unwrap_or_default().into_iter();

@@ -40,8 +40,9 @@ const OSV_DOCUMENTS: &[Document] = &[
     ecosystem("ConanCenter/all.zip", Some("conancenter"), "ConanCenter"),
     ecosystem("opam/all.zip", Some("opam"), "opam"),
     ecosystem("GitHub%20Actions/all.zip", Some("github actions"), "GitHub Actions"),
-    // CPython itself. Its records name commits, and osv.dev adds the affected releases and stores
-    // the records with those of all other Git repositories. Older mirrors have a separate archive.
+    // CPython itself. Its records name commits. osv.dev adds the affected releases, and stores
+    // these records together with the records of all other Git repositories. Older mirrors have a
+    // separate archive.
     Document {
         updates: Updates::ByPrefix { folder: "GIT", prefix: "PSF-" },
         ..ecosystem("PSF/all.zip", None, "PSF")

@@ -60,8 +60,9 @@ impl Source {
         matches!(self.format, Format::Kev | Format::Epss | Format::EndOfLife)
     }
 
-    /// Returns the language ecosystems that the feed has documents for. Their records also rate the
-    /// findings of other scopes, and may name packages of several ecosystems.
+    /// Returns the language ecosystems that the feed has documents for. The records in these
+    /// documents also provide severity ratings for findings in other scopes, and may name packages
+    /// of several ecosystems.
     pub fn ecosystems(&self) -> impl Iterator<Item = Scope> {
         let documents = if let Documents::Listed(list) = self.documents { list } else { &[] };
         documents.iter().filter_map(|it| Some(Scope::Ecosystem { name: it.ecosystem?.into() }))

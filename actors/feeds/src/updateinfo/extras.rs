@@ -1,7 +1,8 @@
 //! Amazon Linux 2 extras: one repository for each topic, read from an archive of their errata.
 //!
-//! Topics carry other streams of the same packages (`php7.4`, `php8.1`, and PHP 5.4 in the core
-//! repository), and an installed RPM does not record its topic. So each fix gets a lower bound.
+//! Different topics contain different streams of the same package (`php7.4`, `php8.1`, and PHP 5.4
+//! in the core repository). An installed RPM does not record its topic, so each fix gets a lower
+//! bound that limits it to its own stream.
 
 use super::read;
 use crate::archive::{self, UPDATEINFO};
@@ -76,7 +77,7 @@ impl Streams {
 
     /// Returns the lower bound for a topic that follows upstream releases, such as `docker`. A fix
     /// applies to all of the topic's earlier releases, unless another topic's stream lies between
-    /// them (`kernel-ng` and `kernel-5.4`).
+    /// those releases and the fix. For example, `kernel-5.4` lies between releases of `kernel-ng`.
     fn rolling(&self, topic: &str, package: &str, fix: &str) -> String {
         let minor = minor_release(fix);
         let is_clear = |oldest: &&String| {

@@ -134,8 +134,9 @@ struct Products<'a> {
     groups: BTreeMap<&'a str, Vec<&'a str>>,
 }
 
-/// The first reason, with its position, for each product, each group and all products. Indexed
-/// because documents list thousands of products and hundreds of reasons.
+/// The first reason, with its position, for each product, for each group, and for all products
+/// together. An index is needed because documents list thousands of products and hundreds of
+/// reasons.
 #[derive(Default)]
 struct Reasons<'a> {
     of: BTreeMap<&'a str, (usize, &'a Reason)>,

@@ -168,7 +168,7 @@ pub(super) fn read(bom: Bom, links: &Links) -> Result<Vec<Statement>, super::Err
     let author = contacts.map(|c| if c.name.is_empty() { &c.email } else { &c.name }).next();
     let mut statements = Vec::new();
     for vulnerability in &bom.vulnerabilities {
-        // Without an analysis it is a finding, not a statement.
+        // An entry without an analysis is a finding and not a VEX statement.
         let Some(analysis) = &vulnerability.analysis else { continue };
         let Some(status) = status(&analysis.state) else { continue };
         let mut groups: BTreeMap<Group, Vec<String>> = BTreeMap::new();
@@ -180,8 +180,8 @@ pub(super) fn read(bom: Bom, links: &Links) -> Result<Vec<Statement>, super::Err
                 Some(_) | None => vec![linked(&affects.reference)],
             };
             for (status, named) in versions(status, named, &affects.versions) {
-                // A statement about a component applies to it as a subcomponent of the BOM's
-                // subject.
+                // If the statement is about a component, the BOM's subject becomes the product and
+                // the component becomes its subcomponent.
                 let (products, parts) = match itself || whole.is_empty() || named == whole {
                     true => (named, Vec::new()),
                     false => (whole.clone(), named),

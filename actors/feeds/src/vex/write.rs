@@ -131,8 +131,8 @@ fn openvex_statement<'a>(
 }
 
 /// Writes one OpenVEX 0.2.0 document for several images, merging identical statements. There is no
-/// CycloneDX equivalent, because there a statement about a package would apply to every image in
-/// the document.
+/// CycloneDX equivalent, because in CycloneDX a statement about a package would apply to every
+/// image in the document.
 #[must_use]
 pub fn openvex_of_all(author: &str, all: &[Export]) -> Vec<u8> {
     let mut merged: BTreeMap<&ExportStatement, BTreeSet<&String>> = BTreeMap::new();

@@ -1,4 +1,5 @@
-//! Rows from the CNA's `affected` data in NVD records. The shapes are those of real CNAs.
+//! Tests the rows built from the CNA's `affected` data in NVD records. The test data has the same
+//! structure as the data of real CNAs.
 
 use crate::support::advisories;
 use kedge_artifact::advisory::{Advisory, Affected, Range, Verdict};

@@ -67,7 +67,8 @@ fn required_products_become_platforms() {
         .map(|(name, row)| (name, row.qualifiers.platforms.as_slice(), versions(row)))
         .collect();
     let own = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>();
-    // The operating systems are kept and the phone is dropped, because only they apply to an image.
+    // The operating systems are kept and the phone is dropped, because only operating systems apply
+    // to an image.
     let systems = own(&["o:apple:macos:-", "o:microsoft:windows:-"]);
     let expect = [
         ("test:client", systems.as_slice(), own(&["..5|"])),

@@ -87,8 +87,8 @@ impl std::fmt::Debug for SigningKey {
 pub struct PublicKey([u8; 32]);
 
 impl PublicKey {
-    /// Parses every `PUBLIC KEY` block in a file, which has two during key rotation. Fails if there
-    /// is none or if one is not Ed25519.
+    /// Parses every `PUBLIC KEY` block in a file. During key rotation, the file has two blocks.
+    /// Fails if there is no block or if a key is not Ed25519.
     pub fn all_from_pem(pem: &[u8]) -> Result<Vec<Self>, KeyError> {
         let mut keys = Vec::new();
         for der in SubjectPublicKeyInfoDer::pem_slice_iter(pem) {

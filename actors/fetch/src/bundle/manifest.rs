@@ -35,7 +35,8 @@ pub struct Manifest {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Driver {
     pub name: String,
-    /// A prefix of the digest of the documents' digests, which changes whenever the data does.
+    /// The start of a digest that is computed over the digests of all documents. It changes
+    /// whenever the data changes.
     pub version: String,
     /// When the feed's oldest document was last confirmed to be current.
     pub fetched: Option<Timestamp>,

@@ -40,7 +40,8 @@ const HEADER_BYTES: usize = 8 + 4 + 4;
 /// Length of the signature block: key ID and signature.
 const SIGNATURE_BYTES: usize = key::ID_BYTES + 64;
 
-/// Maximum size of a manifest. A plan for a million blocks takes about 20 MiB.
+/// Maximum size of a manifest. The manifest of a patch lists its blocks, and a million blocks take
+/// about 20 MiB.
 const MANIFEST_BYTES: u32 = 64 << 20;
 
 /// An error while writing or reading a bundle.

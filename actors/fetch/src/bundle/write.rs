@@ -13,8 +13,8 @@ use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
 /// Atomically writes a generation as a signed bundle, either in full or as a patch against `base`.
-/// Feeds that may not be redistributed are excluded from both. The file is read back and verified
-/// before it is renamed to `out`.
+/// In both cases, feeds that may not be redistributed are excluded. The file is read back and
+/// verified before it is renamed to `out`.
 pub fn write(
     dataset: &Dataset,
     base: Option<&Dataset>,
@@ -40,8 +40,9 @@ pub fn write(
     finish(manifest, &payload, key, out)
 }
 
-/// Returns the generation as a single file without the feeds that may not be redistributed, or
-/// `None` if it already is one. The file is created next to `out` and then unlinked.
+/// Returns the generation as a single file without the feeds that may not be redistributed. Returns
+/// `None` if the generation already is such a file. The new file is created next to `out` and then
+/// unlinked.
 fn redistributable(
     dataset: &Dataset,
     out: &Path,

@@ -19,7 +19,8 @@ pub(super) struct Body<'a> {
 
 impl<'a> Body<'a> {
     pub(super) fn new(http: &'a Http, url: &'a Url, response: Response) -> Self {
-        // Some servers declare the compression of a `.gz` file as its encoding.
+        // Some servers send `Content-Encoding: gzip` for a `.gz` file that they did not encode
+        // again.
         let is_gzip =
             text(&response, header::CONTENT_ENCODING) == Some("gzip") && !is_compressed(url);
         Self { http, url, response, gzip: is_gzip.then(|| MultiGzDecoder::new(Vec::new())) }

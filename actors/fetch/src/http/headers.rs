@@ -69,8 +69,8 @@ pub(super) fn text(response: &Response, name: HeaderName) -> Option<&str> {
     response.headers().get(name).and_then(|value| value.to_str().ok())
 }
 
-/// Interprets a "not found" response. NVD also returns one for an invalid API key, with the reason
-/// in a header (<https://nvd.nist.gov/developers/start-here>).
+/// Interprets a "not found" response. NVD also returns this status for an invalid API key, with the
+/// reason in a header (<https://nvd.nist.gov/developers/start-here>).
 pub(super) fn absent<T>(url: &Url, response: &Response) -> Result<FetchOutcome<T>, FetchError> {
     let Some(reason) = text(response, HeaderName::from_static("message")) else {
         return Ok(FetchOutcome::Absent);

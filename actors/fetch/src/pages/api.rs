@@ -93,7 +93,8 @@ pub(super) fn page_request(paging: Paging, cursor: &str, window: Option<Window>)
                 let (begin, end) = (begin.trim_end_matches('Z'), end.trim_end_matches('Z'));
                 format!("&pushed_since={begin}&pushed_before={end}")
             };
-            // Changes are not filtered, so that a release that has just ended gets its last updates.
+            // Requests for changes are not filtered by release, so that a release that has just
+            // reached its end of life gets its last updates.
             page + &window.map_or_else(|| BODHI_RELEASES.to_owned(), changed)
         }
         Paging::GitHub { path, query } => {

@@ -8,7 +8,7 @@ use kedge_feeds::dataset::{Dataset, Manifest};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 
-/// Precedes the signed text, so that the signature is valid for nothing else.
+/// Prefix of the signed text, so that the signature cannot be reused for another purpose.
 const CONTEXT: &str = "kedge feeds index 1\n";
 
 #[derive(Serialize, Deserialize)]

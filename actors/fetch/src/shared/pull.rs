@@ -128,8 +128,9 @@ impl Pull<'_> {
                 "its data is older than the data in use; force the update to accept it".into(),
             ));
         }
-        // A document that the publisher lacks keeps its data: its release has ended, or the publisher
-        // failed to fetch it. Only NVD's documents change their names, and would then be duplicates.
+        // If the publisher lacks a document, its old data is kept: either its release has ended, or
+        // the publisher failed to fetch it. NVD is the exception, because its documents can change
+        // their names, and the old documents would then be duplicates.
         let keeps_absent = source.keeps_retired || matches!(source.documents, Documents::Listed(_));
         let is_kept = |entry: &&Entry| match self.remote.input(source.name, &entry.input.document) {
             Some(_) => !options.selects(source, &entry.input.document),

@@ -110,7 +110,7 @@ impl<'a> RemoteDataset<'a> {
         &self.dataset
     }
 
-    /// Returns the bytes of segments that are in memory.
+    /// Returns the number of segment bytes that are in memory.
     #[must_use]
     pub fn downloaded_bytes(&self) -> u64 {
         let bytes =

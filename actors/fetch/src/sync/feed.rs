@@ -97,7 +97,8 @@ impl FeedSync {
         let obsolete: Vec<Entry> = old.iter().filter(is_obsolete).cloned().collect();
         let count = requests.len();
         requests.retain(|request| self.options.selects(source, &request.document));
-        // NVD's yearly files and its API replace each other: both together would list CVEs twice.
+        // NVD's yearly files and its API replace each other, because keeping the data of both would
+        // list CVEs twice.
         let is_replacing = !obsolete.is_empty() && !source.keeps_retired;
         self.begin(source, &requests, &old, is_replacing);
         let work = requests.iter().map(|request| self.document(&site, request, &old, is_replacing));
@@ -115,7 +116,8 @@ impl FeedSync {
         Ok(Ok(documents))
     }
 
-    /// Fails an Alpine release that has only `community.json`: its base packages would look clean.
+    /// Marks an Alpine release as failed if it has only `community.json`. Without `main.json`, its
+    /// base packages would look clean.
     fn require_main(&self, source: &Source, processed: &mut [ProcessedDocument]) {
         let mut state = self.state.lock();
         for (result, _) in processed.iter_mut().filter(|(it, _)| it.state == DocumentState::Absent)
@@ -156,7 +158,8 @@ impl FeedSync {
         self.update_progress(source, |progress| progress.document_count = requests.len());
         let driver = || source.name.to_owned();
         let was_incomplete = self.previous_missing.iter().any(|it| it.driver == source.name);
-        // A feed with fixed documents that has worked without one of them keeps its coverage.
+        // If a feed has a fixed list of documents and was already usable without one of them, its
+        // scopes stay covered.
         let is_established = !old.is_empty()
             && !was_incomplete
             && self.options.scopes.is_none()

@@ -75,11 +75,11 @@ impl Job {
             Err(reason) => Err(reason),
         };
         let cleaned = match &self.content.base {
-            // The next sync continues with what was downloaded.
+            // Keep the download, so that the next sync can continue with it.
             _ if self.is_stopped.load(Ordering::Relaxed) => Ok(()),
             Base::Download { key, .. } => self.cache.end_partial(key),
-            // Force an unconditional download next time: a truncated response can have valid
-            // validators.
+            // Force an unconditional download next time, because a truncated response can have a
+            // valid `ETag` or `Last-Modified` header.
             Base::Body if built.is_err() => self.cache.invalidate(&self.content.digest),
             Base::Body | Base::Segment | Base::Empty => Ok(()),
         };
@@ -179,9 +179,9 @@ impl Job {
         Ok(Ok(BuiltSegment { entry, state, problems: report.problems }))
     }
 
-    /// Returns the document's size before and after, in records. For Fedora it counts the rows of
-    /// the current releases, because a full download has no others and the rows of ended releases
-    /// are retired.
+    /// Returns the document's old and new size, in records. For Fedora, it counts only the rows of
+    /// the current releases, because a full download contains only those releases. The rows of
+    /// ended releases are kept separately as retired rows.
     fn sizes(&self, new: &Entry) -> (u64, u64) {
         let Some(old) = &self.old else { return (0, new.input.records) };
         let parts = old.segment.part().zip(new.segment.part());
@@ -292,7 +292,7 @@ pub(super) fn with_retired(
     let is_retired = |entry: &Entry| entry.input.document.ends_with(RETIRED);
     let current = entries.iter().filter(|entry| !is_retired(entry)).flat_map(scopes);
     let current: BTreeSet<Scope> = current.collect();
-    // A release has left a document, or a retired one has returned.
+    // Detects that a document has dropped a release, or that a retired release has returned.
     let has_moved =
         |entry: &&Entry| scopes(entry).iter().any(|it| current.contains(it) == is_retired(entry));
     let moved = old.iter().filter(has_moved).map(|entry| {

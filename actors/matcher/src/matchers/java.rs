@@ -1,12 +1,14 @@
 //! Java archives, looked up by `group:artifact`.
 //!
 //! An archive without a group is looked up by artifact ID, which returns advisories from every
-//! group with such an artifact. The Java package of its classes then selects the group: in a sample
-//! of 510 archives with known coordinates, 473 had a word of their group in it. Without classes,
-//! only the name is compared and the finding is marked as in doubt.
+//! group with such an artifact. The Java package of the archive's classes then selects the group.
+//! In a sample of 510 archives with known coordinates, the Java package of 473 contained a word
+//! from their group. If the archive has no classes, only the name is compared and the finding is
+//! marked as in doubt.
 //!
-//! An inferred group is never certain. Such an archive is also looked up by artifact ID, and gets
-//! the advisories of the inferred group in addition to those that its classes indicate.
+//! An inferred group is never certain, so an archive with an inferred group is also looked up by
+//! artifact ID. It gets the advisories of both the inferred group and the group that its classes
+//! indicate.
 
 use std::borrow::Cow;
 
@@ -52,8 +54,8 @@ const PACKAGE_BYTES_MAX: usize = 200;
 /// Minimum length for a prefix match. Shorter words must match exactly.
 const BEGINNING_BYTES: usize = 4;
 
-/// Products whose advisories name the whole distribution instead of its archives: the
-/// representative archive and the distribution's name.
+/// Products whose advisories name the whole product instead of its archives. Each entry has an
+/// archive that represents the product, and the product's name in advisories.
 const DISTRIBUTIONS: [(&str, &str); 1] =
     [("org.apache.tomcat:tomcat-catalina", "org.apache.tomcat:tomcat")];
 
@@ -75,8 +77,8 @@ pub(crate) fn distribution(package: &Package) -> Option<&'static str> {
     DISTRIBUTIONS.iter().find(|(archive, _)| *archive == name).map(|(_, whole)| *whole)
 }
 
-/// Group and artifact of an archive whose group the cataloger inferred, unless a correction has
-/// renamed it. Only such archives have both a group and classes.
+/// Returns the group and artifact of an archive whose group the cataloger inferred. Only such
+/// archives have both a group and classes. Returns `None` if a correction has renamed the archive.
 fn inferred(package: &Package) -> Option<(&str, &str)> {
     let PackageDetails::Java { group: Some(group), artifact, classes, .. } = &package.details
     else {
@@ -105,8 +107,8 @@ pub(crate) fn coordinates(package: &Package) -> Cow<'_, str> {
     }
 }
 
-/// The number of a group's words that an archive shares, split into project words and organization
-/// words.
+/// The number of words in a group ID that also appear in an archive's evidence. Project words and
+/// organization words are counted separately.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Similarity {
     own: usize,
@@ -143,8 +145,9 @@ impl<'a> Evidence<'a> {
         }
     }
 
-    /// Returns true if `name` may be this archive regardless of its classes: it has the inferred
-    /// group, or the artifact is named after the group's project (`xalan:xalan`).
+    /// Returns true if `name` may refer to this archive regardless of its classes. This is the case
+    /// if `name` has the inferred group, or if its artifact is named after the group's project
+    /// (`xalan:xalan`).
     pub(crate) fn is_plausible(self, name: &str) -> bool {
         let Some((group, artifact)) = name.split_once(':') else { return false };
         let project = words(group).find(|word| !is_organization(word));

@@ -122,7 +122,8 @@ fn programs(sbom: &Sbom) -> HashSet<&str> {
 pub(crate) enum Role {
     /// The authoritative data.
     Base,
-    /// Applies only to IDs missing from the base, such as RHEL's advisories for a rebuild.
+    /// Applies only to IDs that the base data lacks. For example, a RHEL rebuild uses RHEL's
+    /// advisories in this role.
     Disclosure,
     /// Only the fixes apply (EUS, ESM).
     Channel,
@@ -148,7 +149,7 @@ impl Lookup<'_> {
     }
 }
 
-/// The lookups for one package, and the problem that prevented any others.
+/// The lookups for one package, and the problem that prevented further lookups, if any.
 #[derive(Debug)]
 pub(crate) struct Plan<'a> {
     pub(crate) lookups: Vec<Lookup<'a>>,

@@ -35,7 +35,7 @@ impl<'a> Applications<'a> {
         Self { identities, dependents, steps_left: Cell::new(VEX_EDGES_FOLLOWED_MAX) }
     }
 
-    /// Returns true if a statement was skipped because of the limit.
+    /// Returns true if a statement was skipped because `steps_left` ran out.
     pub(super) fn is_exhausted(&self) -> bool {
         self.steps_left.get() == 0
     }

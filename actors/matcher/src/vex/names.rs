@@ -24,8 +24,8 @@ impl Names {
     }
 }
 
-/// Returns a name's candidate hashes. The start of the version is ambiguous: the scope in
-/// `pkg:npm/@x/left` looks like one.
+/// Returns a name's candidate hashes. There may be several because the start of the version is
+/// ambiguous: the `@` of the npm scope in `pkg:npm/@x/left` looks like the start of a version.
 fn numbers(name: &str) -> impl Iterator<Item = u64> {
     let plain = name.split(['?', '#']).next().unwrap_or(name).trim_end_matches('/');
     let without = plain.rsplit_once('@').map_or(plain, |(name, _)| name);

@@ -44,7 +44,8 @@ fn the_source_version_is_compared_not_the_binary_one() {
 
 #[test]
 fn rows_about_sources_and_binaries_do_not_cross() {
-    // The binary package "linux" is not the source package of that name, and the reverse.
+    // A binary package named "linux" must not match the source package of that name, and vice
+    // versa.
     let tool = source(package(Deb, "tool", "1.0-1"), "tool-source", None);
     let feed = feed(vec![
         row("debian:12", "tool", "CVE-source").level(Level::Source),

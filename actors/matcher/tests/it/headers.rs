@@ -66,7 +66,8 @@ fn a_change_of_kernel_advisories_does_not_concern_headers() {
     let packages = [(scope("debian:12"), "linux".to_owned())].into();
     let again = matching.find_again(&earlier, &DataChanges { packages, ..DataChanges::default() });
     assert_eq!(again, Some(earlier));
-    // Without the release's data, the coverage would be a gap that no scan closes.
+    // The release's data is still needed. Otherwise the coverage would have a gap, and no scan
+    // would download the data that closes it.
     assert_eq!(needed_scopes(&sbom, options), [scope("debian:12")].into());
 }
 

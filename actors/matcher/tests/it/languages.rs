@@ -155,7 +155,7 @@ fn the_standard_library_comes_from_the_toolchain_once() {
     assert_eq!(found(&result), ["GO-2 example.com/app"]);
     assert_eq!(result.findings[0].why.searched_name, "stdlib");
     assert!(matches(None, vec![app("go1.21.5")], &feed).findings.is_empty());
-    // A dependency in the same binary does not repeat it.
+    // A dependency in the same binary does not repeat the standard library's finding.
     let dependency = go("example.com/lib", "v1.0.0", false, "go1.21.4");
     assert!(matches(None, vec![dependency], &feed).findings.is_empty());
     // The standard library is not duplicated if the cataloger already lists it.

@@ -232,7 +232,8 @@ fn attribute_match(rule: &Rule<'_>, sink: &mut Sink<'_, '_>) -> Result<(), Canno
     };
     let has_condition = params.text("checksum").is_some() || params.text("mode").is_some();
     if !has_condition {
-        // As in Anchore Engine, such a rule can only require the file, with `skip_missing=false`.
+        // As in Anchore Engine, a rule without a checksum or mode can only require that the file
+        // exists, with `skip_missing=false`.
         return Ok(());
     }
     let mut message = format!("filename={name}");

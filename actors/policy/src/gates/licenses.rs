@@ -78,8 +78,9 @@ fn match_licenses(
             }
         }
     }
-    // A finding's ID is a hash of its message. With two findings, an allowlist item from Anchore or an
-    // earlier release keeps matching, and does not accept packages that its author never saw.
+    // Report matches by declared name and matches by SPDX ID as two findings, because a finding's
+    // ID is a hash of its message. An allowlist item from Anchore or an earlier release then keeps
+    // matching the first finding, and does not waive packages that its author never saw.
     for found in [as_written, by_id].iter().filter(|found| !found.is_empty()) {
         sink.fire(format!(
             "{code} Packages are installed that have blacklisted licenses: {}",

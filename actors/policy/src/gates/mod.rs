@@ -292,7 +292,8 @@ impl Validator {
     }
 
     /// Returns the reason why a valid value, or part of it, can never match. New documents with
-    /// such a value are rejected. Stored documents are evaluated as far as possible.
+    /// such a value are rejected. Stored documents with such a value are still evaluated as far as
+    /// possible.
     pub(crate) fn flaw(self, value: &str) -> Option<String> {
         match self {
             Self::Name => crate::items::flaw_of_name(value),

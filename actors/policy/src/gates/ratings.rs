@@ -1,5 +1,5 @@
-//! Conditions on CVSS scores, EPSS and KEV. A rating that is unavailable because a feed has no data
-//! is a gap, not a mismatch.
+//! Conditions on CVSS scores, EPSS and KEV. If a rating is unavailable because a feed has no data,
+//! the result is a gap instead of a mismatch.
 
 use crate::cvss3::sub_scores;
 use crate::params::{Comparison, Params};
@@ -62,7 +62,8 @@ impl Score {
                 .filter(|it| matches!(it.scheme, SeverityScheme::Cvss30 | SeverityScheme::Cvss31));
             cvss.filter_map(|it| part(&it.value, it.score)).reduce(f64::max)
         };
-        // NVD's score is not looked up if another database has rated the vulnerability.
+        // Fall back to other scores if NVD's score is missing. It is not looked up if another
+        // database has rated the vulnerability.
         let known = |by_nvd: bool, part: fn(&str, Option<f64>) -> Option<f64>| {
             highest(by_nvd, part).or_else(|| highest(false, part).filter(|_| by_nvd))
         };
@@ -122,7 +123,8 @@ pub(super) enum RatingMatch {
 }
 
 impl Limit {
-    /// A missing score does not match, unless its feed has no data, which makes the result unknown.
+    /// A finding without the score does not match. However, if the score's feed has no data, the
+    /// result is unknown.
     fn check(&self, finding: &Finding, data: Enrichment) -> RatingMatch {
         match self.score.of(finding) {
             Some(found) if self.comparison.holds(found.total_cmp(&self.limit)) => {

@@ -136,8 +136,8 @@ fn message(finding: &Finding, notes: &str) -> String {
     )
 }
 
-/// Maps each uppercase ID and alias of the image's vulnerabilities to whether any of its findings
-/// has a fix state other than `wont_fix`. Built once for all rules.
+/// The uppercase IDs and aliases of the image's vulnerabilities. The value is true if a finding of
+/// that vulnerability has a fix state other than `wont_fix`. Built once for all rules.
 #[derive(Debug, Default)]
 pub(crate) struct VulnerabilityIds(HashMap<String, bool>);
 

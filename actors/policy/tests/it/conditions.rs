@@ -72,7 +72,8 @@ fn all_vulnerability_conditions_must_match() {
     let count = |params: &str| {
         found(&image, "vulnerabilities", "package", &format!("package_type=all;{params}")).len()
     };
-    // Of the five, one is `wont_fix`, and one is fixed, exploited, scored and known since May.
+    // Of the five vulnerabilities, one is `wont_fix`. Another has a fix and a score, is exploited,
+    // and has been known since May.
     for (params, expected) in [
         ("vendor_only=false", 5),
         ("vendor_only=false;fix_state=wont_fix", 1),
@@ -84,7 +85,7 @@ fn all_vulnerability_conditions_must_match() {
         ("epss_score=0.62", 0),
         ("epss_percentile=0.9;epss_percentile_comparison=<", 0),
         ("cvss_v3_base_score=9.0", 1),
-        // The others have no score, so no comparison matches them.
+        // The other vulnerabilities have no score, so no comparison matches them.
         ("cvss_v3_base_score=9.9;cvss_v3_base_score_comparison=<", 1),
         ("vendor_cvss_v3_base_score=10;vendor_cvss_v3_base_score_comparison=<", 0),
         ("max_days_since_creation=30", 1),
@@ -174,7 +175,8 @@ fn inherited_vulnerabilities_are_distinguished() {
     assert!(ours.len() == 3 && !ours.contains(&theirs[0]), "{ours:?}");
 }
 
-/// Otherwise a rule would lack its data, or a cached verdict would outlive its day.
+/// If the case of a parameter name mattered, a rule would lack its data, or a verdict that depends
+/// on the date would stay cached after that day.
 #[test]
 fn uppercase_parameters_require_the_same_data() {
     let params =

@@ -103,8 +103,8 @@ fn agrees(scheme: Scheme, theirs: impl Fn(&str, &str) -> Option<Ordering>) {
 #[test]
 fn independent_implementations_agree() {
     agrees(Scheme::Deb, |a, b| Some(deb_version::compare_versions(a, b)));
-    // That crate treats any text before a colon as the epoch and splits at the first hyphen. rpm
-    // requires digits and splits at the last.
+    // The reference crate treats any text before a colon as the epoch and splits at the first
+    // hyphen. rpm requires the epoch to be digits and splits at the last hyphen.
     let plain = |text: &str| !text.contains([':', '(']) && text.matches('-').count() == 1;
     agrees(Scheme::Rpm, |a, b| {
         let both = plain(a) && plain(b);

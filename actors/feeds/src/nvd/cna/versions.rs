@@ -1,8 +1,9 @@
 //! Converts the `versions` of a CNA's product to ranges.
 //!
 //! Format: `schema/docs/versions.md` in <https://github.com/CVEProject/cve-schema>. Read literally,
-//! many real records mark their own fixes as affected. Therefore `unaffected` takes precedence
-//! where entries overlap, a fix covers the rest of its branch, and every range has an upper bound.
+//! many real records mark their own fixed versions as affected. Three rules prevent this:
+//! `unaffected` takes precedence where entries overlap, a fix covers the rest of its release
+//! branch, and every range has an upper bound.
 
 use crate::bounds::{Bounds, Versions};
 use crate::json::null_default;
@@ -13,7 +14,7 @@ use std::cmp::Ordering;
 
 const AFFECTED: &str = "affected";
 
-/// Version types that order like dotted numbers. Linux uses the last one for mainline releases.
+/// Version types that sort like dotted numbers. Linux uses the last type for mainline releases.
 const ORDERED_TYPES: [&str; 8] =
     ["", "semver", "custom", "python", "maven", "release", "patch", "original_commit_for_fix"];
 
@@ -107,8 +108,9 @@ pub(super) fn spans(entries: &[Entry], default_status: &str) -> Option<Vec<Span>
             None => return None,
         }
     }
-    // PHP sets this default next to complete lists of affected ranges. It only counts where the
-    // record also states from which version on everything is fixed, as those of Linux do.
+    // PHP's records set the default status to `affected` although they list all affected ranges.
+    // The default is therefore used only if the record also states that all versions from some
+    // version onward are fixed, as Linux's records do.
     let fixed = spans.iter().find(|span| !span.is_affected && matches!(span.end, Edge::Highest));
     if let Some(fixed) = fixed.filter(|_| default_status == AFFECTED) {
         spans.push(Span { start: Edge::Lowest, end: fixed.start.clone(), is_affected: true });
@@ -151,13 +153,14 @@ impl Entry {
         let end = match branch_pattern(last) {
             None if last == "*" => Edge::Highest,
             None => edge(version(last)?),
-            // The next branch's first version would be reported as the fix.
+            // End the range inside the branch. Otherwise the next branch's first version would be
+            // reported as the fix.
             Some(branch) if self.status == AFFECTED => {
                 Edge::After(format!("{branch}.{BRANCH_END}"))
             }
             Some(branch) => Edge::Before(next_branch(branch)?),
         };
-        // Chrome repeats the fix as `version`.
+        // Chrome's records repeat the fixed version in `version`, which is then not a lower bound.
         let is_open =
             matches!(first, "0" | "*" | "unspecified") || self.less_than.is_some() && first == last;
         let start = match is_open {
@@ -230,8 +233,9 @@ fn next_branch(branch: &str) -> Option<String> {
     Some(format!("{head}{}", last.parse::<u32>().ok()?.checked_add(1)?))
 }
 
-/// Ends open ranges at the highest listed end, and excludes the rest of each fixed branch from the
-/// ranges that reach across it: `< 8.0.40` with `< 8.4.3` does not include 8.0.41.
+/// Limits the affected ranges in two ways. A range without an upper bound ends at the highest
+/// listed upper bound. Versions after a fix in the same branch are excluded from all ranges that
+/// span that branch. For example, `< 8.0.40` together with `< 8.4.3` does not include 8.0.41.
 fn limit_ranges(spans: &mut Vec<Span>) {
     let is_range = |span: &&Span| span.is_affected && !span.is_single_version();
     let ends = spans.iter().filter(is_range).map(|span| span.end.clone());
@@ -255,7 +259,7 @@ fn limit_ranges(spans: &mut Vec<Span>) {
     spans.extend(fixed);
 }
 
-/// Returns the versions that are in an affected span and in no other.
+/// Returns the versions that are in an affected span and not in any unaffected span.
 pub(super) fn affected(mut spans: Vec<Span>) -> Result<Versions, String> {
     if spans.len() > limits::CNA_VERSIONS {
         return Err(format!("too many version entries (limit: {})", limits::CNA_VERSIONS));
