@@ -199,7 +199,8 @@ fn advisory(
     };
     let known = node.first.nodes.len() + node.last.nodes.len();
     if node.first.total_count > known {
-        let message = format!("{} has {} packages", node.ghsa_id, node.first.total_count);
+        let (id, total) = (&node.ghsa_id, node.first.total_count);
+        let message = format!("{id} has {total} packages, but the API returned only {known}");
         out.problems.push(Problem::degraded("ghsa_packages_left_out", place, message));
     }
     let affected = rows(node.first.nodes.into_iter().chain(node.last.nodes))?;

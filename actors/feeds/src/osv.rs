@@ -128,7 +128,8 @@ pub(crate) fn parse(
         }
     })?;
     for (ecosystem, rows) in unsupported {
-        let message = format!("skipped {rows} rows of unsupported ecosystem '{ecosystem}'");
+        let noun = if rows == 1 { "row" } else { "rows" };
+        let message = format!("skipped {rows} {noun} of unsupported ecosystem '{ecosystem}'");
         out.problems.push(Problem::info("osv_ecosystem_unsupported", ecosystem, message));
     }
     Ok(())

@@ -92,11 +92,12 @@ impl Problems {
     pub(crate) fn finish(mut self) -> Vec<Problem> {
         if self.more > 0 {
             let severity = ProblemSeverity::Degraded;
+            let subject = if self.more == 1 { "problem is" } else { "problems are" };
             self.problems.push(Problem {
                 code: "more_problems".into(),
                 severity,
                 place: String::new(),
-                message: format!("{} further problems are not listed", self.more),
+                message: format!("{} further {subject} not listed", self.more),
             });
         }
         self.problems

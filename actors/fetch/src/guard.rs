@@ -7,7 +7,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 /// an empty document is rejected.
 pub(crate) fn check_shrinkage(old: u64, new: u64, forced: bool) -> Option<String> {
     if new == 0 && old > 0 {
-        return Some(format!("document is empty, but previously had {old} records"));
+        let noun = if old == 1 { "record" } else { "records" };
+        return Some(format!("document is empty, but previously had {old} {noun}"));
     }
     let few = new.saturating_mul(100) < old.saturating_mul(SHRUNK_PERCENT);
     (!forced && old >= SHRUNK_RECORDS_MIN && few).then(|| {

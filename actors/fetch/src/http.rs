@@ -383,7 +383,7 @@ impl Http {
             }
             next = target;
         }
-        Err(refused("too many redirects"))
+        Err(refused(&format!("too many redirects (limit: {})", limits::REDIRECTS)))
     }
 
     /// Waits until the request rate limit allows another request.

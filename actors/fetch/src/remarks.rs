@@ -11,7 +11,9 @@ pub(crate) fn wrong_clock(source: Timestamp, now: Timestamp) -> Option<String> {
     let off = source.0 - now.0;
     let way = if off > 0 { "ahead of" } else { "behind" };
     (off.abs() > CLOCK_MS).then(|| {
-        format!("the source's clock is {} days {way} the local clock", off.abs() / CLOCK_MS)
+        let days = off.abs() / CLOCK_MS;
+        let unit = if days == 1 { "day" } else { "days" };
+        format!("the source's clock is {days} {unit} {way} the local clock")
     })
 }
 

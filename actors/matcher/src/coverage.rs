@@ -175,19 +175,28 @@ impl<'a> CoverageTracker<'a> {
     }
 }
 
+/// Returns the nouns for `count` packages, and for `count` packages that may be binaries.
+const fn nouns(count: u32) -> (&'static str, &'static str) {
+    match count {
+        1 => ("package", "binary or other package"),
+        _ => ("packages", "binaries and other packages"),
+    }
+}
+
 fn without_data(scope: &Scope, package_count: u32) -> Problem {
     let label = scope.label();
+    let (packages, binaries) = nouns(package_count);
     match scope {
         // NVD is the largest feed and some users disable it. A separate code lets them accept only
         // this gap.
         Scope::Cpe => Problem::error(
             NVD_DATA_MISSING,
             label,
-            format!("no data from NVD: {package_count} binaries and other packages not matched"),
+            format!("no data from NVD: {package_count} {binaries} not matched"),
         ),
         Scope::Distro { .. } | Scope::Ecosystem { .. } => {
             let what =
-                format!("no advisory data for {label}: {package_count} packages not matched");
+                format!("no advisory data for {label}: {package_count} {packages} not matched");
             Problem::error("advisory_data_missing", label, what)
         }
     }
@@ -228,22 +237,24 @@ fn without_history(scope: &Scope, source: &dyn AdvisorySource) -> Option<Problem
 }
 
 fn unscoped_problem(unscoped: MissingScope, count: u32, sbom: &Sbom) -> Problem {
+    let (packages, binaries) = nouns(count);
+    let verb = if count == 1 { "is" } else { "are" };
     match (unscoped, &sbom.distro) {
         (MissingScope::Program, _) => Problem::info(
             "binaries_not_matched",
             "",
-            format!("{count} binaries and other packages are not covered by any feed"),
+            format!("{count} {binaries} {verb} not covered by any feed"),
         ),
         (MissingScope::Os(kind), None) => Problem::error(
             "distro_unknown",
             "",
-            format!("no distribution was detected: {count} {kind} packages not matched"),
+            format!("no distribution was detected: {count} {kind} {packages} not matched"),
         ),
         (MissingScope::Os(kind), Some(distro)) => Problem::error(
             "distro_unknown",
             distro.label(),
             format!(
-                "no advisory feed covers this distribution: {count} {kind} packages not matched"
+                "no advisory feed covers this distribution: {count} {kind} {packages} not matched"
             ),
         ),
     }

@@ -56,8 +56,9 @@ impl Matching<'_> {
         }
         let coverage = run.finish(&[]).coverage;
         for part in coverage.into_iter().filter(|part| part.fetched.is_none()) {
-            let place = if part.scope.is_empty() { "them" } else { &part.scope };
-            let text = format!("no data for {place}: {} packages not matched", part.package_count);
+            let place = if part.scope.is_empty() { "some package types" } else { &part.scope };
+            let noun = if part.package_count == 1 { "package" } else { "packages" };
+            let text = format!("no data for {place}: {} {noun} not matched", part.package_count);
             reasons.insert(Reason { scope: part.scope, ..general(ReasonKind::NoData, text) });
         }
         match records {
@@ -338,7 +339,8 @@ fn ranges(row: &Affected) -> String {
     let ranges = (0..row.ranges.len()).map(|index| row::Part::Range(index).text(row));
     let mut texts: Vec<String> = ranges.collect();
     if !row.versions.is_empty() {
-        texts.push(format!("{} listed versions", row.versions.len()));
+        let noun = if row.versions.len() == 1 { "version" } else { "versions" };
+        texts.push(format!("{} listed {noun}", row.versions.len()));
     }
     texts.join(" and ")
 }

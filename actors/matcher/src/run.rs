@@ -277,14 +277,16 @@ impl<'a> Run<'a> {
         problems.extend(self.ratings.problems);
         problems.extend(self.statements.into_iter().flat_map(Statements::into_problems));
         if self.left_out > 0 {
+            let what = if self.left_out == 1 { "package was" } else { "packages were" };
             let message = format!(
-                "exceeded the limit of {FINDINGS_MAX} findings: {} packages were not matched",
+                "exceeded the limit of {FINDINGS_MAX} findings: {} {what} not matched",
                 self.left_out
             );
             problems.push(Problem::error("findings_truncated", "", message));
         }
         if self.development > 0 {
-            let message = format!("{} development dependencies", self.development);
+            let noun = if self.development == 1 { "dependency" } else { "dependencies" };
+            let message = format!("{} development {noun}", self.development);
             problems.push(Problem::info(DEVELOPMENT_NOT_MATCHED, "", message));
         }
         problems.extend(headers::remark(&self.sbom.packages));
@@ -355,7 +357,8 @@ fn finalize_problems(mut problems: Vec<Problem>) -> Vec<Problem> {
         let is_gap = problems[PROBLEMS_MAX].is_gap();
         problems.truncate(PROBLEMS_MAX);
         problems.sort();
-        let what = format!("{dropped} more problems are not listed (limit: {PROBLEMS_MAX})");
+        let subject = if dropped == 1 { "problem is" } else { "problems are" };
+        let what = format!("{dropped} more {subject} not listed (limit: {PROBLEMS_MAX})");
         problems.push(match is_gap {
             true => Problem::error("problems_truncated", "", what),
             false => Problem::info("problems_truncated", "", what),

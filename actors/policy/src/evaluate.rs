@@ -361,12 +361,15 @@ impl Run<'_> {
         }
         let more = match more_rules {
             0 => String::new(),
-            count => format!(" and {count} more"),
+            1 => " and 1 more rule".to_owned(),
+            count => format!(" and {count} more rules"),
         };
+        let (noun, verb, pronoun) =
+            if *findings == 1 { ("finding", "is", "it") } else { ("findings", "are", "them") };
         let limits: Vec<&str> = limits.iter().copied().collect();
         let details = format!(
-            "{findings} more findings of {rule}{more} are not listed ({}); the verdict includes \
-             them",
+            "{findings} more {noun} of {rule}{more} {verb} not listed ({}); the verdict includes \
+             {pronoun}",
             limits.join(", ")
         );
         self.problems.push(EvaluationProblem::warn("TooManyFindingsWarning", details));
@@ -378,7 +381,9 @@ impl Run<'_> {
             // Sort errors first so that truncation drops warnings.
             self.problems.sort_by_key(|problem| problem.severity);
             self.problems.truncate(PROBLEMS_MAX);
-            let details = format!("{} more problems are not listed", total - PROBLEMS_MAX);
+            let dropped = total - PROBLEMS_MAX;
+            let subject = if dropped == 1 { "problem is" } else { "problems are" };
+            let details = format!("{dropped} more {subject} not listed (limit: {PROBLEMS_MAX})");
             self.problems.push(EvaluationProblem::warn("TooManyProblemsWarning", details));
         }
     }

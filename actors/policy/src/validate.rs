@@ -159,7 +159,8 @@ impl Report {
 
     fn finish(mut self) -> Vec<ValidationProblem> {
         if self.dropped > 0 {
-            let message = format!("{} more problems are not listed", self.dropped);
+            let subject = if self.dropped == 1 { "problem is" } else { "problems are" };
+            let message = format!("{} more {subject} not listed", self.dropped);
             self.problems.push(ValidationProblem {
                 class: "LimitExceededError".to_owned(),
                 warning: false,

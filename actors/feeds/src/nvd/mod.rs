@@ -137,7 +137,8 @@ pub(crate) fn parse(
 
 fn report_skipped(left_out: usize, out: &mut Output<'_>) {
     if left_out > 0 {
-        let message = format!("{left_out} product names or conditions cannot be expressed as rows");
+        let noun = if left_out == 1 { "name or condition" } else { "names or conditions" };
+        let message = format!("{left_out} product {noun} cannot be converted to rows");
         out.problems.push(Problem::info("nvd_names_left_out", "", message));
     }
 }

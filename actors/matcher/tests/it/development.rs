@@ -20,7 +20,7 @@ fn development_dependencies_are_skipped_and_counted() {
     assert_eq!(found(&result), ["CVE-1 run"]);
     assert_eq!(result.coverage[0].package_count, 1, "coverage has what was compared");
     assert_eq!(codes(&result), ["development_not_matched"]);
-    assert_eq!(result.problems[0].message, "1 development dependencies");
+    assert_eq!(result.problems[0].message, "1 development dependency");
     assert!(!result.problems[0].is_gap(), "it was left out on purpose");
     let options = MatchOptions { development: true, ..MatchOptions::default() };
     let result = matches_with(None, packages(), &feed, &options);

@@ -51,7 +51,7 @@ fn each_rule_and_each_row_has_its_reason() {
     check(of().status(VulnerabilityStatus::Rejected), Rejected, "was rejected");
     check(row("debian:12", "y", "CVE-1"), OtherPackages, "affects y in debian:12");
     check(row("debian:12", "x", "CVE-2"), UnknownId, "no advisory has the ID CVE-1");
-    check(row("debian:11", "x", "CVE-1"), NoData, "no data for debian:12: 1 packages");
+    check(row("debian:11", "x", "CVE-1"), NoData, "no data for debian:12: 1 package not matched");
     let undecided = kedge_artifact::advisory::Verdict::UnderInvestigation;
     check(of().verdict(undecided), UnderInvestigation, "is still investigating");
     let mut arm = x();

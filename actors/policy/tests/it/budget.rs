@@ -54,8 +54,8 @@ fn unlisted_findings_affect_the_verdict() {
     assert_eq!(problem.problem_type, "TooManyFindingsWarning");
     assert_eq!(
         problem.details,
-        "138 more findings of rule 'a' of rule set 'rs' (vulnerabilities/package) and 2 more are not \
-         listed (limit on total findings); the verdict includes them"
+        "138 more findings of rule 'a' of rule set 'rs' (vulnerabilities/package) and 2 more rules \
+         are not listed (limit on total findings); the verdict includes them"
     );
 }
 
