@@ -31,8 +31,8 @@ const RETRY_OVERLOAD: Duration = Duration::from_millis(200);
 const RETRY_DISK: Duration = Duration::from_secs(10);
 
 /// The hint for a lost quorum.
-pub(crate) const QUORUM_WAY_OUT: &str = "start the unreachable voters or repair the network; only if a \
-                                         majority is permanently lost and no other node has a quorum, run kedge recover";
+pub(crate) const QUORUM_WAY_OUT: &str = "start the unreachable voters or repair the network; run kedge recover only if a majority \
+     is permanently lost and no other node has a quorum";
 
 /// A command did not take effect, or its outcome is unknown.
 #[derive(Debug, Error)]
@@ -74,7 +74,7 @@ pub enum Unavailable {
     #[error("leadership changed; the outcome is unknown")]
     LeaderChanged,
     /// The command was not committed in time; it may still take effect.
-    #[error("not committed in time; the outcome is unknown")]
+    #[error("the command was not committed in time; the outcome is unknown")]
     Timeout,
     /// Too many commands are waiting; nothing was written.
     #[error("too many commands are waiting to be committed")]
@@ -214,12 +214,12 @@ pub enum SnapshotNowError {
 /// An unclean shutdown. Acknowledged writes are still in the log.
 #[derive(Debug, Error)]
 pub enum ShutdownError {
-    #[error("flushing the log: {0}")]
+    #[error("cannot flush the log: {0}")]
     Log(#[from] LogError),
     /// The state store could not be closed; it will be rebuilt at the next start.
-    #[error("closing the state store: {0}")]
+    #[error("cannot close the state store: {0}")]
     Store(#[from] KvError),
-    #[error("stopping the node: {0}")]
+    #[error("a task failed while the node was stopping: {0}")]
     Task(#[from] JoinError),
 }
 
@@ -262,13 +262,13 @@ pub enum StartError {
     #[error(transparent)]
     Admission(#[from] AdmissionError),
     /// The state store's metadata is unreadable, or a startup task failed.
-    #[error("opening the state: {0}")]
+    #[error("cannot open the state: {0}")]
     State(#[source] io::Error),
     /// The log begins after the state ends: entries between them are lost on this node.
     #[error(
-        "state reaches entry {state_index}, but the log in {log} begins after entry \
-         {purged_index}, and no valid snapshot closes the gap; restore a backup, or rejoin this \
-         machine under a new node ID"
+        "the state ends at entry {state_index}, but the log in {log} begins after entry \
+         {purged_index}, and no valid snapshot covers the entries in between; restore a backup, \
+         or rejoin this machine under a new node ID"
     )]
     StateLost {
         log: String,
@@ -280,7 +280,8 @@ pub enum StartError {
     /// The node has run before, but its log is gone.
     #[error(
         "the Raft log in {log} is empty, so {node} cannot vote under its old ID; in a cluster, \
-         replace it with `kedgectl cluster replace`; if it was the only node, restore a backup"
+         replace the node with `kedgectl cluster replace`; if it was the only node, restore a \
+         backup"
     )]
     LogLost {
         log: String,
@@ -313,7 +314,7 @@ pub enum StartError {
         /// The newest version that this binary supports.
         known: u32,
     },
-    #[error("consensus did not start: {0}")]
+    #[error("the consensus engine did not start: {0}")]
     Consensus(String),
 }
 

@@ -21,8 +21,9 @@ const FORMAT: u32 = 1;
 const FILE_BYTES_MAX: u64 = 4 * 1024;
 
 /// The hint for an identity that cannot be recovered.
-const RECOVERY_HINT: &str = "restore it from a copy of the directory, replace this node (run kedgectl cluster replace on \
-    another node), or, if there is no other node, create a new cluster from its data (kedge recover)";
+const RECOVERY_HINT: &str = "restore the file from a copy of the directory, replace this node (run kedgectl cluster \
+     replace on another node), or, if there is no other node, create a new cluster from this \
+     node's data (kedge recover)";
 
 /// The founder's ID. Other nodes derive theirs from the log index of their join, which is always
 /// greater.
@@ -32,7 +33,8 @@ pub(crate) const FIRST_NODE: NodeId = NodeId(1);
 pub enum IdentityError {
     #[error("identity file {path} is corrupt: {reason}; {RECOVERY_HINT}")]
     Damaged { path: PathBuf, reason: String },
-    #[error("identity file {path} has format {found}, but this version supports up to {known}")]
+    #[error("identity file {path} has format {found}, but this version of kedge supports only \
+         formats up to {known}")]
     NewerFormat { path: PathBuf, found: u32, known: u32 },
     /// There is a log or state but no identity, and the owner cannot be inferred.
     #[error(

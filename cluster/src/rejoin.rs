@@ -111,7 +111,7 @@ async fn discover(
     listener.stop().await;
     if called.is_err() && own.node == FIRST_NODE && options.seeds.is_empty() {
         // Nothing indicates that the cluster ever had a second node.
-        return Err(JoinClusterError::CannotRejoin("no peer is known, and none has called"));
+        return Err(JoinClusterError::CannotRejoin("no peer is known, and no peer has connected to this node"));
     }
     Ok(())
 }
@@ -140,7 +140,7 @@ async fn request_id(
     old: Identity,
     request: Vec<u8>,
 ) -> Result<IssuedCredentials, JoinClusterError> {
-    let mut reason = "no peer is known; name one with --peer-seed".to_owned();
+    let mut reason = "no peer is known; specify a peer with --peer-seed".to_owned();
     for node in nodes {
         let request = Request::Rejoin { request: Bytes(request.clone()) };
         reason = match peers.call(node, Lane::Work, request, REJOIN_TIMEOUT).await {

@@ -31,7 +31,7 @@ use std::path::PathBuf;
 /// An index operation failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("index file {path}: {source}")]
+    #[error("cannot access index file {path}: {source}")]
     Io {
         /// The file or directory.
         path: PathBuf,

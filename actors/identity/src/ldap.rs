@@ -87,7 +87,7 @@ fn failed(error: &LdapError) -> Error {
 }
 
 fn ambiguous() -> Error {
-    Error::Malformed("several entries have this user name".to_owned())
+    Error::Malformed("several directory entries have this user name".to_owned())
 }
 
 impl Directory {
@@ -99,7 +99,7 @@ impl Directory {
         let mut roots = RootCertStore { roots: webpki_roots::TLS_SERVER_ROOTS.to_vec() };
         for der in trusted_everywhere().iter().chain(&settings.certificates) {
             let added = roots.add(CertificateDer::from(der.clone()));
-            added.map_err(|error| Error::Malformed(format!("certificate: {error}")))?;
+            added.map_err(|error| Error::Malformed(format!("invalid CA certificate: {error}")))?;
         }
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let builder = ClientConfig::builder_with_provider(provider)
@@ -213,7 +213,7 @@ impl Directory {
         let entry = found.pop().ok_or(Error::WrongPassword)?;
         // Use the directory's spelling, because the search is case-insensitive.
         let name = first(&entry, user_attribute).filter(|name| name.len() <= SUBJECT_BYTES_MAX);
-        let name = name.ok_or_else(|| Error::Malformed("the entry has no user name".to_owned()))?;
+        let name = name.ok_or_else(|| Error::Malformed("the directory entry has no user name".to_owned()))?;
         let groups = self.groups(ldap, &entry, &name).await?;
         let person = Person { subject: name.clone(), name, groups };
         Ok((entry, person))

@@ -167,6 +167,6 @@ impl Store {
 pub(crate) async fn next(pieces: &mut Chunks) -> Result<Option<Vec<u8>>, Error> {
     match pieces.recv().await {
         Some(piece) => piece.map_err(Error::Source),
-        None => Err(Error::Source("the content ended early".to_owned())),
+        None => Err(Error::Source("the file's content ended before it was complete".to_owned())),
     }
 }

@@ -84,7 +84,7 @@ impl MediaType {
             Some(text) => Some(Self::parse(text).ok_or_else(|| {
                 let shown: String =
                     text.chars().filter(|c| c.is_ascii_graphic()).take(100).collect();
-                format!("media type '{shown}'")
+                format!("unknown media type '{shown}'")
             })?),
             None => header.and_then(Self::parse).filter(|kind| kind.is_index() == index),
         };

@@ -354,7 +354,7 @@ impl Session {
             }
             url = next;
         }
-        let what = format!("more than {REDIRECTS_MAX} redirects");
+        let what = format!("the request exceeds the limit of {REDIRECTS_MAX} redirects");
         Err(Error::RedirectRefused { host: self.host(), what })
     }
 

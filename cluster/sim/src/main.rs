@@ -65,7 +65,7 @@ fn main() -> Result<()> {
         }
     }
     if !failed.is_empty() {
-        println!("{} seeds violated an invariant: {failed:?}", failed.len());
+        println!("seeds that violated an invariant ({} in total): {failed:?}", failed.len());
         std::process::exit(1);
     }
     Ok(())

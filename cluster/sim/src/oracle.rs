@@ -116,7 +116,8 @@ impl Register {
             if is_between(expect, other, version) || is_between(expected, version, other) {
                 let (low, high) = (version.min(other), version.max(other));
                 return Err(format!(
-                    "version {high} was written on the condition of a version before {low}"
+                    "the write of version {high} succeeded although it expected a version older \
+                     than {low}"
                 ));
             }
             if expect.is_some() && expect == expected {
@@ -149,7 +150,7 @@ impl Register {
             }
         });
         if was_there && !may_be_replaced {
-            return Err(format!("a write was refused although version {expect} was there"));
+            return Err(format!("a write was rejected although its expected version {expect} was current"));
         }
         Ok(())
     }

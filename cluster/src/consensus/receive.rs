@@ -127,7 +127,7 @@ impl Incoming {
                 known.note(offset, end);
                 Ok(known.reached.max(end))
             }
-            None => Err(Refusal::Missing("snapshot transfer was replaced by another".into())),
+            None => Err(Refusal::Missing("snapshot transfer was replaced by a newer transfer".into())),
         }
     }
 

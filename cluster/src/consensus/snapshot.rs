@@ -84,7 +84,8 @@ pub enum SnapshotError {
     #[error("snapshot {path} is corrupt: {reason}")]
     Corrupt { path: PathBuf, reason: &'static str },
     /// Written by a newer version of this program.
-    #[error("snapshot {path} has format {found}, but this version supports up to {known}")]
+    #[error("snapshot {path} has format {found}, but this version of kedge supports only formats up \
+         to {known}")]
     NewerFormat { path: PathBuf, found: u32, known: u32 },
     #[error("snapshot {path} belongs to cluster {found}, not {expected}")]
     WrongCluster {
@@ -104,7 +105,7 @@ pub enum SnapshotError {
     #[error("snapshot aborted: the node is stopping")]
     Stopping,
     /// The state store failed while the snapshot was made or loaded.
-    #[error("snapshot of the state store: {0}")]
+    #[error("the state store failed while a snapshot was being created or loaded: {0}")]
     Store(#[from] kedge_storage::kv::KvError),
 }
 

@@ -38,8 +38,9 @@ impl Progress {
     pub(crate) fn problem(&self) -> Option<String> {
         let behind = self.0.as_ref().filter(|behind| behind.since.elapsed() >= STUCK_AFTER)?;
         Some(format!(
-            "not catching up: the node has been at log index {} for {} s, the cluster is at {}; unless \
-             it is receiving a snapshot, replace it with `kedgectl cluster replace`",
+            "not catching up: the node has been at log index {} for {} s, but the cluster is at \
+             index {}; unless the node is receiving a snapshot, replace it with `kedgectl \
+             cluster replace`",
             behind.applied_index,
             behind.since.elapsed().as_secs(),
             behind.committed_index

@@ -55,7 +55,7 @@ pub enum OfflineError {
     #[error(transparent)]
     Key(#[from] PrivateFileError),
     /// A log entry is invalid.
-    #[error("log entry {index}: {source}")]
+    #[error("cannot read or apply log entry {index}: {source}")]
     Entry {
         index: u64,
         #[source]
@@ -84,13 +84,14 @@ pub enum OfflineError {
     /// The files do not form one backup chain.
     #[error(transparent)]
     Chain(#[from] ChainError),
-    #[error("the backup is missing {count} blobs that its state references, including {digest}")]
+    #[error("the backup is missing blobs that its state references ({count} in total), including \
+         {digest}")]
     BlobsMissing { count: usize, digest: String },
     /// A backup does not match its header or lacks data that a node needs.
     #[error("{path}: {reason}")]
     BackupContent { path: PathBuf, reason: String },
     /// A recovery was interrupted while moving files ([`super::recover::resume`]).
-    #[error("a recovery of {path} was interrupted; run it again to finish it")]
+    #[error("a recovery of {path} was interrupted; run the recovery again to finish it")]
     Unfinished { path: PathBuf },
     /// The state rejected a command that must succeed, which is a bug.
     #[error("cannot release job {job}: {reason}")]
@@ -130,7 +131,7 @@ pub enum BackupError {
     #[error(transparent)]
     State(#[from] StateError),
     /// No reachable node has a blob.
-    #[error("blob {digest}: {source}")]
+    #[error("cannot back up blob {digest}: {source}")]
     Blob {
         digest: String,
         #[source]

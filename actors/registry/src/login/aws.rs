@@ -176,7 +176,7 @@ async fn instance_role_keys(context: &LoginContext<'_>, needs: &str) -> Result<K
     let is_name = |b: u8| b.is_ascii_alphanumeric() || b"+=,.@_-".contains(&b);
     if answer.status != 200 || role.is_empty() || !role.bytes().all(is_name) {
         return Err(
-            answer.auth_error(format!("this instance has no role; attach one with {needs}"))
+            answer.auth_error(format!("this instance has no IAM role; attach a role with {needs}"))
         );
     }
     let url = at(roles, &role);

@@ -41,7 +41,7 @@ pub enum CredentialsError {
     #[error("the certificate is not signed by its CA")]
     NotSigned,
     /// There is no CA, or there are too many.
-    #[error("{count} trusted CAs; expected between 1 and {limit}")]
+    #[error("found {count} trusted CAs; expected between 1 and {limit}")]
     Authorities { count: usize, limit: usize },
     #[error("{path} is missing; this node cannot authenticate without it")]
     Missing { path: PathBuf },

@@ -19,7 +19,7 @@ const BYTES: usize = 16 + 32 + SECRET_BYTES;
 pub enum TokenError {
     #[error("a join token must start with \"{PREFIX}\"")]
     OtherKind,
-    #[error("the join token was created by a newer version")]
+    #[error("the join token was created by a newer version of kedge")]
     Newer,
     #[error("the join token has the wrong length: it must have {} characters", text_bytes())]
     Length,

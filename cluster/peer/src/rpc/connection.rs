@@ -193,8 +193,8 @@ fn explain(error: &std::io::Error) -> String {
     let unknown = rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer);
     match inner {
         Some(inner) if *inner == unknown => format!(
-            "a node of another cluster has this address ({error}); check whether its disk is \
-             mounted or it was reinstalled"
+            "a node of another cluster has this address ({error}); check whether that node's \
+             disk is not mounted or the node was reinstalled"
         ),
         Some(_) | None => error.to_string(),
     }

@@ -40,7 +40,7 @@ pub(super) enum FrameError {
         limit: usize,
         limit_name: &'static str,
     },
-    #[error("bad frame: {0}")]
+    #[error("invalid frame: {0}")]
     Bad(#[from] CodecError),
     /// A frame was not completed in time.
     #[error("frame incomplete after {0} s")]

@@ -80,9 +80,9 @@ pub struct JoinAnswer {
 pub enum JoinRefusal {
     #[error("the join token is not known to this cluster")]
     UnknownToken,
-    #[error("the join token has expired; create a new one")]
+    #[error("the join token has expired; create a new token")]
     Expired,
-    #[error("the join token was already used; create a new one")]
+    #[error("the join token was already used; create a new token")]
     Used,
     #[error("too many attempts to join with an unknown token; wait a minute")]
     TooManyAttempts,

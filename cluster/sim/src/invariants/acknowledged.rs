@@ -70,7 +70,7 @@ impl Invariant for AcknowledgedSurvives {
                 Ok(())
             }
             EventKind::Converged { forgotten, .. } => match forgotten.first() {
-                Some(one) => Err(format!("{} writes were lost: {one}", forgotten.len())),
+                Some(one) => Err(format!("acknowledged writes were lost ({} in total), including {one}", forgotten.len())),
                 None => Ok(()),
             },
             EventKind::Ended { .. }

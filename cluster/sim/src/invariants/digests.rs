@@ -19,7 +19,7 @@ impl EqualStates {
             return Ok(());
         }
         let (digest, known) = (hex::encode(&digest[..8]), hex::encode(&known[..8]));
-        Err(format!("the state at {index} is {digest} on {node} and was {known} on {other}"))
+        Err(format!("the state digest at index {index} is {digest} on {node}, but was {known} on {other}"))
     }
 }
 

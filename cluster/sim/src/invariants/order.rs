@@ -25,14 +25,14 @@ impl Invariant for InOrder {
             EventKind::Installed { node, index, .. } => {
                 let last = self.last.insert(*node, *index);
                 if let Some(last) = last.filter(|last| last > index) {
-                    return Err(format!("{node} went back from {last} to a snapshot of {index}"));
+                    return Err(format!("{node} went back from entry {last} to a snapshot at entry {index}"));
                 }
             }
             EventKind::Applied(applied) => {
                 let (node, index) = (applied.node, applied.index);
                 match self.last.insert(node, index) {
                     Some(last) if last + 1 != index => {
-                        return Err(format!("{node} applied {index} after {last}"));
+                        return Err(format!("{node} applied entry {index} after entry {last}"));
                     }
                     // The first entry after a start is either the start of the log or follows a
                     // snapshot, which the digest comparison covers.

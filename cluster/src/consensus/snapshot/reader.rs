@@ -80,15 +80,15 @@ impl SnapshotReader {
         let key_bytes = key_bytes as usize;
         let value_bytes = self.read_u32()? as usize;
         if key_bytes == 0 || key_bytes > KEY_BYTES_MAX {
-            return Err(self.corrupt("key length is out of bounds"));
+            return Err(self.corrupt("key length is zero or exceeds the limit of 4 KiB"));
         }
         if value_bytes > VALUE_BYTES_MAX {
-            return Err(self.corrupt("value length is out of bounds"));
+            return Err(self.corrupt("value length exceeds the limit of 32 KiB"));
         }
         let mut key = vec![0; key_bytes];
         self.read(&mut key)?;
         if key <= self.last_key {
-            return Err(self.corrupt("keys are not ascending"));
+            return Err(self.corrupt("keys are not in ascending order"));
         }
         let mut value = vec![0; value_bytes];
         self.read(&mut value)?;
@@ -118,11 +118,11 @@ impl SnapshotReader {
             });
         }
         if found == 0 {
-            return Err(self.corrupt("format is zero"));
+            return Err(self.corrupt("format number is zero"));
         }
         let header_bytes = self.read_u32()? as usize;
         if header_bytes > SNAPSHOT_HEADER_BYTES_MAX {
-            return Err(self.corrupt("header length exceeds the limit"));
+            return Err(self.corrupt("header length exceeds the limit of 1 MiB"));
         }
         let mut encoded = vec![0; header_bytes];
         self.read(&mut encoded)?;
