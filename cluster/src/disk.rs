@@ -11,10 +11,10 @@ use crate::blocking::blocking;
 use crate::holds::{Hold, Holds};
 use crate::lifecycle::Stop;
 
-/// One second of writes is far less than any sensible reserve.
+/// Interval between checks. The data written in one second is far less than any sensible reserve.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Keeps a reserve free, so that the log never hits a full disk.
+/// Keeps a reserve of free space, so that a log write never fails because the disk is full.
 #[derive(Debug)]
 pub(crate) struct Disk {
     root: PathBuf,
@@ -31,7 +31,7 @@ impl Disk {
         self.reserve_bytes
     }
 
-    /// Bytes that may be written before the reserve is touched.
+    /// Bytes that may be written before free space falls below the reserve.
     pub(crate) fn free_bytes(&self) -> u64 {
         let free = fs4::available_space(&self.root);
         // If free space is unknown, rely on the file system to reject writes.

@@ -1,5 +1,5 @@
-//! Wraps commands in log entries with a request ID, a timestamp and random bytes, because applying
-//! an entry must not generate any of these.
+//! Wraps commands in log entries with a request ID, a timestamp and random bytes. Applying an entry
+//! must be deterministic, so it cannot generate these values.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -33,7 +33,7 @@ impl Entries {
         Self { proposer, clock, run, requests_count, randoms }
     }
 
-    /// Builds a log entry. The leader replaces the timestamp with its own.
+    /// Builds a log entry. The leader replaces the timestamp with its own time.
     pub(crate) fn new_entry(
         &self,
         request: RequestId,

@@ -85,7 +85,7 @@ pub enum Unavailable {
     /// This node has not yet applied writes that were acknowledged elsewhere.
     #[error("this node is behind the cluster")]
     Behind,
-    /// This node has just founded a cluster, but nodes of another cluster contact it as their
+    /// This node has just created a cluster, but nodes of another cluster contact it as their
     /// member. Most likely its disk is not mounted. Nothing was written.
     #[error(
         "nodes of cluster {cluster} expect this node to be their {node}, but it has just started a new \
@@ -160,7 +160,7 @@ impl From<EngineError> for ProposeError {
     }
 }
 
-/// A blob was not replicated well enough to be referenced.
+/// A blob has too few replicas to be referenced.
 #[derive(Debug, Error)]
 pub enum PutBlobError {
     #[error(transparent)]

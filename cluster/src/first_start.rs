@@ -1,11 +1,12 @@
 //! Distinguishes the first start of a node ID from a start after the Raft log was lost.
 //!
-//! Both find an empty log, but only the first may vote: a node that lost its log has forgotten the
-//! votes it cast and the writes it acknowledged.
+//! In both cases the log is empty, but the node may vote only on its first start. A node that lost
+//! its log has no record of the votes it cast and the writes it acknowledged.
 //!
 //! The code that assigns an ID writes a marker file before the identity. The first start writes an
-//! initial vote into the log and deletes the marker, both before the consensus engine runs. A log
-//! without a vote and without the marker was therefore lost, whichever other files remain.
+//! initial vote into the log and deletes the marker, both before the consensus engine runs. If the
+//! log has no vote and there is no marker, the log was therefore lost, regardless of which other
+//! files remain.
 
 use std::fs::{self, File};
 use std::io;
@@ -22,7 +23,8 @@ use crate::errors::StartError;
 pub(crate) const FILE: &str = "first-start";
 const FILE_BYTES_MAX: u64 = 4 * 1024;
 
-/// The marker names its ID, so that it cannot vouch for keys that are copied in later.
+/// The marker contains the cluster ID and node ID, so that it does not apply to another node's keys
+/// that are copied in later.
 fn marker(identity: Identity) -> String {
     format!("{} {}\n", identity.cluster, identity.node)
 }

@@ -96,7 +96,7 @@ impl Handle {
         &self.inner.storage.blobs
     }
 
-    /// Returns a short-lived request ID. The response is remembered only long enough for immediate
+    /// Returns a short-lived request ID. The response is cached only long enough for immediate
     /// retries.
     #[must_use]
     pub fn fresh_request(&self) -> RequestId {
@@ -273,7 +273,8 @@ impl Handle {
         self.inner.events.subscribe()
     }
 
-    /// Like `events`, but with log indexes, and including the events that only users follow.
+    /// Like `events`, but with log indexes. Also includes the live updates for users
+    /// (`Event::LiveUpdate`).
     #[must_use]
     pub fn changes(&self) -> broadcast::Receiver<Change> {
         self.inner.events.changes()
@@ -299,15 +300,15 @@ impl Handle {
     }
 
     /// Returns the last applied index and the state digest. If two nodes have different digests at
-    /// the same index, one has diverged.
+    /// the same index, the state of one node has diverged.
     #[must_use]
     pub fn state_digest(&self) -> Option<(u64, [u8; 32])> {
         let applied = self.inner.storage.state.applied().0?;
         Some((applied.id.index, applied.digest))
     }
 
-    /// Returns the digest checkpoint at `index`. One is stored every `DIGEST_EVERY_ENTRIES`
-    /// entries, and the latest `DIGESTS_KEPT` are retained.
+    /// Returns the digest checkpoint at `index`. A checkpoint is stored every
+    /// `DIGEST_EVERY_ENTRIES` entries, and the latest `DIGESTS_KEPT` checkpoints are retained.
     pub fn state_digest_at(&self, index: u64) -> Result<Option<[u8; 32]>, KvError> {
         self.inner.storage.state.digest_at(index)
     }
@@ -346,7 +347,8 @@ impl Handle {
         inner.consensus.stop().await;
         // Nothing is ever sent: this returns when the last engine component is dropped.
         let _ = released.recv().await;
-        // A node that stopped because of a duplicate leaves the ID to the other process.
+        // If this node stopped because another process uses its ID, that process keeps the ID, so
+        // no stop is announced.
         if !inner.lifecycle.has_failed() {
             pulse::announce_stop(inner).await;
         }

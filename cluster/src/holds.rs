@@ -11,8 +11,8 @@ pub(crate) enum Hold {
     Claimed = 2,
     /// I/O on the log's disk neither completes nor fails.
     DiskHung = 4,
-    /// Because of the hung disk, the node sends nothing to its followers, which can elect a leader
-    /// without it.
+    /// Because of the hung disk, the node sends nothing to its followers, so that they can elect
+    /// another leader.
     Silent = 8,
 }
 

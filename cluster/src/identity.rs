@@ -1,7 +1,7 @@
 //! This node's identity: its cluster ID and node ID.
 //!
 //! The file is written once, before the log exists, and never changed. A node that lost its log
-//! must return under a new ID, because the old ID may have cast a vote that is now forgotten.
+//! must return under a new ID, because the old ID may have cast a vote that is no longer recorded.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
@@ -25,8 +25,8 @@ const RECOVERY_HINT: &str = "restore the file from a copy of the directory, repl
      replace on another node), or, if there is no other node, create a new cluster from this \
      node's data (kedge recover)";
 
-/// The founder's ID. Other nodes derive theirs from the log index of their join, which is always
-/// greater.
+/// The ID of the node that creates a cluster. Every other node derives its ID from the log index of
+/// its join, which is always greater.
 pub(crate) const FIRST_NODE: NodeId = NodeId(1);
 
 #[derive(Debug, Error)]

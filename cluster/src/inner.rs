@@ -87,8 +87,8 @@ impl Inner {
     }
 
     /// Returns true if a node with a valid certificate may send requests: it is a member, or still
-    /// in the Raft membership. A removed leader must be able to transfer leadership, or nodes that
-    /// learned of the removal first could neither follow nor replace it.
+    /// in the Raft membership. A removed leader must be able to transfer leadership. Otherwise the
+    /// nodes that learned of the removal first could neither follow that leader nor replace it.
     pub(crate) fn is_authorized_peer(&self, node: NodeId) -> bool {
         self.roster.is_member(node) || self.consensus.members().contains(node)
     }

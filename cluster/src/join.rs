@@ -30,7 +30,7 @@ use crate::{first_start, new_id};
 /// See [`join`].
 #[derive(Debug, Clone)]
 pub struct JoinOptions {
-    /// The data directory: new, or that of a node that was removed from the cluster.
+    /// The data directory. It must be new or belong to a node that was removed from the cluster.
     pub data_dir: PathBuf,
     /// Peer addresses of the cluster, `host:port`; tried in turn.
     pub addresses: Vec<String>,
@@ -132,7 +132,8 @@ pub fn join(options: JoinOptions) -> BoxFuture<'static, Result<Identity, JoinClu
         let (folder, is_key_new) = (keys.clone(), options.is_key_new);
         let key = blocking(move || {
             if was_removed {
-                // The files of the removed ID stay intact until the cluster has admitted the new one.
+                // The files of the removed ID stay intact until the cluster has admitted the new
+                // ID.
                 let what = "key";
                 return NodeKeyPair::generate()
                     .map_err(|source| CredentialsError::Bad { what, source });
@@ -200,9 +201,10 @@ async fn request_join(
     Err(last)
 }
 
-/// Sends the join request to one address. Nodes of the first release reject a version more than one
-/// above the cluster's, without consuming the token. This binary supports every version since, so
-/// it retries with lower versions. Its row reports the real version later.
+/// Sends the join request to one address. A node of the first release rejects a request whose
+/// version is more than one above the cluster version, and does not consume the token. This binary
+/// also supports all earlier versions, so it retries with lower versions. The joining node's row
+/// reports the real version later.
 async fn request_join_at(
     address: &str,
     token: &JoinToken,

@@ -1,7 +1,8 @@
 //! The crate's limits and their reasons. Exceeding a limit returns an error that describes it.
 
-/// Maximum size of an encoded entry. Large entries delay heartbeats (1 MiB entries cost the leader
-/// its leadership in measurements), so documents are stored as blobs and referenced by digest.
+/// Maximum size of an encoded entry. Large entries delay heartbeats: in measurements, 1 MiB entries
+/// caused the leader to lose leadership. Documents are therefore stored as blobs and referenced by
+/// digest.
 pub const ENTRY_BYTES_MAX: usize = 64 * 1024;
 
 /// Maximum proposals awaiting commit. Further callers must retry, because a longer queue only adds
@@ -12,8 +13,8 @@ pub const PROPOSALS_IN_FLIGHT_MAX: usize = 1_024;
 /// (`kedge_storage::limits::LOG_QUEUE_BYTES_MAX`), so that appending never blocks a runtime thread.
 pub const PROPOSAL_BYTES_IN_FLIGHT_MAX: usize = 16 * 1024 * 1024;
 
-/// Command batches in flight. One is being written while the next is collected and the previous is
-/// answered. More would only make batches smaller.
+/// Command batches in flight. One batch is written while the next batch is collected and the
+/// responses to the previous batch are sent. A higher limit would only make batches smaller.
 pub const BATCHES_IN_FLIGHT_MAX: usize = 2;
 
 pub const BATCH_COMMANDS_MAX: usize = 512;
@@ -27,14 +28,15 @@ pub const APPLY_CHUNK_ENTRIES: usize = 128;
 /// Events that a subscriber may fall behind before it gets a lag error.
 pub const EVENTS_BUFFERED_MAX: usize = 1_024;
 
-/// The same limit for the collector of changes that users follow, which does no other work.
+/// Like `EVENTS_BUFFERED_MAX`, for the task that collects live updates for users. That task does no
+/// other work.
 pub const CHANGES_BUFFERED_MAX: usize = 4_096;
 
-/// Keys read per page during a snapshot. Bounds how long applying is blocked.
+/// Keys read per page during a snapshot. Bounds how long entries wait to be applied.
 pub const SNAPSHOT_PAGE_KEYS: usize = 256;
 
-/// Maximum bytes of overwritten values saved during a snapshot. Beyond this, applying waits for the
-/// snapshot to finish, which bounds memory.
+/// Maximum bytes of overwritten values saved during a snapshot. Beyond this limit, no entries are
+/// applied until the snapshot finishes. This bounds memory use.
 pub const SNAPSHOT_OVERLAY_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// Bytes per batch when loading a snapshot. The store holds the data that a batch replaces in
@@ -47,7 +49,8 @@ pub const INSTALL_BATCH_KEYS: usize = 256;
 /// Maximum size of a snapshot header. Ample for a membership of hundreds of peers.
 pub const SNAPSHOT_HEADER_BYTES_MAX: usize = 1024 * 1024;
 
-/// Snapshots retained. The log reaches back to the older one, so one corrupt file loses no data.
+/// Snapshots retained. The log reaches back to the older snapshot, so no data is lost if one file
+/// is corrupt.
 pub const SNAPSHOTS_KEPT: usize = 2;
 
 /// Entries between digest checkpoints, which peers compare.
@@ -60,8 +63,8 @@ pub const DIGESTS_KEPT: u64 = 64;
 /// transit.
 pub const APPENDS_IN_FLIGHT_MAX: usize = 8;
 
-/// How long a commit notification waits for following entries. Longer than the gap between one
-/// client's writes, but imperceptible.
+/// How long a commit notification waits for further entries that it can be sent with. Longer than
+/// the gap between one client's writes, but imperceptible.
 pub const COMMIT_HELD_MS: u64 = 5;
 
 /// Size of a snapshot or blob piece on the wire. Large enough to be efficient, and small enough
@@ -95,6 +98,6 @@ pub const PULSE_PROBLEMS_MAX: usize = 16;
 /// Blobs per query.
 pub const BLOBS_PER_QUERY_MAX: usize = 1_000;
 
-/// Maximum log size that a leader retains for lagging followers although snapshots cover it. Beyond
-/// this, they receive another snapshot.
+/// Maximum log size that a leader retains for lagging followers although snapshots cover those
+/// entries. Beyond this limit, the followers receive another snapshot.
 pub const LOG_FOR_FOLLOWERS_BYTES_MAX: u64 = 512 << 20;

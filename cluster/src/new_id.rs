@@ -18,7 +18,7 @@ use crate::{first_start, identity};
 /// Holds the new identity and certificate until they are activated.
 const STAGED: &str = "rejoin";
 
-/// Replaces the node's ID with the one that the cluster issued.
+/// Replaces the node's ID with the ID that the cluster issued.
 ///
 /// # Errors
 /// The file system failed. If the new ID was staged, the next start completes the change.
@@ -33,7 +33,8 @@ pub(crate) fn adopt(
     finish(data)
 }
 
-/// Writes the new identity and certificate beside the old ones. The final rename is the commit point.
+/// Writes the new identity and certificate next to the old files. The final rename is the commit
+/// point.
 fn stage(
     data: &DataDir,
     identity: Identity,
@@ -75,7 +76,7 @@ pub(crate) fn finish(data: &DataDir) -> Result<(), JoinClusterError> {
     for (from, to) in moves.into_iter().filter(|(from, _)| from.exists()) {
         fs::rename(&from, &to).map_err(io_error("moving", &from))?;
     }
-    // It names the old ID, so a record that cannot be deleted has no effect.
+    // The removal record names the old ID, so it has no effect if it cannot be deleted.
     let _ = fs::remove_file(data.root().join(removal::FILE));
     sync(&data.keys())?;
     sync(data.root())?;
@@ -91,7 +92,8 @@ fn sync(folder: &Path) -> Result<(), JoinClusterError> {
     synced.map_err(io_error("syncing", folder))
 }
 
-/// Moves the log, snapshots and state of the old ID to `set-aside/`, replacing an earlier set.
+/// Moves the log, snapshots and state of the old ID to `set-aside/`, replacing any earlier contents
+/// of that directory.
 fn set_aside(data: &DataDir) -> Result<(), JoinClusterError> {
     let is_empty =
         |folder: &Path| folder.read_dir().map_or(true, |mut names| names.next().is_none());

@@ -25,7 +25,8 @@ pub fn system_clock() -> Clock {
     })
 }
 
-/// The state store's engine. Both catch up from the snapshot and the log.
+/// The state store's engine. With either engine, the state catches up from the snapshot and the
+/// log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Engine {
     /// On disk.
@@ -39,9 +40,9 @@ pub enum Engine {
 
 /// Heartbeat and election timing.
 ///
-/// A dead leader is detected after its lease (the longest election timeout) and replaced after one
-/// more election timeout. Shorter times speed up failover but cause spurious elections on loaded
-/// machines.
+/// A dead leader is detected when its lease expires. The lease lasts as long as the longest
+/// election timeout. The leader is replaced after one more election timeout. Shorter times speed up
+/// failover but cause spurious elections on loaded machines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timing {
     /// The leader's heartbeat interval.
@@ -88,8 +89,8 @@ pub struct PeerOptions {
     pub seeds: Vec<String>,
     /// Nodes with this secret are admitted without a token.
     pub secret: Option<ClusterSecret>,
-    /// How long a member must be unreachable before a new node with its address and the secret
-    /// replaces it.
+    /// How long a member must be unreachable before it is replaced by a new node that has the same
+    /// address and the cluster secret.
     pub replace_after: Duration,
     /// The cluster ID in the settings. Claims from other clusters are then ignored.
     pub cluster: Option<ClusterId>,
@@ -107,7 +108,8 @@ pub struct Options {
     pub snapshot_every_bytes: u64,
     /// Size of a log segment, which is also the granularity at which the log shrinks.
     pub log_segment_bytes: u64,
-    /// Commands are rejected below this much free space, so that the log never hits a full disk.
+    /// Commands are rejected below this much free space, so that a log write never fails because
+    /// the disk is full.
     pub disk_reserve_bytes: u64,
     /// How long a command may wait for its commit.
     pub propose_timeout: Duration,

@@ -1,7 +1,7 @@
 //! Records that a cluster was restored from a backup or recovered from a lost quorum.
 //!
-//! Such a cluster has a newly generated ID, while the settings may still name the previous cluster
-//! and its nodes may still connect. The origin file marks this as expected.
+//! Such a cluster has a newly generated ID. The settings may still name the previous cluster, and
+//! nodes of the previous cluster may still connect. The origin file records that both are expected.
 
 use std::path::Path;
 

@@ -1,9 +1,9 @@
 //! Proposes commands from any node.
 //!
-//! The leader writes. Other nodes forward to it and then wait until they have applied the entry, so
-//! that callers read their own writes. Nothing is written during an election, so retrying is safe.
-//! If an attempt's outcome is unknown, only commands that the state deduplicates by request ID are
-//! retried.
+//! Only the leader writes to the log. Other nodes forward a command to the leader and then wait
+//! until they have applied the entry, so that callers read their own writes. Nothing is written
+//! during an election, so retrying is safe. If an attempt's outcome is unknown, only commands that
+//! the state deduplicates by request ID are retried.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -24,7 +24,8 @@ use crate::limits::{ENTRY_BYTES_MAX, PROPOSAL_BYTES_IN_FLIGHT_MAX, PROPOSALS_IN_
 
 /// How long a command or read waits for a leader. Slightly longer than a typical election.
 pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
-/// Leader changes wake waiters; this interval covers changes that only a peer knows about.
+/// A leader change wakes the waiting commands. This interval covers leader changes that only a peer
+/// knows about.
 pub(crate) const RETRY_INTERVAL: Duration = Duration::from_millis(25);
 /// How long to wait for a forwarded entry to be applied locally before responding anyway.
 pub(crate) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -155,8 +156,8 @@ impl Inner {
                 Some(leader) if leader == self.identity.node => {
                     self.write(entry, allowed_when_disk_full, deadline).await
                 }
-                // Boxed, like the retry below: most commands need neither, and they would enlarge
-                // every request's future.
+                // Boxed, like the retry below. Most commands are neither forwarded nor retried, and
+                // unboxed futures would enlarge every request's future.
                 Some(leader) => Box::pin(self.forward(leader, encode(entry)?, deadline)).await,
                 None => Err(Attempt::NotWritten(Unavailable::NoLeader)),
             };
@@ -178,23 +179,23 @@ impl Inner {
         }
     }
 
-    /// Keeps a command out of the log while a node may be unable to decode it. That node would
-    /// never get past the entry, even though applying it would only reject it.
+    /// Keeps a command out of the log while any node may be unable to decode it. Such a node could
+    /// never get past the entry, even if applying the entry would only reject the command.
     fn check_level(&self, needed: u32) -> Result<(), ProposeError> {
         let level = self.storage.state.read(kedge_state::query::cluster::level);
         let level = level.map_err(|error| ProposeError::Stopped(error.to_string()))?;
         Ok(check_level(level, needed)?)
     }
 
-    /// Reports a lost quorum in preference to a missing leader, which would suggest that waiting
-    /// helps.
+    /// Reports a lost quorum instead of a missing leader if both apply. An error about a missing
+    /// leader would wrongly suggest that waiting helps.
     pub(crate) fn refine_reason(&self, reason: Unavailable) -> Unavailable {
         let is_leaderless = matches!(reason, Unavailable::NoLeader | Unavailable::NotLeader { .. });
         if is_leaderless && !self.quorum().is_there() { Unavailable::NoQuorum } else { reason }
     }
 
-    /// Waits briefly for leadership to settle. Returns a leader hint if it is better than the
-    /// engine's.
+    /// Waits briefly for leadership to settle. Returns a leader hint if the hint is newer than the
+    /// engine's information.
     pub(crate) async fn next_leader(&self, reason: &Unavailable) -> Option<NodeId> {
         let known = self.consensus.leader();
         let changed = self.consensus.wait(|status| status.leader != known);

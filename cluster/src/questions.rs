@@ -23,7 +23,8 @@ pub trait NodeQueryHandler: Send + Sync + 'static {
 }
 
 impl Handle {
-    /// Sets the query handler. It must not hold this handle, which would then never be dropped.
+    /// Sets the query handler. The handler must not hold a clone of this handle, because the node
+    /// would then never be dropped.
     pub fn set_answers(&self, answers: Box<dyn NodeQueryHandler>) {
         *self.inner().answers.lock() = Some(answers);
     }

@@ -1,7 +1,8 @@
 //! Gets a new ID for a node that lost its log or its state.
 //!
-//! The node proves its old ID with its certificate, and a peer proposes the replacement. That needs a
-//! quorum without this node, which takes no part in consensus until it has the new ID.
+//! The node proves its old ID with its certificate, and a peer proposes the replacement. The
+//! proposal needs a quorum without this node, because this node takes no part in consensus until it
+//! has the new ID.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -35,10 +36,10 @@ const REJOIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to wait for a call from a peer. Peers retry a missing member at least every 2 s.
 const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// Makes one attempt to replace the node's ID with a new one.
+/// Makes one attempt to replace the node's ID with a new ID.
 ///
 /// # Errors
-/// See [`JoinClusterError`]; [`JoinClusterError::NotReadmitted`] is worth a retry.
+/// See [`JoinClusterError`]. After [`JoinClusterError::NotReadmitted`], a retry may succeed.
 pub async fn rejoin(data_dir: &Path, options: &PeerOptions) -> Result<Identity, JoinClusterError> {
     let root = data_dir.to_owned();
     let (data, old, credentials, book) = blocking(move || {

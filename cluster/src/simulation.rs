@@ -1,9 +1,9 @@
 //! Hooks for `kedge-sim`. In a simulation, a node has no threads, randomness or disk timing of its
 //! own (docs/decisions/007-simulation.md).
 //!
-//! A simulation runs all its nodes on one thread, so [`enter`] affects only the calling thread. On
-//! other threads, and without the `sim` feature, threads write the log and apply entries, and the
-//! system supplies random bytes.
+//! A simulation runs all its nodes on one thread, so [`enter`] affects only the calling thread.
+//! Nodes on other threads, and nodes built without the `sim` feature, run normally: dedicated
+//! threads write the log and apply entries, and the system supplies random bytes.
 
 use std::path::Path;
 use std::sync::Arc;

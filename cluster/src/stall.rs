@@ -2,11 +2,12 @@
 //!
 //! A leader with a hung disk keeps sending heartbeats, so it is not replaced and no write succeeds.
 //! Each node therefore monitors its log's progress. While the log is stalled, the node sends
-//! nothing to its followers (`consensus::network`), which elect another leader in the usual time.
-//! The node resumes when the disk responds.
+//! nothing to its followers (`consensus::network`). The followers then elect another leader in the
+//! usual time. The node resumes when the disk responds.
 //!
-//! If the other voters cannot elect a leader, as with two voters, going silent would only add an
-//! election to the wait, so the node remains the leader.
+//! Sometimes the other voters cannot elect a leader, for example in a cluster with two voters.
+//! Stopping the heartbeats would then only add an election to the wait, so the node remains the
+//! leader.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,11 +17,12 @@ use tokio::time::{Instant, MissedTickBehavior};
 use crate::holds::Hold;
 use crate::inner::Inner;
 
-/// Interval between checks. Checks are counted instead of time, so that a suspended process does
-/// not blame its disk.
+/// Interval between checks. The node counts checks instead of elapsed time, so that a suspended
+/// process is not mistaken for a hung disk.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// Checks without progress that count as a hang. Longer than a busy disk takes, but, with the
-/// following election, under the five seconds promised to clients.
+/// Checks without progress that count as a hang. These checks take longer than a write to a busy
+/// disk. Together with the following election, they take less than the five seconds that are
+/// guaranteed to clients.
 const CHECKS_MAX: u32 = 10;
 
 /// Runs until the node stops.

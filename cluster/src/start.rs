@@ -185,7 +185,7 @@ async fn begin(
     Ok(())
 }
 
-/// Forms the cluster on a founding node. Other nodes find their peers on their own.
+/// Forms the cluster if this node is its first node. Other nodes find their peers on their own.
 async fn form_or_recover(
     consensus: &Consensus,
     identity: Identity,

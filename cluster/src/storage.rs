@@ -1,7 +1,8 @@
 //! A node's on-disk storage: log, state and blobs.
 //!
-//! The state store is a cache of the latest snapshot and the log. The engine can always catch it up
-//! from those two, so this module only checks that they reach far enough.
+//! The state store is a cache of the latest snapshot and the log. The engine can always bring the
+//! store up to date from the snapshot and the log, so this module only checks that no entries are
+//! missing between them.
 
 use std::io;
 use std::path::PathBuf;
@@ -157,7 +158,8 @@ fn check_reach(log: &Log, state: &StateStore, data: &DataDir) -> Result<(), Star
 }
 
 /// A state that is ahead of the log and the snapshot shows that the log lost entries, and perhaps
-/// votes. A single voter has promised nothing to others and continues from its state.
+/// votes. A single voter continues from its state, because no other node relies on its votes or
+/// acknowledgments.
 fn check_not_truncated(log: &Log, state: &StateStore, data: &DataDir) -> Result<(), StartError> {
     let snapshot = state.folder().newest().and_then(|snapshot| snapshot.index());
     let known = log.state();

@@ -1,5 +1,6 @@
-//! The egress rules. They apply to the address that is actually connected to: the resolver drops
-//! blocked addresses, which defeats DNS rebinding, and literal addresses are checked in the URL.
+//! The egress rules. They apply to the address that the client actually connects to. The resolver
+//! drops blocked addresses, which prevents DNS rebinding. An IP address in a URL is checked
+//! separately.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -95,8 +96,8 @@ impl Class {
         }
     }
 
-    /// Returns true if an explicitly added host may use this class. No real registry uses the
-    /// others.
+    /// Returns true if an explicitly added host may have an address of this class. No real registry
+    /// has an address of the other classes.
     const fn is_allowed_for_explicit_hosts(self) -> bool {
         match self {
             Self::Public | Self::Loopback | Self::LinkLocal | Self::Private | Self::UniqueLocal => {
@@ -108,7 +109,8 @@ impl Class {
 }
 
 /// Services that return a machine's credentials without authentication: the metadata service of
-/// most clouds, those for AWS containers (ECS and EKS pods) and Alibaba, and Azure's host agent.
+/// most clouds, the AWS services for ECS tasks and EKS pods, Alibaba's metadata service, and
+/// Azure's host agent.
 const METADATA_V4: [Ipv4Addr; 5] = [
     Ipv4Addr::new(169, 254, 169, 254),
     Ipv4Addr::new(169, 254, 170, 2),
@@ -189,8 +191,8 @@ pub(crate) fn is_local(address: IpAddr) -> bool {
 pub struct Rules {
     /// Ranges that are allowed regardless of their class.
     pub networks: Arc<[Network]>,
-    /// Whether the client is used only for hosts that an authorized user added. These may be on the
-    /// internal network. Metadata, multicast and unspecified addresses stay blocked.
+    /// Whether the client is used only for hosts that an authorized user added. These hosts may be
+    /// on the internal network. Metadata, multicast and unspecified addresses stay blocked.
     pub explicit: bool,
 }
 

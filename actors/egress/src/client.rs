@@ -18,8 +18,9 @@ pub enum Reach {
     /// Addresses that the egress rules allow, for user-supplied URLs. Uses the installed
     /// [`ProxyConfig`]; the rules then apply to the target, not to the proxy.
     Guarded(Rules),
-    /// Like `Guarded`, through a proxy set by a user who may allow internal addresses. Requires
-    /// TLS, and the rules apply to the proxy's target ([`Client::request`]).
+    /// Like `Guarded`, but through a proxy that was set by a user who has permission to allow
+    /// internal addresses. TLS is required. The rules apply to the proxy's target
+    /// ([`Client::request`]).
     Through(Rules, Proxy),
     /// Any address, for URLs that the operator configured.
     Anywhere {
@@ -69,8 +70,8 @@ pub enum SetupError {
     Client(String),
 }
 
-/// An HTTP/1.1 client. Cheap to clone. Clones share a connection pool, but separate clients do not,
-/// so a connection is never reused under different rules.
+/// An HTTP/1.1 client. Cheap to clone. Clones share a connection pool. Separately built clients
+/// have separate pools, so a connection is never reused under different rules.
 #[derive(Debug, Clone)]
 pub struct Client {
     http: Connectors,
@@ -82,8 +83,9 @@ pub struct Client {
     verifies_certificates: bool,
 }
 
-/// Separate clients, because the address rules restrict the resolver of direct connections but not
-/// the address of the operator's proxy.
+/// One HTTP client for direct connections and one for proxied connections. They are separate
+/// because the address rules apply to direct connections, but not to the address of the operator's
+/// proxy.
 #[derive(Clone)]
 struct Connectors {
     direct: reqwest::Client,
@@ -202,8 +204,8 @@ impl Client {
         if self.lookups.check(rules, name).await? {
             return Ok(());
         }
-        // The address is unknown. TLS excludes metadata services, and a verified certificate
-        // excludes other services that the name was pointed at.
+        // The address is unknown. Metadata services do not support TLS, so TLS rules them out. A
+        // verified certificate also rules out any other service that the name might resolve to.
         if is_tls && (self.verifies_certificates || rules.explicit || is_own) {
             return Ok(());
         }
@@ -236,7 +238,7 @@ fn builder(options: &Options, tls: rustls::ClientConfig) -> reqwest::ClientBuild
         .redirect(reqwest::redirect::Policy::none())
         .retry(reqwest::retry::never())
         .referer(false)
-        // Digests and ranges refer to the stored bytes, not the decoded ones.
+        // Digests and ranges refer to the stored bytes, so responses must not be decompressed.
         .no_gzip()
         .http1_only()
         .http1_max_headers(HEADERS_MAX)

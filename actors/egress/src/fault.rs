@@ -26,8 +26,8 @@ pub struct Fault {
     pub what: String,
 }
 
-/// Returns a URL's `host` or `host:port` for messages. The rest is never shown, because the paths
-/// and queries of redirects contain signatures.
+/// Returns a URL's `host` or `host:port` for messages. The path and query are never shown, because
+/// in redirect URLs they contain signatures.
 #[must_use]
 pub fn label(url: &Url) -> String {
     let host = url.host_str().unwrap_or("");

@@ -38,7 +38,7 @@ impl Proxy {
     /// Parses `HOST:PORT`, `http://HOST:PORT` or `https://HOST:PORT`.
     ///
     /// # Errors
-    /// The reason, without the text, which may contain a password.
+    /// Returns the reason. The reason does not quote `text`, which may contain a password.
     pub fn parse(text: &str) -> Result<Self, &'static str> {
         let url = with_scheme(text).map_err(|_| "invalid URL; expected http://HOST:PORT")?;
         if !["http", "https"].contains(&url.scheme()) {
@@ -57,11 +57,11 @@ impl Proxy {
         Ok(Self { url, login: None })
     }
 
-    /// Parses `[http[s]://][USER:PASSWORD@]HOST[:PORT]`, as proxy variables contain it. The
+    /// Parses `[http[s]://][USER:PASSWORD@]HOST[:PORT]`, the format of the proxy variables. The
     /// credentials are percent-encoded, and a path is ignored.
     ///
     /// # Errors
-    /// The reason, without the text, which may contain a password.
+    /// Returns the reason. The reason does not quote `text`, which may contain a password.
     pub fn parse_with_login(text: &str) -> Result<Self, &'static str> {
         const INVALID: &str = "invalid proxy URL; use http://[USER:PASSWORD@]HOST:PORT, and percent-encode the password";
         let url = with_scheme(text).map_err(|_| INVALID)?;

@@ -1,4 +1,4 @@
-//! The proxy configuration of the process: which URL uses which proxy, and which uses none.
+//! The proxy configuration of the process. It selects the proxy, if any, for each URL.
 
 use crate::address::is_local;
 use crate::fault::{Fault, FaultKind};
@@ -70,11 +70,12 @@ impl ProxyVariables {
     }
 }
 
-/// The proxy for one URL scheme. An invalid variable fails the requests that would use it, so that
-/// they do not bypass the proxy and commands without network access still work.
+/// The proxy for one URL scheme, or the error from parsing its variable. An invalid variable fails
+/// only the requests that would use the proxy. No request bypasses the proxy, and commands that
+/// need no network access still work.
 type Choice = Option<Result<Proxy, String>>;
 
-/// Selects the proxy for a URL. The default uses none.
+/// Selects the proxy for a URL. The default configuration uses no proxy.
 #[derive(Debug, Clone, Default)]
 pub struct ProxyConfig {
     https: Choice,
@@ -113,7 +114,7 @@ impl ProxyConfig {
         let mut by_port = BTreeMap::<Option<u16>, Vec<&str>>::new();
         for entry in entries {
             let (host, port) = split_port(entry.trim());
-            // The matcher applies `*` only to names, and does not know `*.example.com`.
+            // The matcher applies `*` only to names, and does not support the form `*.example.com`.
             let host = if host == "*" { "*,0.0.0.0/0,::/0" } else { host.trim_start_matches("*.") };
             by_port.entry(port).or_default().push(host.trim_end_matches('.'));
         }
@@ -203,7 +204,8 @@ fn is_loopback_address(url: &Url) -> bool {
     address_of(url).is_some_and(|address| address.is_loopback())
 }
 
-/// Returns true for hosts that mean a different machine to a proxy than to this process.
+/// Returns true for hosts, such as `localhost`, that refer to a different machine when a proxy
+/// connects to them.
 fn is_always_direct(url: &Url) -> bool {
     let name = url.domain().unwrap_or_default().trim_end_matches('.');
     address_of(url).is_some_and(is_local)

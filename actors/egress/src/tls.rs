@@ -55,8 +55,8 @@ const SYSTEM_BUNDLES: [&str; 4] = [
     "/etc/ssl/cert.pem",
 ];
 
-/// The system's CA certificates. Unusable ones are skipped, because they were not configured for
-/// kedge.
+/// The system's CA certificates. Unusable certificates are skipped, because the operator did not
+/// configure them for kedge.
 static SYSTEM: LazyLock<Vec<Vec<u8>>> = LazyLock::new(|| {
     let pem = SYSTEM_BUNDLES.into_iter().find_map(|place| std::fs::read(place).ok());
     let read = CertificateDer::pem_slice_iter(pem.as_deref().unwrap_or_default());
@@ -64,8 +64,8 @@ static SYSTEM: LazyLock<Vec<Vec<u8>>> = LazyLock::new(|| {
     read.flatten().filter(is_usable).map(|der| der.to_vec()).collect()
 });
 
-/// Returns the certificates given to [`trust_everywhere`], or else the system's, which include any
-/// corporate CA.
+/// Returns the certificates given to [`trust_everywhere`]. If there are none, returns the system's
+/// CA certificates, which include any corporate CA.
 pub fn trusted_everywhere() -> &'static [Vec<u8>] {
     EVERYWHERE.get().unwrap_or(&SYSTEM)
 }

@@ -114,7 +114,7 @@ impl Index {
     ///
     /// # Errors
     /// Fails if a segment cannot be read. A damaged segment is dropped, so a retry returns the
-    /// rest.
+    /// postings of the remaining segments.
     pub fn get(&self, term: &str) -> Result<Postings, Error> {
         let (segments, mut found) = {
             let state = self.state.read();
@@ -156,9 +156,9 @@ impl Index {
         terms.into_iter().take(limit).collect()
     }
 
-    /// Calls `each` with every row of `documents` and the subset that contains it. A row may be
-    /// reported more than once, with different documents. Reads only segments, so call
-    /// [`Index::flush`] first.
+    /// Calls `each` for every row in `documents`, passing the row and the subset of `documents`
+    /// that contains it. A row may be reported more than once, with different documents. Reads only
+    /// segments, so call [`Index::flush`] first.
     ///
     /// # Errors
     /// Fails if a segment cannot be read. A damaged segment is dropped.
@@ -276,7 +276,8 @@ impl Index {
         if !gone.is_empty() {
             state.lose(&gone);
         }
-        // Open readers are unaffected. A file that cannot be removed is recorded as replaced.
+        // Open readers are unaffected. If a file cannot be removed, the new segment still lists it
+        // as replaced.
         chosen.iter().for_each(|segment| drop(fs::remove_file(&segment.path)));
         Ok(true)
     }
@@ -316,9 +317,9 @@ fn collect(opened: Vec<OpenedSegment>) -> State {
 /// Selects the segments to merge, if any.
 type Choose = fn(&[Arc<Segment>], &RoaringBitmap) -> Vec<Arc<Segment>>;
 
-/// Selects the largest segment that is not much larger than all smaller segments combined, plus
-/// those segments. Each document is therefore rewritten only a few times, even if documents arrive
-/// one by one.
+/// Selects the largest segment that is not much larger than all smaller segments combined, and also
+/// selects all of the smaller segments. Each document is therefore rewritten only a few times, even
+/// if documents arrive one by one.
 fn choose_idle(segments: &[Arc<Segment>]) -> Vec<Arc<Segment>> {
     let mut files = segments.to_vec();
     files.sort_by_key(|segment| segment.documents.len());
@@ -334,7 +335,7 @@ fn choose_idle(segments: &[Arc<Segment>]) -> Vec<Arc<Segment>> {
     files
 }
 
-/// Selects several segments of similar size, or one whose documents are mostly dead.
+/// Selects several segments of similar size, or one segment whose documents are mostly dead.
 fn choose(segments: &[Arc<Segment>], dead: &RoaringBitmap) -> Vec<Arc<Segment>> {
     let mut sizes: HashMap<u32, Vec<Arc<Segment>>> = HashMap::new();
     for segment in segments {

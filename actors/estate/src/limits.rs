@@ -1,7 +1,7 @@
 //! Limits of the index.
 
-/// Approximate maximum size of the in-memory tail. After a crash, its few thousand documents are
-/// read again.
+/// Approximate maximum size of the in-memory tail. After a crash, the few thousand documents that
+/// were in the tail must be read again.
 pub const TAIL_BYTES_MAX: usize = 32 << 20;
 
 /// Maximum number of documents in the tail; see [`TAIL_BYTES_MAX`].
@@ -11,11 +11,11 @@ pub const TAIL_DOCUMENTS_MAX: usize = 4_096;
 /// rewrites all of its data.
 pub const MERGE_FILES: usize = 4;
 
-/// While idle, a segment is rewritten if it has at most this many times the documents of all
-/// smaller segments combined.
+/// While the index is idle, a segment is rewritten if its document count is at most this multiple
+/// of the count in all smaller segments combined.
 pub const IDLE_SHARE: u64 = 8;
 
-/// Maximum size of a term or row. A name has at most 1 KB, and a row a few.
+/// Maximum size of a term or row. A name has at most 1 KB, and a row has a few KB.
 pub const TEXT_BYTES_MAX: usize = 1 << 20;
 
 /// Maximum size of a block read at once. The rows of one name in a million documents take less than

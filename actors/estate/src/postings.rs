@@ -7,7 +7,8 @@ use crate::limits::{BLOCK_BYTES_MAX, TEXT_BYTES_MAX};
 use roaring::RoaringBitmap;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// zstd's fastest regular level. Rows of one name are repetitive enough at any level.
+/// zstd's fastest regular level. The rows of one name are repetitive, so they compress well at any
+/// level.
 const LEVEL: i32 = 1;
 
 /// The rows and cross-references of a term.

@@ -4,8 +4,8 @@
 use memchr::memmem;
 use roaring::RoaringBitmap;
 
-/// Replaced texts are compacted once they exceed half of all texts by this many, because compacting
-/// a few is not worth the copy.
+/// Compaction removes replaced texts once their count exceeds half of all texts plus this number.
+/// Removing only a few texts is not worth copying the buffer.
 const OLD_MIN: usize = 1_024;
 
 /// Searchable texts, grouped by an item number.
@@ -26,7 +26,7 @@ struct Line {
     version: u32,
 }
 
-/// Replaced lines have a different version.
+/// The version and count of an item's current texts. A line with another version has been replaced.
 #[derive(Debug, Clone, Copy, Default)]
 struct CurrentTexts {
     version: u32,

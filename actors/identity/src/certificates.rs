@@ -9,7 +9,8 @@ pub fn expiry_ms(der: &[u8]) -> Option<i64> {
     Some(certificate.validity().not_after.timestamp().saturating_mul(1_000))
 }
 
-/// Returns [`expiry_ms`] for each certificate in a PEM text; one `None` if the text is malformed.
+/// Returns [`expiry_ms`] for each certificate in a PEM text. Returns a single `None` if the text is
+/// malformed.
 #[must_use]
 pub fn pem_expiries_ms(pem: &str) -> Vec<Option<i64>> {
     match kedge_egress::certificates(pem.as_bytes()) {

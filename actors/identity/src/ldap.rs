@@ -193,7 +193,8 @@ impl Directory {
             let bound = ldap.simple_bind(&self.settings.bind_dn, password).await;
             let result = bound.and_then(ldap3::LdapResult::success);
             if let Err(error) = result.map_err(|error| failed(&error)) {
-                // Otherwise a user with the correct password would see a login rejection.
+                // Report the provider as unavailable. Otherwise a user with the correct password
+                // would see a login rejection.
                 let Error::Refused(text) = error else { return Err(error) };
                 return Err(Error::Unreachable(format!(
                     "failed to bind as the search user: {text}"

@@ -88,8 +88,8 @@ pub enum UserStatus {
     Known {
         /// The refresh token for the next check.
         token: Secret,
-        /// The current groups, or `None` if the provider does not report them. An error here must
-        /// not discard `token`, which may be the only valid one.
+        /// The current groups, or `None` if the provider does not report them. If this is an error,
+        /// the caller must still keep `token`, because it may be the only valid refresh token.
         groups: Result<Option<Vec<String>>, Error>,
     },
     /// The user was deleted or disabled.

@@ -23,7 +23,8 @@ pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a provider's endpoints and keys are cached. A withdrawn key is rejected after this
 /// time.
 pub const DISCOVERY_TTL: Duration = Duration::from_secs(600);
-/// Minimum interval between key refreshes caused by unknown key IDs, which anyone can forge.
+/// Minimum interval between key refreshes that an unknown key ID triggers. Anyone can send a token
+/// with a forged key ID.
 pub const KEY_REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 /// Allowed clock skew between kedge and the provider, in seconds.
 pub const CLOCK_SKEW_S: i64 = 60;

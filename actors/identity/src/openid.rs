@@ -227,13 +227,14 @@ impl OpenId {
             }
         }
         let more = self.userinfo(subject, &tokens.access_token).await?;
-        // Providers omit the claim for a user without groups. Without an ID token (Core 12.2),
-        // however, the claim may be missing only because UserInfo never includes it.
+        // Providers omit the claim for a user without groups, so a missing claim usually means no
+        // groups. However, a refresh may return no ID token (Core 12.2). The claim may then be
+        // missing only because the provider never includes it in UserInfo.
         let is_reported = has_id_token || more.contains_key(claim);
         Ok(is_reported.then(|| groups(more.get(claim))))
     }
 
-    /// Fetches claims from the UserInfo endpoint. Returns none if the provider has no such
+    /// Fetches claims from the UserInfo endpoint. Returns no claims if the provider has no such
     /// endpoint.
     async fn userinfo(
         &self,

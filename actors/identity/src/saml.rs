@@ -48,7 +48,7 @@ pub struct Settings {
     pub groups_attribute: String,
     /// Whether the assertion needs its own signature, even inside a signed response.
     pub requires_signed_assertion: bool,
-    /// Whether the response needs its own signature, even around a signed assertion.
+    /// Whether the response needs its own signature, even if it contains a signed assertion.
     pub requires_signed_response: bool,
 }
 

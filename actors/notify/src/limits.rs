@@ -4,8 +4,8 @@ use std::time::Duration;
 
 /// Timeout for one delivery. Standard Webhooks recommends 15 to 30 seconds.
 pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
-/// Timeout for one email. Many servers scan a message before replying. It must be shorter than the
-/// delivery's lease, after which another node would send the email again.
+/// Timeout for one email. Many servers scan a message before replying. The timeout must be shorter
+/// than the delivery's lease, because another node sends the email again when the lease expires.
 pub const MAIL_TIMEOUT: Duration = Duration::from_secs(50);
 /// Timeout for closing a connection.
 pub const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -17,7 +17,7 @@ pub const RESPONSE_CHARS_MAX: usize = 200;
 /// Execution budget of one template: about 3 MB of output, far more than a message needs.
 pub const TEMPLATE_FUEL: u64 = 50_000;
 /// Maximum size of rendered text. GitHub and Jira accept about 32,000 characters, and mail servers
-/// more.
+/// accept more.
 pub const TEXT_BYTES_MAX: usize = 30_000;
 /// Maximum title length. Jira accepts 255 characters and Slack 150.
 pub const TITLE_CHARS_MAX: usize = 150;

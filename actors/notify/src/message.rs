@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 /// A notification.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Message {
-    /// The same for every attempt, so that receivers can drop duplicates.
+    /// The message ID. It is the same for every delivery attempt, so that receivers can drop
+    /// duplicates.
     pub id: String,
     /// One-line summary.
     pub title: String,

@@ -83,8 +83,8 @@ async fn exchange(
     Ok((response.status(), response.headers().clone(), body))
 }
 
-/// Returns true if retrying the same body cannot succeed. Wrong credentials and URLs are retried,
-/// because they may be fixed in the meantime.
+/// Returns true if retrying the same body cannot succeed. A request with wrong credentials or a
+/// wrong URL is retried, because a user may fix the endpoint in the meantime.
 fn is_permanent_failure(status: StatusCode) -> bool {
     matches!(
         status,

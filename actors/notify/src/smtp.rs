@@ -46,7 +46,7 @@ fn failed<T>(text: impl Into<String>) -> Result<T, Failure> {
 }
 
 /// Marks a failure as retryable. Problems with the server, credentials or addresses can be fixed,
-/// so a 5yz reply is permanent only for the message content.
+/// so a 5yz reply is permanent only if it rejects the message content.
 fn retryable<T>(failure: Failure) -> Result<T, Failure> {
     failed(failure.text)
 }

@@ -109,9 +109,9 @@ fn explained(name: &'static str, error: &Error) -> TemplateError {
     TemplateError { name, line: error.line().unwrap_or(1), what }
 }
 
-/// Renders a template. Fuel does not bound memory, CPU time or stack depth: a list can refer to
-/// itself, and filters allocate before they are charged. Templates written by users must therefore
-/// be rendered in a process with resource limits.
+/// Renders a template. The execution budget (fuel) does not bound memory, CPU time or stack depth:
+/// a list can refer to itself, and filters allocate memory before they consume fuel. Templates
+/// written by users must therefore be rendered in a process with resource limits.
 pub fn render(
     (name, source): (&'static str, &str),
     message: &Message,

@@ -8,7 +8,7 @@ use crate::template::{BODY, Markup, TITLE, TemplateError, render};
 use kedge_model::notification::{Endpoint, EndpointKind};
 use serde::{Deserialize, Serialize};
 
-/// The templates of an endpoint. An empty template stands for the default one.
+/// The templates of an endpoint. An empty template selects the default template.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Templates {
     kind: EndpointKind,

@@ -31,7 +31,8 @@ pub(crate) async fn list(root: &Path) -> Result<Vec<Entry>, Error> {
     Ok(found)
 }
 
-/// Deletes old incomplete files left by a crash. Another node may still be writing a recent one.
+/// Deletes old incomplete files left by a crash. Recent files are kept, because another node may
+/// still be writing them.
 async fn sweep(root: &Path) {
     let Ok(mut entries) = fs::read_dir(root).await else { return };
     while let Ok(Some(entry)) = entries.next_entry().await {

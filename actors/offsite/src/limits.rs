@@ -15,7 +15,8 @@ pub const PAGES_MAX: usize = 100;
 /// The age after which an incomplete upload counts as abandoned. No upload takes this long.
 pub const UPLOAD_AGE_MAX: Duration = Duration::from_secs(2 * 24 * 3_600);
 
-/// Maximum abandoned uploads deleted before a new upload, which waits for the deletions.
+/// Maximum abandoned uploads that are deleted before a new upload. The new upload waits for these
+/// deletions.
 pub const UPLOADS_DELETED_MAX: usize = 20;
 
 /// Maximum attempts per request.

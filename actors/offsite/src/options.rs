@@ -113,8 +113,8 @@ impl Options {
         }
     }
 
-    /// Reads the credentials file. Keys can be rotated at any time, so it is read for every use of
-    /// the store.
+    /// Reads the credentials file. Keys can be rotated at any time, so the file is read for every
+    /// use of the store.
     pub(crate) fn keys(&self) -> Result<Keys, String> {
         let place = self.credentials_file.display();
         let failed = |error: std::io::Error| format!("cannot read credentials_file {place}: {error}");

@@ -234,7 +234,8 @@ impl Bucket {
         written
     }
 
-    /// Aborts an upload. Otherwise its parts remain invisible but are billed.
+    /// Aborts an upload. Otherwise its parts stay in the bucket, where they are invisible but still
+    /// billed.
     async fn abort_upload(&self, name: &str, upload: &str) {
         let query = [("uploadId", upload)];
         let question = S3Request {
@@ -247,7 +248,7 @@ impl Bucket {
     }
 
     /// Deletes the parts of uploads whose node crashed. The bucket may be shared, so this covers
-    /// only names that match `name` up to its last hyphen.
+    /// only uploads whose name matches `name` up to the last hyphen.
     async fn delete_abandoned_uploads(&self, name: &str) {
         let Some((stem, _)) = name.rsplit_once('-') else { return };
         let stem = format!("{stem}-");

@@ -211,9 +211,9 @@ impl Session {
         sent.map_err(|fault| failed(fault, &url))
     }
 
-    /// Fetches a token (distribution specification, "Token Authentication"). The scope comes from
-    /// the client, never from the challenge, so a registry cannot use the credentials to obtain a
-    /// token for other repositories.
+    /// Fetches a token (distribution specification, "Token Authentication"). The client sets the
+    /// scope and ignores the scope in the challenge. A registry therefore cannot use the
+    /// credentials to obtain a token for other repositories.
     async fn fetch_token(
         &self,
         realm: &str,

@@ -64,9 +64,9 @@ impl BlobStream {
         &self.descriptor
     }
 
-    /// Disables digest verification; the caller must hash every byte and compare. The layer reader
-    /// already does, and hashing twice would add a tenth to the analysis time. The length is still
-    /// checked here.
+    /// Disables digest verification. The caller must then hash every byte and compare the digest.
+    /// The layer reader already does this, and hashing twice would add a tenth to the analysis
+    /// time. The length is still checked here.
     #[must_use]
     pub fn digest_checked_by_reader(mut self) -> Self {
         self.hasher = None;

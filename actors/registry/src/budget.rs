@@ -1,6 +1,7 @@
 //! The remaining pull quota, as reported by the registry. Docker Hub counts pulls across all nodes
-//! that share a login (or an IP address, for anonymous pulls), so only its own count is accurate.
-//! The headers are described at <https://docs.docker.com/docker-hub/usage/pulls/>.
+//! that share a login (or an IP address, for anonymous pulls), so a node cannot count them
+//! accurately by itself. The headers are described at
+//! <https://docs.docker.com/docker-hub/usage/pulls/>.
 
 use crate::endpoint::{Credential, Endpoint};
 use http::HeaderMap;
@@ -17,7 +18,8 @@ pub struct Budget {
 }
 
 impl Budget {
-    /// Returns true if less than a quarter remains. The rest is reserved for user-initiated pulls.
+    /// Returns true if less than a quarter of the quota remains. That quarter is reserved for
+    /// user-initiated pulls.
     #[must_use]
     pub const fn is_low(&self) -> bool {
         self.remaining < self.limit.div_ceil(4)
@@ -39,7 +41,8 @@ impl Budget {
 }
 
 /// Returns the key that pulls are counted under: a login, or this machine for anonymous pulls. The
-/// key includes the password, because any account could store another's username to see its quota.
+/// key includes the password. Otherwise an account could see another account's quota by storing the
+/// same username.
 pub(crate) fn quota_key(endpoint: &Endpoint) -> (String, [u8; 32]) {
     let (username, password) = match &endpoint.credential {
         Credential::Basic { username, password } => (username.as_str(), password.expose()),

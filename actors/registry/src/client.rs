@@ -103,12 +103,13 @@ impl Client {
         self.shared.budgets.get(&quota_key(endpoint)).flatten()
     }
 
-    /// Fetches the current pull quota, which includes other machines' pulls, with a `HEAD` request
-    /// that does not count as a pull. Skips the request if the registry has no limit or its mirrors
-    /// have served every pull.
+    /// Fetches the current pull quota, which includes other machines' pulls. Uses a `HEAD` request,
+    /// which does not count as a pull. Skips the request if the registry has no limit or its
+    /// mirrors have served every pull.
     ///
     /// # Errors
-    /// [`Error::RateLimited`]. Other failures are left to the pull, which may work without `HEAD`.
+    /// Returns only [`Error::RateLimited`]. Other failures are ignored, because the pull may work
+    /// even if `HEAD` does not.
     pub async fn budget_now(
         &self,
         endpoint: &Endpoint,

@@ -15,7 +15,7 @@ impl Password {
         Self(Zeroizing::new(text))
     }
 
-    /// Returns the plaintext, only for encrypting it or sending it to a trusted host.
+    /// Returns the plaintext. Use it only to encrypt the password or to send it to a trusted host.
     #[must_use]
     pub fn expose(&self) -> &str {
         &self.0

@@ -93,7 +93,8 @@ pub enum Error {
     /// The host of an [`crate::Endpoint`] is not a host with an optional port.
     #[error("invalid registry host '{0}'; expected HOST or HOST:PORT")]
     HostInvalid(String),
-    /// The client could not be built from its options.
+    /// The client could not be built from its options, or the settings for obtaining cloud
+    /// credentials are missing or invalid.
     #[error("cannot set up the registry client: {0}")]
     Setup(String),
 }

@@ -5,13 +5,16 @@
 //! authentication challenges, follows redirects and retries transient errors. All requests go
 //! through `kedge-egress`.
 //!
-//! This is the only crate that contacts registries, so it enforces the rules for them: which hosts
-//! may receive credentials (`auth`), how cloud keys and machine identities are exchanged for
-//! temporary credentials (`login`), where redirects may lead (`session`), how much data is read
-//! (`limits`), and that content matches the requested digest (`blob`, `manifest`).
+//! This is the only crate that contacts registries, so it enforces the rules for them:
 //!
-//! It must not write to disk, read the environment, follow URLs from an image (foreign layers) or
-//! interpret layer contents.
+//! - which hosts may receive credentials (`auth`)
+//! - how cloud keys and machine identities are exchanged for temporary credentials (`login`)
+//! - where redirects may lead (`session`)
+//! - how much data is read (`limits`)
+//! - that content matches the requested digest (`blob`, `manifest`)
+//!
+//! This crate must not write to disk, read the environment, follow URLs from an image (foreign
+//! layers) or interpret layer contents.
 
 pub mod blob;
 pub mod budget;

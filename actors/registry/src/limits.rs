@@ -6,7 +6,7 @@ use std::time::Duration;
 /// accept 4 MiB; nothing larger is portable.
 pub const MANIFEST_BYTES_MAX: u64 = 4 * 1024 * 1024;
 
-/// Maximum size of a token response. Real ones are under 16 KiB.
+/// Maximum size of a token response. Real responses are under 16 KiB.
 pub const TOKEN_RESPONSE_BYTES_MAX: u64 = 256 * 1024;
 
 /// Maximum length of a token in a request header. Servers reject longer header lines anyway.
@@ -27,7 +27,7 @@ pub const TAGS_MAX: usize = 200_000;
 /// Tags requested per page.
 pub const TAG_PAGE_COUNT: usize = 1000;
 
-/// Maximum redirects per request. A registry needs one, or two behind a mirror.
+/// Maximum redirects per request. A registry needs one redirect, or two if it is behind a mirror.
 pub const REDIRECTS_MAX: usize = 5;
 
 /// Maximum total length of the `WWW-Authenticate` lines that are parsed.
@@ -42,11 +42,12 @@ pub const READER_CHUNKS: usize = 8;
 /// Cap on the `Retry-After` delay. Docker Hub's quota window is six hours.
 pub const RETRY_AFTER_MAX: Duration = Duration::from_secs(24 * 3600);
 
-/// The longest delay that the client waits for itself. For longer ones it returns the error.
+/// The longest delay that the client waits before a retry. If the delay is longer, the client
+/// returns the error to its caller.
 pub const RETRY_WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// Lifetime of temporary credentials if the provider gives none. Azure's refresh tokens last three
-/// hours.
+/// Lifetime of temporary credentials if the provider specifies no expiry. Azure's refresh tokens
+/// last three hours.
 pub const TEMPORARY_CREDENTIALS_TTL_DEFAULT: Duration = Duration::from_secs(3 * 3600);
 
 /// Clock skew above which a rejected AWS request is signed again with the server's time. AWS allows
@@ -65,7 +66,8 @@ pub const MIRROR_COOLDOWN: Duration = Duration::from_secs(60);
 /// Maximum number of failed mirrors that are tracked.
 pub const MIRRORS_MAX: usize = 1024;
 
-/// Maximum cached client sets for registries with their own CA certificates or proxy.
+/// Maximum cached sets of HTTP clients. A registry with its own CA certificates or proxy needs its
+/// own set.
 pub const CLIENTS_MAX: usize = 64;
 
 /// Maximum time that a token is cached, regardless of `expires_in`.

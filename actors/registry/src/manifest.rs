@@ -50,9 +50,9 @@ impl MediaType {
         }
     }
 
-    /// Detects the type from the document. `header` only distinguishes OCI from Docker if the
-    /// document has no media type. A document that is valid as both a manifest and an index is
-    /// rejected, as the image specification requires since 1.0.1.
+    /// Detects the type from the document. `header` is used only to distinguish OCI from Docker
+    /// when the document has no media type. A document that is valid as both a manifest and an
+    /// index is rejected, as the image specification requires since 1.0.1.
     ///
     /// # Errors
     /// The reason, for [`crate::Error::ManifestUnsupported`].

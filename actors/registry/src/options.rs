@@ -16,8 +16,8 @@ pub struct Options {
     pub addresses: Addresses,
     /// The environment variables that describe this machine's identity.
     pub environment: IdentityEnvironment,
-    /// Registries, in addition to the providers' own, that may receive credentials for this
-    /// machine's identity.
+    /// Registries that may receive credentials for this machine's identity, in addition to the
+    /// cloud providers' own registries.
     pub identity_hosts: Vec<String>,
     /// CA certificates (DER) trusted in addition to the public roots.
     pub extra_roots: Vec<Vec<u8>>,

@@ -51,7 +51,8 @@ async fn pump(mut stream: BlobStream, sender: mpsc::Sender<Result<Bytes, Error>>
             };
             match next {
                 Ok(Some(chunk)) => place.send(Ok(chunk)),
-                // An empty chunk marks the verified end; a closed queue does not.
+                // An empty chunk marks the verified end of the blob. A queue that closes without
+                // this chunk is an error.
                 Ok(None) => return place.send(Ok(Bytes::new())),
                 Err(error) => return place.send(Err(error)),
             }

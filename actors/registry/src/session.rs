@@ -211,8 +211,9 @@ impl Session {
         ConnectionProfile { route: self.route(url), roots, proxy: proxy.as_ref() }
     }
 
-    /// Selects the client for `url`. The explicit-host exception and disabled verification apply
-    /// only to the configured host and port, regardless of where `url` came from.
+    /// Selects the client for `url`. The exception for an explicitly added host and disabled
+    /// certificate verification apply only to the configured host and port, regardless of where
+    /// `url` came from.
     pub(crate) fn route(&self, url: &Url) -> Route {
         let explicit = match &self.endpoint.egress {
             // The user who added the registry also configured its token servers.
@@ -274,7 +275,8 @@ impl Session {
         }
     }
 
-    /// Makes one attempt with the cached token, and another after a challenge.
+    /// Makes one attempt with the cached token, and a second attempt if the registry responds with
+    /// a challenge.
     pub(crate) fn fetch_once<'a>(
         &'a self,
         request: &'a RegistryRequest,
@@ -327,8 +329,8 @@ impl Session {
                 let range = HeaderValue::try_from(format!("bytes={}-{last}", request.offset));
                 headers.insert(RANGE, range.expect("a byte range is a valid header value"));
             }
-            // After a redirect leaves the registry, credentials are never sent again: a third party
-            // could control a redirect back.
+            // After a redirect leaves the registry, credentials are never sent again, because a
+            // third party could control a redirect back to the registry.
             if let Some(authorization) = authorization.filter(|_| is_registry) {
                 headers.insert(AUTHORIZATION, authorization.clone());
             }
@@ -342,8 +344,8 @@ impl Session {
             // Another team's repository on the same host is treated like another host.
             if !same_origin(&next, &self.base) || !self.endpoint.covers(next.path()) {
                 if request.head && !request.may_leave_host {
-                    // The blob is in external storage; the registry's redirect is enough to confirm
-                    // it.
+                    // The blob is in external storage. The registry's redirect is enough to confirm
+                    // that the blob exists.
                     return Ok((response, is_registry));
                 }
                 if !request.may_leave_host {

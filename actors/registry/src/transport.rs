@@ -1,8 +1,8 @@
 //! Selects the HTTP client for a request and converts its errors.
 //!
-//! There are four clients with separate connection pools, so a connection opened with an
-//! explicit-host exception or without certificate verification is never reused for a request
-//! without that setting. A registry with its own CA certificates or proxy has its own four clients.
+//! There are four clients with separate connection pools. A connection to an explicitly added host,
+//! or a connection without certificate verification, is therefore never reused for a request that
+//! lacks that setting. A registry with its own CA certificates or proxy has its own four clients.
 
 use crate::error::Error;
 use crate::limits::CLIENTS_MAX;

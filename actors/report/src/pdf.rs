@@ -1,8 +1,9 @@
 //! Writes PDF (ISO 32000-1) page by page, keeping only object offsets in memory. Existing libraries
 //! buffer the whole document.
 //!
-//! The output uses two standard fonts, whose metrics and encoding are in `font`. They cover Western
-//! European characters. Other characters appear as `?`, which a note on the last page explains.
+//! The output uses two standard fonts, whose metrics and encoding are in `font`. The fonts cover
+//! Western European characters. Other characters appear as `?`, and a note on the last page
+//! explains this.
 
 mod font;
 

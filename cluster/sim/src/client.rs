@@ -58,8 +58,8 @@ impl Client {
         }
     }
 
-    /// Handles a response, retries, or starts a new operation. During healing, no operation is
-    /// started and none with an unknown outcome is abandoned.
+    /// Handles a response, retries, or starts a new operation. During the healing phase, the client
+    /// starts no new operation and never abandons an operation whose outcome is unknown.
     pub fn step(&mut self, now_ms: u64, machines: &[Machine], is_healing: bool) -> Vec<EventKind> {
         let mut happened = Vec::new();
         if self.running.is_none() {

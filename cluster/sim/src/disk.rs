@@ -1,6 +1,7 @@
-//! The virtual disk for a node's log. A power cut keeps synced data and a random part of the rest:
-//! unsynced writes survive per sector and in any order, and unsynced directory entries survive
-//! individually. The disk can also fail a sync, or fake one to test the invariants.
+//! The virtual disk for a node's log. A power cut keeps all synced data and a random part of the
+//! unsynced data. Unsynced writes survive per sector and in any order, and unsynced directory
+//! entries survive individually. The disk can also fail a sync, or fake a sync to test the
+//! invariants.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -51,7 +52,7 @@ fn put(content: &mut Vec<u8>, offset: usize, bytes: &[u8]) {
     content[offset..end].copy_from_slice(bytes);
 }
 
-/// Applies what survives of the unsynced changes.
+/// Applies the unsynced changes that survive a power cut.
 fn tear(content: &mut Vec<u8>, pending: &[Change], keep_of_8: u64, random: &mut Random) {
     for change in pending {
         match change {
@@ -96,7 +97,7 @@ impl VirtualDisk {
         self.lock().syncs_count
     }
 
-    /// Simulates a process exit. All writes remain readable, but unsynced ones are still not
+    /// Simulates a process exit. All writes remain readable, but unsynced writes are still not
     /// durable.
     pub fn kill_process(&self) {
         let mut state = self.lock();
@@ -257,8 +258,8 @@ impl DiskFile for VirtualFile {
             if fails {
                 return Err(io::Error::other("input/output error"));
             }
-            // Replayed rather than copied from `live`: pages that a failed sync dropped are not
-            // written by the next one.
+            // Replay the changes instead of copying `live`, because a sync does not write the pages
+            // that an earlier failed sync dropped.
             for change in pending {
                 match change {
                     Change::Write { offset, bytes } => put(&mut file.durable, offset, &bytes),

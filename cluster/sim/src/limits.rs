@@ -7,8 +7,8 @@ pub const TICK_MS: u64 = 5;
 /// Trace lines kept for a failure report.
 pub const TRACE_LINES_KEPT: usize = 120;
 
-/// Time for a healed cluster to elect a leader, converge and finish all jobs. Several times the
-/// length of three leases, three attempts with backoff and a few elections.
+/// Time for a healed cluster to elect a leader, converge and finish all jobs. It is several times
+/// the total duration of three leases, three attempts with backoff and a few elections.
 pub const HEALING_MS_MAX: u64 = 240_000;
 
 /// A healed cluster must accept a write within this time.

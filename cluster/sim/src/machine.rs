@@ -30,8 +30,8 @@ struct Outbox {
 }
 
 struct Process {
-    // Before the runtime: a node's parts must not be dropped while they are being polled, and the
-    // runtime drops its tasks.
+    // Declared before the runtime, so that it is dropped first. A node's components must not be
+    // dropped while they are being polled, and the runtime drops its own tasks.
     handle: Option<Handle>,
     outbox: Arc<Mutex<Outbox>>,
     born: Instant,
@@ -45,7 +45,7 @@ pub enum StepOutcome {
     Started(Handle),
     StartFailed(String),
     /// The node lost files and refuses to run under its old ID. A real node would rejoin under a
-    /// new one.
+    /// new ID.
     Retired,
     /// The node reported a fatal error.
     Fatal(String),
@@ -260,7 +260,8 @@ fn lock(outbox: &Mutex<Outbox>) -> std::sync::MutexGuard<'_, Outbox> {
 }
 
 /// Simulates the effect of a power cut on snapshot files. Files are synced before they get their
-/// final name; any other file may be truncated, and an interrupted write leaves a temporary file.
+/// final name, so only a file without its final name may be truncated. An interrupted write leaves
+/// a temporary file.
 fn tear_unfinished(folder: &Path, random: &mut Random) -> std::io::Result<()> {
     let snapshots = folder.join("snapshots");
     if !snapshots.is_dir() {

@@ -58,7 +58,7 @@ pub fn preparations() -> Vec<(Caller, Command)> {
     };
     let bootstrap = Command::Bootstrap(Box::new(bootstrap));
     let finalize = Command::SetClusterLevel { level: LEVEL };
-    // The simulation has no node rows, so a node vouches for its own binary's version.
+    // The simulation has no node rows, so only the version of the proposing node's binary counts.
     vec![(Caller::Node(NodeId(1)), bootstrap), (Caller::Node(NodeId(1)), finalize)]
 }
 

@@ -2,11 +2,15 @@
 //! received.
 //!
 //! A parameter is a register with increasing versions, and every write returns the version it
-//! created. There is therefore only one candidate order: writes by version, and each read after the
-//! write it saw. The history is linearizable if and only if that order never puts an operation
-//! before one that ended before it began, and conditional writes and conflicts are consistent with
-//! it. An operation with an unknown outcome may take effect at any time after it began, or never; a
-//! read of its value proves that it did.
+//! created. There is therefore only one candidate order: the writes are sorted by version, and each
+//! read follows the write whose value it returned. The history is linearizable if and only if both
+//! of these conditions hold:
+//!
+//! - If operation A ended before operation B began, the order never puts B before A.
+//! - Conditional writes and conflicts are consistent with the order.
+//!
+//! An operation with an unknown outcome may take effect at any time after it began, or never. A
+//! read of its value proves that it took effect.
 
 use std::collections::BTreeMap;
 
@@ -51,7 +55,7 @@ impl Register {
         self.writes_begun.entry(value).or_insert(at);
     }
 
-    /// Records a response. A write that never gets one may still take effect.
+    /// Records a response. A write that never gets a response may still take effect.
     pub fn add(&mut self, began: u64, ended: u64, observation: Observation) {
         self.operations.push(Operation { began, ended, observation });
     }
@@ -143,7 +147,8 @@ impl Register {
         let made_expect = self.values.get(&expect);
         let may_be_replaced = self.writes_begun.iter().any(|(value, began)| {
             Some(value) != made_expect && *began < conflict.ended && {
-                // Writes that are known to be older replaced nothing.
+                // A write that is known to be older than the expected version cannot have replaced
+                // it.
                 !self.wrote().any(|(_, version, _)| {
                     version < expect && self.values.get(&version) == Some(value)
                 })
@@ -155,7 +160,7 @@ impl Register {
         Ok(())
     }
 
-    /// Checks that no operation is ordered before one that ended before it began.
+    /// Checks that if operation A ended before operation B began, B is not ordered before A.
     fn check_order(&self) -> Result<(), String> {
         let place = |operation: &Operation| match &operation.observation {
             Observation::Wrote { version, .. } => Some(2 * version),

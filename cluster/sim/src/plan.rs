@@ -100,7 +100,8 @@ impl Plan {
                 faults.push((at_ms, fault(random, nodes, taste)));
             }
         }
-        // At most one node loses files: a cluster of three does not survive the loss of two.
+        // At most one node loses files, because a cluster of three nodes does not survive the loss
+        // of two nodes.
         if random.chance(200) && !faults.is_empty() {
             let (node, parts) =
                 (*random.pick(nodes), Part::subset(random.below(1 << Part::ALL.len())));

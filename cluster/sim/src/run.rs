@@ -1,6 +1,6 @@
-//! One simulation run: start a cluster, apply the planned faults (`inject`), then stop them and
-//! check that the cluster recovers (`heal`). Every event goes to the invariants and, formatted by
-//! `history`, to the trace.
+//! One simulation run: start a cluster, apply the planned faults (`inject`), then stop the faults
+//! and check that the cluster recovers (`heal`). Every event is passed to the invariants. `history`
+//! also formats each event for the trace.
 
 mod heal;
 mod history;

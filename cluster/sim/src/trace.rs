@@ -53,7 +53,7 @@ impl Trace {
         self.last.iter().cloned().collect()
     }
 
-    /// Returns all lines, or none unless the trace keeps every line.
+    /// Returns all lines if the trace keeps every line, and otherwise an empty slice.
     #[must_use]
     pub fn all(&self) -> &[String] {
         self.all.as_deref().unwrap_or_default()

@@ -1,7 +1,7 @@
 //! Background tasks of a simulated node: workers that pull jobs and, on the leader, the lease
-//! monitor. They follow the product's rules (docs/decisions/007-simulation.md) without its actors:
-//! pull, renew, finish once, and expire a lease only after a full lease period without renewal on
-//! the leader's monotonic clock.
+//! monitor. They follow the product's rules (docs/decisions/007-simulation.md) but do not use its
+//! actors. A worker pulls a job, renews the lease and finishes the job once. The monitor expires a
+//! lease only after a full lease period without renewal, measured on the leader's monotonic clock.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

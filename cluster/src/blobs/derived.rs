@@ -1,10 +1,10 @@
 //! Derived results: data that a node computed from content and cached locally. A node queries its
 //! peers before it repeats the work.
 //!
-//! A result is addressed by its input, not by its digest, so a peer's response cannot be verified
-//! here. Only members, authenticated by certificate, are queried. The cache's owner stores a
-//! checksum with each result and checks that it matches the requested input. Lookups are only an
-//! optimization, so the timeout is short.
+//! A result is addressed by its input instead of its digest, so this module cannot verify a peer's
+//! response. Only members, authenticated by certificate, are queried. The cache's owner stores a
+//! checksum with each result and checks that the result matches the requested input. Lookups are
+//! only an optimization, so the timeout is short.
 
 use std::io;
 use std::sync::Arc;
@@ -32,7 +32,8 @@ pub trait Derived: Send + Sync {
 }
 
 impl PeerBlobs {
-    /// Serves this node's derived results to peers. Call once; until then, none are served.
+    /// Serves this node's derived results to peers. Call once. No results are served before this
+    /// call.
     pub fn set_derived(&self, derived: Arc<dyn Derived>) {
         if self.inner.derived.set(derived).is_err() {
             tracing::error!("derived result cache is already set");

@@ -1,8 +1,9 @@
 //! Delta transfer of blobs.
 //!
-//! A feed generation is large and nearly identical to its predecessor. Only the producer knows the
-//! format, so it supplies a [`Differences`]. This is only an optimization: the peer verifies the
-//! digest of the rebuilt blob, and receives the whole blob if it cannot rebuild it.
+//! A feed generation is large and nearly identical to its predecessor. Only the code that produces
+//! a blob knows its format, so that code supplies a [`Differences`]. Deltas are only an
+//! optimization. The peer verifies the digest of the rebuilt blob, and receives the whole blob if
+//! the rebuild fails.
 
 use std::io::{self, Write};
 use std::path::Path;

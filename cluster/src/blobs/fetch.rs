@@ -165,8 +165,8 @@ impl PeerBlobs {
         downloads.insert(digest, download.clone());
         drop(downloads);
         let blobs = self.clone();
-        // Use a separate task, so that the download continues for later callers if the current ones
-        // cancel.
+        // Use a separate task, so that the download continues for later callers if the current
+        // callers cancel.
         self.inner.tasks.spawn(async move {
             let result = blobs.search(digest, urgency, false).await.map(|_| ());
             blobs.downloads().remove(&digest);
@@ -293,7 +293,7 @@ impl Search<'_> {
     }
 
     /// Tries peers in order until one returns the first piece. If a peer is slow, also tries the
-    /// next.
+    /// next peer.
     async fn first_piece(&mut self, candidates: &mut VecDeque<NodeId>) -> Option<FirstPiece> {
         let (blobs, digest) = (self.blobs, self.digest);
         let mut requests = FuturesUnordered::new();
@@ -323,7 +323,7 @@ impl Search<'_> {
         }
     }
 
-    /// Fetches the remaining pieces from the peer that sent the first, and verifies the blob.
+    /// Fetches the remaining pieces from the peer that sent the first piece, and verifies the blob.
     async fn rest(&self, first: FirstPiece) -> Result<Vec<u8>, PieceError> {
         let FirstPiece { from, total_bytes, bytes } = first;
         let (name, limit) = match self.in_memory {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kedge_peer::Backoff;
 
-/// Minimum replicas of a blob, given enough nodes. One replica survives the loss of two nodes.
+/// Minimum replicas of a blob, given enough nodes. If two nodes are lost, one replica remains.
 pub const COPIES_MIN: usize = 3;
 
 /// Maximum size of a blob from a peer. The largest blob is a feed generation, whose upload is
@@ -30,14 +30,14 @@ pub const DIFFERENCE_TIMEOUT: Duration = Duration::from_secs(30);
 /// large.
 pub const DERIVED_BYTES_MAX: u64 = 32 * 1024 * 1024;
 
-/// Bytes of a derived result requested from all peers at once; the rest comes from one peer. Most
-/// results are smaller.
+/// Bytes of a derived result that are requested from all peers at once. The remaining bytes come
+/// from one peer. Most results are smaller than this.
 pub const DERIVED_FIRST_BYTES: usize = 64 * 1024;
 
 /// Timeout for fetching a derived result, after which it is recomputed.
 pub const DERIVED_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How long an unresponsive peer is tried last.
+/// How long an unresponsive peer stays last in the order in which peers are tried.
 pub const SUSPECT_FOR: Duration = Duration::from_secs(5);
 
 /// Delay before a request to a slow peer is also sent to the next peer.
@@ -50,8 +50,8 @@ pub const RETRY: Backoff =
 /// Maximum restarts of an upload to one peer. Each restart resends the whole blob.
 pub const RESTARTS_MAX: u32 = 3;
 
-/// Blobs that have enough replicas and are still being sent to the remaining nodes. Any excess is
-/// left to repair, so that a hung node does not make work pile up on the others.
+/// Maximum blobs that have enough replicas and are still being sent to the remaining nodes. Further
+/// blobs are left to repair, so that a hung node does not cause a backlog on the other nodes.
 pub const LINGERING_MAX: usize = 64;
 
 /// Base timeout for replicating or fetching a blob, before the allowance for its size.
@@ -96,7 +96,7 @@ pub const CHECKED_MAX: usize = 1_024;
 /// Interval between repair rounds when no blob is missing.
 pub const REPAIR_INTERVAL: Duration = Duration::from_secs(600);
 
-/// Interval between repair rounds while blobs are missing or the required set is unknown.
+/// Interval between repair rounds while blobs are missing or the set of required blobs is unknown.
 pub const REPAIR_INTERVAL_MISSING: Duration = Duration::from_secs(60);
 
 /// Debounce delay before repair, because membership changes come in bursts.
@@ -114,11 +114,12 @@ pub const REPAIR_FAILURES_MAX: usize = 64;
 /// Timeout for confirming that the local state is up to date before repair.
 pub const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a surplus blob is retained after its last use. Also how long a peer may rely on a
-/// confirmation that this node stores a blob.
+/// How long a surplus blob is retained after its last use. After this node confirms that it stores
+/// a blob, a peer may rely on the confirmation for the same time.
 pub const SURPLUS_AGE_MIN: Duration = Duration::from_secs(3_600);
 
-/// Surplus blobs checked with a peer per request, before their local removal.
+/// Maximum surplus blobs per request that checks whether a peer stores them. The check precedes
+/// their removal from this node.
 pub const SURPLUS_BATCH_SIZE: usize = 256;
 
 /// Time between the starts of two scrubs. Including the startup delay, every blob is verified at

@@ -1,5 +1,5 @@
 //! Replicated blobs: objects too large for the log. A blob is stored on enough nodes before an
-//! entry references it, and its replicas are maintained afterwards.
+//! entry references it, and its replicas are maintained afterward.
 //!
 //! A blob is addressed by its SHA-256, so replicas cannot differ and every receiver verifies it.
 //! The node that creates a blob stores it and sends it to the nodes chosen by [`placement`].

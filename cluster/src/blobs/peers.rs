@@ -88,7 +88,8 @@ pub(super) fn is_transient(error: &PeerError) -> bool {
     match error {
         PeerError::Unreachable { .. } | PeerError::NoAnswer { .. } => true,
         PeerError::Refused { refusal, .. } => match refusal {
-            // A peer that has not yet learned of this node's admission treats it as a non-member.
+            // A peer that has not yet learned of this node's admission treats this node as a
+            // non-member.
             Refusal::Overloaded
             | Refusal::Failed(_)
             | Refusal::NotMember

@@ -73,7 +73,7 @@ mod tests {
                 *kept.entry(node).or_insert(0_u32) += 1;
             }
         }
-        // 3,000 each; five standard deviations are under 180.
+        // The expected count is 3,000 per node. Five standard deviations are less than 180.
         assert_eq!(kept.len(), 5);
         assert!(kept.values().all(|count| (2_820..=3_180).contains(count)), "{kept:?}");
     }
@@ -85,7 +85,7 @@ mod tests {
         let moved = digests(6_000)
             .filter(|digest| placed(digest, &before, 3) != placed(digest, &after, 3))
             .count();
-        // The new node is among the best three of six for half of the blobs.
+        // For half of the blobs, the new node is among the three highest-scoring of the six nodes.
         assert!((2_800..=3_200).contains(&moved), "{moved}");
     }
 

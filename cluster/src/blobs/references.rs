@@ -14,7 +14,7 @@ use crate::handle::Handle;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ReferencedBlobs {
     pub all: BTreeSet<BlobDigest>,
-    /// Blobs that every node uses, and stores regardless of placement.
+    /// Blobs that every node uses. Every node stores them, regardless of placement.
     pub everywhere: BTreeSet<BlobDigest>,
 }
 

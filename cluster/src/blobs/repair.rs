@@ -1,10 +1,10 @@
 //! Blob repair. Each node independently fetches its missing blobs and removes surplus and
 //! unreferenced blobs.
 //!
-//! A node removes blobs only after confirming that its state is up to date, and only blobs that
-//! were not recently stored or confirmed to a peer. A blob whose entry is still in flight is
-//! therefore retained, and if two nodes query each other about a surplus blob, at most one removes
-//! it.
+//! A node removes blobs only after confirming that its state is up to date. It never removes a blob
+//! that it recently stored, or that it recently reported to a peer as stored. A blob whose entry is
+//! still in flight is therefore retained. Also, if two nodes query each other about a surplus blob,
+//! at most one of them removes it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
@@ -40,7 +40,8 @@ pub struct RepairReport {
     pub lost_count: u64,
     /// Local blobs that are placed on other nodes.
     pub surplus_count: u64,
-    /// Surplus blobs that were confirmed on those nodes and removed locally.
+    /// Surplus blobs that were removed locally after their assigned nodes confirmed that they store
+    /// them.
     pub removed_count: u64,
 }
 
@@ -99,8 +100,8 @@ impl PeerBlobs {
         }
     }
 
-    /// Runs one round: fetches missing blobs and removes surplus blobs that their assigned nodes
-    /// have. Does nothing until the membership is known.
+    /// Runs one round: fetches missing blobs, and removes each surplus blob that is stored on its
+    /// assigned nodes. Does nothing until the membership is known.
     pub async fn repair(
         &self,
         references: &Arc<dyn References>,
@@ -223,7 +224,7 @@ impl PeerBlobs {
         Ok(())
     }
 
-    /// Returns the blobs that all of their assigned nodes confirm they store.
+    /// Returns each blob for which all assigned nodes confirm that they store it.
     async fn kept_elsewhere(&self, surplus: &[(BlobDigest, Vec<NodeId>)]) -> Vec<BlobDigest> {
         let mut by_node: BTreeMap<NodeId, Vec<BlobDigest>> = BTreeMap::new();
         for (digest, placed) in surplus {
@@ -262,8 +263,8 @@ impl PeerBlobs {
         }
     }
 
-    /// Removes unreferenced blobs that were not stored within `age`, and returns their count.
-    /// Removes nothing unless the local state is confirmed to be up to date.
+    /// Removes unreferenced blobs that were last stored more than `age` ago, and returns their
+    /// count. Removes nothing unless the local state is confirmed to be up to date.
     pub async fn collect_unreferenced(
         &self,
         references: &Arc<dyn References>,

@@ -97,12 +97,12 @@ struct Plan {
 }
 
 impl PeerBlobs {
-    /// Replicates a local blob. Returns once enough nodes have it, and continues with the rest in
-    /// the background.
+    /// Replicates a local blob. Returns once enough nodes have it, and continues sending to the
+    /// remaining nodes in the background.
     pub(super) async fn replicate(&self, parcel: OutgoingBlob) -> Result<(), PutBlobError> {
         let mut deadline = self.deadline(parcel.total_bytes);
         if parcel.difference.is_some() {
-            // A peer that cannot use the delta receives the whole blob afterwards.
+            // A peer that cannot use the delta receives the whole blob afterward.
             deadline += DIFFERENCE_TIMEOUT;
         }
         let mut members = self.inner.members.subscribe();
@@ -243,7 +243,8 @@ impl Replication {
             if self.copies >= self.needed && lingering.is_none() {
                 self.reply();
                 lingering = Arc::clone(&self.blobs.inner.lingering).try_acquire_owned().ok();
-                // Too many background transfers; leave the rest to repair.
+                // There are too many background transfers, so leave the remaining replicas to
+                // repair.
                 if lingering.is_none() {
                     return;
                 }

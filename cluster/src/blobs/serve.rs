@@ -175,8 +175,8 @@ impl PeerBlobs {
         }
     }
 
-    /// Handles `Request::BlobRead`. Single-piece blobs are verified before sending and larger blobs
-    /// in the background. The receiver verifies both.
+    /// Handles `Request::BlobRead`. A single-piece blob is verified before it is sent. A larger
+    /// blob is verified in the background. In both cases, the receiver also verifies the blob.
     pub async fn read(
         &self,
         digest: [u8; 32],

@@ -16,7 +16,8 @@ impl Tasks {
         Self { running: Mutex::new(Some(JoinSet::new())) }
     }
 
-    /// Spawns a task that is aborted when the node stops. Does nothing after that.
+    /// Spawns a task that is aborted when the node stops. Does nothing if the node has already
+    /// stopped.
     pub(super) fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
         let mut running = self.running.lock();
         let Some(tasks) = running.as_mut() else { return };

@@ -1,8 +1,8 @@
 //! Submits commands to the engine in batches.
 //!
-//! A round through the engine, the log and the followers costs far more than an extra command in
-//! it. Only a few batches are in flight, and commands that arrive meanwhile form the next batch. A
-//! lone command does not wait, and the cost per command falls under load.
+//! A round trip through the engine, the log and the followers costs far more than adding a command
+//! to that round trip. Only a few batches are in flight, and commands that arrive meanwhile form
+//! the next batch. A single command does not wait, and the cost per command falls under load.
 
 use futures::stream::{FuturesUnordered, StreamExt};
 use kedge_model::command::Outcome;

@@ -1,7 +1,7 @@
 //! Log compaction: schedules snapshots and purges the entries that two snapshots cover.
 //!
-//! A failed snapshot (usually a full disk) is logged and retried after more entries. It never stops
-//! the node, as it would under openraft's built-in snapshot policy.
+//! A failed snapshot (usually caused by a full disk) is logged and retried after more entries. The
+//! failure never stops the node. With openraft's built-in snapshot policy, the node would stop.
 
 use std::sync::Arc;
 use std::time::Duration;

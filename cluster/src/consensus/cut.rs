@@ -2,9 +2,9 @@
 //!
 //! Paging through the store is not isolated: later pages see later writes. During a copy, the
 //! writer therefore saves the old value of any key not yet copied, and the copy prefers the saved
-//! values. Applying is blocked for at most one page.
+//! values. Applying entries is blocked for at most the time needed to copy one page.
 //!
-//! Both sides call this module with the writer's lock held.
+//! Both the writer and the copying task call this module with the writer's lock held.
 
 use std::collections::BTreeMap;
 
@@ -75,7 +75,8 @@ impl Cut {
     }
 }
 
-/// Consensus metadata is stored in the snapshot's header, not among its keys.
+/// Returns true for consensus metadata. A snapshot stores this metadata in its header and omits the
+/// keys.
 fn is_own(key: &[u8]) -> bool {
     key.first() == Some(&(Keyspace::Consensus as u8))
 }

@@ -19,8 +19,9 @@ pub(super) struct Change {
     pub(super) level: u32,
 }
 
-/// The cluster version from which long values contribute only their checksum. Hashing them
-/// dominated the cost of applying, and the digest detects faults, not forgeries.
+/// Starting with this cluster version, a long value contributes only its checksum to the digest.
+/// Hashing long values dominated the cost of applying entries. A checksum is enough, because the
+/// digest must detect faults but need not detect forgeries.
 const CHECKSUMS_SINCE: u32 = 5;
 
 /// Minimum size of a long value.
@@ -44,7 +45,7 @@ pub(super) fn next_digest(previous: [u8; 32], index: u64, change: &Change) -> [u
         }
     }
     if !change.added.is_empty() {
-        // A separator: no key has this length.
+        // This value is a separator, because no key has this length.
         hash.update(u64::MAX.to_le_bytes());
         hash.update(&change.added);
     }

@@ -34,8 +34,8 @@ stored! {
     SnapshotHeader, 1, "snapshot header";
 }
 
-// Records hold only integers, byte strings and lists. Encoding can fail only on size, which the
-// entry limit rules out.
+// Records hold only integers, byte strings and lists. Encoding can fail only if a record is too
+// large, and the entry size limit prevents that.
 fn encode<T: Stored>(value: &T) -> Vec<u8> {
     codec::encode(value).expect("consensus records are small and encodable")
 }

@@ -1,10 +1,11 @@
 //! Briefly delays commit notifications so that they can be sent with the next entries.
 //!
 //! The engine notifies every follower of every commit. If no entries follow immediately, it sends
-//! an empty append, which costs both sides nearly as much as a full one, just as the client's
-//! response is due. A client that writes again does so within a millisecond or two, so the
-//! notification is delayed that long, unless the follower is known to be waiting for it
-//! ([`AwaitedCommits`]).
+//! an empty append. An empty append costs both nodes nearly as much as an append with entries, and
+//! it competes with the response to the client.
+//!
+//! A client that writes again does so within a millisecond or two, so the notification is delayed
+//! that long. It is not delayed if the follower is known to be waiting for it ([`AwaitedCommits`]).
 
 use std::collections::BTreeMap;
 use std::pin::Pin;

@@ -125,8 +125,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
         self.read(start, end, usize::MAX).await
     }
 
-    // The engine reads committed entries through this to apply them. After a restart that can be
-    // the whole log, so it is read in pages.
+    // The engine calls this method to read the committed entries that it applies. After a restart,
+    // it may request the whole log, so the entries are read in pages.
     async fn entries_stream<RB>(
         &mut self,
         range: RB,
@@ -194,8 +194,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             .collect();
         let bytes: usize = entries.iter().map(|entry| entry.payload.len()).sum();
         self.appended_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
-        // This may block while the log's queue is full; PROPOSAL_BYTES_IN_FLIGHT_MAX keeps the
-        // proposals of this node below that.
+        // This may block while the log's queue is full. PROPOSAL_BYTES_IN_FLIGHT_MAX keeps this
+        // node's proposals below the queue's capacity.
         let done: Ack = Box::new(move |result| callback.io_completed(result.map_err(io_error)));
         self.log.append(entries, done).map_err(io_error)
     }

@@ -166,7 +166,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
     }
 }
 
-/// Provides the snapshot that compaction prepared, or else builds a new one.
+/// Provides the snapshot that compaction prepared, or else builds a new snapshot.
 pub(crate) struct Builder(Arc<StateStore>);
 
 impl RaftSnapshotBuilder<TypeConfig> for Builder {

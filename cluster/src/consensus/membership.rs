@@ -11,7 +11,7 @@ use super::{Consensus, EngineError, PeerAddress, TypeConfig, leader_of};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Members {
-    /// The voters; during a change, the union of both sets.
+    /// The voters. During a membership change, this is the union of the old and new voters.
     pub(crate) voters: BTreeSet<NodeId>,
     pub(crate) learners: BTreeSet<NodeId>,
     /// True during joint consensus.
@@ -40,8 +40,8 @@ impl Consensus {
     }
 
     /// Returns the nodes that are voters regardless of which node fails next. Until a membership
-    /// change is complete and committed, an election also needs a majority of the old voters, so a
-    /// node being promoted does not count yet.
+    /// change is complete and committed, an election also needs a majority of the old voters. A
+    /// node that is being promoted therefore does not count yet.
     pub(crate) fn settled_voters(&self) -> BTreeSet<NodeId> {
         let (_, applied) = self.store.applied();
         let settled = in_every(applied.membership().get_joint_config());

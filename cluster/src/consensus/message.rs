@@ -1,7 +1,7 @@
 //! The wire format of Raft messages.
 //!
-//! As on disk, these are kedge's own records, so that different engine releases interoperate during
-//! a rolling upgrade.
+//! Like the disk format, it uses kedge's own records, so that different engine releases
+//! interoperate during a rolling upgrade.
 
 use kedge_peer::rpc::wire::Bytes;
 use kedge_storage::codec::{self, Stored};
@@ -138,8 +138,8 @@ pub(crate) fn encode_append(request: &Append) -> Bytes {
         commit: request.leader_commit.map(Into::into),
         entries: entries.iter().map(|entry| serde_bytes::Bytes::new(entry)).collect(),
     };
-    // Preallocate: appends often reach hundreds of kilobytes, which a growing buffer would copy
-    // repeatedly.
+    // Preallocate, because appends often reach hundreds of kilobytes and a growing buffer would
+    // copy them repeatedly.
     let bytes: usize = entries.iter().map(|entry| entry.len() + LENGTH_BYTES_MAX).sum();
     let encoded = codec::encode_borrowing(APPEND, &message, bytes + APPEND_HEAD_BYTES);
     Bytes(encoded.expect("an append is bounded by READ_BYTES_MAX"))

@@ -186,15 +186,15 @@ impl Consensus {
             election_timeout_min: timing.election_ms.0,
             election_timeout_max: timing.election_ms.1,
             enable_pre_vote: Some(true),
-            // A leader that receives no responses pauses its heartbeats, so that followers that can
-            // still receive them may elect another leader.
+            // A leader that receives no responses pauses its heartbeats. Followers that can still
+            // receive the heartbeats can then elect another leader.
             quorum_loss_probe_interval: Some(3 * timing.election_ms.1),
-            // A restarted leader does not know what was committed: its state may be behind, and a
-            // power failure may have removed entries from its log that a quorum has. It must win an
-            // election in a new term.
+            // A restarted leader does not know which entries were committed. Its state may be
+            // behind, and a power failure may have removed entries from its log that a quorum has.
+            // The node must therefore win an election in a new term.
             enable_leader_restore: Some(false),
-            // `compaction` controls both. The engine's policy would purge up to the latest snapshot
-            // and treat a full disk as fatal.
+            // `compaction` controls both snapshots and purging. The engine's policy would purge up
+            // to the latest snapshot and treat a full disk as fatal.
             snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: u64::MAX,
             ..openraft::Config::default()
@@ -239,8 +239,8 @@ impl Consensus {
         }
     }
 
-    /// Waits until a sole voter has applied every entry it acknowledged. A node with peers depends
-    /// on them to recover, so this does not wait for it.
+    /// Waits until a sole voter has applied every entry it acknowledged. Does not wait if the node
+    /// has peers, because such a node needs its peers to recover.
     pub(crate) async fn recover(&self) -> Result<(), EngineError> {
         let own = [NodeId(*self.raft.node_id())];
         // The founder is about to form its cluster. Any other node without voters has just joined
@@ -374,8 +374,8 @@ impl Consensus {
                 index
             }
         };
-        // The engine ignores the trigger while it builds its own snapshot for a lagging follower,
-        // and that snapshot may be older.
+        // The engine ignores the trigger while it builds its own snapshot for a lagging follower.
+        // That snapshot may be older than `index`, so trigger again until the index is reached.
         while self.status().snapshot_index < index {
             self.raft.trigger().snapshot().await.map_err(EngineError::from)?;
             let noticed = self.wait(|status| status.snapshot_index >= index);
@@ -387,8 +387,8 @@ impl Consensus {
     }
 
     /// Purges the log up to the older retained snapshot, except for entries that a follower needs.
-    /// Otherwise a follower that installs a snapshot would find the following entries gone and need
-    /// another snapshot.
+    /// Without this exception, a follower that installs a snapshot would find the following entries
+    /// purged and would need another snapshot.
     pub(crate) async fn purge_covered(&self) -> Result<(), EngineError> {
         let Some(mut upto) = self.store.folder().purgeable_index() else { return Ok(()) };
         if self.log.disk_bytes() < LOG_FOR_FOLLOWERS_BYTES_MAX {
@@ -402,8 +402,8 @@ impl Consensus {
                 upto = upto.min(matched.get(node).copied().unwrap_or(0));
             }
         }
-        // Request each purge once: the engine defers it while a follower reads those entries, and
-        // every request wakes the requester.
+        // Request each purge only once. The engine defers a purge while a follower reads the
+        // affected entries, and every request wakes the requesting task again.
         let requested = self.purge_requested.fetch_max(upto, Ordering::Relaxed);
         if requested < upto && self.status().purged_index < Some(upto) {
             self.raft.trigger().purge_log(upto).await?;

@@ -1,8 +1,8 @@
 //! The engine's network, implemented over a [`Transport`].
 //!
-//! Appends are pipelined, so that a follower can cover several with one sync. The transport's
-//! consensus lane preserves their order, which correctness requires: if a follower's log appears to
-//! go backwards, the engine assumes that the log was lost and panics.
+//! Appends are pipelined, so that a follower can make several appends durable with one sync. The
+//! transport's consensus lane preserves their order. Correctness depends on this order: if a
+//! follower's log appears to go backward, the engine assumes that the log was lost and panics.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -27,8 +27,8 @@ use super::{PeerAddress, SnapshotOf, TypeConfig, VoteOf, message};
 use crate::holds::{Hold, Holds};
 use crate::limits::{APPENDS_IN_FLIGHT_MAX, PIECE_BYTES_MAX, SNAPSHOT_PIECES_IN_FLIGHT_MAX};
 
-/// Allows for a follower with a slow disk. The engine's deadline of one heartbeat would abort and
-/// resend the append, adding to the disk's load.
+/// Long enough for a follower with a slow disk. The engine's own deadline is one heartbeat
+/// interval. That deadline would abort and resend the append, which would add to the disk's load.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(4);
 /// Allows for one snapshot piece on a slow link.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -173,8 +173,8 @@ fn kind_of(answer: &Answer) -> &'static str {
     }
 }
 
-/// Maps errors so that the engine backs off from an unreachable peer but retries a single lost
-/// response.
+/// Maps errors so that the engine backs off from an unreachable peer, but retries without backoff
+/// after a single lost response.
 fn to_rpc(error: PeerError) -> Rpc {
     match error {
         PeerError::Unreachable { .. }

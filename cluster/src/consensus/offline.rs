@@ -60,7 +60,7 @@ pub(crate) fn read_line(entry: &LogEntry) -> io::Result<Line> {
 pub(crate) type Damaged = (PathBuf, SnapshotError);
 
 /// Verifies all snapshots in a directory without modifying it. Returns the valid snapshots, newest
-/// first, and the corrupt ones. Ignores other files.
+/// first, and the corrupt snapshots. Ignores other files.
 ///
 /// # Errors
 /// Fails if the directory cannot be read or a file has a newer format.

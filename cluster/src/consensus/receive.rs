@@ -17,8 +17,8 @@ use parking_lot::Mutex;
 use super::snapshot::{SnapshotDirectory, SnapshotError, SnapshotFile};
 use crate::limits::{PIECE_BYTES_MAX, SNAPSHOT_BYTES_MAX, SNAPSHOT_SYNC_BYTES};
 
-/// The incoming snapshot, if any. Only one leader sends at a time; starting another snapshot
-/// discards the previous one.
+/// The incoming snapshot, if any. Only one leader sends at a time. Starting another transfer
+/// discards the previous transfer.
 #[derive(Default)]
 pub(crate) struct Incoming {
     arriving: Mutex<Option<PartialSnapshot>>,
@@ -52,8 +52,8 @@ impl PartialSnapshot {
 
 impl Drop for PartialSnapshot {
     fn drop(&mut self) {
-        // A complete file was renamed, and an incomplete file is useless. If removal fails, the
-        // next start removes it.
+        // A complete file has already been renamed, and an incomplete file is useless. If the
+        // removal fails, the next start removes the file.
         let _ = fs::remove_file(&self.path);
     }
 }

@@ -1,8 +1,9 @@
 //! A deterministic wrapper of tokio for the engine. Only built with the `sim` feature.
 //!
-//! It supplies the random numbers for election timeouts. It also replaces tokio's watch channel,
-//! which wakes receivers in a random order that cannot be seeded and that determines which append
-//! is sent first. The replacement wakes them in waiting order.
+//! It supplies the random numbers for election timeouts. It also replaces tokio's watch channel.
+//! That channel wakes receivers in a random order that cannot be seeded, and the order determines
+//! which append is sent first. The replacement wakes receivers in the order in which they started
+//! to wait.
 
 use std::convert::Infallible;
 use std::future::Future;

@@ -1,12 +1,15 @@
 //! Snapshot files: the whole state at one log index.
 //!
-//! Format 1, integers little-endian: magic `KEDGESNP`, `u32` format, `u32` header length, the
-//! header; then one record per key, ascending: `u32` key length, `u32` value length, key, value;
-//! then `u32::MAX`, `u64` record count, and the SHA-256 of all preceding bytes.
+//! Format 1 uses little-endian integers and has three parts:
 //!
-//! A file gets its name (`<index, 20 digits>.snapshot`) only when it is complete and durable: write
-//! under a temporary name, sync, rename, sync the directory. The log may be purged only as far as
-//! these files cover, so a corrupt file is quarantined, never deleted.
+//! - The magic `KEDGESNP`, `u32` format, `u32` header length, and the header.
+//! - One record per key, in ascending order: `u32` key length, `u32` value length, key, value.
+//! - `u32::MAX`, `u64` record count, and the SHA-256 of all preceding bytes.
+//!
+//! A file gets its final name (`<index, 20 digits>.snapshot`) only when it is complete and durable.
+//! It is written under a temporary name, synced and renamed, and then the directory is synced. The
+//! log may be purged only as far as these files cover, so a corrupt file is quarantined and never
+//! deleted.
 //!
 //! This module handles only files and does not depend on the state store.
 

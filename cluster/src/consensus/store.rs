@@ -29,7 +29,7 @@ use crate::simulation;
 
 const APPLIED: u8 = 0;
 const MEMBERSHIP: u8 = 1;
-// 2: see `digest`.
+// The `digest` module uses the key prefix 2.
 
 pub(super) fn applied_key() -> Vec<u8> {
     Key::new(Keyspace::Consensus).byte(APPLIED).build()
@@ -79,8 +79,8 @@ struct Writer {
 }
 
 impl StateStore {
-    /// Opens a store. Clears it if it has no applied position (it is new, or a crash interrupted a
-    /// snapshot load).
+    /// Opens a store. Clears the store if it has no applied position, which means that it is new or
+    /// that a crash interrupted a snapshot load.
     pub(crate) fn open(
         kv: Arc<dyn Kv>,
         folder: SnapshotDirectory,
@@ -126,8 +126,8 @@ impl StateStore {
         self.applied().1.membership().voter_ids().nth(1).is_some()
     }
 
-    /// Returns a counter that changes whenever a user or account may have changed, before the
-    /// change is acknowledged or published.
+    /// Returns a counter that changes whenever a user or account may have changed. The counter
+    /// changes before the write is acknowledged or its events are published.
     pub(crate) fn caller_changes(&self) -> u64 {
         self.caller_changes.load(Ordering::Acquire)
     }
@@ -208,9 +208,9 @@ impl StateStore {
         Ok(answer)
     }
 
-    /// Applies committed entries in one batch, because a batch costs the store far more than an
-    /// entry. Each entry sees the writes of earlier entries, and the digest is independent of batch
-    /// boundaries.
+    /// Applies committed entries in one batch, because the store's cost per batch is far higher
+    /// than its cost per entry. Each entry sees the writes of earlier entries, and the digest is
+    /// independent of batch boundaries.
     ///
     /// # Errors
     /// If the store fails or an entry cannot be decoded, nothing is applied, and no later entry may
@@ -305,7 +305,8 @@ impl StateStore {
             let cut = writer.cut.as_mut().expect("set by begin_cut, cleared only after this");
             let piece = cut.next_piece(&*self.kv)?;
             let is_full = cut.is_full();
-            // Holding the lock blocks applying, which bounds the cut's memory.
+            // While the lock is held, no entries are applied. This bounds the memory that the copy
+            // uses for saved values.
             let held = is_full.then_some(writer);
             for (key, value) in &piece.page {
                 file.put(key, value)?;
@@ -415,7 +416,7 @@ impl Drop for Loading<'_> {
     }
 }
 
-/// Returns the failpoint for a command. Job queue commands have their own.
+/// Returns the failpoint for a command. Job queue commands have their own failpoints.
 const fn point_of(command: &Command) -> &'static str {
     if matches!(command, Command::LeaseNext { .. } | Command::LeaseJob { .. }) {
         "job::lease"

@@ -1,7 +1,7 @@
 //! Admits nodes and issues their certificates.
 //!
-//! Every node has the cluster key, so every node can decrypt the CA key in the rows and sign. A new
-//! node can join through any member, and each node renews its own certificate.
+//! Every node has the cluster key, so every node can decrypt the CA key in the rows and sign
+//! certificates. A new node can join through any member, and each node renews its own certificate.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -84,7 +84,8 @@ impl Inner {
         let Some(peered) = &self.peered else { return };
         let rows = self.roster.rows();
         let wanted = rows.nodes.values().filter(|node| node.state != NodeState::Removed);
-        // Serial 0: an address that a node reports itself supersedes its row.
+        // Use serial 0, so that an address that a node reports itself replaces the address in its
+        // row.
         let place = |node: &Node| Place { node: node.id, address: node.address.clone(), serial: 0 };
         let places: Vec<Place> = wanted
             .filter(|node| node.id != self.identity.node && self.address_of(node.id).is_none())
@@ -104,8 +105,9 @@ impl Inner {
         }
     }
 
-    /// Returns the CA that signs for joining nodes, and all trusted CAs. The signer is the CA of this
-    /// node's own certificate: during a rotation, other nodes may not trust the newest one yet.
+    /// Returns the CA that signs for joining nodes, and all trusted CAs. The signer is the CA of
+    /// this node's own certificate, because during a rotation other nodes may not trust the newest
+    /// CA yet.
     fn signer(&self) -> Result<(Authority, Vec<Bytes>), AdmissionError> {
         let peered = self.peered.as_ref().ok_or(AdmissionError::NoPeers)?;
         let rows =
@@ -170,7 +172,8 @@ impl Inner {
             name: request.name.clone(),
             address: request.address.clone(),
             public_key,
-            // Capped; the node's row reports newer versions after the cluster version is raised.
+            // The version is capped. The node's row reports newer versions after the cluster
+            // version is raised.
             level: advertised_level(request.level, level),
             version: request.version.clone(),
         };
@@ -261,9 +264,11 @@ impl Handle {
         self.inner().peered.as_ref().map(|peered| peered.address)
     }
 
-    /// Waits until other nodes can join, which on a cluster's first start requires creating the CA.
-    /// A node without a peer port instead raises the cluster version. A failure to do so is retried
-    /// at the next start, because the node must start on a full disk so that space can be freed.
+    /// Waits until other nodes can join. On a cluster's first start, this requires creating the CA.
+    ///
+    /// A node without a peer port raises the cluster version instead. If that fails, the node still
+    /// starts and retries at the next start. A node must be able to start on a full disk, so that
+    /// space can be freed.
     ///
     /// # Errors
     /// Fails on timeout or if the node stops.

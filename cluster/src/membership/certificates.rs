@@ -45,9 +45,10 @@ pub(crate) struct CertificateState {
 /// Tracks whether all nodes trust a CA.
 #[derive(Debug)]
 pub(super) struct CaPropagation {
-    /// The applied index at which this node first saw the CA: an upper bound for the index of its row.
+    /// The applied index at which this node first saw the CA. The CA's row was written at or before
+    /// this index.
     index: u64,
-    /// Since when all nodes have been reachable and past that index.
+    /// The time since which all nodes have been reachable and have applied `index`.
     applied_since: Option<Instant>,
 }
 
@@ -105,10 +106,12 @@ impl Inner {
         Ok(())
     }
 
-    /// Returns the CAs, newest first, and false if they may be older than this node's credentials.
+    /// Returns the CAs, newest first, and a flag that is false if the list may be older than this
+    /// node's credentials.
     ///
-    /// After a crash the state restarts from an old snapshot and may list only a retired CA. Following
-    /// it would lock the node out, so trust is withdrawn only after a linearizable read.
+    /// After a crash, the state restarts from an old snapshot and may list only a retired CA.
+    /// Trusting only that CA would lock the node out. The node therefore stops trusting a CA only
+    /// after a linearizable read.
     async fn read_authorities(
         &self,
         peered: &PeerNetwork,
@@ -211,7 +214,8 @@ impl Inner {
             Some(own) if own.digest == newest.digest => own,
             Some(_) if is_current && self.is_known_to_all(peered, newest) => newest,
             Some(own) => own,
-            // An expired certificate is useless, so any CA is worth a try.
+            // An expired certificate is useless, so try the newest CA even if the list may be
+            // stale.
             None if is_current || known.not_after_ms() <= now_ms => newest,
             None => return Ok(()),
         };
@@ -230,7 +234,8 @@ impl Inner {
         Ok(())
     }
 
-    /// Returns true if every node trusts `newest`, so that none rejects a certificate from it.
+    /// Returns true if every node trusts `newest`, so that no node rejects a certificate signed by
+    /// that CA.
     fn is_known_to_all(&self, peered: &PeerNetwork, newest: &AuthorityRow) -> bool {
         let index = self.storage.state.applied().0.map_or(0, |applied| applied.id.index);
         let mut seen = peered.authorities_seen.lock();
@@ -248,7 +253,7 @@ impl Inner {
         spread.applied_since.get_or_insert_with(Instant::now).elapsed() >= 2 * CHECK_INTERVAL
     }
 
-    /// Retires the older CAs once every node uses a certificate from the newest.
+    /// Retires the older CAs once every node uses a certificate from the newest CA.
     async fn retire_authorities(&self, authorities: &[AuthorityRow]) -> Result<(), AdmissionError> {
         let [newest, older @ ..] = authorities else { return Ok(()) };
         if older.is_empty() || self.certificate_state().authority != newest.digest {

@@ -1,15 +1,19 @@
 //! Detects *claims*: connections from another cluster that treats this node as its member.
 //!
-//! A member whose disk is not mounted finds an empty directory and founds a new cluster. Anything
-//! written there disappears when the disk returns. Its real peers keep connecting with its node ID
-//! and their cluster ID, which reveals the problem.
+//! A member whose disk is not mounted finds an empty directory and creates a new cluster. Anything
+//! written there disappears when the disk is mounted again. The node's real peers keep connecting
+//! with its node ID and their cluster ID, which reveals the problem.
 //!
 //! A claim is unauthenticated. The caller does not recognize this node and aborts the handshake
-//! before presenting a certificate, and this node has lost the keys to verify one. Anyone who can
-//! reach the peer port can make a claim. Claims are therefore accepted only where they can do no
-//! harm: in a cluster that was founded minutes ago ([`YOUNG_MS`]) in an empty directory, has never
-//! had a second node, and whose ID is not in the settings. A claim expires when the connections
-//! stop ([`SILENT`]).
+//! before presenting a certificate. This node also no longer has the keys to verify a certificate.
+//! Anyone who can reach the peer port can make a claim. A claim is therefore accepted only if it
+//! can do no harm, which requires all of these conditions:
+//!
+//! - This node's cluster was created minutes ago ([`YOUNG_MS`]) in an empty directory.
+//! - The cluster has never had a second node.
+//! - The cluster's ID is not in the settings.
+//!
+//! A claim expires when the connections stop ([`SILENT`]).
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -28,12 +32,13 @@ use crate::identity::FIRST_NODE;
 use crate::inner::Inner;
 use crate::simulation::spawn_blocking;
 
-/// An older cluster accepts no new claim. Members retry a missing peer every two seconds.
+/// A cluster that is older than this accepts no new claim. Members retry a missing peer every two
+/// seconds.
 const YOUNG_MS: i64 = 10 * 60_000;
 /// A claim expires after this long without a connection.
 const SILENT: Duration = Duration::from_secs(12);
-/// Persists the claim across a restart, when the disk may still be missing but the cluster is too
-/// old for a new claim.
+/// The file that stores the claim across a restart. After the restart, the disk may still be
+/// missing while the cluster is already too old to accept a new claim.
 const FILE: &str = "claimed.json";
 const FILE_BYTES_MAX: u64 = 4 * 1024;
 
@@ -79,7 +84,7 @@ impl Claims {
     }
 
     /// Records a claim and returns true if it is newly accepted. A different claim neither replaces
-    /// nor extends the current one.
+    /// nor extends the current claim.
     fn record(&self, claim: Claim, may_begin: bool) -> bool {
         let mut current = self.current();
         match current.as_mut() {

@@ -1,8 +1,8 @@
 //! Automatically issues join tokens to nodes that have the cluster secret.
 //!
-//! A node that lost its data directory returns as a new node. It replaces the member that had its
-//! address once that member has been unreachable for long enough; otherwise every lost disk would
-//! leave a dead voter.
+//! A node that lost its data directory returns as a new node. The new node replaces the member that
+//! had the same address, once that member has been unreachable for long enough. Otherwise every
+//! lost disk would leave a dead voter.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -92,8 +92,8 @@ impl Inner {
     }
 }
 
-/// Returns the members with this address, oldest first. The oldest is the one to replace; later
-/// members were admitted but never started.
+/// Returns the members with this address, oldest first. The oldest member is the one to replace.
+/// Any later members were admitted but never started.
 fn predecessors<'a>(nodes: impl Iterator<Item = &'a Node>, address: &str) -> Vec<NodeId> {
     let had = nodes.filter(|node| node.state != NodeState::Removed && node.address == address);
     let mut found: Vec<NodeId> = had.map(|node| node.id).collect();

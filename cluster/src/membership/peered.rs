@@ -119,7 +119,8 @@ impl PeerNetwork {
         let (folder, is_new) = (keys.clone(), has_never_voted(&storage.log, identity.node));
         let read = blocking(move || {
             let path = folder.join(NODE_KEY_FILE);
-            // Generating a key next to existing secrets would silently make them unreadable.
+            // Generate a key only for a new cluster. A new key would silently make existing secrets
+            // unreadable.
             let key = match is_new && identity.node == FIRST_NODE {
                 true => NodeKey::open_or_create(&path),
                 false => NodeKey::open(&path),

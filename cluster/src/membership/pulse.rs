@@ -1,7 +1,8 @@
 //! Pulses: status messages that every node exchanges with every other node once per second.
 //!
-//! Consensus does not depend on them. They carry status for display, clocks (for comparing row
-//! timestamps), addresses, and state digests, which must be equal on all nodes at the same index.
+//! Consensus does not depend on pulses. They carry status for display, clocks (for comparing row
+//! timestamps), addresses, and state digests. The digests must be equal on all nodes at the same
+//! index.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,8 +26,8 @@ const PULSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum shutdown delay caused by an unresponsive peer.
 const STOP_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// How long startup waits for another process with this ID to go silent. Peers still have recent
-/// pulses from a process that was just killed.
+/// How long startup waits for another process with this ID to stop sending pulses. Peers still have
+/// recent pulses from a process that was just killed.
 const DUPLICATE_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// Returns once no reachable peer reports another process with this node's ID.
@@ -64,14 +65,15 @@ pub(crate) async fn announce_start(
     }
 }
 
-/// Notifies the peers that this process has stopped voting, so that its successor need not wait for
-/// a timeout. Older releases treat this as a duplicate node, but their response is ignored.
+/// Notifies the peers that this process has stopped voting, so that the node's next process need
+/// not wait for a timeout. Peers with an older release report this notification as a duplicate
+/// node, but their response is ignored.
 pub(crate) async fn announce_stop(inner: &Inner) {
     let requests = inner.peers().into_iter().map(|peer| {
         let pulse = Pulse { run: STOPPED, ..Pulse::default() };
         inner.transport.call(peer, Lane::Work, Request::Pulse(Box::new(pulse)), STOP_TIMEOUT)
     });
-    // Peers that miss this fall back on the timeout.
+    // Peers that miss this notification wait for the timeout instead.
     futures::future::join_all(requests).await;
 }
 
@@ -80,7 +82,7 @@ pub(crate) async fn run(inner: Arc<Inner>) {
     let mut stop = inner.lifecycle.stopped();
     let mut ticks = tokio::time::interval(PULSE_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    // Dropped with this loop, so that no task holds the node afterwards.
+    // Dropped with this loop, so that no task holds a reference to the node afterward.
     let mut exchanges = JoinSet::new();
     let mut alerts = Alerts::default();
     loop {
@@ -212,8 +214,8 @@ impl Inner {
         self.progress.lock().observe(applied_index, committed_index);
     }
 
-    /// Compares the peers' digests with this node's. A node that disagrees with most of its peers
-    /// has a corrupt state, which must be rebuilt before it spreads.
+    /// Compares the peers' digests with this node's digests. A node whose digests differ from most
+    /// of its peers has a corrupt state. The state must be rebuilt before the corruption spreads.
     fn check_digests(&self) {
         let mut agree = 0_usize;
         let mut differ = Vec::new();

@@ -20,10 +20,11 @@ use crate::limits::PROPOSALS_IN_FLIGHT_MAX;
 
 /// Interval between checks when no event triggers one.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// Maximum lag for promoting a learner, which would otherwise delay commits until it catches up.
-/// Under load, even a healthy follower lags by the number of pending proposals.
+/// Maximum lag at which a learner is promoted. With a larger lag, the new voter would delay commits
+/// until it catches up. Under load, even a healthy follower lags by the number of pending
+/// proposals.
 const CAUGHT_UP_ENTRIES: u64 = 2 * PROPOSALS_IN_FLIGHT_MAX as u64;
-/// A slower change has no quorum; the next check retries it.
+/// A change that takes longer than this has no quorum. The next check retries the change.
 const STEP_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -401,7 +402,7 @@ mod tests {
             case.silent = vec![2];
             assert_eq!(case.next(), Some(Step::HandOverLeadership { to: NodeId(3) }));
             case.silent = vec![2, 3];
-            // With no successor, it remains the leader and a voter.
+            // With no successor, the node remains the leader and a voter.
             assert_eq!(case.next(), None);
         }
     }

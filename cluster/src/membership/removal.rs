@@ -2,8 +2,8 @@
 //!
 //! The leader stops replicating to a removed node, so the node's own state may never show the
 //! removal. Its peers reject it with `NotMember` instead. That refusal is authenticated and follows
-//! from committed state, so a single refusal is proof. The node records it and stops; otherwise it
-//! would serve stale data and report a lost quorum.
+//! from committed state, so a single refusal is proof. The node records the removal and stops.
+//! Otherwise it would serve stale data and report a lost quorum.
 
 use std::fmt;
 use std::path::Path;
@@ -25,8 +25,8 @@ const FILE_BYTES_MAX: u64 = 4 * 1024;
 pub struct Removal {
     /// The removed ID.
     pub node: NodeId,
-    /// True if the node was running and in contact with its peers. An operator removed it then; a
-    /// node that was down may have been replaced automatically.
+    /// True if the node was running and in contact with its peers. In that case, an operator
+    /// removed it. A node that was down may instead have been replaced automatically.
     pub was_running: bool,
 }
 
@@ -68,7 +68,8 @@ pub fn removal_of(root: &Path) -> Option<Removal> {
 impl Inner {
     /// Stops the node because `peer` reported that it is not a member.
     pub(crate) async fn stop_as_removed(&self, peer: NodeId) {
-        // Several peers report it at once, and only one of them may write the file.
+        // Several peers report the removal at once, and only one of the reports may cause the file
+        // to be written.
         if self.roster.note_removed() {
             return;
         }

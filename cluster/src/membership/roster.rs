@@ -19,8 +19,9 @@ pub(crate) const FRESH: Duration = Duration::from_secs(4);
 const DUPLICATE_WINDOW: Duration = Duration::from_millis(2_500);
 /// The run ID that announces a clean stop.
 pub(crate) const STOPPED: [u8; 16] = [0; 16];
-/// A killed process is remembered for [`DUPLICATE_WINDOW`], or slightly longer if a pulse was in
-/// flight. Being rejected for longer than this proves a live duplicate.
+/// Peers report a killed process as a duplicate for [`DUPLICATE_WINDOW`], or slightly longer if a
+/// pulse was in flight. If peers reject this node for longer than this time, a duplicate process is
+/// still running.
 const DUPLICATE_CERTAIN: Duration = Duration::from_millis(4_000);
 
 #[derive(Debug, Clone)]
@@ -81,8 +82,9 @@ impl Roster {
 
     /// Returns true if a node with a valid certificate is a member.
     ///
-    /// A lagging node must not reject nodes admitted since. Node IDs are the log indexes of
-    /// admissions, so an ID beyond the applied index cannot be known yet.
+    /// A lagging node must not reject nodes whose admission it has not applied yet. A node ID is
+    /// the log index of the node's admission, so this node cannot yet have a row for an ID beyond
+    /// its applied index.
     pub(crate) fn is_member(&self, node: NodeId) -> bool {
         let rows = self.rows();
         match rows.nodes.get(&node) {

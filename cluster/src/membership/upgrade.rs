@@ -1,9 +1,10 @@
 //! Advertises the supported cluster version and finalizes upgrades.
 //!
-//! A node that advertises more than [`LEVEL_WINDOW`] versions above the cluster's is rejected,
-//! including by released binaries that can no longer be changed. A node therefore caps the version
-//! it advertises, and finalizing raises the cluster step by step to the newest version that all
-//! nodes support. No intermediate release needs to be installed.
+//! The cluster rejects a node that advertises a version more than [`LEVEL_WINDOW`] above the
+//! cluster version. Released binaries enforce this rule too, and they can no longer be changed. A
+//! node therefore caps the version it advertises. Finalizing raises the cluster version step by
+//! step, up to the newest version that all nodes support. No intermediate release needs to be
+//! installed.
 
 use std::time::Duration;
 
@@ -19,7 +20,7 @@ use crate::inner::Inner;
 /// How long to wait for the other nodes to advertise the next version. They do so immediately or at
 /// their next check of the rows.
 const ADVERTISE_TIMEOUT: Duration = Duration::from_secs(15);
-/// Polling interval for their rows.
+/// Polling interval for the other nodes' rows.
 const ADVERTISE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Returns the version that a binary supporting `known` advertises in a cluster at `level`.

@@ -45,7 +45,7 @@ pub struct Base {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BackupSummary {
     pub backup: BackupId,
-    /// The last log index in it.
+    /// The last log index in the backup.
     pub index: u64,
     pub snapshot_bytes: u64,
     pub blobs_count: u64,
@@ -61,7 +61,7 @@ pub async fn backup<W: Write + Send + 'static>(
     out: W,
 ) -> Result<BackupSummary, BackupError> {
     let early = handle.clone();
-    // Touch before the snapshot, because its blobs may become unreferenced right afterwards.
+    // Touch the blobs before the snapshot, because they may become unreferenced right afterward.
     blocking(move || -> Result<(), BackupError> {
         let referenced = early.read(query::blobs::referenced)?;
         for digest in referenced {
@@ -92,7 +92,8 @@ fn write<W: Write>(
     let key = handle.data_dir().keys().join(NODE_KEY);
     let path = key;
     let key = private_files::read(&path, KEY_BYTES_MAX)?.ok_or(BackupError::NoKey)?;
-    // Validate the key: one that was corrupted while the node ran would make the backup useless.
+    // Validate the key. If the key file was corrupted while the node ran, the backup would be
+    // useless.
     NodeKey::open(&path)?;
     let named = referenced(snapshot)?;
     let is_earlier =

@@ -45,7 +45,8 @@ impl StoppedDirectory {
             tracing::warn!(%error, "skipping unreadable snapshot");
         }
         let identity = match identity::load_or_create(data.root(), false) {
-            // The data is complete without it, and recovery creates a new identity anyway.
+            // The data is complete without the identity file, and recovery creates a new identity
+            // anyway.
             Err(error @ (IdentityError::Damaged { .. } | IdentityError::Missing { .. })) => {
                 tracing::warn!(%error, "continuing without an identity");
                 let cluster = snapshots.first().map_or([0; 16], |newest| newest.header.cluster);

@@ -1,5 +1,5 @@
-//! A disk for inspecting a log. Writes on open and close (truncating a torn tail, the closing
-//! batch) stay in memory.
+//! A disk for inspecting a log. The log writes when it is opened (to truncate an incomplete last
+//! write) and when it is closed (the closing batch). These writes stay in memory.
 
 use std::fs::File;
 use std::io;
@@ -65,7 +65,7 @@ struct ReadOnlyFile {
 
 impl ReadOnlyFile {
     fn overlay(&self) -> MutexGuard<'_, Overlay> {
-        // Updated in single steps.
+        // The overlay is updated in single steps, so it is consistent even after a panic.
         self.overlay.lock()
     }
 }

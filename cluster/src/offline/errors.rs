@@ -24,7 +24,8 @@ pub enum OfflineError {
     /// No node has run in the directory.
     #[error("{path} is not a node's data directory")]
     NotDataDirectory { path: PathBuf },
-    /// Recovering a removed node would create a second cluster beside the one that removed it.
+    /// Recovering a removed node would create a second cluster in addition to the cluster that
+    /// removed it.
     #[error(
         "{node} was removed from its cluster, so recovering it would create a second cluster; add the \
          machine again with `kedge join`, or delete {record} if every other node is permanently lost"

@@ -1,8 +1,8 @@
 //! Writes a state as the data directory of a new cluster's first node.
 //!
 //! It drops the old cluster's rows (nodes, join tokens, CAs) and transient rows (leases, sessions).
-//! The new cluster ID fences the two histories: certificates, tokens and snapshots carry it, and
-//! each side rejects the other's.
+//! The new cluster ID separates the old history from the new history. Certificates, tokens and
+//! snapshots contain a cluster ID, and each cluster rejects any that contain a different ID.
 
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
@@ -29,14 +29,15 @@ use crate::origin;
 const CACHE_BYTES: u64 = 64 * 1024 * 1024;
 /// Rows read or removed at a time.
 const PAGE_ROWS: usize = 512;
-/// The gap between the old history and the new. The old cluster kept running, and the numbers it
-/// issued since (parameter versions, message keys, event IDs) must not be reused.
+/// The number of log indexes between the old history and the new history. The old cluster may have
+/// kept running, and the numbers that it issued in that time (parameter versions, message keys,
+/// event IDs) must not be reused.
 pub(crate) const INDEXES_SKIPPED: u64 = 1_000_000_000;
 /// The per-account event counter that pruning uses.
 const EVENTS: &str = "events";
 
-/// Rows that belong to the old cluster or to a login session. Token revocations are not among them:
-/// refresh tokens are signed, not stored, so they survive a restore.
+/// Rows that belong to the old cluster or to a login session. Token revocations are kept, because
+/// refresh tokens are signed instead of stored and therefore stay valid after a restore.
 const LEFT_BEHIND: [Keyspace; 4] =
     [Keyspace::Nodes, Keyspace::JoinTokens, Keyspace::Authorities, Keyspace::Sessions];
 
@@ -93,7 +94,8 @@ impl NewHistory {
             term: reach.term + 1,
             at_ms: now_ms,
         };
-        // Do this first: the new node reuses an old ID, whose removal would deny it every command.
+        // Do this first. The new node reuses an old ID. If the old rows list that ID as removed,
+        // every command from the node would be rejected.
         for keyspace in LEFT_BEHIND {
             remove_all(&kv, keyspace)?;
         }
@@ -171,7 +173,8 @@ fn record(
     cluster: ClusterId,
     reason: Reason,
 ) -> Result<(), StateError> {
-    // Numbered like the events of entries. No entry has this index.
+    // The number is derived from a log index, as for the events of log entries. No log entry has
+    // this index, so the number is unique.
     let number = beginning.index << 12;
     let account = AccountName::from(AccountName::ADMIN);
     let mut details = reason.details;

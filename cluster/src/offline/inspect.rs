@@ -1,5 +1,5 @@
 //! Read-only inspection of a stopped node's data directory. Never shows passwords, password hashes
-//! or keys, even encrypted.
+//! or keys, not even in encrypted form.
 
 use std::fmt::{self, Write as _};
 use std::path::Path;
@@ -139,9 +139,9 @@ impl Inspection {
         Ok(InspectedState { kv, index: reach.index })
     }
 
-    /// Returns whether replaying the whole log reproduces the newest snapshot's digest, which shows
-    /// whether this binary can share a cluster with the binary that wrote it. `None` if there is no
-    /// snapshot or the log was purged.
+    /// Returns whether replaying the whole log reproduces the newest snapshot's digest. The result
+    /// shows whether this binary can share a cluster with the binary that wrote the snapshot.
+    /// Returns `None` if there is no snapshot or the log was purged.
     pub fn replays_alike(&self) -> Result<Option<bool>, OfflineError> {
         let applied = self.0.snapshots.first().and_then(|snapshot| snapshot.header.applied);
         let Some(applied) = applied.filter(|_| self.0.log.state().last_purged.is_none()) else {

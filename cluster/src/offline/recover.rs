@@ -1,6 +1,6 @@
 //! Recovers from a lost quorum by making one surviving node the first node of a new cluster.
 //!
-//! Its entire log is applied, because it is no longer possible to know which entries were
+//! The node's entire log is applied, because it is no longer possible to know which entries were
 //! committed. The old log, snapshots, state and keys are moved aside within the data directory, so
 //! nothing is destroyed. Blobs are content-addressed and stay in place.
 //!
@@ -8,7 +8,8 @@
 //!
 //! - The new files are written in `recovering`; the old files are untouched.
 //! - FORMAT and then the other old files are moved aside. No node starts without FORMAT.
-//! - `recovering/ASIDE` marks that as complete, and the new files are moved in, FORMAT last.
+//! - `recovering/ASIDE` is written to record that all old files were moved. The new files are then
+//!   moved in, with FORMAT last.
 //!
 //! Running the recovery again resumes it.
 
@@ -33,7 +34,7 @@ const WORK: &str = "recovering";
 const ASIDE_MARK: &str = "ASIDE";
 /// Prefix of the directory for the old files. A timestamp is appended.
 const ASIDE: &str = "before-recovery-";
-/// The file in `recovering` that stores that directory's name.
+/// The file in `recovering` that stores the name of the directory for the old files.
 const ASIDE_NAME: &str = "ASIDE-NAME";
 /// Names of the old files; FORMAT first.
 const OLD: [&str; 8] =
@@ -64,8 +65,8 @@ pub struct RecoverySummary {
     pub old_node: NodeId,
     /// The last index known to be committed in the old cluster.
     pub agreed_index: u64,
-    /// The last retained entry. Entries after `agreed_index` may never have been acknowledged, and
-    /// later entries that the lost nodes acknowledged are lost.
+    /// The last retained entry. Entries after `agreed_index` may never have been acknowledged. Any
+    /// entries after this one are lost, even if the lost nodes acknowledged them.
     pub last_index: u64,
     /// Time of the last retained command, in Unix milliseconds.
     pub last_at_ms: Option<i64>,
@@ -104,7 +105,8 @@ fn survey(folder: &StoppedDirectory) -> Result<Survey, OfflineError> {
     let state = folder.log.state();
     let purged = state.last_purged.map(|purged| purged.index);
     let mut last_at_ms = None;
-    // Scan the last entries for a timestamp; the very last may be blanks.
+    // Scan several of the last entries for a timestamp, because the final entries may be blank
+    // entries, which have none.
     let last_index = state.last_index.or(snapshot).or(purged).unwrap_or(0);
     folder.lines(last_index.saturating_sub(1_000), last_index, |line, _| {
         last_at_ms = at_ms(&line).or(last_at_ms);
@@ -137,7 +139,8 @@ pub fn recover(what: &RecoverOptions<'_>) -> Result<RecoverySummary, OfflineErro
         if work.join(ASIDE_NAME).is_file() {
             return Err(OfflineError::Unfinished { path: root.to_owned() });
         }
-        // The staged files can be discarded until the name of the aside directory is written.
+        // The staged files can be discarded until the name of the directory for the old files is
+        // written.
         fs::remove_dir_all(&work).map_err(OfflineError::io("removing", &work))?;
     }
     let folder = StoppedDirectory::open(root)?;

@@ -67,7 +67,7 @@ pub struct RestoreSummary {
     /// Running jobs that were requeued.
     pub jobs_released_count: usize,
     /// Notifications that were pending in the backup. They are held because they may have been sent
-    /// since.
+    /// after the backup was made.
     pub messages_held_count: u64,
     /// Users who can log in with their passwords from the backup, as `account/user`. Later changes
     /// and revocations are unknown and must be reviewed.
@@ -236,7 +236,8 @@ impl Source {
                     self.blobs_count += 1;
                     self.blob_bytes += bytes;
                 }
-                // Verify and skip older states and blobs that the newest state does not need.
+                // Verify and then skip two kinds of records: older states, and blobs that the
+                // newest state does not need.
                 Record::Listing { .. }
                 | Record::Keys(_)
                 | Record::Snapshot { .. }
@@ -283,8 +284,8 @@ fn load(
     Ok(Reach { index: applied.index, term: applied.term })
 }
 
-/// Checks that the backup had every blob that its state references. Backups of the first release
-/// may lack blobs that only an open job compares.
+/// Checks that the backup had every blob that its state references. Blobs that only a job
+/// references are not checked, because backups of the first release may lack them.
 fn check_blobs(view: &dyn View, blobs: &Blobs) -> Result<(), OfflineError> {
     let mut missing = Vec::new();
     for digest in query::blobs::referenced_permanently(view)? {
@@ -334,7 +335,8 @@ fn reason(what: &Restore<'_>, backup: &Header, messages_held_count: u64) -> Reas
     }
 }
 
-/// Moves the staged files into place. FORMAT goes last, because a directory without it is rejected.
+/// Moves the staged files into place. FORMAT is moved last, because a node does not start in a
+/// directory without FORMAT.
 fn put_in_place(work: &Path, root: &Path) -> Result<(), OfflineError> {
     let mut names = Vec::new();
     for entry in fs::read_dir(work).map_err(OfflineError::io("listing", work))? {

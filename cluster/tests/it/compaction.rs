@@ -23,7 +23,7 @@ async fn the_data_directory_stays_small() {
 
     assert!(node.metrics().applied_index.unwrap() >= 6_000);
     // Compaction runs at intervals. A fast machine writes so much in one interval that the log is
-    // still long at the end, and it shrinks only while writes continue.
+    // still long at the end. The log shrinks only while writes continue.
     let is_short = || {
         let metrics = node.metrics();
         metrics.purged_index >= Some(metrics.applied_index.unwrap() - 4 * EVERY)
@@ -35,12 +35,14 @@ async fn the_data_directory_stays_small() {
         propose(&node, change(number)).await.unwrap();
     }
     assert!(is_short(), "{:?}", node.metrics());
-    // Two intervals are retained, one is being written, and the log shrinks by whole segments. An
-    // entry has at most 600 bytes. The state records request IDs, so it grows with their number.
+    // Two intervals are retained, a third is being written, and the log shrinks by whole segments.
+    // An entry has at most 600 bytes. The state records request IDs, so it grows with the number of
+    // requests.
     let log_bytes_max = 4 * EVERY * 600 + 3 * 64 * 1024;
     let log_bytes = node.metrics().log_bytes;
     assert!(log_bytes <= log_bytes_max, "{log_bytes}");
-    // A snapshot may be in progress; none is after a snapshot of the full state.
+    // A snapshot may still be in progress. After a snapshot of the full state completes, no other
+    // snapshot is running.
     node.snapshot_now().await.unwrap();
     assert_eq!(fs::read_dir(dir.path().join("snapshots")).unwrap().count(), SNAPSHOTS_KEPT);
     let state_bytes = node.state_stats().await.unwrap().live_bytes;

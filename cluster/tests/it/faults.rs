@@ -91,7 +91,7 @@ async fn a_command_that_is_not_committed_in_time_has_an_unknown_outcome() {
     // The command still counts: canceling does not free its capacity in the log's queue.
     assert_eq!(node.metrics().proposals_in_flight_count, 1);
     control.hold(false);
-    // It was not lost either.
+    // The command was not lost either.
     node.wait_for(|_| names(&node).contains(&expected(0..1)[0])).await.unwrap();
     stop(node).await;
 }

@@ -266,7 +266,7 @@ async fn of_two_voters_one_whose_disk_hangs_goes_on_leading() {
     while !hung.metrics().is_disk_hung {
         tokio::task::yield_now().await;
     }
-    // More heartbeats than the follower would miss before starting an election.
+    // Wait for more heartbeats than the follower could miss before it starts an election.
     let sent = peers.wires.appends_count(own);
     let heartbeats = async {
         while peers.wires.appends_count(own) < sent + 10 {

@@ -65,7 +65,7 @@ async fn an_upgrade_skips_releases_and_is_finalized_at_once() {
     assert!(!kinds.iter().any(|kind| kind == "Entity"), "{kinds:?}");
 
     let one = up(dirs[0].path(), places[0], LATER).await;
-    // Its state is first rebuilt from the log.
+    // The node's state is first rebuilt from the log.
     let is_back = |status: &ClusterStatus| status.leader.is_some() && status.level == LEVEL_FIRST;
     until(&one, |status| is_back(status) && status.level_available == LATER).await;
     assert_eq!(finalize(&one).await, LATER);

@@ -55,7 +55,7 @@ impl<'d> Element<'d> {
     }
 
     /// Returns the child with this name, if any. Duplicates are an error because implementations
-    /// may disagree on which applies.
+    /// may disagree on which duplicate applies.
     pub(super) fn only(self, namespace: &str, name: &str) -> Result<Option<Self>, String> {
         match self.children(namespace, name).as_slice() {
             [] => Ok(None),

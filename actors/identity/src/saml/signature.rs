@@ -62,8 +62,8 @@ fn canonical(
     text.ok_or_else(|| "failed to canonicalize the document".to_owned())
 }
 
-/// Checks for the two transforms that SAML allows (SAML Core 5.4.4) and returns the second one's
-/// prefixes.
+/// Checks for the two transforms that SAML allows (SAML Core 5.4.4) and returns the prefixes of the
+/// second transform.
 fn transforms(reference: Element<'_>) -> Result<Vec<&str>, String> {
     let steps = reference.one(SIGNATURE, "Transforms")?.children(SIGNATURE, "Transform");
     match steps.as_slice() {

@@ -208,7 +208,7 @@ async fn a_signed_response_counts_for_what_is_in_it() {
     assert_eq!(idp.bring(&signed).await, Ok(ann()));
     let changed = signed.replace(">ann<", ">eve<");
     assert_eq!(idp.refused(&changed).await, "the content was modified after signing");
-    // A valid assertion signature does not excuse an invalid response signature.
+    // An invalid response signature is rejected even if the assertion signature is valid.
     let inner = idp.sign(&idp.assertion("_a", "ann"), "_a");
     let both = changed.replace(&idp.assertion("_a", "eve"), &inner);
     assert!(both.contains(&inner));
@@ -239,7 +239,7 @@ async fn required_signatures_must_be_present_and_valid() {
 }
 
 /// Known signature wrapping attacks (Somorovsky et al., "On Breaking SAML", 2012): the signature
-/// stays valid, but an unsigned assertion takes the place of the signed one.
+/// stays valid, but an unsigned assertion takes the place of the signed assertion.
 #[tokio::test]
 async fn wrapped_assertions_are_refused() {
     let idp = Idp::new().await;
@@ -288,7 +288,7 @@ async fn only_signed_and_plain_documents_count() {
         "neither the response nor the assertion is signed"
     );
     let strange = "the document contains a comment, DTD or processing instruction";
-    // Canonicalization drops comments, so the signature would be valid for both.
+    // Canonicalization drops comments, so the signature would be valid with or without the comment.
     let signed = response(&idp.sign(&idp.assertion("_a", "ann.evil"), "_a"));
     for inside in ["ann<!-- -->.evil", "ann<?x?>.evil", "<![CDATA[ann]]>.evil"] {
         assert_eq!(idp.refused(&signed.replace("ann.evil", inside)).await, strange);

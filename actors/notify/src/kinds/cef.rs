@@ -48,7 +48,7 @@ fn written(topic: &Topic, (name, level): (&str, &str), fields: Fields<'_>) -> Li
 }
 
 pub(crate) fn lines(message: &Message) -> Vec<Line> {
-    // CEF times are either epoch milliseconds or lack a time zone.
+    // Use epoch milliseconds, because the other CEF time formats lack a time zone.
     let start = message.created_at.parse::<Timestamp>().map_or(0, |at| at.0).to_string();
     let common = || vec![("externalId", message.id.as_str()), ("start", start.as_str())];
     let mut lines = Vec::new();

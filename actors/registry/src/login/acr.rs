@@ -68,8 +68,8 @@ pub(super) async fn exchange(
     })
 }
 
-/// Returns a token's expiry in local time. The `exp` claim (RFC 7519) is relative to the issuer's
-/// clock.
+/// Returns a token's expiry according to this machine's clock. The `exp` claim (RFC 7519) is
+/// relative to the issuer's clock.
 fn token_expiry(token: &str, answer: &ProviderResponse, now: Timestamp) -> Timestamp {
     #[derive(serde::Deserialize)]
     struct Claims {

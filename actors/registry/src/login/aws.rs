@@ -1,4 +1,4 @@
-//! AWS keys: static keys, the keys of this machine's role, and those of an assumed role.
+//! AWS keys: static keys, the keys of this machine's role, and the keys of an assumed role.
 
 use super::addresses::at;
 use super::ecr::AwsLocation;

@@ -93,7 +93,8 @@ impl AwsLocation {
 
     /// Returns the URL of the region's STS endpoint.
     pub(super) fn sts(&self) -> String {
-        // In GovCloud, the standard endpoint is FIPS-validated and there is no separate one.
+        // In GovCloud, the standard endpoint is FIPS-validated and there is no separate FIPS
+        // endpoint.
         let is_fips = self.is_fips && !self.region.starts_with("us-gov-");
         let name = if is_fips { "sts-fips" } else { "sts" };
         format!("https://{name}.{}.{}", self.region, self.suffix)

@@ -45,12 +45,13 @@ mod names {
     pub(super) const AWS_ROLE: &str = "_iam_role";
     /// AWS: the password is the output of `aws ecr get-login-password`.
     pub(super) const AWS_PASSWORD: &str = "AWS";
-    /// Azure: this machine's managed identity. The password may be a client ID to select one of
-    /// several.
+    /// Azure: this machine's managed identity. If the machine has several identities, the password
+    /// may be the client ID of the identity to use.
     pub(super) const AZURE_MANAGED: &str = "_managed_identity";
     /// Azure: the identity that a Kubernetes service account is federated with.
     pub(super) const AZURE_FEDERATED: &str = "_workload_identity";
-    /// Google: the service account of this machine or pod. The password may select one of several.
+    /// Google: the service account of this machine or pod. If there are several service accounts,
+    /// the password may name the account to use.
     pub(super) const GOOGLE_MACHINE: &str = "_workload_identity";
 }
 

@@ -102,9 +102,9 @@ impl ProviderClient {
         send_request(&self.client, question, deadline).await
     }
 
-    /// Sends a request to a provider's service through the registry's proxy. A service that the
-    /// operator configured without TLS is on the local network and bypasses the proxy, which could
-    /// read the traffic.
+    /// Sends a request to a provider's service through the registry's proxy. If the operator
+    /// configured the service without TLS, the service is on the local network. The request then
+    /// bypasses the proxy, because the proxy could read the traffic.
     pub(super) async fn call_service(
         &self,
         proxy: Option<&Proxy>,

@@ -153,7 +153,8 @@ async fn egress_rules_apply_to_token_servers() {
 
 #[tokio::test]
 async fn odd_realms_are_refused() {
-    // Every realm points at the fake, so no other host is contacted if one is accepted.
+    // Every realm points at the fake registry, so no other host is contacted if the client accepts
+    // a realm.
     for realm in [
         "file:///x",
         "gopher://HOST/x",

@@ -195,8 +195,8 @@ async fn google_gives_the_service_account_an_access_token() {
     assert_eq!(fake.seen_all(), 1);
 }
 
-/// A machine identity grants access beyond one registry, so a user who can store credentials must
-/// not be able to send it to their own server.
+/// A machine identity grants access beyond one registry. A user who can store credentials must
+/// therefore not be able to send the identity's token to their own server.
 #[tokio::test]
 async fn the_identity_of_the_machine_is_for_registries_of_its_provider() {
     let fake = Fake::http(|_| Reply::ok("{}")).await;

@@ -105,7 +105,8 @@ async fn redirects_end() {
 
 #[tokio::test]
 async fn odd_targets_are_refused() {
-    // Every target points at the fake, so no other host is contacted if one is followed.
+    // Every target points at the fake registry, so no other host is contacted if the client follows
+    // a redirect.
     for to in ["file:///x", "ftp://HOST/x", "http://u:p@HOST/x", "http://[x/"] {
         let at = move |seen: &RecordedRequest| to.replace("HOST", seen.header("host").unwrap());
         let fake = Fake::http(move |seen| Reply::redirect(&at(seen))).await;

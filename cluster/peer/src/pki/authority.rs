@@ -24,7 +24,7 @@ const DAY_MS: i64 = 24 * 3_600_000;
 const BACKDATED_MS: i64 = 2 * DAY_MS;
 /// Lifetime of a node certificate: 30 days including the backdating.
 const NODE_MS: i64 = 28 * DAY_MS;
-/// A CA is retired by removing its row, long before it expires.
+/// Lifetime of a CA. A CA is retired by removing its row, long before it expires.
 const AUTHORITY_MS: i64 = 3652 * DAY_MS;
 
 /// A certificate's validity period, in Unix milliseconds.
@@ -126,8 +126,8 @@ impl Authority {
         super::digest(&self.certificate)
     }
 
-    /// Signs a node certificate, valid for 30 days starting two days ago. Uses only the request's
-    /// public key, and only if the request is signed with it.
+    /// Signs a node certificate, valid for 30 days starting two days ago. Only the public key is
+    /// taken from the request, and the request must be signed with that key.
     pub fn sign(
         &self,
         request: &[u8],

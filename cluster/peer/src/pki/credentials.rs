@@ -79,8 +79,8 @@ pub fn identity_in(keys: &Path) -> Option<Identity> {
     Some(Identity { cluster: facts.cluster, node: facts.node })
 }
 
-/// This node's key, certificate and trusted CAs. Invariant: the key matches the certificate, which
-/// names this node and is signed by the first CA.
+/// This node's key, certificate and trusted CAs. Invariant: the key matches the certificate, and
+/// the certificate names this node and is signed by the first CA.
 pub struct Credentials {
     identity: Identity,
     key: NodeKeyPair,
@@ -236,7 +236,8 @@ impl Credentials {
 
     /// Writes the credentials durably to a `keys` directory. Must not run on a runtime thread.
     pub fn save(&self, keys: &Path) -> Result<(), CredentialsError> {
-        // Write the key first: a key without a certificate is ignored, but the reverse is an error.
+        // Write the key first. A key without a certificate is ignored, but a certificate without a
+        // key is an error.
         let key_path = keys.join(KEY_FILE);
         let key = self.key.to_der();
         let stored = private_files::read(&key_path, KEY_FILE_BYTES_MAX)?;
@@ -299,8 +300,8 @@ impl Credentials {
         self.facts.not_after_ms
     }
 
-    /// Returns true after half of the validity period, which leaves the other half for renewal, or
-    /// if the clock is before its start.
+    /// Returns true if half of the validity period has passed, which leaves the other half for
+    /// renewal. Also returns true if the clock is before the start of the period.
     #[must_use]
     pub fn renew_due(&self, now_ms: i64) -> bool {
         let CertificateInfo { not_before_ms, not_after_ms, .. } = self.facts;

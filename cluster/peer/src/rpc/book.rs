@@ -2,9 +2,9 @@
 //! handshake fails.
 //!
 //! Each node announces its own address with the time of the first announcement (the *serial*), and
-//! forwards the addresses it receives. The higher serial wins. The book is persisted, so that a
-//! fully stopped cluster can reconnect. The configured seeds are the fallback
-//! ([`Book::set_seeds`]).
+//! forwards the addresses it receives. If two entries for a node differ, the entry with the higher
+//! serial is kept. The book is persisted, so that a fully stopped cluster can reconnect. The
+//! configured seeds are the fallback ([`Book::set_seeds`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -106,8 +106,9 @@ impl Book {
         true
     }
 
-    /// Merges addresses from a peer. The higher serial wins. A serial more than a day ahead counts
-    /// as 0, so that a wrong clock cannot pin an address.
+    /// Merges addresses from a peer, keeping the entry with the higher serial. A serial more than a
+    /// day ahead counts as 0. Otherwise a wrong clock could produce an address that is never
+    /// replaced.
     ///
     /// Returns true if the book changed and should be saved.
     pub fn merge(&self, sender: NodeId, places: &[Place], now_ms: i64) -> bool {
@@ -182,8 +183,8 @@ impl Book {
 }
 
 impl Inner {
-    /// Handles a peer's entry for this node. If a wrong address would win, raises this node's
-    /// serial above it.
+    /// Handles a peer's entry for this node. If the entry has a wrong address and would take
+    /// precedence, raises this node's serial above the entry's serial.
     fn reassert_own_address(&mut self, own: NodeId, place: &Place, now_ms: i64) -> bool {
         let received = Entry { address: place.address.clone(), serial: place.serial };
         let Some(entry) = self.places.get_mut(&own) else { return false };
@@ -281,7 +282,8 @@ mod tests {
         let book = Book::in_memory(NodeId(1));
         assert!(book.merge(NodeId(3), &[place(2, "old:1", NOW + 400 * DAY)], NOW));
         assert_eq!(first(&book, 2).unwrap(), "old:1");
-        // Any plausible serial wins over it, and forwarding does not bring it back.
+        // Any plausible serial replaces that entry, and forwarding the entry again does not restore
+        // it.
         assert!(book.merge(NodeId(3), &[place(2, "new:1", NOW - 5)], NOW));
         assert!(!book.merge(NodeId(3), &[place(2, "old:1", NOW + 400 * DAY)], NOW));
         assert_eq!(first(&book, 2).unwrap(), "new:1");

@@ -130,8 +130,8 @@ pub(super) async fn connect(
     configs: Arc<Configs>,
     counters: CallCounters,
 ) -> Result<Connection, NoConnection> {
-    // Report the failure at the most likely address; the seeds after it usually belong to other
-    // nodes.
+    // Report the failure at the most likely address. The seeds that are tried after that address
+    // usually belong to other nodes.
     let mut first: Option<String> = None;
     for candidate in candidates {
         match connect_to(node, &candidate, &configs, counters.clone()).await {

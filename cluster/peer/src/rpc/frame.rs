@@ -4,8 +4,9 @@
 //! declared length is never preallocated: memory grows only with received data.
 //!
 //! The RPC library counts requests, matches responses and tracks deadlines. Its own message types,
-//! such as trace contexts, are not sent. [`ToServer`] and [`ToClient`] are sent instead and
-//! converted here, so that a peer's bytes never reach code that does not expect hostile input.
+//! such as trace contexts, are not sent. Instead, [`ToServer`] and [`ToClient`] are sent and are
+//! converted in this module. A peer's bytes therefore never reach code that does not expect hostile
+//! input.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -25,7 +26,7 @@ use crate::limits::FRAME_BYTES_MAX;
 /// Bytes of a frame's length.
 pub(super) const HEAD_BYTES: usize = 4;
 
-/// The maximum timeout that a caller may request. It can only shorten the wait.
+/// The maximum timeout that a caller may request. A caller can only choose a shorter timeout.
 pub(super) const TIMEOUT_MS_MAX: u32 = 3_600_000;
 /// How much longer the server waits than the caller. This matters only if the caller's cancellation
 /// is lost.

@@ -95,7 +95,7 @@ pub enum JoinRefusal {
     /// The cluster cannot write now: it has no leader or quorum, or is overloaded.
     #[error("the cluster cannot admit a node now: {0}")]
     Unavailable(String),
-    /// The cluster's rules forbid it: the name is taken, or there are too many nodes.
+    /// The cluster rejects the node because the name is taken or there are too many nodes.
     #[error("not admitted: {0}")]
     NotAdmitted(String),
 }

@@ -1,8 +1,8 @@
 //! The server side: the peer port.
 //!
-//! A connection counts as a peer's only if its certificate is valid and names a member of this
-//! cluster. Membership is rechecked on every request and once per second. Rejections are logged
-//! with their source address at a limited rate, and the client learns only what TLS reveals.
+//! A connection counts as a peer connection only if its certificate is valid and names a member of
+//! this cluster. Membership is rechecked on every request and once per second. Rejections are
+//! logged with their source address at a limited rate, and the client learns only what TLS reveals.
 
 use std::collections::{HashMap, VecDeque};
 use std::io;

@@ -1,10 +1,11 @@
 //! Discovery between nodes that share a secret and know some addresses, but have no certificates
 //! yet.
 //!
-//! It is one request and one response, over TLS with an unverified certificate. Each side proves
-//! that it has the secret with an HMAC over the connection's exported key (RFC 8446, section 7.5).
-//! A man in the middle has two connections with different keys and cannot relay a proof. The client
-//! proves first, so that an outsider gets nothing from which to guess the secret.
+//! Discovery is one request and one response, over TLS with an unverified certificate. Each side
+//! proves that it has the secret with an HMAC over the connection's exported key (RFC 8446, section
+//! 7.5). A man in the middle has two connections with different keys and cannot relay a proof. The
+//! client sends its proof first, so that an outsider receives nothing from which to guess the
+//! secret.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -117,17 +118,17 @@ impl fmt::Debug for TokenText {
 /// The responding node's cluster membership.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Standing {
-    /// It has no cluster either.
+    /// The node has no cluster either.
     New {
-        /// The digest of the addresses at which it looks for peers ([`name_list`]).
+        /// The digest of the addresses at which the node looks for peers ([`name_list`]).
         list: [u8; 32],
     },
-    /// It is a member of a cluster.
+    /// The node is a member of a cluster.
     Member {
         /// A join token, if one was requested.
         token: Option<TokenText>,
     },
-    /// It is a member of a cluster that cannot admit the node now.
+    /// The node is a member of a cluster, but that cluster cannot admit the requesting node now.
     NotNow { reason: String },
 }
 
@@ -227,7 +228,7 @@ pub(super) async fn serve(
     }
 }
 
-/// Responds to one node. Returns true if it had the secret.
+/// Responds to one node. Returns true if that node had the secret.
 async fn answer(meeting: &Meeting, mut stream: TlsStream<TcpStream>) -> Result<bool, String> {
     let limit = Duration::from_secs(HANDSHAKE_S);
     let exported = stream.get_ref().1.export_keying_material([0; 32], EXPORT_LABEL, None);

@@ -2,8 +2,8 @@
 //! failure.
 //!
 //! An unreachable peer is retried with backoff (`limits::RECONNECT`). Calls during the backoff fail
-//! immediately, and the first call after it reconnects. A connection attempt continues after its
-//! caller cancels, so that the next call can use it.
+//! immediately, and the first call after the backoff reconnects. A connection attempt continues
+//! after its caller cancels, so that the next call can use the connection.
 //!
 //! After a certificate rotation, a connection stays in use until its replacement is ready. Calls in
 //! flight complete on the old connection.
@@ -191,7 +191,7 @@ impl Slot {
         peers: &Inner,
         until: Instant,
     ) -> Result<Arc<Connection>, NoConnection> {
-        // Do not overtake waiting callers.
+        // Callers that are already waiting go first.
         if let Ok(_turn) = self.turn.try_lock()
             && let Some(found) = self.ready_connection(peers)
         {
@@ -218,8 +218,8 @@ impl Slot {
             return Some(Err(NoConnection::Unreachable("the peer was dropped".to_owned())));
         }
         if let Some(connection) = state.current.clone().filter(|found| found.is_open()) {
-            // A closing connection takes no new calls. A stale connection does until it is
-            // replaced.
+            // A closing connection accepts no new calls. A stale connection accepts calls until it
+            // is replaced.
             if !connection.is_closing() {
                 let is_stale = connection.is_stale(peers.tls.configs().generation);
                 drop(state);
@@ -247,7 +247,7 @@ impl Slot {
         }
     }
 
-    /// Starts a connection attempt or joins the one in progress.
+    /// Starts a connection attempt, or returns the attempt that is already in progress.
     fn begin(self: &Arc<Self>, peers: &Inner) -> Shared<BoxFuture<'static, ()>> {
         let mut state = self.state();
         if let Some(connecting) = &state.connecting {

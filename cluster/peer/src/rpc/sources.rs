@@ -98,14 +98,15 @@ impl InFlight {
     }
 }
 
-/// Rate limits log lines about rejections.
+/// Limits the rate of log lines about rejections.
 #[derive(Debug, Default)]
 pub(super) struct LogLimit {
     window: Mutex<Option<(Instant, u32)>>,
 }
 
 impl LogLimit {
-    /// Returns `None` to suppress a line, or else the number of lines suppressed since the last.
+    /// Returns `None` to suppress a line. Otherwise returns the number of lines suppressed since
+    /// the last logged line.
     pub(super) fn admit(&self) -> Option<u32> {
         let mut window = self.window.lock();
         let (began, lines) = window.get_or_insert((Instant::now(), 0));

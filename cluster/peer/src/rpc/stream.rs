@@ -23,7 +23,7 @@ use crate::limits::{FRAME_IDLE_S, FRAME_WHOLE_S};
 pub(super) struct Traffic {
     began: Instant,
     received_ms: AtomicU64,
-    /// The first request after the last received data.
+    /// When the first request after the last received data was sent.
     requested_ms: AtomicU64,
 }
 

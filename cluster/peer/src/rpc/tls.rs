@@ -51,8 +51,8 @@ pub enum TlsError {
     Authorities(#[from] rustls::client::VerifierBuilderError),
 }
 
-/// The configuration for new connections. Replacing it does not affect open connections, which
-/// peers replace gradually.
+/// The configuration for new connections. Replacing it does not affect open connections. Peers
+/// replace those connections gradually.
 #[derive(Debug)]
 pub struct TlsState {
     current: RwLock<Arc<Configs>>,

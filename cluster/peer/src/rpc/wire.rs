@@ -1,7 +1,8 @@
 //! Peer messages: plain data, independent of the RPC library, the consensus engine and storage.
 //!
 //! The encoding is positional, so changing any type here requires a new protocol version
-//! ([`PROTOCOL`]). A node supports its own version and the previous one, negotiated per connection.
+//! ([`PROTOCOL`]). A node supports its own version and the previous version. The version is
+//! negotiated per connection.
 
 use std::fmt;
 
@@ -13,7 +14,8 @@ pub const PROTOCOL: u32 = 1;
 /// The oldest supported protocol.
 pub const PROTOCOL_MIN: u32 = 1;
 
-/// A byte string that is encoded in bulk, not per element, and never printed.
+/// A byte string. It is encoded as one block instead of byte by byte, and its content is never
+/// printed.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Bytes(pub Vec<u8>);
 
@@ -96,7 +98,7 @@ pub enum Request {
         /// An encoded `kedge_model::command::Entry`.
         entry: Bytes,
     },
-    /// Requests from the leader the index that covers all acknowledged writes.
+    /// Asks the leader for the log index that covers all acknowledged writes.
     ReadIndex,
     /// The sender's status. The response has the receiver's status.
     Pulse(Box<Pulse>),
@@ -105,7 +107,7 @@ pub enum Request {
         /// The target; `None` lets the leader choose.
         to: Option<NodeId>,
     },
-    /// The sender lost its log and requests a new ID to replace its old one.
+    /// The sender lost its log and requests a new ID to replace its old ID.
     Rejoin {
         /// Certificate signing request, DER.
         request: Bytes,
@@ -129,8 +131,8 @@ pub enum Request {
         /// At most `kedge_cluster::limits::BLOBS_PER_QUERY_MAX`.
         digests: Vec<[u8; 32]>,
     },
-    /// A piece of a blob to store. Returns [`Answer::Offset`]; for the last piece, only once the
-    /// blob is on disk.
+    /// A piece of a blob to store. Returns [`Answer::Offset`]. The response to the last piece is
+    /// sent only once the blob is on disk.
     BlobPiece {
         digest: [u8; 32],
         total_bytes: u64,
@@ -214,8 +216,8 @@ pub struct IssuedCredentials {
     pub book: Vec<Place>,
 }
 
-/// An address book entry. Each node announces its own and peers forward it. The highest serial
-/// wins.
+/// An address book entry. Each node announces its own entry, and peers forward it. The entry with
+/// the highest serial takes precedence.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Place {
     pub node: NodeId,

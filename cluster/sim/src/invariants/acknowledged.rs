@@ -1,6 +1,6 @@
 //! Responses to clients are accurate. An acknowledged write was applied before the acknowledgment,
-//! returned the outcome in the log, and eventually reaches every node. A write reported as failed
-//! is never applied.
+//! and it eventually reaches every node. The client receives the same outcome that the log entry
+//! had. A write reported as failed is never applied.
 
 use std::collections::{BTreeMap, BTreeSet};
 

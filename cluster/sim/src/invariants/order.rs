@@ -34,8 +34,8 @@ impl Invariant for InOrder {
                     Some(last) if last + 1 != index => {
                         return Err(format!("{node} applied entry {index} after entry {last}"));
                     }
-                    // The first entry after a start is either the start of the log or follows a
-                    // snapshot, which the digest comparison covers.
+                    // The first entry after a start is either the first entry of the log or follows
+                    // a snapshot. The digest comparison checks the snapshot case.
                     Some(_) | None => {}
                 }
             }

@@ -12,7 +12,8 @@ use crate::events::{Event, EventKind};
 pub(super) struct MonotonicTime {
     // Index, term and time of the newest entry.
     last: Option<(u64, u64, i64)>,
-    // Nodes whose clock was set back, until they have written an earlier time.
+    // Nodes whose clock was set back. A node stays in this set until it writes an earlier
+    // timestamp.
     set_back: BTreeSet<NodeId>,
 }
 

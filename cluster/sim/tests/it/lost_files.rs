@@ -20,7 +20,7 @@ fn plan(parts: Vec<Part>) -> Plan {
     Plan { faults }
 }
 
-/// Runs every subset whose number is even or odd.
+/// Runs the subsets with an even mask if `parity` is 0, or with an odd mask if it is 1.
 fn check(parity: u64) {
     for mask in (parity..1 << Part::ALL.len()).step_by(2) {
         let parts = Part::subset(mask);

@@ -33,7 +33,8 @@ impl Differences for Appended {
     }
 }
 
-/// Returns three nodes with the codec, a blob that all have, and the next blob's bytes.
+/// Returns three nodes with the codec, a blob that all of the nodes have, and the next blob's
+/// bytes.
 async fn world() -> (World, BlobDigest, Vec<u8>) {
     let world = World::new(3);
     for node in &world.nodes {
@@ -72,7 +73,7 @@ async fn peers_with_the_older_blob_get_a_delta() {
 async fn a_peer_that_lacks_the_older_blob_gets_the_whole() {
     let (world, older, bytes) = world().await;
     world.node(TWO).local().remove(&older).unwrap();
-    // A peer with a corrupt replica detects it from the resulting digest.
+    // A peer with a corrupt replica detects the corruption from the digest of the rebuilt blob.
     world.damage(THREE, &older);
     store(&world, &bytes, older).await;
     assert_eq!((world.calls("difference"), world.calls("piece")), (2, 2 * 3));

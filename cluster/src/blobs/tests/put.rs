@@ -79,7 +79,7 @@ async fn a_put_fails_without_a_quorum() {
     let error = world.node(ONE).put(b"result".to_vec()).await.unwrap_err();
     assert!(matches!(error, PutBlobError::NoQuorum { copies: 1, needed: 2 }), "{error}");
     assert_eq!(world.node(ONE).status().unplaced_total, 1);
-    // It is unreferenced, so it is garbage collected.
+    // The blob is unreferenced, so it is garbage collected.
     let digest = BlobDigest::of(b"result");
     world.age(ONE, &digest);
     let hour = Duration::from_secs(3_600);
@@ -110,7 +110,7 @@ async fn of_five_nodes_the_right_three_keep_a_blob() {
         let digest = world.node(ONE).put(content(seed, 100)).await.unwrap();
         let mut wanted = world.placed(&digest);
         if !wanted.contains(&ONE) {
-            // The originating node retains it for a while.
+            // The originating node retains the blob for a while.
             wanted.push(ONE);
         }
         wanted.sort_unstable();

@@ -158,7 +158,8 @@ async fn a_surplus_copy_stays_while_a_placed_node_is_silent_or_the_state_lags() 
 
 #[tokio::test(start_paused = true)]
 async fn two_nodes_that_rely_on_each_other_do_not_both_remove() {
-    // Each node places the blob only on the other, as when one has a stale membership.
+    // Each node places the blob only on the other node. This can happen when one node has a stale
+    // membership.
     let world = World::new(2);
     let digest = BlobDigest::of(b"result");
     world.name(digest);

@@ -57,8 +57,8 @@ impl SnapshotDirectory {
         self.known().last().cloned()
     }
 
-    /// Returns the index up to which the log may be purged: that of the older retained snapshot, so
-    /// that corruption of the newest loses no data.
+    /// Returns the index up to which the log may be purged. This is the index of the older retained
+    /// snapshot, so that no data is lost if the newest snapshot is corrupt.
     pub(crate) fn purgeable_index(&self) -> Option<u64> {
         let known = self.known();
         let older = known.len().checked_sub(SNAPSHOTS_KEPT)?;
@@ -70,7 +70,8 @@ impl SnapshotDirectory {
         SnapshotWriter::create(self.temporary_path(), target, header)
     }
 
-    /// Completes a snapshot and removes those past retention. On failure there is no new snapshot.
+    /// Completes a snapshot and removes the snapshots that exceed the retention limit. On failure
+    /// there is no new snapshot.
     pub(crate) fn commit(&self, writer: SnapshotWriter) -> Result<SnapshotFile, SnapshotError> {
         let snapshot = writer.finish()?;
         self.add(snapshot.clone());
@@ -105,8 +106,9 @@ impl SnapshotDirectory {
     }
 
     /// Adopts a local snapshot, or a peer's snapshot verified by
-    /// [`SnapshotDirectory::take_incoming`]. Other snapshots are removed afterwards: they are older
-    /// than the cluster's state, and their log is about to be purged.
+    /// [`SnapshotDirectory::take_incoming`]. Other snapshots are removed afterward, because they
+    /// are older than the cluster's state and the log entries that follow them are about to be
+    /// purged.
     pub(crate) fn adopt(&self, snapshot: &SnapshotFile) -> Result<SnapshotFile, SnapshotError> {
         check_cluster(&snapshot.header, self.cluster, &snapshot.path)?;
         if self.known().iter().any(|own| own.path == snapshot.path) {

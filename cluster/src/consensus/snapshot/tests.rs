@@ -93,8 +93,8 @@ fn every_damaged_byte_is_found() {
                 aside.push(".corrupt");
                 assert_eq!(fs::read(aside).unwrap(), bytes, "{what} was not set aside");
             }
-            // A flipped format number looks like a newer format, which is rejected, not
-            // quarantined.
+            // A format number with a flipped bit looks like a newer format. Such a file is rejected
+            // but is not quarantined.
             Err(SnapshotError::NewerFormat { .. }) => assert!(path.exists()),
             Err(error) => panic!("{what}: {error}"),
         }

@@ -245,7 +245,7 @@ async fn writes_go_on_while_a_backup_is_made() {
     assert_eq!(restored.backup_index, made.index);
     let new = start(small(&new_dir)).await;
     let found = names(&new);
-    // The accounts were created in order, so the backup has a prefix of them.
+    // The accounts were created in order, so the backup has the first accounts, without gaps.
     assert!((11..=written).contains(&found.len()), "{}", found.len());
     assert_eq!(found, expected(0..found.len() - 1));
     stop(new).await;

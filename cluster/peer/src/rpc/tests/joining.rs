@@ -64,7 +64,7 @@ async fn a_token_lets_a_node_in() {
     let answer = in_time(join(&server.address(), &token, &request(&token, &key))).await.unwrap();
     assert_eq!(answer.sealed_cluster_key, Bytes(b"sealed".to_vec()));
     assert_eq!(answer.issued.book[0].address, "10.0.0.7:8229");
-    // The issued credentials authenticate it as node 7.
+    // The issued credentials authenticate the new node as node 7.
     let identity = Identity { cluster: ClusterId(answer.cluster), node: answer.issued.node };
     let (certificate, authority) = (answer.issued.certificate.0, answer.issued.authority.0);
     let credentials = Credentials::new(identity, key, certificate, authority, []).unwrap();

@@ -70,8 +70,8 @@ struct Record {
     strangers: Mutex<Vec<(NodeId, ClusterId)>>,
 }
 
-/// Responds to a read index with the caller's ID, to a blob piece with its offset, and never to a
-/// proposal.
+/// Responds to a read index request with the caller's ID, and to a blob piece with its offset.
+/// Never responds to a proposal.
 struct TestService(Arc<Record>);
 
 struct NotifyOnDrop<'a>(&'a Notify);
@@ -92,7 +92,7 @@ impl Serve for TestService {
                 }
                 Request::BlobRead { offset, bytes_max, .. } => {
                     self.0.begun.lock().unwrap().push(offset);
-                    // Make some requests slower than later ones.
+                    // Make some requests slower than the requests after them.
                     for _ in 0..offset % 7 {
                         tokio::task::yield_now().await;
                     }

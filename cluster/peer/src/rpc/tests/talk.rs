@@ -204,10 +204,10 @@ async fn a_removed_node_is_refused_and_disconnected() {
     let closed = until("connections are closed", || two.listener.connection_count() == 0);
     timeout(Duration::from_secs(5), closed).await.expect("within five seconds");
     until("the other side knows", || !one.peers.is_connected(NodeId(2), Lane::Work)).await;
-    // It cannot reconnect.
+    // The removed node cannot reconnect.
     assert_eq!(one.ask(2, Lane::Bulk).await, not_member);
     assert_eq!(two.listener.connection_count(), 0);
-    // It still considers itself a member and can be called.
+    // The removed node still considers itself a member and can be called.
     assert!(two.ask(1, Lane::Work).await.is_ok());
 }
 
