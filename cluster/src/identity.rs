@@ -53,7 +53,7 @@ pub enum IdentityError {
     },
     #[error("cannot generate a random cluster ID: {0}")]
     Random(getrandom::Error),
-    #[error("{operation} identity file {path}: {source}")]
+    #[error("cannot {operation} identity file {path}: {source}")]
     Io {
         operation: &'static str,
         path: PathBuf,
@@ -117,7 +117,7 @@ fn read(root: &Path) -> Result<Option<Identity>, IdentityError> {
     let file = match File::open(&path) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(io("opening")(error)),
+        Err(error) => return Err(io("open")(error)),
     };
     let mut text = String::new();
     match file.take(FILE_BYTES_MAX).read_to_string(&mut text) {
@@ -125,7 +125,7 @@ fn read(root: &Path) -> Result<Option<Identity>, IdentityError> {
         Err(error) if error.kind() == io::ErrorKind::InvalidData => {
             Err(IdentityError::Damaged { path, reason: "not valid UTF-8".to_owned() })
         }
-        Err(error) => Err(io("reading")(error)),
+        Err(error) => Err(io("read")(error)),
     }
 }
 
@@ -155,7 +155,7 @@ pub fn identity_of(root: &Path) -> Result<Option<Identity>, IdentityError> {
     {
         return Ok(Some(identity));
     }
-    let io = |source| IdentityError::Io { operation: "looking for", path: root.join(FILE), source };
+    let io = |source| IdentityError::Io { operation: "look for", path: root.join(FILE), source };
     let entries = match root.read_dir() {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -203,7 +203,7 @@ fn create(root: &Path) -> Result<Identity, IdentityError> {
     crate::simulation::fill(&mut cluster).map_err(IdentityError::Random)?;
     let identity = Identity { cluster: ClusterId(cluster), node: FIRST_NODE };
     first_start::allow(root, identity).map_err(|source| IdentityError::Io {
-        operation: "preparing",
+        operation: "prepare",
         path: path(root),
         source,
     })?;
@@ -232,7 +232,7 @@ pub(crate) fn write(root: &Path, identity: Identity) -> Result<(), IdentityError
         fs::rename(&temporary, &path)?;
         File::open(root)?.sync_all()
     });
-    written.map_err(|source| IdentityError::Io { operation: "writing", path, source })
+    written.map_err(|source| IdentityError::Io { operation: "write", path, source })
 }
 
 #[cfg(test)]

@@ -94,7 +94,7 @@ pub enum JoinClusterError {
     /// The node requested a new ID, but its old ID was removed.
     #[error("{0}")]
     Removed(Removal),
-    #[error("{operation} {path}: {source}")]
+    #[error("cannot {operation} {path}: {source}")]
     Io {
         operation: &'static str,
         path: PathBuf,
@@ -105,7 +105,7 @@ pub enum JoinClusterError {
 
 impl From<Stopped> for JoinClusterError {
     fn from(stopped: Stopped) -> Self {
-        io_error("accessing", Path::new("the data directory"))(stopped.into())
+        io_error("access", Path::new("the data directory"))(stopped.into())
     }
 }
 
@@ -163,7 +163,7 @@ pub fn join(options: JoinOptions) -> BoxFuture<'static, Result<Identity, JoinClu
                 return Ok(identity);
             }
             first_start::allow(data.root(), identity)
-                .map_err(io_error("writing to", data.root()))?;
+                .map_err(io_error("write to", data.root()))?;
             let aad = export_aad(identity.node, key.public_key());
             NodeKey::import(
                 &keys.join(NODE_KEY_FILE),
@@ -240,7 +240,7 @@ fn prepare(
         && identity::identity_of(&root)?.is_some_and(|old| old.cluster == cluster);
     if !was_removed {
         for folder in [data.log(), data.snapshots(), data.state()] {
-            if folder.read_dir().map_err(io_error("listing", &folder))?.next().is_some() {
+            if folder.read_dir().map_err(io_error("list", &folder))?.next().is_some() {
                 return Err(JoinClusterError::NotNew { path: root });
             }
         }
@@ -248,7 +248,7 @@ fn prepare(
             return Err(JoinClusterError::NotNew { path: root });
         }
     }
-    let free = fs4::available_space(&root).map_err(io_error("checking free space in", &root))?;
+    let free = fs4::available_space(&root).map_err(io_error("check free space in", &root))?;
     if free < reserve_bytes {
         return Err(JoinClusterError::DiskFull { path: root, reserve_bytes });
     }
@@ -277,7 +277,7 @@ pub(crate) fn save_addresses(
     let book = Book::open(&data.root().join(BOOK_FILE), identity.node);
     book.merge(identity.node, places, system_clock()());
     book.save().map_err(|error| {
-        io_error("writing the address book in", data.root())(io::Error::other(error))
+        io_error("write the address book in", data.root())(io::Error::other(error))
     })
 }
 

@@ -46,15 +46,15 @@ fn stage(
         Credentials::new(identity, key, issued.certificate.0, issued.authority.0, trust)?;
     let unfinished = data.root().join(format!("{STAGED}.tmp"));
     if unfinished.exists() {
-        fs::remove_dir_all(&unfinished).map_err(io_error("removing", &unfinished))?;
+        fs::remove_dir_all(&unfinished).map_err(io_error("remove", &unfinished))?;
     }
     let keys = unfinished.join("keys");
-    fs::create_dir_all(&keys).map_err(io_error("creating", &keys))?;
+    fs::create_dir_all(&keys).map_err(io_error("create", &keys))?;
     credentials.save(&keys)?;
-    first_start::allow(&unfinished, identity).map_err(io_error("writing to", &unfinished))?;
+    first_start::allow(&unfinished, identity).map_err(io_error("write to", &unfinished))?;
     identity::write(&unfinished, identity)?;
     let staged = data.root().join(STAGED);
-    fs::rename(&unfinished, &staged).map_err(io_error("naming", &staged))?;
+    fs::rename(&unfinished, &staged).map_err(io_error("rename a temporary directory to", &staged))?;
     sync(data.root())
 }
 
@@ -67,14 +67,14 @@ pub(crate) fn finish(data: &DataDir) -> Result<(), JoinClusterError> {
     set_aside(data)?;
     let keys = staged.join("keys");
     let mut moves: Vec<(PathBuf, PathBuf)> = Vec::new();
-    for entry in fs::read_dir(&keys).map_err(io_error("listing", &keys))? {
-        let entry = entry.map_err(io_error("listing", &keys))?;
+    for entry in fs::read_dir(&keys).map_err(io_error("list", &keys))? {
+        let entry = entry.map_err(io_error("list", &keys))?;
         moves.push((entry.path(), data.keys().join(entry.file_name())));
     }
     moves.push((staged.join(first_start::FILE), data.root().join(first_start::FILE)));
     moves.push((identity::path(&staged), identity::path(data.root())));
     for (from, to) in moves.into_iter().filter(|(from, _)| from.exists()) {
-        fs::rename(&from, &to).map_err(io_error("moving", &from))?;
+        fs::rename(&from, &to).map_err(io_error("move", &from))?;
     }
     // The removal record names the old ID, so it has no effect if it cannot be deleted.
     let _ = fs::remove_file(data.root().join(removal::FILE));
@@ -82,14 +82,14 @@ pub(crate) fn finish(data: &DataDir) -> Result<(), JoinClusterError> {
     sync(data.root())?;
     // Renamed first: a start must not find a half-deleted staging directory.
     let done = data.root().join(format!("{STAGED}.tmp"));
-    fs::rename(&staged, &done).map_err(io_error("renaming", &staged))?;
+    fs::rename(&staged, &done).map_err(io_error("rename", &staged))?;
     sync(data.root())?;
-    fs::remove_dir_all(&done).map_err(io_error("removing", &done))
+    fs::remove_dir_all(&done).map_err(io_error("remove", &done))
 }
 
 fn sync(folder: &Path) -> Result<(), JoinClusterError> {
     let synced = fs::File::open(folder).and_then(|folder| folder.sync_all());
-    synced.map_err(io_error("syncing", folder))
+    synced.map_err(io_error("sync", folder))
 }
 
 /// Moves the log, snapshots and state of the old ID to `set-aside/`, replacing any earlier contents
@@ -103,15 +103,15 @@ fn set_aside(data: &DataDir) -> Result<(), JoinClusterError> {
     }
     let aside = data.root().join("set-aside");
     if aside.exists() {
-        fs::remove_dir_all(&aside).map_err(io_error("removing", &aside))?;
+        fs::remove_dir_all(&aside).map_err(io_error("remove", &aside))?;
     }
-    fs::create_dir(&aside).map_err(io_error("creating", &aside))?;
+    fs::create_dir(&aside).map_err(io_error("create", &aside))?;
     for folder in folders {
         let Some(name) = folder.file_name() else { continue };
         if folder.exists() {
-            fs::rename(&folder, aside.join(name)).map_err(io_error("setting aside", &folder))?;
+            fs::rename(&folder, aside.join(name)).map_err(io_error("set aside", &folder))?;
         }
-        fs::create_dir(&folder).map_err(io_error("creating", &folder))?;
+        fs::create_dir(&folder).map_err(io_error("create", &folder))?;
     }
     tracing::warn!(path = %aside.display(), "log and state set aside, restoring them from peers");
     sync(data.root())

@@ -96,7 +96,7 @@ async fn discover(
         return Ok(());
     }
     let address = options.listen.to_string();
-    let failed = || io_error("listening on", Path::new(&address));
+    let failed = || io_error("listen on", Path::new(&address));
     let port = TcpListener::bind(options.listen).await.map_err(failed())?;
     let collector = Arc::new(AddressCollector { book: Arc::clone(book), called: Notify::new() });
     let services = listen::Services {

@@ -16,11 +16,11 @@ pub(crate) async fn list(root: &Path) -> Result<Vec<Entry>, Error> {
         Ok(entries) => entries,
         // The first write creates the directory.
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(found),
-        Err(error) => return Err(Error::io("listing", root)(error)),
+        Err(error) => return Err(Error::io("list", root)(error)),
     };
-    while let Some(entry) = entries.next_entry().await.map_err(Error::io("listing", root))? {
+    while let Some(entry) = entries.next_entry().await.map_err(Error::io("list", root))? {
         let metadata =
-            entry.metadata().await.map_err(Error::io("reading the metadata of", &entry.path()))?;
+            entry.metadata().await.map_err(Error::io("read the metadata of", &entry.path()))?;
         if let Ok(name) = entry.file_name().into_string()
             && metadata.is_file()
             && is_name(&name)
@@ -46,14 +46,14 @@ async fn sweep(root: &Path) {
 }
 
 pub(crate) async fn write(root: &Path, name: &str, mut pieces: Chunks) -> Result<u64, Error> {
-    fs::create_dir_all(root).await.map_err(Error::io("creating", root))?;
+    fs::create_dir_all(root).await.map_err(Error::io("create", root))?;
     sweep(root).await;
     let unfinished = root.join(format!("{UNFINISHED}{name}"));
     let written = fill(&unfinished, &mut pieces).await;
     let written = match written {
         Ok(bytes) => {
             let path = root.join(name);
-            fs::rename(&unfinished, &path).await.map_err(Error::io("naming", &path)).map(|()| bytes)
+            fs::rename(&unfinished, &path).await.map_err(Error::io("rename a temporary file to", &path)).map(|()| bytes)
         }
         Err(error) => Err(error),
     };
@@ -62,8 +62,8 @@ pub(crate) async fn write(root: &Path, name: &str, mut pieces: Chunks) -> Result
         let _ = fs::remove_file(&unfinished).await;
         return written;
     }
-    let synced = fs::File::open(root).await.map_err(Error::io("opening", root))?.sync_all().await;
-    synced.map_err(Error::io("syncing", root))?;
+    let synced = fs::File::open(root).await.map_err(Error::io("open", root))?.sync_all().await;
+    synced.map_err(Error::io("sync", root))?;
     written
 }
 
@@ -71,26 +71,26 @@ async fn fill(path: &Path, pieces: &mut Chunks) -> Result<u64, Error> {
     let mut options = fs::OpenOptions::new();
     // Backups are encrypted, but should still be private.
     options.write(true).create(true).truncate(true).mode(0o600);
-    let mut file = options.open(path).await.map_err(Error::io("creating", path))?;
+    let mut file = options.open(path).await.map_err(Error::io("create", path))?;
     let mut bytes = 0;
     while let Some(piece) = next(pieces).await? {
-        file.write_all(&piece).await.map_err(Error::io("writing", path))?;
+        file.write_all(&piece).await.map_err(Error::io("write", path))?;
         bytes += piece.len() as u64;
     }
-    file.sync_all().await.map_err(Error::io("syncing", path))?;
+    file.sync_all().await.map_err(Error::io("sync", path))?;
     Ok(bytes)
 }
 
 pub(crate) async fn read(root: &Path, name: &str, to: &Path) -> Result<u64, Error> {
     let path = root.join(name);
-    fs::copy(&path, to).await.map_err(Error::io("copying", &path))
+    fs::copy(&path, to).await.map_err(Error::io("copy", &path))
 }
 
 pub(crate) async fn delete(root: &Path, name: &str) -> Result<(), Error> {
     let path = root.join(name);
     match fs::remove_file(&path).await {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            Err(Error::io("deleting", &path)(error))
+            Err(Error::io("delete", &path)(error))
         }
         Ok(()) | Err(_) => Ok(()),
     }

@@ -327,13 +327,13 @@ impl Bucket {
         }
         let length = response.headers().get(CONTENT_LENGTH).and_then(|text| text.to_str().ok());
         let expected = length.and_then(|text| text.parse::<u64>().ok());
-        let mut file = tokio::fs::File::create(to).await.map_err(Error::io("creating", to))?;
+        let mut file = tokio::fs::File::create(to).await.map_err(Error::io("create", to))?;
         let mut bytes = 0;
         while let Some(piece) = response.chunk().await.map_err(|error| failed(&error))? {
-            file.write_all(&piece).await.map_err(Error::io("writing", to))?;
+            file.write_all(&piece).await.map_err(Error::io("write", to))?;
             bytes += piece.len() as u64;
         }
-        file.flush().await.map_err(Error::io("writing", to))?;
+        file.flush().await.map_err(Error::io("write", to))?;
         match expected {
             Some(expected) if expected != bytes => {
                 let what = format!("a download ended after {bytes} of {expected} bytes");

@@ -27,7 +27,7 @@ pub enum Error {
     #[error("{0}")]
     Settings(String),
     /// A file system error.
-    #[error("{operation} {path}: {source}")]
+    #[error("cannot {operation} {path}: {source}")]
     Io {
         operation: &'static str,
         path: PathBuf,

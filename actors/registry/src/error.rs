@@ -21,8 +21,8 @@ pub enum Error {
     AuthFailed { host: String, what: String },
     /// The registry's token server is not trusted to receive the credentials.
     #[error(
-        "registry {registry} requested that the credentials be sent to {realm}, which is not a \
-         trusted token server for this registry"
+        "registry {registry} wants its password sent to {realm}, which is not a trusted token \
+         server for this registry"
     )]
     RealmRefused {
         registry: String,
@@ -64,7 +64,7 @@ pub enum Error {
     },
     #[error("manifest of {reference} is not supported: {what}")]
     ManifestUnsupported { reference: String, what: String },
-    #[error("the rate limit of registry {host} was exceeded")]
+    #[error("rate limit exceeded for registry {host}")]
     RateLimited {
         host: String,
         /// The `Retry-After` delay, already capped.

@@ -246,13 +246,13 @@ mod tests {
         check(&[(1, 2, wrote(5, 1, None)), (3, 4, read(0, 0))], "had ended");
         check(&[(1, 2, wrote(5, 1, None)), (3, 4, wrote(4, 2, None))], "had ended");
         check(&[(1, 2, wrote(5, 1, None)), (1, 2, wrote(5, 2, None))], "two values");
-        check(&[(1, 9, wrote(5, 1, Some(3))), (1, 9, wrote(6, 2, Some(3)))], "before");
-        check(&[(1, 9, wrote(6, 1, Some(4))), (1, 9, wrote(5, 2, None))], "before");
+        check(&[(1, 9, wrote(5, 1, Some(3))), (1, 9, wrote(6, 2, Some(3)))], "older than");
+        check(&[(1, 9, wrote(6, 1, Some(4))), (1, 9, wrote(5, 2, None))], "older than");
         check(&[(1, 2, read(5, 1))], "was never written");
         check(&[(9, 10, wrote(5, 1, None)), (1, 2, read(5, 1))], "before it was written");
         let refused = Observation::Conflict { expect: 5 };
-        check(&[(1, 2, wrote(5, 1, None)), (3, 4, refused)], "although version 5 was there");
-        check(&[(1, 2, Observation::Conflict { expect: 0 })], "although version 0 was there");
+        check(&[(1, 2, wrote(5, 1, None)), (3, 4, refused)], "version 5 was current");
+        check(&[(1, 2, Observation::Conflict { expect: 0 })], "version 0 was current");
         check(&[(1, 2, wrote(5, 1, Some(5)))], "replaced version 5");
         let later = [(1, 2, wrote(5, 1, None)), (3, 4, read(5, 1)), (5, 6, read(0, 0))];
         check(&later, "had ended");

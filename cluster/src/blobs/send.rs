@@ -47,7 +47,7 @@ pub(super) enum SendError {
     Peer(#[from] PeerError),
     #[error("cannot read the local blob: {0}")]
     Read(#[from] io::Error),
-    #[error("upload restarted too many times")]
+    #[error("upload exceeded the limit of {RESTARTS_MAX} restarts")]
     Restarts,
     #[error("unexpected response type")]
     Answer,

@@ -70,7 +70,7 @@ pub(crate) fn snapshots(dir: &Path) -> Result<(Vec<SnapshotFile>, Vec<Damaged>),
         .and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>());
     let listed = listed.map_err(|source| {
         let path = dir.to_owned();
-        SnapshotError::Io { operation: "listing", path, source }
+        SnapshotError::Io { operation: "list snapshots in", path, source }
     })?;
     for path in listed {
         if path.extension().is_none_or(|extension| extension != "snapshot") {
@@ -171,7 +171,7 @@ impl Beginning {
         let folder = SnapshotDirectory::open(dir, self.cluster)?;
         let membership = self.membership().map_err(|source| {
             let path = dir.to_owned();
-            SnapshotError::Io { operation: "describing", path, source }
+            SnapshotError::Io { operation: "build the membership for a snapshot in", path, source }
         })?;
         let header = SnapshotHeader {
             cluster: self.cluster,

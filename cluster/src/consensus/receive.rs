@@ -110,9 +110,9 @@ impl Incoming {
             let fits = bytes.len() <= PIECE_BYTES_MAX
                 && offset.checked_add(bytes.len() as u64).is_some_and(|end| end <= known.bytes);
             if !fits {
-                return Err(Refusal::Bad(
-                    "piece is too large or extends past the end of the snapshot".into(),
-                ));
+                return Err(Refusal::Bad(format!(
+                    "piece exceeds {PIECE_BYTES_MAX} bytes or extends past the end of the snapshot"
+                )));
             }
             Arc::clone(&known.file)
         };

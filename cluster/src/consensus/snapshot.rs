@@ -51,8 +51,8 @@ pub(crate) struct SnapshotFile {
 impl SnapshotFile {
     /// Opens and verifies a snapshot of any cluster.
     pub(crate) fn open(path: &Path) -> Result<Self, SnapshotError> {
-        let file = File::open(path).map_err(SnapshotError::io("opening", path))?;
-        let bytes = file.metadata().map_err(SnapshotError::io("reading size of", path))?.len();
+        let file = File::open(path).map_err(SnapshotError::io("open snapshot", path))?;
+        let bytes = file.metadata().map_err(SnapshotError::io("read the size of snapshot", path))?.len();
         let file = Arc::new(file);
         let (header, digest) = SnapshotReader::begin(path, Arc::clone(&file))?.verify()?;
         Ok(Self { header, path: path.to_owned(), bytes, digest, file })
@@ -98,7 +98,7 @@ pub enum SnapshotError {
         /// This cluster, hex.
         expected: String,
     },
-    #[error("{operation} snapshot {path}: {source}")]
+    #[error("cannot {operation} {path}: {source}")]
     Io {
         operation: &'static str,
         path: PathBuf,

@@ -66,7 +66,8 @@ mod tests {
         }
         tokio::time::advance(STUCK_AFTER).await;
         progress.observe(13, 600);
-        assert!(progress.problem().unwrap().contains("index 13 for 15 s, the cluster is at 600"));
+        let problem = progress.problem().unwrap();
+        assert!(problem.contains("index 13 for 15 s, but the cluster is at index 600"));
         progress.observe(600, 600);
         assert_eq!(progress.problem(), None);
     }

@@ -99,7 +99,7 @@ pub enum OfflineError {
     Refused { job: u64, reason: String },
     #[error("cannot generate a random cluster ID: {0}")]
     Random(getrandom::Error),
-    #[error("{operation} {path}: {source}")]
+    #[error("cannot {operation} {path}: {source}")]
     Io {
         operation: &'static str,
         path: PathBuf,

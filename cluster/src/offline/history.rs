@@ -102,7 +102,7 @@ impl NewHistory {
         let jobs_released = release_all(&kv, &beginning)?;
         let kind = reason.kind;
         record(&kv, &beginning, cluster, reason)?;
-        let marking = OfflineError::io("marking", data.root());
+        let marking = OfflineError::io("record the start of the new cluster in", data.root());
         beginning.mark(&kv).map_err(marking)?;
         let stop = AtomicBool::new(false);
         let snapshot_bytes = beginning.write_snapshot(&kv, &data.snapshots(), &stop)?;

@@ -141,7 +141,7 @@ pub fn recover(what: &RecoverOptions<'_>) -> Result<RecoverySummary, OfflineErro
         }
         // The staged files can be discarded until the name of the directory for the old files is
         // written.
-        fs::remove_dir_all(&work).map_err(OfflineError::io("removing", &work))?;
+        fs::remove_dir_all(&work).map_err(OfflineError::io("remove", &work))?;
     }
     let folder = StoppedDirectory::open(root)?;
     let survey = survey(&folder)?;
@@ -222,7 +222,7 @@ fn swap(root: &Path, work: &Path, now_ms: i64) -> Result<PathBuf, OfflineError> 
     };
     let aside = root.join(name);
     if !work.join(ASIDE_MARK).is_file() {
-        fs::create_dir_all(&aside).map_err(OfflineError::io("creating", &aside))?;
+        fs::create_dir_all(&aside).map_err(OfflineError::io("create", &aside))?;
         for name in OLD {
             move_if_there(&root.join(name), &aside.join(name))?;
             // The removal of FORMAT must be durable before anything else moves.
@@ -235,7 +235,7 @@ fn swap(root: &Path, work: &Path, now_ms: i64) -> Result<PathBuf, OfflineError> 
         move_if_there(&work.join(name), &root.join(name))?;
         sync(root)?;
     }
-    fs::remove_dir_all(work).map_err(OfflineError::io("removing", work))?;
+    fs::remove_dir_all(work).map_err(OfflineError::io("remove", work))?;
     sync(root)?;
     Ok(aside)
 }
@@ -244,5 +244,5 @@ fn move_if_there(from: &Path, to: &Path) -> Result<(), OfflineError> {
     if !from.exists() {
         return Ok(());
     }
-    fs::rename(from, to).map_err(OfflineError::io("moving", from))
+    fs::rename(from, to).map_err(OfflineError::io("move", from))
 }

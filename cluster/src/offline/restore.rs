@@ -105,7 +105,7 @@ fn headers(files: &[PathBuf]) -> Result<Vec<Header>, OfflineError> {
 }
 
 fn open(path: &Path) -> Result<BufReader<File>, OfflineError> {
-    let file = File::open(path).map_err(OfflineError::io("opening backup", path))?;
+    let file = File::open(path).map_err(OfflineError::io("open backup", path))?;
     Ok(BufReader::with_capacity(256 * 1024, file))
 }
 
@@ -121,12 +121,12 @@ fn prepare(root: &Path) -> Result<bool, OfflineError> {
         Ok(entries) => entries,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
             let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(root);
-            return made.map(|()| true).map_err(OfflineError::io("creating", root));
+            return made.map(|()| true).map_err(OfflineError::io("create", root));
         }
-        Err(error) => return Err(OfflineError::io("listing", root)(error)),
+        Err(error) => return Err(OfflineError::io("list", root)(error)),
     };
     for entry in entries {
-        let entry = entry.map_err(OfflineError::io("listing", root))?;
+        let entry = entry.map_err(OfflineError::io("list", root))?;
         // A new file system has this directory.
         if entry.file_name() != "lost+found" {
             return Err(OfflineError::NotEmpty { path: root.to_owned() });
@@ -252,10 +252,10 @@ impl Source {
         copy: impl FnOnce(&mut dyn Write) -> Result<(), OfflineError>,
     ) -> Result<(), OfflineError> {
         let path = self.snapshot_path.clone();
-        let file = File::create(&path).map_err(OfflineError::io("creating", &path))?;
+        let file = File::create(&path).map_err(OfflineError::io("create", &path))?;
         let mut out = BufWriter::with_capacity(256 * 1024, file);
         copy(&mut out)?;
-        out.flush().map_err(OfflineError::io("writing", &path))?;
+        out.flush().map_err(OfflineError::io("write", &path))?;
         self.has_snapshot = true;
         Ok(())
     }
@@ -280,7 +280,7 @@ fn load(
     }
     files::load(&history.kv, &snapshot)?;
     let remove = &source.snapshot_path;
-    fs::remove_file(remove).map_err(OfflineError::io("removing", remove))?;
+    fs::remove_file(remove).map_err(OfflineError::io("remove", remove))?;
     Ok(Reach { index: applied.index, term: applied.term })
 }
 
@@ -339,24 +339,24 @@ fn reason(what: &Restore<'_>, backup: &Header, messages_held_count: u64) -> Reas
 /// directory without FORMAT.
 fn put_in_place(work: &Path, root: &Path) -> Result<(), OfflineError> {
     let mut names = Vec::new();
-    for entry in fs::read_dir(work).map_err(OfflineError::io("listing", work))? {
-        let name = entry.map_err(OfflineError::io("listing", work))?.file_name();
+    for entry in fs::read_dir(work).map_err(OfflineError::io("list", work))? {
+        let name = entry.map_err(OfflineError::io("list", work))?.file_name();
         names.push(name);
     }
     names.retain(|name| name != "LOCK" && name != "FORMAT");
     names.push("FORMAT".into());
     for name in names {
         let (from, to) = (work.join(&name), root.join(&name));
-        fs::rename(&from, &to).map_err(OfflineError::io("moving", &from))?;
+        fs::rename(&from, &to).map_err(OfflineError::io("move", &from))?;
     }
     sync(root)?;
-    fs::remove_dir_all(work).map_err(OfflineError::io("removing", work))?;
+    fs::remove_dir_all(work).map_err(OfflineError::io("remove", work))?;
     sync(root)
 }
 
 pub(crate) fn sync(dir: &Path) -> Result<(), OfflineError> {
     let synced = File::open(dir).and_then(|dir| dir.sync_all());
-    synced.map_err(OfflineError::io("syncing", dir))
+    synced.map_err(OfflineError::io("sync", dir))
 }
 
 #[cfg(test)]

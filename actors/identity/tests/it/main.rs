@@ -96,7 +96,7 @@ async fn tokens_for_others_are_refused() {
     // A replayed token from an earlier login.
     let nonce = "nonce does not match this login";
     assert_eq!(refused(|it| it["nonce"] = json!("of an earlier login")).await, claim(nonce));
-    let sub = "subject (sub) is missing or too long";
+    let sub = "subject (sub) is missing or exceeds the limit of 255 bytes";
     assert_eq!(refused(|it| it["sub"] = json!("")).await, claim(sub));
 }
 

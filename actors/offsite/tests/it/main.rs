@@ -24,7 +24,7 @@ async fn a_directory_keeps_only_complete_files() {
     sender.send(Ok(Some(b"half".to_vec()))).await.unwrap();
     drop(sender);
     let cut = store.write("b.kedge", pieces).await.unwrap_err();
-    assert!(cut.to_string().contains("ended early"), "{cut}");
+    assert!(cut.to_string().contains("ended before it was complete"), "{cut}");
     let (sender, pieces) = mpsc::channel(4);
     sender.send(Err("no quorum".to_owned())).await.unwrap();
     assert_eq!(store.write("b.kedge", pieces).await.unwrap_err().to_string(), "no quorum");

@@ -99,7 +99,7 @@ async fn redirects_end() {
     let error =
         client().blob_bytes(&fake.endpoint(), "a", &descriptor(b"x"), 10).await.unwrap_err();
     assert_eq!(error.code(), "registry_redirect_refused");
-    assert!(error.to_string().contains("more than 5 redirects"));
+    assert!(error.to_string().contains("exceeds the limit of 5 redirects"));
     assert_eq!(fake.seen().len(), 6);
 }
 

@@ -266,7 +266,9 @@ impl Encoder<Response<Outcome>> for ServerCodec {
         });
         match write(&ToClient::Answer { id, outcome }, into, PEER_LIMIT) {
             Err(FrameError::TooLarge { .. }) => {
-                let refusal = Refusal::Failed("response exceeds the peer frame limit".to_owned());
+                let refusal = Refusal::Failed(format!(
+                    "response exceeds the peer frame limit of {FRAME_BYTES_MAX} bytes"
+                ));
                 write(&ToClient::Answer { id, outcome: Err(refusal) }, into, PEER_LIMIT)
             }
             other => other,

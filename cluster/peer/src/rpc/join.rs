@@ -170,7 +170,7 @@ impl JoinRequest {
             return bad(&format!("the signing request exceeds {CERTIFICATE_BYTES_MAX} bytes"));
         }
         if self.version.len() > VERSION_BYTES_MAX {
-            return bad("the version is too long");
+            return bad(&format!("the version exceeds {VERSION_BYTES_MAX} bytes"));
         }
         Ok(())
     }

@@ -38,12 +38,12 @@ impl SnapshotDirectory {
     /// # Errors
     /// Fails on a file with a newer format or from another cluster, or on an I/O error.
     pub(crate) fn open(dir: &Path, cluster: [u8; 16]) -> Result<Self, SnapshotError> {
-        fs::create_dir_all(dir).map_err(SnapshotError::io("creating directory of", dir))?;
+        fs::create_dir_all(dir).map_err(SnapshotError::io("create snapshot directory", dir))?;
         let mut known = Vec::new();
         for path in list(dir)? {
             let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
             if name.ends_with(TEMPORARY_SUFFIX) {
-                fs::remove_file(&path).map_err(SnapshotError::io("removing unfinished", &path))?;
+                fs::remove_file(&path).map_err(SnapshotError::io("remove unfinished snapshot", &path))?;
             } else if name.ends_with(SUFFIX) {
                 known.extend(open_or_set_aside(&path, cluster)?);
             }
@@ -98,9 +98,9 @@ impl SnapshotDirectory {
                 reason: "checksum differs from the declared checksum",
             });
         }
-        taken.file.sync_all().map_err(SnapshotError::io("syncing", path))?;
+        taken.file.sync_all().map_err(SnapshotError::io("sync snapshot", path))?;
         let arrived = self.dir.join(format!("{}{ARRIVED_SUFFIX}", hex::encode(digest)));
-        fs::rename(path, &arrived).map_err(SnapshotError::io("naming", &arrived))?;
+        fs::rename(path, &arrived).map_err(SnapshotError::io("rename snapshot to", &arrived))?;
         taken.path = arrived;
         Ok(taken)
     }
@@ -161,7 +161,7 @@ impl SnapshotDirectory {
 fn list(dir: &Path) -> Result<Vec<PathBuf>, SnapshotError> {
     let paths = fs::read_dir(dir)
         .and_then(|entries| entries.map(|entry| entry.map(|entry| entry.path())).collect());
-    paths.map_err(SnapshotError::io("listing", dir))
+    paths.map_err(SnapshotError::io("list snapshots in", dir))
 }
 
 fn open_or_set_aside(
@@ -174,7 +174,7 @@ fn open_or_set_aside(
             let mut aside = path.as_os_str().to_owned();
             aside.push(CORRUPT_SUFFIX);
             tracing::error!(%error, aside = %Path::new(&aside).display(), "corrupt snapshot quarantined");
-            fs::rename(path, &aside).map_err(SnapshotError::io("quarantining", path))?;
+            fs::rename(path, &aside).map_err(SnapshotError::io("quarantine snapshot", path))?;
             Ok(None)
         }
         Err(error) => Err(error),
@@ -182,8 +182,8 @@ fn open_or_set_aside(
 }
 
 fn open_file(path: &Path, cluster: [u8; 16]) -> Result<SnapshotFile, SnapshotError> {
-    let file = File::open(path).map_err(SnapshotError::io("opening", path))?;
-    let bytes = file.metadata().map_err(SnapshotError::io("reading size of", path))?.len();
+    let file = File::open(path).map_err(SnapshotError::io("open snapshot", path))?;
+    let bytes = file.metadata().map_err(SnapshotError::io("read the size of snapshot", path))?.len();
     let file = Arc::new(file);
     let (header, digest) = SnapshotReader::begin(path, Arc::clone(&file))?.verify()?;
     check_cluster(&header, cluster, path)?;
@@ -212,5 +212,5 @@ fn copy(snapshot: &SnapshotFile, target: &Path) -> Result<(), SnapshotError> {
         io::copy(&mut input, &mut output)?;
         output.sync_all()
     });
-    copied.map_err(SnapshotError::io("copying", &snapshot.path))
+    copied.map_err(SnapshotError::io("copy snapshot", &snapshot.path))
 }

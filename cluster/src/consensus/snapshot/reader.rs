@@ -145,7 +145,7 @@ impl SnapshotReader {
         match self.input.read(&mut [0]) {
             Ok(0) => Ok(()),
             Ok(_) => Err(self.corrupt("trailing bytes after the checksum")),
-            Err(source) => Err(SnapshotError::io("reading", &self.path)(source)),
+            Err(source) => Err(SnapshotError::io("read snapshot", &self.path)(source)),
         }
     }
 
@@ -164,7 +164,7 @@ impl SnapshotReader {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
                 Err(self.corrupt("file is truncated"))
             }
-            Err(source) => Err(SnapshotError::io("reading", &self.path)(source)),
+            Err(source) => Err(SnapshotError::io("read snapshot", &self.path)(source)),
         }
     }
 

@@ -36,7 +36,7 @@ impl SnapshotWriter {
             .create(true)
             .truncate(true)
             .open(&temporary)
-            .map_err(SnapshotError::io("creating", &temporary))?;
+            .map_err(SnapshotError::io("create snapshot", &temporary))?;
         let encoded = encoding::encode_header(&header);
         let mut writer = Self {
             header,
@@ -74,9 +74,9 @@ impl SnapshotWriter {
         let Self { header, target, temporary, out, bytes, .. } = self;
         let file = out
             .into_inner()
-            .map_err(|error| SnapshotError::io("writing", &temporary)(error.into_error()))?;
-        failpoint("snapshot::before_sync").map_err(SnapshotError::io("syncing", &temporary))?;
-        file.sync_all().map_err(SnapshotError::io("syncing", &temporary))?;
+            .map_err(|error| SnapshotError::io("write snapshot", &temporary)(error.into_error()))?;
+        failpoint("snapshot::before_sync").map_err(SnapshotError::io("sync snapshot", &temporary))?;
+        file.sync_all().map_err(SnapshotError::io("sync snapshot", &temporary))?;
         publish(&temporary, &target)?;
         Ok(SnapshotFile { header, path: target, bytes, digest: checksum, file: Arc::new(file) })
     }
@@ -85,23 +85,23 @@ impl SnapshotWriter {
         self.hash.update(bytes);
         let before = self.bytes;
         self.bytes += bytes.len() as u64;
-        self.out.write_all(bytes).map_err(SnapshotError::io("writing", &self.temporary))?;
+        self.out.write_all(bytes).map_err(SnapshotError::io("write snapshot", &self.temporary))?;
         if before / SNAPSHOT_SYNC_BYTES == self.bytes / SNAPSHOT_SYNC_BYTES {
             return Ok(());
         }
-        self.out.get_ref().sync_data().map_err(SnapshotError::io("syncing", &self.temporary))
+        self.out.get_ref().sync_data().map_err(SnapshotError::io("sync snapshot", &self.temporary))
     }
 }
 
 /// Renames a complete, synced file and makes the rename durable.
 pub(super) fn publish(temporary: &Path, target: &Path) -> Result<(), SnapshotError> {
-    failpoint("snapshot::before_rename").map_err(SnapshotError::io("naming", target))?;
-    fs::rename(temporary, target).map_err(SnapshotError::io("naming", target))?;
-    failpoint("snapshot::after_rename").map_err(SnapshotError::io("naming", target))?;
+    failpoint("snapshot::before_rename").map_err(SnapshotError::io("rename snapshot to", target))?;
+    fs::rename(temporary, target).map_err(SnapshotError::io("rename snapshot to", target))?;
+    failpoint("snapshot::after_rename").map_err(SnapshotError::io("rename snapshot to", target))?;
     let folder = target.parent().expect("a snapshot path has a parent directory");
     File::open(folder)
         .and_then(|folder| folder.sync_all())
-        .map_err(SnapshotError::io("syncing the directory of", target))
+        .map_err(SnapshotError::io("sync the directory of snapshot", target))
 }
 
 fn length(bytes: &[u8]) -> u32 {
