@@ -35,8 +35,8 @@ const KEY_BYTES: usize = 32;
 const NONCE_BYTES: usize = 24;
 const TAG_BYTES: usize = 16;
 /// Recovery hint for an unusable node key.
-pub const WAY_OUT: &str = "copy it from another node of the cluster (all nodes have the same key) or from your secure \
-     copy";
+pub const WAY_OUT: &str = "copy the key from another node of the cluster (all nodes have the same key) or from your \
+     secure copy";
 
 #[derive(Debug, Error)]
 pub enum SecretError {

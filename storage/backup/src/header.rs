@@ -141,7 +141,7 @@ impl Header {
         let length = number(4) as usize;
         if format == 0 || length > HEADER_BYTES_MAX {
             return Err(ReadError::Header(
-                "invalid format number, or length over 16 KiB".to_owned(),
+                "the format number is invalid, or the header is longer than 16 KiB".to_owned(),
             ));
         }
         let mut json = vec![0; length];

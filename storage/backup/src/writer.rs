@@ -193,7 +193,7 @@ impl<W: Write> Writer<W> {
             (at, kind) => kind == at + 1,
         };
         if !follows {
-            return Err(WriteError::Order("a record came too early or twice"));
+            return Err(WriteError::Order("a record was written too early or twice"));
         }
         self.at = kind;
         let head = record::head(kind, bytes);

@@ -34,7 +34,7 @@ pub enum LogError {
     #[error("appended entry has index {found}, expected {expected}")]
     NotContiguous { expected: u64, found: u64 },
     /// An entry, vote or identifier is over its limit.
-    #[error("{what} has {bytes} bytes, {limit_name} is {limit}")]
+    #[error("{what} has {bytes} bytes, but {limit_name} is {limit}")]
     TooLarge {
         what: &'static str,
         bytes: usize,

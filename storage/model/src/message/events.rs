@@ -56,7 +56,7 @@ messages! {
     policy_activated() = "active policy changed";
 
     registry_login_failed(name, message) = "login to registry {name} failed: {message}";
-    registry_login_restored(name) = "login to registry {name} works again";
+    registry_login_restored(name) = "login to registry {name} succeeded after an earlier failure";
 
     new_image_exploited() = "new image has known exploited vulnerabilities";
     vulnerabilities_changed() = "image vulnerabilities changed after a feed update";

@@ -25,11 +25,11 @@ messages! {
         "the webhook name must be 1 to {limit} characters from a-z, 0-9 and '-'";
     too_many_admission_rules(limit) = "too many admission rules (limit: {limit})";
     admission_rules_too_large(limit) =
-        "the rules exceed the limit of {limit} bytes";
+        "the admission rules exceed the combined limit of {limit} bytes";
     admission_rule_name_invalid(name) = "admission rule name '{name}' is empty or not unique";
     too_many_decisions(limit) = "too many decisions in one command (limit: {limit})";
 
-    alert_superseded(newer) = "the tag has a newer alert: {newer}";
+    alert_superseded(newer) = "cannot reopen the alert, because its tag has a newer alert: {newer}";
     too_many_alert_items(limit, what, limit_name) =
         "too many {what} in one request (limit: {limit})";
     alert_not_found() = "alert not found";
@@ -58,12 +58,12 @@ messages! {
     application_part_not_found(what) = "{what} not found";
     application_name_length(what, limit) =
         "the name of {what} must be 1 to {limit} bytes long";
-    too_many_application_parts(limit, limit_name) = "the limit of {limit} applications or application versions is reached";
+    too_many_application_parts(limit, limit_name) = "the limit of {limit} applications or application versions has been reached";
     application_description_too_long(limit) =
-        "the description exceeds the limit of {limit} bytes";
+        "the application's description exceeds the limit of {limit} bytes";
     artifact_batch_too_large(limit) =
         "too many artifacts in one request (limit: {limit})";
-    too_many_artifacts(limit) = "the version has reached its limit of {limit} artifacts";
+    too_many_artifacts(limit) = "the application version has reached its limit of {limit} artifacts";
     application_exists() = "Application with name already exists";
     application_version_exists() =
         "Application version with version_name already exists on the specified application";
@@ -84,7 +84,7 @@ messages! {
     pattern_too_long(limit) = "a pattern exceeds the limit of {limit} bytes";
     too_many_archive_rules(limit) = "the account has reached its limit of {limit} archive rules";
 
-    attempt_batch_too_large(limit) = "too many attempts (limit: {limit})";
+    attempt_batch_too_large(limit) = "too many requests to record in the audit log in one command (limit: {limit})";
     retention_out_of_range(name, limit, max) =
         "retention setting {name} must be between {limit} and {max}";
 
@@ -100,7 +100,7 @@ messages! {
         "this operation requires cluster version {needed}, but the cluster has version {level}; \
          finalize the upgrade first";
 
-    too_many_affected_images(limit) = "too many images (limit: {limit})";
+    too_many_affected_images(limit) = "too many affected images in one command (limit: {limit})";
     too_many_corrections(limit) = "the account has reached its limit of {limit} corrections";
     correction_not_found() = "correction not found";
     correction_too_large(limit) = "the correction exceeds the limit of {limit} bytes";
@@ -112,7 +112,8 @@ messages! {
     driver_text_too_long(limit) =
         "a feed's name, schedule or URL exceeds the limit of {limit} bytes";
     driver_credentials_too_long(limit) =
-        "the feed's CA certificates or token are too long (certificate limit: {limit} bytes)";
+        "the feed's CA certificates or token are too long (limits: {limit} bytes of \
+         certificates, 10000 bytes for the encrypted token)";
     driver_batch_too_large(limit) = "too many feeds in one command (limit: {limit})";
     too_many_segments(limit) = "the generation has more than {limit} segments";
 
@@ -131,18 +132,18 @@ messages! {
     feed_sync_running() = "a feed sync is already running";
     job_not_feed_sync(id) = "job {id} is not a feed sync";
     generation_not_active(from) = "generation {from} is not active";
-    no_previous_generation() = "no previous generation to roll back to; only one is kept";
+    no_previous_generation() = "no previous generation to roll back to; kedge keeps only one previous generation";
     no_held_generation() = "no generation is waiting to be activated";
 
     group_role_not_found() = "role not found in the user group";
     group_not_found() = "User group not found";
-    group_description_too_long(limit) = "the description exceeds the limit of {limit} bytes";
+    group_description_too_long(limit) = "the user group's description exceeds the limit of {limit} bytes";
     group_name_length(limit) =
         "the name of a user group must be 1 to {limit} bytes long";
     group_exists(name) = "user group '{name}' already exists";
     too_many_groups(limit) = "too many user groups (limit: {limit})";
     role_for_group_not_found(role) = "Role not found: {role}";
-    too_many_group_roles(limit) = "a user group has at most {limit} roles";
+    too_many_group_roles(limit) = "a user group can have at most {limit} roles";
     user_in_too_many_groups(user, limit) =
         "user {user} would exceed the limit of {limit} user groups";
     named_user_not_found(user) = "User not found: {user}";
@@ -151,24 +152,25 @@ messages! {
     dockerfile_requires_force() =
         "Cannot specify dockerfile for an image that already exists unless using force=True for re-analysis";
     image_annotation_too_long(limit) =
-        "an annotation exceeds the limit of {limit} bytes";
+        "the key or value of an image annotation exceeds the limit of {limit} bytes";
     too_many_image_annotations(limit) = "the image has too many annotations (limit: {limit})";
     image_annotations_too_large(limit) =
-        "the annotations exceed the limit of {limit} bytes";
+        "the image's annotations exceed the combined limit of {limit} bytes";
     image_being_analyzed() = "cannot delete image that is being analyzed";
 
     import_not_found() = "import not found";
     too_many_imports(limit) = "the account has reached its limit of {limit} recent imports";
     too_many_import_documents(limit) = "the import has reached its limit of {limit} documents";
     import_closed() = "the import is finished, canceled or expired; start a new import";
-    import_kind_mismatch() = "the import is of the wrong type (image or source)";
+    import_kind_mismatch() = "the import has the wrong type; an image import cannot create a source, and a source \
+         import cannot create an image";
 
     integration_active() = "the integration is active; delete it with force=true";
     integration_not_found() = "integration not found";
     health_interval_invalid(least, limit) =
         "health_report_interval must be between {least} and {limit} seconds";
     integration_too_large(limit) = "the integration's registration exceeds the limit of {limit} bytes";
-    integration_of_other_user() = "the integration is registered by another user; delete it first";
+    integration_of_other_user() = "the integration is registered by another user; delete the integration first";
     too_many_integrations(limit) = "the account has reached its limit of {limit} integrations";
 
     too_many_inventory_parts(limit) = "too many inventory parts (limit: {limit})";
@@ -177,7 +179,7 @@ messages! {
     too_many_inventories(limit) = "the account has reached its limit of {limit} inventories";
     running_image_batch_too_large(limit) = "too many images in one command (limit: {limit})";
 
-    too_many_open_jobs(limit) = "the account has reached its limit of {limit} open jobs";
+    too_many_open_jobs(limit) = "the account has reached its limit of {limit} queued or running jobs";
     job_not_found(id) = "job {id} not found";
     lease_lost(id, epoch) = "the lease of job {id} with epoch {epoch} was lost";
     job_not_queued(id) = "job {id} is not queued";
@@ -190,28 +192,30 @@ messages! {
     job_already_ended(id, state) = "job {id} has already ended (state: {state})";
 
     key_outlives_role(name, account, end) =
-        "Not authorized. An API key for {name} cannot outlive your role in {account}; set expires_at to {end} or earlier";
+        "Not authorized. An API key for user {name} cannot expire later than your role in \
+         account {account}; set expires_at to {end} or earlier";
     key_not_found() = "API key not found";
     key_name_length(limit) =
         "the name of an API key must be 1 to {limit} bytes long";
     key_exists(user, name) = "user {user} already has an API key named '{name}'";
     key_expiry_invalid(days) = "expires_at must be within the next {days} days";
     too_many_keys(user, limit) = "user {user} has reached the limit of {limit} API keys; delete unused keys";
-    key_batch_too_large(limit) = "too many keys (limit: {limit})";
+    key_batch_too_large(limit) = "too many API keys in one command (limit: {limit})";
 
     lifecycle_policy_not_found() = "lifecycle policy not found";
     lifecycle_text_length(limit) =
-        "the name must be 1 to {limit} bytes long, and the description at most {limit} bytes";
+        "the name of a lifecycle policy must be 1 to {limit} bytes long, and its description at \
+         most {limit} bytes";
     lifecycle_policy_exists(name) = "lifecycle policy '{name}' already exists";
     too_many_lifecycle_policies(limit) =
-        "the limit of {limit} lifecycle policies is reached";
+        "the limit of {limit} lifecycle policies has been reached";
 
     node_not_found(id) = "{id} not found";
     node_removed(name, id) = "{name} ({id}) was removed and cannot rejoin";
     node_address_invalid() = "a node's address must be host:port";
     node_version_length(limit) =
         "the node's kedge version must be 1 to {limit} bytes long";
-    node_key_in_use(name, id) = "{name} ({id}) has the same key; remove it first";
+    node_key_in_use(name, id) = "node {name} ({id}) already uses this public key; remove that node first";
     first_node_exists() = "the cluster already has a first node";
     first_node_too_old() = "this kedge release is too old to start a cluster";
     node_name_invalid(limit) =
@@ -219,32 +223,34 @@ messages! {
     too_many_nodes(limit) = "the cluster has reached its limit of {limit} nodes";
     too_many_voters(limit) = "the cluster has reached its limit of {limit} voters";
     node_already_replaced(name, id, replaced) =
-        "{name} ({id}) is already replacing {replaced}; remove it first";
+        "{name} ({id}) is already replacing {replaced}; remove {name} first";
     role_change_needs_learner(name, id, before) =
-        "{name} ({id}) is a {before}; make it a learner first";
-    last_voter(name, id) = "{name} ({id}) is the last voter";
+        "{name} ({id}) is a {before} and cannot change to this role directly; make it a learner \
+         first";
+    last_voter(name, id) = "{name} ({id}) is the last voter, and a cluster needs at least one voter";
     removal_leaves_one_voter(name, id) =
         "removing {name} ({id}) leaves a single voter, whose failure would stop the cluster; \
-         use force to remove it anyway";
+         use force to remove the node anyway";
     program_too_old(program, known, level) =
         "kedge {program} supports cluster version {known}, but the cluster has version {level}; \
          install a newer release";
     program_too_new(program, known, level, newest) =
-        "kedge {program} has cluster version {known}, but the cluster has version {level} and \
-         accepts at most version {newest}; finalize the last upgrade first";
+        "kedge {program} supports cluster version {known}, but the cluster has version {level} \
+         and accepts nodes only up to version {newest}; finalize the last upgrade first";
 
     reminder_batch_too_large(limit) = "too many expiry reminders (limit: {limit})";
     endpoint_not_found() = "notification endpoint not found";
     endpoint_account_not_enabled() = "the account is not enabled";
     endpoint_changed() = "the notification endpoint was changed by another request; reload it and try again";
-    too_many_endpoints(limit) = "the account has reached its limit of {limit} endpoints";
-    too_many_selectors(limit) = "too many selectors (limit: {limit})";
+    too_many_endpoints(limit) = "the account has reached its limit of {limit} notification endpoints";
+    too_many_selectors(limit) = "the notification endpoint has too many selectors (limit: {limit})";
     global_selector_outside_admin() = "only the admin account can select events from all accounts";
-    endpoint_secrets_too_long() = "the endpoint's secrets are too long";
+    endpoint_secrets_too_long() = "the notification endpoint's secrets are too long (limit: 20000 bytes when encrypted)";
     endpoint_text_too_long(limit) =
-        "description, templates and selectors exceed the limit of {limit} bytes";
-    outcome_batch_too_large(limit) = "too many outcomes (limit: {limit})";
-    delivery_batch_too_large(limit) = "too many messages (limit: {limit})";
+        "the notification endpoint's description, templates and selectors exceed the combined \
+         limit of {limit} bytes";
+    outcome_batch_too_large(limit) = "too many delivery results in one command (limit: {limit})";
+    delivery_batch_too_large(limit) = "too many notifications in one request (limit: {limit})";
     delivery_not_found() = "notification not found";
 
     role_not_found(name) = "Role not found: {name}";
@@ -252,14 +258,14 @@ messages! {
         "a custom role requires a unique name of at most {own_role_name_bytes_max} bytes and a \
          description of at most {policy_text_bytes_max} bytes";
     permission_not_grantable(action) = "{action} is not a permission that a role can grant";
-    too_many_custom_roles(limit) = "the limit of {limit} custom roles is reached";
-    role_not_deletable(name) = "the role {name} cannot be deleted";
+    too_many_custom_roles(limit) = "the limit of {limit} custom roles has been reached";
+    role_not_deletable(name) = "the role {name} is built in and cannot be deleted";
     grant_expiry_in_past() = "the expiry of the role grant is in the past";
     too_many_custom_grants(user, limit) = "user {user} has reached the limit of {limit} custom role grants";
     custom_grant_not_found(user, name, account) = "user {user} does not have the role {name} in account {account}";
 
     parameter_version_conflict(name, now, expected) =
-        "parameter {name} has version {now}, not {expected}";
+        "parameter {name} has version {now}, but the request expected version {expected}";
     parameter_name_length(limit) =
         "a parameter's name must be 1 to {limit} bytes long";
     parameter_too_large(name, limit) =
@@ -279,34 +285,36 @@ messages! {
     cannot_delete_active_policy() =
         "cannot delete an active policy - activate a different policy then delete this one";
 
-    too_many_progress_layers(limit) = "too many layers (limit: {limit})";
+    too_many_progress_layers(limit) = "too many layers in one progress report (limit: {limit})";
 
-    user_check_batch_too_large(limit) = "too many user checks (limit: {limit})";
+    user_check_batch_too_large(limit) = "too many identity provider user checks in one command (limit: {limit})";
     provider_not_found() = "identity provider not found";
     provider_issuer_changed(name, authority) =
-        "identity provider {name} has users from {authority}; add another provider, or delete \
-         this provider first";
-    too_many_providers(limit) = "the limit of {limit} identity providers is reached";
-    provider_setting_too_long(limit) = "a setting exceeds the limit of {limit} bytes";
+        "cannot change the issuer of identity provider {name}, because its users belong to \
+         {authority}; add another provider, or delete this provider first";
+    too_many_providers(limit) = "the limit of {limit} identity providers has been reached";
+    provider_setting_too_long(limit) = "an identity provider setting exceeds the limit of {limit} bytes";
     provider_too_large(provider_certificates_bytes_max, group_mappings_max) =
         "an identity provider can have at most {provider_certificates_bytes_max} bytes of \
          certificates and {group_mappings_max} group mappings";
-    subject_length(limit) = "the subject must be 1 to {limit} bytes long";
+    subject_length(limit) = "the subject (the user's ID at the identity provider) must be 1 to {limit} bytes long";
     login_replayed() = "this login was already completed; log in again";
     too_many_logins(limit) = "too many recent logins (limit: {limit}); try again later";
     user_name_taken(user) =
         "the user name {user} is taken by another user; an administrator can rename your \
-         account at the identity provider, or delete that user";
+         account at the identity provider, or delete the other user";
     provider_creates_no_users(user, provider) =
         "user {user} does not exist, and identity provider {provider} does not create users; \
          ask an administrator to add you";
-    provider_token_too_long(limit) = "the encrypted token exceeds the limit of {limit} bytes";
+    provider_token_too_long(limit) = "the identity provider's token is too long (limit: {limit} bytes when encrypted)";
 
-    registry_token_too_long() = "the registry token is too long";
+    registry_token_too_long() = "the registry token is too long (limits: 20000 bytes when encrypted, 512 bytes for its \
+         user name)";
     registry_certificates_too_large(limit) =
-        "the certificates exceed the limit of {limit} bytes";
+        "the registry's certificates exceed the combined limit of {limit} bytes";
     too_many_registry_hosts(limit) =
-        "a registry has at most {limit} token servers, mirrors and proxies";
+        "a registry can have at most {limit} token servers, mirrors and proxies, and each \
+         address can have at most 512 bytes";
 
     job_not_refresh(id) = "job {id} is not a refresh";
     refresh_batch_too_large(limit) = "too many images in one command (limit: {limit})";
@@ -315,8 +323,8 @@ messages! {
     registry_exists() = "registry already exists in DB";
     registry_to_update_not_found() = "could not find existing registry to update";
     too_many_registries(limit) = "the account has reached its limit of {limit} registries";
-    registry_field_too_long(limit) = "a field exceeds the limit of {limit} bytes";
-    registry_password_too_long(limit) = "the password is too long (limit: {limit} bytes when encrypted)";
+    registry_field_too_long(limit) = "a registry field exceeds the limit of {limit} bytes";
+    registry_password_too_long(limit) = "the registry password is too long (limit: {limit} bytes when encrypted)";
     registry_not_found() = "registry not found in DB";
 
     relationship_not_found(id) = "relationship '{id}' not found";
@@ -329,7 +337,7 @@ messages! {
 
     report_retention_invalid(limit) = "report retention must be between 1 and {limit} days";
     too_many_reports(limit) = "the account has reached its limit of {limit} reports";
-    report_name_length(limit) = "name must be 1 to {limit} bytes long";
+    report_name_length(limit) = "the name of a report must be 1 to {limit} bytes long";
     report_too_large(limit) = "the report definition exceeds the limit of {limit} bytes";
     report_not_found() = "report not found";
     report_running() = "the report is already running";
@@ -337,14 +345,15 @@ messages! {
 
     too_many_role_members(limit) = "the account has reached its limit of {limit} role members";
     role_exceeds_caller(role, permission, account) =
-        "Not authorized. This needs all permissions of the role {role} for as long as the grant lasts; you lack {permission} in {account}, or your own role expires earlier";
+        "Not authorized. You need all permissions of the role {role} for as long as the grant \
+         lasts; you lack {permission} in account {account}, or your own role expires earlier";
     grant_not_found(name, role, account) = "user {name} does not have the role {role} in account {account}";
 
     scan_credentials_too_long(limit) = "the registry credentials are too long (limit: {limit} bytes when encrypted)";
 
     nodes_have_no_sessions() = "nodes cannot have sessions";
     session_not_found() = "session not found";
-    session_batch_too_large(limit) = "too many sessions (limit: {limit})";
+    session_batch_too_large(limit) = "too many sessions in one command (limit: {limit})";
 
     source_not_found() = "source repository not found";
     source_field_empty(what) = "{what} is empty";
@@ -353,7 +362,7 @@ messages! {
     too_many_sources(limit) = "the account has reached its limit of {limit} source repositories";
 
     stig_profile_length(limit) =
-        "the name of the profile must be 1 to {limit} bytes long";
+        "the name of the STIG profile must be 1 to {limit} bytes long";
     image_not_in_database() = "image not found in DB";
     stig_not_found() = "STIG evaluation not found";
     too_many_stigs(limit) =
@@ -365,9 +374,9 @@ messages! {
     subscription_not_found() = "subscription not found in DB";
     too_many_subscriptions(limit) = "the account has reached its limit of {limit} subscriptions";
     too_many_watches(limit) = "the account has reached its limit of {limit} watched repositories";
-    too_many_patterns(limit) = "too many patterns (limit: {limit})";
+    too_many_patterns(limit) = "too many include or exclude patterns (limit: {limit} of each)";
     too_many_platforms(limit) = "too many platforms (limit: {limit})";
-    too_many_tag_images(limit) = "too many images (limit: {limit})";
+    too_many_tag_images(limit) = "too many platform images for one tag (limit: {limit})";
     tag_batch_too_large(limit) = "too many tags in one command (limit: {limit})";
     repository_batch_too_large(limit) =
         "too many repositories in one command (limit: {limit})";
@@ -378,7 +387,7 @@ messages! {
         "the lifetime of a join token must be between 1 and {limit} ms";
     join_token_invalid() = "the join token is invalid or already exists";
     replaced_node_removed(name) = "{name} was already removed and cannot be replaced";
-    too_many_join_tokens(limit) = "the limit of {limit} unused join tokens is reached";
+    too_many_join_tokens(limit) = "the limit of {limit} unused join tokens has been reached";
     join_token_not_found() = "join token not found";
     join_token_used(by) = "the join token was already used by {by}; create a new token";
     join_token_expired(expires_at) = "the join token expired at {expires_at}; create a new token";
@@ -389,7 +398,7 @@ messages! {
         "user {name} logs in through an identity provider and has no local password";
     cannot_delete_self() = "users cannot delete themselves";
 
-    proposer_removed(name, id) = "{name} ({id}) was removed";
+    proposer_removed(name, id) = "{name} ({id}) was removed from the cluster";
     cluster_version_downgrade(before, level) =
         "cannot downgrade the cluster from version {before} to {level}";
     cluster_version_unconfirmed(level) = "no node has reported support for cluster version {level}";
