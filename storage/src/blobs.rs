@@ -49,8 +49,8 @@ pub struct Blobs {
 #[derive(Debug)]
 struct Inner {
     dir: PathBuf,
-    // Opened at startup, because a sync reports only the writes that failed after its file was
-    // opened.
+    // Opened at startup, because `syncfs` reports only the write errors that occurred after its
+    // file descriptor was opened.
     directory: File,
     blobs_count: AtomicU64,
     total_bytes: AtomicU64,
@@ -72,8 +72,9 @@ impl fmt::Debug for Reserve {
 }
 
 impl Inner {
-    /// Updates the totals; `None` means no file. Saturates because a corrupt file may differ from
-    /// its counted size. The next open recounts.
+    /// Updates the totals; `None` means no file. The arithmetic saturates, because the size of a
+    /// corrupt file may differ from the size that was counted. The totals are recomputed when the
+    /// store is next opened.
     fn count(&self, removed: Option<u64>, added: Option<u64>) {
         let change = |total: &AtomicU64, removed: u64, added: u64| {
             let change = |total: u64| Some(total.saturating_sub(removed).saturating_add(added));
@@ -128,8 +129,8 @@ impl Blobs {
         Ok(blobs)
     }
 
-    /// Rejects writes whenever `is_low` reports that only the reserved space, which belongs to the
-    /// log, is free. Only the first call has an effect.
+    /// Rejects writes whenever `is_low` returns true. `is_low` reports that only the disk space
+    /// reserved for the Raft log is free. Only the first call to this method has an effect.
     pub fn keep_reserve(&self, is_low: impl Fn() -> bool + Send + Sync + 'static) {
         // Later calls are ignored, as documented.
         let _ = self.inner.reserve.set(Reserve(Box::new(is_low)));
@@ -339,8 +340,8 @@ impl Blobs {
             .map_err(|error| BlobError::from_io("touching blob", &path, &error))
     }
 
-    /// Removes an unreferenced blob, unless it was stored or refreshed within `age`, because a row
-    /// that references it may be in flight. Returns true if it was removed.
+    /// Removes an unreferenced blob and returns true if it was removed. A blob that was stored or
+    /// refreshed within `age` is kept, because a row that references it may be about to be written.
     pub fn collect(&self, digest: &BlobDigest, age: Duration) -> Result<bool, BlobError> {
         let _names = self.inner.names.lock().unwrap_or_else(PoisonError::into_inner);
         if !self.is_older(digest, age)? {
@@ -366,9 +367,9 @@ impl Blobs {
         Ok(self.inner.now().duration_since(modified).is_ok_and(|since| since >= age))
     }
 
-    /// Moves a corrupt file aside so that a good copy can take its name. Returns the corruption
-    /// error; a failed move is only logged. `read` is the file that was found corrupt, since a good
-    /// copy may have replaced it in the meantime.
+    /// Moves a corrupt file to the quarantine so that a good copy can take its name. Returns the
+    /// corruption error; a failed move is only logged. `read` is the open file that was found
+    /// corrupt. It is needed to detect whether a good copy has replaced that file in the meantime.
     fn quarantine(&self, digest: &BlobDigest, found: BlobDigest, read: &File) -> BlobError {
         let _names = self.inner.names.lock().unwrap_or_else(PoisonError::into_inner);
         let corrupt = BlobError::Corrupt { digest: *digest, found };

@@ -141,7 +141,7 @@ pub fn decode_payload<T: DeserializeOwned>(
     payload: &[u8],
 ) -> Result<T, CodecError> {
     check_size(name, payload.len())?;
-    // The limit also bounds what a length field may make the decoder allocate.
+    // The limit also bounds the memory that the decoder allocates for a length field.
     decode_within::<T, DECODE_BYTES_MAX>(name, payload)
 }
 
@@ -162,7 +162,8 @@ pub fn decode_message<T: DeserializeOwned>(
     name: &'static str,
     message: &[u8],
 ) -> Result<T, CodecError> {
-    // The decoder counts each integer at full width, so the limits exceed the encoded size.
+    // The decoder counts each integer at its full width, so its limits must be larger than the
+    // encoded size.
     const SMALL: usize = 64 * 1024;
     const LARGE: usize = 16 * 1024 * 1024;
     match message.len() {

@@ -1,8 +1,9 @@
 //! Key encoding: one keyspace byte, followed by components in an order-preserving encoding.
 //!
-//! Text and byte components end with `00 01` and escape `00` as `00 FF`, so no component runs into
-//! the next and keys sort like their component tuples. Integers are big-endian. A retired keyspace
-//! byte stays reserved, because data directories outlive binaries.
+//! Text and byte components end with `00 01`, and a `00` inside them is escaped as `00 FF`.
+//! Component boundaries are therefore unambiguous, and keys sort like their component tuples.
+//! Integers are big-endian. A retired keyspace byte stays reserved, because a data directory may
+//! have been written by an older binary.
 
 /// The owner of a keyspace's rows, which determines when they are deleted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -117,8 +118,8 @@ keyspaces! {
     Tags = 0x31, Account;
     /// Images by (account, image id).
     ImagesById = 0x32, Account;
-    /// Tag history older than the history in the tag's row: (account, registry, repository, tag,
-    /// digest).
+    /// The entries of a tag's history that no longer fit in the tag's row: (account, registry,
+    /// repository, tag, digest).
     TagHistory = 0x33, Account;
     /// Archived images by (account, digest).
     Archive = 0x34, Account;
@@ -196,7 +197,8 @@ keyspaces! {
     EndpointKinds = 0x67, Cluster;
     /// Pending messages: (due time, number, account).
     DeliveriesDue = 0x68, AccountExplicit;
-    /// Admission decisions that outlived the event list: (account, tier, newest first).
+    /// Admission decisions that are kept after they were pruned from the newest events: (account,
+    /// tier, newest first).
     Decisions = 0x6e, Account;
     /// Saved reports by (account, name).
     Reports = 0xb0, Account;
@@ -248,8 +250,8 @@ keyspaces! {
     ApplicationArtifacts = 0xa8, Account;
     /// STIG evaluations by (account, image, id).
     StigEvaluations = 0xa9, Account;
-    /// Relationships of images and source repositories: (account, side, id) for each side, and once
-    /// without a side.
+    /// Relationships of images and source repositories, by (account, side, id). Each relationship
+    /// is stored once for each of its two sides, and once with an empty side.
     Relationships = 0xaa, Account;
     /// Settings for the automatic analysis of running images, by account.
     RunningAnalyses = 0xab, Account;

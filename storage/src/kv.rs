@@ -1,9 +1,10 @@
 //! The minimal key-value interface that the replicated state needs from an engine.
 //!
 //! The store is one ordered tree, and a key's first byte is its [`crate::keyspaces::Keyspace`].
-//! There are no engine transactions, merge operators or live iterators: the cluster's apply loop is
-//! the only writer, and [`Txn`] gives it read-your-writes before the batch is applied. This keeps
-//! the interface narrow enough to replace sled with another engine.
+//! There are no engine transactions, merge operators or live iterators. They are not needed: the
+//! cluster's apply loop is the only writer, and [`Txn`] lets that loop read its own writes before
+//! the batch is applied. This keeps the interface narrow enough to replace sled with another
+//! engine.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -106,7 +107,7 @@ pub trait Kv: View + Send + Sync + 'static {
     fn apply(&self, batch: Batch) -> Result<(), KvError>;
 
     /// Like [`Kv::apply`], for bulk loading a state in many batches. There are no concurrent reads
-    /// or writes, so nothing needs to be buffered in front of the engine.
+    /// or writes, so the batches can bypass any write buffer.
     fn load(&self, batch: Batch) -> Result<(), KvError> {
         self.apply(batch)
     }
@@ -256,8 +257,9 @@ impl View for Txn<'_> {
         // Each pending write hides at most one stored key, so this many stored keys are enough.
         let stored = self.base.range(start, end, reverse, limit.saturating_add(own.len()))?;
         let mut merged: BTreeMap<Key, Value> = stored.into_iter().collect();
-        // Pending keys beyond a full page must not displace stored keys that were not fetched. Both
-        // sort after the page's last stored key, so truncating to `limit` afterward is correct.
+        // A pending key that sorts after the last fetched key must not take the place of a stored
+        // key that was not fetched. This cannot happen: if more stored keys exist, the fetched
+        // range alone fills the page, and truncating to `limit` drops that pending key.
         for (key, value) in own {
             match value {
                 Some(value) => merged.insert(key.clone(), value.clone()),

@@ -1,12 +1,13 @@
 //! Durable storage: the key-value interface and its two engines, the Raft log, content-addressed
 //! blobs, the value codec, encrypted secrets and the data directory.
 //!
-//! Acknowledged writes live in [`log`]. The key-value store is a cache of snapshot plus log, and
-//! may be discarded at any time. Anything larger than [`limits::VALUE_BYTES_MAX`] is a blob.
-//! *Durable* means that the data survives a power failure.
+//! Acknowledged writes are stored in [`log`]. The key-value store can be rebuilt from a snapshot
+//! and the log, so it may be discarded at any time. Anything larger than
+//! [`limits::VALUE_BYTES_MAX`] is a blob. *Durable* means that the data survives a power failure.
 //!
 //! This crate must not interpret the bytes: entities, commands, policies, product rules and peers
-//! do not belong here. It has no async code, so callers must run it off their runtime's threads.
+//! do not belong here. It has no async code and its calls block, so callers must not run it on the
+//! threads of their async runtime.
 
 pub mod limits;
 

@@ -11,12 +11,13 @@ pub const VALUE_BYTES_MAX: usize = 32 * 1024;
 /// such components fit.
 pub const KEY_BYTES_MAX: usize = 4 * 1024;
 
-/// Bytes of writes buffered in memory before writers block on the key-value engine. Twice as much
-/// is held while one half is being flushed.
+/// Bytes of writes that are buffered in memory before writers must wait for the key-value engine.
+/// During a flush, up to twice this amount is in memory: the buffer being flushed and the next
+/// buffer.
 pub const WRITE_BEHIND_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// Maximum number of buffered keys; see [`WRITE_BEHIND_BYTES_MAX`]. sled blocks readers while it
-/// applies a batch, and half this many keys take about 20 ms.
+/// applies a batch. A batch with half this many keys takes about 20 ms.
 pub const WRITE_BEHIND_KEYS_MAX: usize = 4_096;
 
 /// Size of the in-memory cache of frequently read rows.
@@ -32,8 +33,8 @@ pub const LOG_ENTRY_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Maximum size of an opaque vote or purge identifier in the log.
 pub const LOG_META_BYTES_MAX: usize = 64 * 1024;
 
-/// Maximum bytes covered by one write and `fdatasync` of the log. Larger batches only delay their
-/// first acknowledgment.
+/// Maximum bytes covered by one write and `fdatasync` of the log. A larger batch would only delay
+/// the acknowledgment of its first entries.
 pub const LOG_BATCH_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// Bytes queued for the log's writer thread before `append` blocks. This applies backpressure when
@@ -41,19 +42,19 @@ pub const LOG_BATCH_BYTES_MAX: usize = 4 * 1024 * 1024;
 pub const LOG_QUEUE_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// Default size of the in-memory cache of recent entries. Followers that lag further are served
-/// from files. A busy log fills this in a few hundredths of a second, so the memory reused for new
-/// entries is still in the CPU caches and copying is cheaper.
+/// from files. A busy log fills the cache in a few hundredths of a second. The memory that is
+/// reused for new entries is therefore still in the CPU caches, which makes copying cheaper.
 pub const LOG_CACHE_BYTES: usize = 4 * 1024 * 1024;
 
 /// Default size at which the log rotates to a new segment.
 pub const LOG_SEGMENT_BYTES: u64 = 64 * 1024 * 1024;
 
-/// A segment is extended with this many zeros at a time, ahead of the writes. A sync takes twice as
-/// long if it must also allocate blocks, but a larger step makes that one sync slow.
+/// A segment is preallocated with this many zero bytes at a time. A sync takes twice as long if it
+/// must also allocate blocks. A larger step would make such syncs rarer, but each of them slower.
 pub const LOG_GROWTH_BYTES: u64 = 256 * 1024;
 
-/// Log writes are padded to a whole page. When an old segment is overwritten, a partial page would
-/// have to be read first.
+/// Log writes are padded to a whole page. Otherwise, when an old segment is overwritten, the OS
+/// would have to read each partially written page first.
 pub const LOG_PAGE_BYTES: u64 = 4 * 1024;
 
 /// Number of purged segments kept for reuse: as many as a busy log frees at a time.
@@ -75,12 +76,12 @@ pub const SECRET_BYTES_MAX: usize = 64 * 1024;
 /// Maximum bytes read from a data directory's metadata files (format, lock and markers).
 pub const MARKER_BYTES_MAX: u64 = 4 * 1024;
 
-/// A blob is synced after every this many bytes. This keeps the final sync of a large blob short,
-/// so that a waiting peer does not consider the node dead.
+/// A blob is synced each time this many bytes have been written. This keeps the final sync of a
+/// large blob short, so that a waiting peer does not consider the node dead.
 pub const BLOB_SYNC_BYTES: u64 = 32 * 1024 * 1024;
 
-/// How long to wait for a locked store. The engine finishes its writes after the last handle is
-/// dropped; a store that is really in use stays locked for longer.
+/// How long to wait for a locked store. After the last handle is dropped, the engine keeps the lock
+/// briefly to finish its writes. A store that is really in use stays locked for longer.
 pub const STORE_LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Retry interval while waiting for the lock.

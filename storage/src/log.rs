@@ -1,17 +1,19 @@
 //! The durable Raft log: the entries, vote and last purge of one consensus group.
 //!
 //! The cluster's log adapter calls this module. Acknowledged operations survive a power failure.
-//! One writer thread owns the files and completes a callback only after a write and an `fdatasync`
-//! that cover it (group commit: everything queued in the meantime shares the next sync). After the
-//! first file system failure, nothing more is acknowledged and every call fails with that error,
-//! because a page that failed to sync may be lost even though it still reads correctly. The node
-//! must then stop and recover from the files.
+//! One writer thread owns the files. It completes an operation's callback only after the operation
+//! has been written and synced with `fdatasync`. Everything that is queued in the meantime shares
+//! the next sync (group commit).
+//!
+//! After the first file system failure, nothing more is acknowledged and every call fails with that
+//! error. The reason is that a page that failed to sync may be lost even though it still reads
+//! correctly. The node must then stop and recover from the files.
 //!
 //! Entries and identifiers are opaque bytes. This module must not interpret them.
 //!
 //! A *segment* is a file named `<dir>/<sequence, 20 digits>.log`. `log/segment.rs` defines its
-//! format, and `log/recovery.rs` explains how a torn tail is handled. A `.spare` file is a purged
-//! segment kept for reuse.
+//! format, and `log/recovery.rs` explains how a *torn tail* (an incomplete last write) is handled.
+//! A `.spare` file is a purged segment kept for reuse.
 
 use std::fmt;
 use std::ops::Range;
@@ -91,9 +93,9 @@ pub enum Writing {
     /// A dedicated thread.
     #[default]
     Thread,
-    /// Writes happen only in [`Log::step`], so simulations control when the disk completes. The
-    /// function is called whenever there is work, and must not call the log. Blocking calls run the
-    /// steps themselves.
+    /// Writes happen only in [`Log::step`], so a simulation controls when each disk operation
+    /// completes. The given function is called whenever there is work, and must not call the log.
+    /// Blocking calls run the steps themselves.
     Stepped(Arc<dyn Fn() + Send + Sync>),
 }
 
@@ -133,7 +135,8 @@ impl Default for LogOptions {
 
 impl LogOptions {
     fn check(&self) -> Result<(), LogError> {
-        // A segment must hold its header and the carried-over records with room to spare.
+        // A segment must have room for more than its header and the vote and purge records that are
+        // copied into it.
         let min = 4096;
         if !(min..=LOG_SEGMENT_BYTES_MAX).contains(&self.segment_bytes) {
             let (option, max) = ("segment_bytes", LOG_SEGMENT_BYTES_MAX);
@@ -262,9 +265,9 @@ impl Log {
     }
 
     /// Removes the entries up to and including `index`, and stores `id` as the identifier of the
-    /// last one. If `index` is past the end (a snapshot was installed), the log becomes empty and
-    /// continues at `index + 1`. Durable on return. Only whole segments are deleted. Purging
-    /// backward is a no-op.
+    /// last removed entry. If `index` is past the end (a snapshot was installed), the log becomes
+    /// empty and continues at `index + 1`. Durable on return. Only whole segments are deleted. Does
+    /// nothing if the entry at `index` was already purged.
     pub fn purge(&self, index: u64, id: Vec<u8>) -> Result<(), LogError> {
         self.wait(|done| self.submit_purge(index, id, done))
     }
@@ -275,9 +278,9 @@ impl Log {
         self.shared.submit_purge(index, id, done)
     }
 
-    /// Returns the entries in `range`, in order, stopping after the entry that reaches `bytes_max`.
-    /// To guarantee progress, returns at least one entry if the first index of a non-empty range
-    /// exists. Indexes past the end of the log are ignored.
+    /// Returns the entries in `range`, in order. Stops after the entry with which the total size
+    /// reaches `bytes_max`. To guarantee progress, returns at least one entry if the range is not
+    /// empty and its first index exists. Indexes past the end of the log are ignored.
     ///
     /// # Errors
     ///

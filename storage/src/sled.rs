@@ -1,10 +1,10 @@
 //! The on-disk engine. This is the only file that uses sled.
 //!
-//! sled 0.34.7 holds only state that can be rebuilt from a snapshot and the log, under rules
-//! derived from measurements (docs/decisions/003): values stay small and there is one tree. sled's
-//! flush is not a durability barrier on Linux (it never calls `fsync`), and a torn tail can make
-//! opening fail or panic. A store is therefore not trusted after a machine crash: it is set aside
-//! and the caller rebuilds it.
+//! sled 0.34.7 holds only state that can be rebuilt from a snapshot and the log. Two rules follow
+//! from measurements (docs/decisions/003): values stay small, and there is only one tree. sled's
+//! flush is not a durability barrier on Linux, because it never calls `fsync`. An incomplete last
+//! write can make opening the store fail or panic. A store is therefore not trusted after a machine
+//! crash: it is *set aside* (moved to another directory), and the caller rebuilds it.
 
 use std::fs::{self, File};
 use std::io;
@@ -17,9 +17,10 @@ use crate::files;
 use crate::kv::{Batch, Kv, KvError, KvStats, Page, Value, View, bounds};
 use crate::limits::{KEY_BYTES_MAX, STORE_LOCK_POLL, STORE_LOCK_TIMEOUT, VALUE_BYTES_MAX};
 
-/// sled's segment size. sled writes a page larger than a quarter of a segment to a side file that
-/// it never syncs and counts as empty in its cache. A page has up to 16 rows, so this is the
-/// smallest power of two with room for 16 of the largest keys and values.
+/// sled's segment size. sled writes a page that is larger than a quarter of a segment to a side
+/// file. It never syncs that file, and its cache counts the page as empty. To avoid this, the value
+/// is the smallest power of two that leaves room for a page with 16 rows (the maximum) of the
+/// largest keys and values.
 const SEGMENT_BYTES: usize = 4 << 20;
 const _: () = assert!(16 * (VALUE_BYTES_MAX + KEY_BYTES_MAX) < SEGMENT_BYTES / 4);
 
@@ -29,13 +30,15 @@ const PAGE_ROWS: usize = 12;
 /// One extra page access is made per this many bytes of pages used; see [`SledKv::used_bytes`].
 const LOOK_BYTES: usize = 8 * 1024;
 
-/// Number of writes after which sled is made to free memory. Data that a batch replaces, including
-/// pages, is freed in small pieces when the engine is used, which is about once per batch. A
-/// million rows in batches of 4,000 took 920 MiB without this and 250 MiB with it.
+/// Number of writes after which sled is forced to free memory. sled frees the data that a batch
+/// replaces, including pages, in small pieces. It frees one piece each time the engine is used,
+/// which is only about once per batch. Writing a million rows in batches of 4,000 took 920 MiB
+/// without forced freeing and 250 MiB with it.
 const WRITES_PER_FREEING: usize = 64;
 
-/// Bytes of rows after which sled's file is synced. This is not for durability: a log sync may have
-/// to wait for all newly allocated writes of other files, so those must stay small.
+/// Bytes of rows after which sled's file is synced. The purpose is to keep syncs of the Raft log
+/// fast; durability does not depend on it. A log sync may have to wait for all newly allocated
+/// writes of other files, so the amount of unsynced data must stay small.
 const SYNC_BYTES: usize = 4 << 20;
 
 #[derive(Debug, Clone)]
@@ -74,9 +77,10 @@ pub struct SledKv {
     boot_id: String,
     is_closed: AtomicBool,
     is_damaged: AtomicBool,
-    /// Bytes of pages used so far. sled evicts pages over its capacity only after 64 accesses to
-    /// one of its 256 cache shards, regardless of page size: with 16 KiB rows it held a whole 1 GB
-    /// state. Large pages therefore get extra accesses.
+    /// Bytes of pages used so far. When its cache is over capacity, sled evicts pages only after 64
+    /// accesses to one of its 256 cache shards, regardless of page size. With 16 KiB rows, it kept
+    /// a whole 1 GB state in memory. Large pages therefore get extra accesses, which make sled
+    /// evict sooner.
     used_bytes: AtomicUsize,
     /// Bytes of rows written since sled's file was last synced.
     unsynced_bytes: AtomicUsize,
@@ -133,7 +137,7 @@ impl SledKv {
         })
     }
 
-    /// Counts used page bytes and returns the number of extra accesses due.
+    /// Adds `page_bytes` to `used_bytes` and returns the number of extra page accesses to make.
     fn looks_due(&self, page_bytes: usize) -> usize {
         let before = self.used_bytes.fetch_add(page_bytes, Ordering::Relaxed);
         // The counter may wrap around.
@@ -283,11 +287,11 @@ impl Kv for SledKv {
     }
 }
 
-/// Opens the store in `dir`. Sets it aside and creates an empty store if sled fails on its files,
-/// or if the machine has rebooted (`boot_id`) without a clean close. At most one store is kept
-/// aside.
+/// Opens the store in `dir`. In two cases, sets the store aside and creates an empty store: if sled
+/// fails on its files, or if the machine has rebooted (`boot_id` has changed) without a clean
+/// close. At most one old store is kept.
 ///
-/// An empty `boot_id`, from a system without one, counts as a reboot.
+/// An empty `boot_id`, from a system that has no boot ID, counts as a reboot.
 ///
 /// # Errors
 ///

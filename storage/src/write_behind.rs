@@ -1,11 +1,13 @@
 //! A write buffer in front of a key-value engine.
 //!
-//! An engine write costs many times more than a buffered write, and most frequently written keys
-//! (the applied index, counters, hot rows) are overwritten again immediately. Batches therefore go
-//! into an ordered map first. A thread flushes the map to the engine as one batch every two
-//! seconds, or when it grows large. The engine always holds the state after some batch, and nothing
-//! is durable before [`Kv::durable_point`]; this is the same guarantee as the engine's own. `known`
-//! caches reads from the engine.
+//! An engine write costs many times more than a buffered write. In addition, the keys that are
+//! written most often (the applied index, counters, hot rows) are overwritten again immediately.
+//! Batches therefore go into an ordered map first. A thread flushes the map to the engine as one
+//! batch every two seconds, or when the map grows large.
+//!
+//! The guarantees are the same as the engine's own: the engine never holds a partial batch, and
+//! nothing is durable before [`Kv::durable_point`]. The `known` module caches reads from the
+//! engine.
 
 mod known;
 
@@ -59,7 +61,7 @@ struct Progress {
     bytes: usize,
     /// Arrival time of the oldest write in `newest`.
     since: Option<Instant>,
-    /// Number of batches accepted, and flushed.
+    /// `taken` counts the accepted batches, and `handed` counts the flushed batches.
     taken: u64,
     handed: u64,
     /// A caller is waiting for a full flush.
@@ -177,7 +179,7 @@ impl Shared {
             for (key, value) in writes.iter() {
                 known.written(key, value.as_ref());
             }
-            // `writes` frees the map after the lock is released.
+            // `writes` still references the map, so the map is freed after the lock is released.
             pending.leaving = Arc::default();
         }
         let mut progress = self.progress();
@@ -243,7 +245,8 @@ impl View for WriteBehind {
         let pending = self.shared.read();
         match pending.newest.get(key).or_else(|| pending.leaving.get(key)) {
             Some(written) => Ok(written.clone()),
-            // The lock is held, so a write being flushed is in the engine before it leaves the map.
+            // A flushed write leaves the map only after it is in the engine, and not while this
+            // lock is held.
             None => self.shared.stored(key, &pending.leaving),
         }
     }

@@ -123,7 +123,7 @@ fn run(log: Log, base: &Model, random: &mut Random, count: u64) -> (Vec<Operatio
         let number = operations.len();
         let done: Ack = Box::new(move |result| {
             if result.is_ok() {
-                // Acknowledgements come in order and without gaps.
+                // Acknowledgments come in order and without gaps.
                 assert_eq!(counter.fetch_add(1, Ordering::SeqCst), number);
             }
         });
@@ -141,8 +141,9 @@ fn run(log: Log, base: &Model, random: &mut Random, count: u64) -> (Vec<Operatio
     (operations, acknowledged.load(Ordering::SeqCst))
 }
 
-/// Checks that `found` is `base` with some of the operations applied: all acknowledged ones, then
-/// any number of the others in order, the last of these perhaps an append in part.
+/// Checks that `found` is `base` with a prefix of the operations applied. The prefix must include
+/// all acknowledged operations, and may include later operations. If its last operation is an
+/// unacknowledged append, that append may be only partly applied.
 fn check(found: &Model, base: &Model, operations: &[Operation], acknowledged: usize, seed: u64) {
     let mut model = base.clone();
     for (number, operation) in operations.iter().enumerate() {
@@ -236,7 +237,7 @@ fn failed_sync_is_never_acknowledged_later() {
         let (operations, acknowledged) = run(log, &base, random, 80);
         assert!(disk.is_fault_over(), "seed {seed}: no sync failed");
         disk.forget_unsynced();
-        // The process comes back on the same machine: the unsynced pages still read well.
+        // The process restarts on the same machine, so the unsynced pages are still readable.
         disk.restart_process();
         let log = open(&disk).unwrap();
         let found = Model::of(&log);
@@ -272,7 +273,7 @@ fn failure_stays_and_is_named() {
 /// next segment is started, the old segment must be kept.
 #[test]
 fn a_full_disk_keeps_the_purge_record() {
-    // The segment is full after some of the votes, and the next write begins another one.
+    // The segment is full after some of the votes, and the next write starts a new segment.
     for (votes, at) in (15..45).flat_map(|votes| (1..15).map(move |at| (votes, at))) {
         let disk = SimDisk::default();
         let writing = Writing::Stepped(Arc::new(|| ()));
@@ -289,7 +290,7 @@ fn a_full_disk_keeps_the_purge_record() {
             log.submit_vote(vec![vote; 100], Box::new(|_| ())).unwrap();
             write();
         }
-        // A spare file has room already.
+        // A spare file already has its space allocated, so reusing it would not hit the full disk.
         log.give_up_spares();
         disk.plan(Some(Fault::Full(at)));
         log.submit_purge(6, b"the next".to_vec(), Box::new(|_| ())).unwrap();

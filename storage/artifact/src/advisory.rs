@@ -64,7 +64,7 @@ pub struct Severity {
     pub source: String,
     /// Base score of a CVSS vector.
     pub score: Option<f64>,
-    /// Normalized rank of this statement.
+    /// The rating as a normalized rank.
     pub rank: SeverityRank,
 }
 
@@ -161,7 +161,7 @@ pub struct Affected {
     /// Whether `package` names a source or a binary package.
     pub level: Level,
     pub verdict: Verdict,
-    /// Version ranges; any one that contains the version matches.
+    /// Version ranges. The row matches if any range contains the package's version.
     pub ranges: Vec<Range>,
     /// Individually listed versions (OSV `versions`).
     pub versions: Vec<String>,
@@ -222,7 +222,7 @@ impl Scope {
     }
 
     /// Returns true if packages are also looked up by short name. A Java archive does not always
-    /// state its group, leaving only the artifact name.
+    /// declare its group, and then only its artifact name is known.
     #[must_use]
     pub fn has_short_names(&self) -> bool {
         matches!(self, Self::Ecosystem { name } if name == "maven")
@@ -261,7 +261,8 @@ pub enum Level {
 pub enum Verdict {
     /// The ranges are affected.
     Affected,
-    /// The package is explicitly not affected (in the ranges, or at all when there are none).
+    /// The package is explicitly not affected in the ranges. If there are no ranges, no version is
+    /// affected.
     Unaffected,
     /// The vendor has not decided.
     UnderInvestigation,
@@ -276,7 +277,7 @@ pub struct Range {
     pub introduced: Option<String>,
     /// The first unaffected version.
     pub fixed: Option<String>,
-    /// Last affected version, where no fixed one is known.
+    /// Last affected version, used if no fixed version is known.
     pub last_affected: Option<String>,
 }
 
@@ -300,9 +301,9 @@ pub struct Qualifiers {
     /// CPE `target_sw`: the software that the product extends (`wordpress`, `node.js`); empty for
     /// any.
     pub target_software: String,
-    /// Platforms of which one must also be present (the other operand of an AND in NVD's
-    /// configurations), as `part:vendor:product:version`; empty for any. For a Go module, the
-    /// affected operating systems by their Go names, such as `windows`.
+    /// Platforms in the form `part:vendor:product:version`. At least one of them must also be
+    /// present; NVD's configurations express this with an AND. Empty for any platform. For a Go
+    /// module, this lists the affected operating systems by their Go names, such as `windows`.
     pub platforms: Vec<String>,
 }
 
@@ -356,14 +357,14 @@ pub struct Advisory {
 pub struct Epss {
     /// Probability of exploitation in the next 30 days, 0 to 1.
     pub score: f64,
-    /// Share of all scored vulnerabilities that score lower or equal, 0 to 1.
+    /// The fraction of all scored vulnerabilities whose score is lower or equal, 0 to 1.
     pub percentile: f64,
     pub date: Timestamp,
 }
 
 impl Epss {
-    /// Returns the score and percentile in whole percent, as users and rules see them. Further
-    /// digits change daily for every vulnerability.
+    /// Returns the score and percentile in whole percent, as users and rules see them. The decimal
+    /// places are dropped because they change daily for every vulnerability.
     #[must_use]
     pub fn percentages(&self) -> [u8; 2] {
         [self.score, self.percentile].map(|share| (share * 100.0).round() as u8)

@@ -8,8 +8,9 @@ use std::str::FromStr;
 /// A SHA-256 content digest. The text form is `sha256:<64 lowercase hex digits>`; the stored form
 /// is 32 bytes.
 ///
-/// See the OCI image-spec, `descriptor.md`, "Digests". Other registered algorithms are rejected by
-/// name: no registry in use serves them, and a single algorithm keeps all keys the same width.
+/// See the OCI image-spec, `descriptor.md`, "Digests". Other registered algorithms are rejected
+/// with an error that names the algorithm. No registry in use serves them, and a single algorithm
+/// keeps all keys the same width.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Digest([u8; 32]);
 

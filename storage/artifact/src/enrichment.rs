@@ -1,5 +1,5 @@
-//! Tracks which enrichment data (KEV, EPSS, NVD, end of life) is available. Without it, "not
-//! exploited" and "no score" are meaningless.
+//! Tracks which enrichment data (KEV, EPSS, NVD, end of life) is available. If the data is missing,
+//! results such as "not exploited" and "no score" are meaningless.
 
 use crate::finding::Matches;
 use crate::problem::Problem;
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 /// Code of the gap for missing KEV data.
 pub const KEV_MISSING: &str = "kev_data_missing";
 
-/// Message for that gap.
+/// Message of the `KEV_MISSING` gap.
 pub const KEV_MISSING_TEXT: &str = "CISA KEV data is missing, so known exploited vulnerabilities cannot be identified; run \
      'kedgectl feed sync kev', or 'kedgectl db update' for local scans";
 

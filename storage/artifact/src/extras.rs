@@ -11,13 +11,13 @@ pub struct Extras {
     pub states: Vec<AnalyzerState>,
     /// Sorted by path, line and rule.
     pub secrets: Vec<SecretFinding>,
-    /// Lines that match a configured expression, by path and name.
+    /// Lines that match a configured expression, sorted by path and expression name.
     pub content: Vec<ContentMatch>,
-    /// The expressions behind the names in `secrets` and `content`, by name.
+    /// The regular expressions that `secrets` and `content` refer to by name, sorted by name.
     pub patterns: Vec<Pattern>,
     /// Requested files, sorted by path.
     pub retrieved: Vec<RetrievedFile>,
-    /// Accounts of `/etc/passwd`, in its order.
+    /// Accounts of `/etc/passwd`, in file order.
     pub accounts: Vec<Account>,
     /// `None` if no scanner ran.
     pub malware: Option<MalwareScan>,
@@ -114,7 +114,7 @@ pub struct SecretFinding {
     pub line: u64,
     pub rule: String,
     /// SHA-256 of a fixed prefix and the value, to recognize the secret elsewhere. `None` for
-    /// human-chosen values, which could be guessed from a hash.
+    /// values that a person chose, because those could be guessed from the hash.
     pub fingerprint: Option<Digest>,
     /// True if a checksum or structure in the value is valid, which rules out a chance match.
     pub checked: bool,

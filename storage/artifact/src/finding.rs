@@ -11,11 +11,12 @@ use serde::{Deserialize, Serialize};
 /// One vulnerability in one package.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Finding {
-    /// The ID shown: the preferred record of the alias cluster.
+    /// The ID to display. Of all records that are aliases of each other, this is the ID of the
+    /// preferred record.
     pub vulnerability: String,
     /// Every other ID of the same vulnerability, sorted.
     pub aliases: Vec<String>,
-    /// The CVE IDs among ID, aliases and upstream, sorted.
+    /// All CVE IDs among the finding's ID, its aliases and its upstream IDs, sorted.
     pub cves: Vec<String>,
     pub package: PackageId,
     pub package_kind: PackageKind,
@@ -23,9 +24,10 @@ pub struct Finding {
     pub package_version: String,
     pub purl: String,
     pub path: String,
-    /// Severity by the rule of preference (vendor, then CVSS 4, 3.1, 3.0, 2).
+    /// Severity of the preferred rating. The order of preference is vendor, then CVSS 4, 3.1, 3.0
+    /// and 2.
     pub severity: SeverityRank,
-    /// All ratings, the deciding rating first.
+    /// All ratings. The first rating determines `severity`.
     pub severities: Vec<Severity>,
     pub fix: Fix,
     pub scope: Scope,
@@ -97,8 +99,9 @@ pub struct MatchEvidence {
     pub record: String,
     /// Other records of the same vulnerability that matched too.
     pub related: Vec<String>,
-    /// Any assumption about the package, such as a group that the archive does not state. Starts
-    /// with `in doubt` if only a name supports it; empty if nothing was assumed.
+    /// An assumption that the match makes about the package, such as a Maven group that the archive
+    /// does not declare. Starts with `in doubt` if only a name supports the assumption. Empty if
+    /// nothing was assumed.
     #[serde(default)]
     pub assumed: String,
 }

@@ -58,14 +58,15 @@ impl DecodedGoCode {
         self.packages.is_empty()
     }
 
-    /// Returns true if the package may be present; false is certain. `path` is relative to the
-    /// module.
+    /// Returns true if the package may be present, and false if it is certainly absent. `path` is
+    /// relative to the module.
     #[must_use]
     pub fn has_package(&self, path: &str) -> bool {
         self.packages.has(package_hash(path))
     }
 
-    /// Returns true if the function (`Parse`, `URL.Parse`) may be present; false is certain.
+    /// Returns true if the function (`Parse`, `URL.Parse`) may be present, and false if it is
+    /// certainly absent.
     #[must_use]
     pub fn has_function(&self, path: &str, name: &str) -> bool {
         let hash = name_set::combine_hashes(

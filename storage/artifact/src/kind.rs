@@ -18,7 +18,7 @@ pub enum PackageKind {
     Gem,
     Composer,
     Nuget,
-    /// A program recognized by its own bytes.
+    /// A program that is identified by its file content.
     Binary,
     /// OpenWrt and Yocto package.
     Opkg,
@@ -197,8 +197,9 @@ impl PackageKind {
         }
     }
 
-    /// Returns the purl type (purl-spec `PURL-TYPES`). Some, such as `wordpress-plugin`, `snap`,
-    /// `pear`, `vcpkg` and `otp`, are used by scanners but not registered.
+    /// Returns the purl type (purl-spec `PURL-TYPES`). Scanners use some types that are not
+    /// registered in the specification, such as `wordpress-plugin`, `snap`, `pear`, `vcpkg` and
+    /// `otp`.
     #[must_use]
     pub const fn purl_type(self) -> &'static str {
         match self {

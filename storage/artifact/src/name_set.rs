@@ -8,7 +8,8 @@ use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
 
-/// Hash bits beyond those needed to distinguish the members. Gives a false positive rate of 2^-7.
+/// Number of hash bits that are kept in addition to the bits needed to distinguish the members.
+/// Gives a false positive rate of 2^-7.
 const REST_BITS: u32 = 7;
 
 const HASH_BITS: u32 = 32;
@@ -102,7 +103,7 @@ impl Names {
         self.hashes.is_empty()
     }
 
-    /// Returns true if the hash may be in the set; false is certain.
+    /// Returns true if the hash may be in the set, and false if it is certainly absent.
     #[must_use]
     pub fn has(&self, hash: u32) -> bool {
         !self.is_empty() && self.hashes.binary_search(&(hash >> (HASH_BITS - self.width))).is_ok()

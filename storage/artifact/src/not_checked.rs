@@ -13,8 +13,8 @@ const PLACES_MAX: usize = 10;
 /// Locations or messages included in the text of one kind of gap.
 const SHOWN_MAX: usize = 3;
 
-/// Codes that had a misleading severity in the first release's results, each with whether it is a
-/// gap. Current results have the correct severity.
+/// Problem codes that had a misleading severity in results from the first release. The flag is true
+/// if the code is a gap. Current results have the correct severity.
 const LEGACY_GAP_OVERRIDES: [(&str, bool); 27] = [
     ("alpm_files_malformed", false),
     ("binaries_not_matched", false),

@@ -38,7 +38,7 @@ pub struct Package {
     pub licenses: Vec<String>,
     /// Absolute paths in the image, primary evidence first.
     pub locations: Vec<Location>,
-    /// The OS package whose file list owns this package's evidence.
+    /// The OS package that owns the file in which this package was found.
     pub owned_by: Option<PackageId>,
     /// True if every occurrence marks the package as needed only for builds or tests. Installed
     /// packages count as runtime dependencies. False in documents from older releases.
@@ -51,7 +51,7 @@ pub struct Package {
     pub details: PackageDetails,
 }
 
-/// A source package, whose name distribution advisories use.
+/// A source package. Distribution advisories refer to packages by this name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SourcePackage {
     pub name: String,
@@ -98,8 +98,8 @@ pub enum PackageDetails {
     Rpm {
         /// `Epoch` tag; `None` when the header has none (not the same as 0 for source packages).
         epoch: Option<u32>,
-        /// `Modularitylabel` tag: `None` if the header cannot express it, and empty if the package
-        /// is not modular.
+        /// `Modularitylabel` tag. `None` if the header cannot hold this tag, and empty if the
+        /// package is not modular.
         module: Option<String>,
         vendor: String,
     },
@@ -115,7 +115,7 @@ pub enum PackageDetails {
         code: GoCode,
     },
     Java {
-        /// `groupId`. It is only inferred if `classes` is not empty.
+        /// `groupId`. If `classes` is not empty, this group was inferred and is not certain.
         group: Option<String>,
         /// `artifactId`.
         artifact: String,
@@ -125,9 +125,9 @@ pub enum PackageDetails {
         specification_version: String,
         /// Hex sha1 of the archive: the key of Maven's own index; empty when not computed.
         sha1: String,
-        /// The Java package that contains most classes, such as `com.google.gson`, if the group is
-        /// unknown or inferred. Falls back to the inferred group. Empty if the group is certain,
-        /// and in documents from older releases.
+        /// The Java package that contains most of the classes, such as `com.google.gson`. Set only
+        /// if the group is unknown or inferred. If no such Java package is known, this is the
+        /// inferred group. Empty if the group is certain, and in documents from older releases.
         #[serde(default)]
         classes: String,
     },

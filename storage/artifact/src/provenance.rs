@@ -1,6 +1,6 @@
-//! Whether a language package is the one that a public registry has under its name.
+//! Whether a language package is the same as the package of that name in a public registry.
 //!
-//! The package URL records the answer, so it survives conversion to every SBOM format.
+//! The provenance is recorded in the package URL, so it survives conversion to every SBOM format.
 
 use packageurl::PackageUrl;
 
@@ -52,8 +52,8 @@ impl Provenance {
         }
     }
 
-    /// Records the provenance in a package URL, unless the URL already has the same or a more local
-    /// provenance.
+    /// Records the provenance in a package URL, unless the URL already records the same or a more
+    /// local provenance. `Source` is more local than `Registry`, and `Local` is the most local.
     pub fn record(self, purl: &mut String) {
         if self > Self::of(purl)
             && let Ok(mut parsed) = purl.parse::<PackageUrl<'static>>()

@@ -113,7 +113,7 @@ impl FromStr for Reference {
             }
             None => (text, None),
         };
-        // A colon after the last slash starts the tag; one before it belongs to the port.
+        // A colon after the last slash starts the tag. A colon before that slash starts the port.
         let name_end = rest.rfind('/').map_or(0, |at| at + 1);
         let (name, tag) = match rest[name_end..].split_once(':') {
             Some((last, tag)) => (&rest[..name_end + last.len()], Some(tag)),

@@ -12,11 +12,11 @@ use serde::{Deserialize, Serialize};
 /// documents during an upgrade.
 pub const SBOM_SCHEMA: u32 = 2;
 
-/// The contents of one target. It depends only on the target and the generator, so the same content
-/// gives the same bytes on every machine. It contains no time or host.
+/// The contents of one scan target. The SBOM depends only on the target and the generator, so the
+/// same content gives the same bytes on every machine. It contains no timestamp or host name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sbom {
-    /// [`SBOM_SCHEMA`] when it was written.
+    /// The value of [`SBOM_SCHEMA`] when the SBOM was written.
     pub schema: u32,
     pub generator: Generator,
     pub target: Target,

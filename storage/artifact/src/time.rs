@@ -4,8 +4,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt;
 use std::str::FromStr;
 
-/// Milliseconds since 1970-01-01T00:00:00Z. Text form RFC 3339 in UTC (`2026-11-21T10:00:00Z`,
-/// with a fraction only when there is one); an `i64` when stored.
+/// Milliseconds since 1970-01-01T00:00:00Z. The text form is RFC 3339 in UTC
+/// (`2026-11-21T10:00:00Z`), with fractional seconds only if they are not zero. The stored form is
+/// an `i64`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Timestamp(pub i64);
 

@@ -9,8 +9,9 @@ use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::fmt::Debug;
 
-/// Code of the remark whose place is the package URL of the application or image that an imported SBOM
-/// describes. A statement about that product applies to the whole SBOM.
+/// Code of the remark that identifies the application or image that an imported SBOM describes. The
+/// remark's `place` is the package URL of that product. A statement about the product applies to
+/// the whole SBOM.
 pub const SBOM_DESCRIBES: &str = "sbom_describes";
 
 /// One statement: these vulnerabilities, in these products, have this status.
@@ -82,12 +83,13 @@ pub struct StatementError(pub String);
 
 /// Looks up statements by vulnerability.
 pub trait StatementSource: Debug + Send + Sync {
-    /// Returns the statements about a vulnerability by any of its IDs, ignoring case. Products and
-    /// subcomponents that fail `is_known` may be omitted, as may statements left without any.
+    /// Returns the statements about a vulnerability by any of its IDs, ignoring case. An
+    /// implementation may omit the products and subcomponents for which `is_known` returns false.
+    /// It may also omit a statement if all its products or all its subcomponents were omitted.
     ///
     /// # Errors
-    /// Fails if the statements are unreadable or too many. None may be used then, because a missing
-    /// statement could contradict the others.
+    /// Fails if the statements are unreadable or there are too many. The caller must then use no
+    /// statements at all, because a missing statement could contradict the others.
     fn about(
         &self,
         vulnerability: &str,
@@ -107,8 +109,8 @@ impl StatementSource for Vec<Statement> {
     }
 }
 
-/// Returns the `oci` and `docker` package URLs (<https://github.com/package-url/purl-spec>) by
-/// which statements refer to an image, by digest and by tag.
+/// Returns the `oci` and `docker` package URLs (<https://github.com/package-url/purl-spec>) that
+/// statements use to refer to an image. There are URLs with the digest and URLs with the tag.
 #[must_use]
 pub fn image_products(
     registry: &str,

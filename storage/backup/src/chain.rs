@@ -69,7 +69,7 @@ pub fn chain(headers: &[Header]) -> Result<Vec<usize>, ChainError> {
         order.push(by_id[&header.backup]);
         next = header.base.map(|base| &headers[by_id[&base]]);
     }
-    // With one newest backup and every base present, any backup not on its path is part of a
-    // separate cycle.
+    // At this point there is one newest backup and every base is present. A backup that is not in
+    // the newest backup's chain must therefore be part of a separate cycle.
     if order.len() == headers.len() { Ok(order) } else { Err(ChainError::Circle) }
 }

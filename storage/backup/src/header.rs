@@ -1,8 +1,8 @@
 //! The plaintext header, which identifies a backup without the passphrase.
 //!
 //! The layout is `KEDGEBAK`, the format as `u32`, the header length as `u32` (both little-endian),
-//! and the header as JSON. All of it is bound to every encrypted chunk, so nothing decrypts if the
-//! header is modified.
+//! and the header as JSON. Every encrypted chunk authenticates all of these bytes, so no chunk can
+//! be decrypted if the header is modified.
 
 use std::fmt;
 use std::io::{self, Read};

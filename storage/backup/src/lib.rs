@@ -1,14 +1,14 @@
-//! Backup files. A backup is one encrypted, authenticated stream that holds a snapshot of the
-//! replicated state, the blobs that it references and the key that decrypts its secrets. An
-//! incremental backup omits the blobs that its *base* backups already hold.
+//! Backup files. A backup is one encrypted, authenticated stream. It holds a snapshot of the
+//! replicated state, the blobs that the state references, and the key that decrypts the state's
+//! secrets. An incremental backup omits the blobs that its *base* backups already hold.
 //!
-//! [`Writer`] streams content into a backup, and [`Reader`] parses one as untrusted input.
+//! [`Writer`] streams content into a backup, and [`Reader`] parses a backup as untrusted input.
 //! [`contents()`] verifies a backup without keeping its data, and [`chain()`] orders an incremental
 //! backup and its bases. The format is defined in [`header`], [`sealing`] and [`record`]
 //! (docs/decisions/006-backup-format.md).
 //!
-//! This crate must not know what a snapshot or blob means, or where it comes from or goes. It opens
-//! no files and has no async code.
+//! This crate must not interpret snapshots or blobs, and must not depend on where they are read
+//! from or written to. It opens no files and has no async code.
 
 pub mod limits;
 

@@ -7,8 +7,9 @@ pub const CHUNK_BYTES: usize = 64 * 1024;
 /// Maximum size of the header, which has a dozen short fields.
 pub const HEADER_BYTES_MAX: usize = 16 * 1024;
 
-/// Maximum key derivation memory in KiB that a file may request. Four times the value that kedge
-/// writes, so a later version can raise it, while a malicious file cannot make a reader swap.
+/// Maximum key derivation memory in KiB that a file may request. This is four times the value that
+/// kedge writes, so a later version can use more memory. The limit prevents a malicious file from
+/// making the reading machine swap.
 pub const KDF_MEMORY_KIB_MAX: u32 = 256 * 1024;
 
 /// Maximum passes that a file may request: about ten seconds on an old machine.
@@ -17,11 +18,12 @@ pub const KDF_PASSES_MAX: u32 = 16;
 /// Maximum lanes that a file may request.
 pub const KDF_LANES_MAX: u32 = 16;
 
-/// Minimum passphrase length in characters. An attacker with the file can guess without limit;
-/// twelve random characters are out of reach at the cost per guess.
+/// Minimum passphrase length in characters. An attacker who has the file can try any number of
+/// guesses. Each guess requires a key derivation, which makes twelve random characters too
+/// expensive to guess.
 pub const PASSPHRASE_CHARS_MIN: usize = 12;
 
-/// Maximum passphrase size: a line, not a file.
+/// Maximum passphrase size. A passphrase is one line of text.
 pub const PASSPHRASE_BYTES_MAX: usize = 1024;
 
 /// Maximum blobs in a backup and its bases. A reader keeps their digests in memory, which takes 128

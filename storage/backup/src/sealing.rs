@@ -30,7 +30,8 @@ pub(crate) struct FileKey {
 
 impl FileKey {
     /// Derives 48 bytes with Argon2id: the key and the check value. The check value does not help
-    /// an attacker, because a guess costs as much as trying the first chunk.
+    /// an attacker, because testing a passphrase against it costs as much as trying to decrypt the
+    /// first chunk.
     pub(crate) fn derive(
         passphrase: &Passphrase,
         salt: &[u8; 16],

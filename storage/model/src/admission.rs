@@ -144,7 +144,7 @@ pub enum Change {
     Put {
         account: AccountName,
         name: String,
-        /// SHA-256 of the key in its address.
+        /// SHA-256 of the key in the webhook's URL.
         key_hash: Option<[u8; 32]>,
         rules: Vec<Rule>,
         /// See [`Webhook::unmatched`].

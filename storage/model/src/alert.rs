@@ -24,7 +24,7 @@ pub struct Alert {
     pub policy: String,
     /// The image that failed most recently.
     pub digest: Digest,
-    /// Blob of that verdict's reasons.
+    /// Blob with the reasons for that image's verdict.
     pub details: Digest,
     pub evaluated_at: Timestamp,
     pub created_at: Timestamp,
@@ -41,7 +41,8 @@ pub struct Closed {
     /// The user who closed the alert; empty if it closed automatically.
     pub by: String,
     pub reason: String,
-    /// Blob of the reasons known at closing. Different reasons open a new alert.
+    /// Blob with the failure reasons at the time of closing. If the tag later fails for different
+    /// reasons, a new alert is opened.
     pub details: Digest,
 }
 
@@ -96,7 +97,8 @@ pub enum Change {
         /// Images to re-evaluate; at most `ALERTS_SETTLED_MAX`.
         images: Vec<Digest>,
     },
-    /// Opens new alerts for closed alerts whose reasons have changed since.
+    /// Opens a new alert for each closed alert whose failure reasons have changed since it was
+    /// closed.
     Raise {
         account: AccountName,
         /// At most `ALERTS_SETTLED_MAX`.

@@ -25,7 +25,8 @@ pub struct Annotation {
     pub expires_at: Option<Timestamp>,
     /// The user who last edited the annotation.
     pub author: String,
-    /// Creation time. An annotation that was carried over keeps its original time.
+    /// Creation time. An annotation that was carried over (copied from the tag's previous image)
+    /// keeps its original time.
     pub created_at: Timestamp,
     pub updated_at: Timestamp,
     /// Revision number, starting at 1.

@@ -1,4 +1,5 @@
-//! The archive: analyzed images outside the working set, and the rules that move them there.
+//! The archive: analyzed images outside the working set (the images in active use), and the rules
+//! that move images there.
 
 use crate::command::Needs;
 use crate::command::entities::Rules;
@@ -72,11 +73,12 @@ pub struct Terms {
     pub selector: Selector,
     /// Matches analyses older than this.
     pub age_days: u32,
-    /// Matches once this many newer images have had the tag.
+    /// Matches an image once this many newer images have had its tag.
     pub versions_newer: u32,
     /// Applies to all accounts. Only allowed in the admin account.
     pub is_global: bool,
-    /// Maximum images per account. The oldest images beyond it match regardless of their tags.
+    /// Maximum images per account. If an account has more, its oldest images match regardless of
+    /// their tags.
     pub images_max: Option<u32>,
     pub exclude: Exclude,
 }

@@ -100,9 +100,9 @@ pub struct Attempt {
     pub outcome: String,
 }
 
-/// How many audit records and events are kept. The limits are additive: an access change that is
-/// older than the newest `audit_records` records counts toward `access_changes` instead. The event
-/// limits work the same way.
+/// How many audit records and events are kept. The limits are additive. The newest `audit_records`
+/// records are kept whatever their kind. An older record is kept only if it is an access change,
+/// and then counts toward `access_changes`. The event limits work the same way.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Retention {
     /// The newest audit records of any kind.
@@ -113,7 +113,8 @@ pub struct Retention {
     pub events: u64,
     /// Older admission decisions of each account.
     pub admission_decisions: u64,
-    /// Still older decisions of each account in which a breakglass rule applied.
+    /// Breakglass decisions of each account that are older than the decisions that
+    /// `admission_decisions` keeps.
     pub breakglass_decisions: u64,
 }
 
@@ -144,8 +145,9 @@ pub struct RetentionUpdate {
     pub breakglass_decisions: Option<u64>,
 }
 
-/// A node's statement about a range of the log: at time `at`, the records with numbers above `after`
-/// and up to `last` were exactly those that `digest` covers.
+/// A node's statement about a range of the audit log. The range consists of the records with
+/// numbers above `after` and up to `last`. The node states that at time `at`, `digest` covered
+/// exactly these records.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Checkpoint {
     /// Cluster ID.

@@ -11,16 +11,17 @@ use serde::{Deserialize, Serialize};
 /// version is rejected until every node supports it and an operator has finalized the upgrade.
 pub const LEVEL: u32 = 11;
 
-/// The cluster version of the first release. State without a version counts as version 1: the first
-/// entries of every log, and entire logs of released nodes that did not listen for peers. No
-/// cluster ever had a version in between.
+/// The cluster version of the first release. State that stores no version counts as version 1. This
+/// applies to the first entries of every log. It also applies to the entire log of a released node
+/// that did not listen for peers. No cluster ever had version 2, 3 or 4.
 pub const LEVEL_FIRST: u32 = 5;
 
 /// From this cluster version on, VEX documents may be larger than older nodes can read.
 pub const LARGE_VEX_LEVEL: u32 = 6;
 
-/// How far a node's reported version may exceed the cluster's. Released nodes enforce this, so a
-/// newer node reports its full version only after the cluster version is raised.
+/// How far the version that a node reports may exceed the cluster version. Binaries that are
+/// already released enforce this limit. A newer node therefore reports a lower version than it
+/// supports until the cluster version is raised.
 pub const LEVEL_WINDOW: u32 = 1;
 
 /// Fails with [`RejectionCode::ClusterVersion`] if `needed` is newer than `level`.
@@ -162,10 +163,12 @@ pub struct Authority {
     pub created_at: Timestamp,
 }
 
-/// The guarded time by which old rows are pruned. It follows the entries' time, which is the
-/// leader's clock: backward immediately, but forward by at most one step, so a clock jump deletes
-/// nothing. After a day of uptime, everything written before that day counts as old, so a cluster
-/// catches up after a long stop or a restore from an old backup.
+/// The time against which rows are pruned, guarded against clock jumps. It follows the time of the
+/// log entries, which is the leader's clock. It moves backward immediately, but forward by at most
+/// `PRUNE_STEP_MS` per round of pruning, so a clock jump deletes nothing.
+///
+/// After a day of uptime, everything written before that day counts as old. This lets a cluster
+/// catch up after a long stop or after a restore from an old backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PruneTime {
     pub now: Timestamp,

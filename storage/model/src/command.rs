@@ -92,7 +92,7 @@ pub enum Command {
     DeleteImage {
         account: AccountName,
         digest: Digest,
-        /// Deletes the image even if it is a tag's newest or is being analyzed.
+        /// Deletes the image even if it is the newest image of a tag or is being analyzed.
         force: bool,
     },
     /// Leases a job to a worker. Rejected if another worker leased it first.
@@ -130,7 +130,7 @@ pub enum Command {
         /// The lease holder's epoch.
         epoch: Epoch,
     },
-    /// Returns a job unattempted, because the node is stopping.
+    /// Puts a job back in the queue without counting the attempt, because the node is stopping.
     ReleaseJob {
         job: JobId,
         /// The lease holder's epoch.
@@ -169,10 +169,11 @@ pub enum Command {
         node: NodeId,
         until: Timestamp,
     },
-    /// Revokes leases whose holders were silent for a full lease period, as timed by the leader. A
-    /// lease that was renewed since is kept.
+    /// Revokes leases that were not renewed for a full lease period, as measured by the leader. A
+    /// lease that was renewed after the measurement is kept.
     ExpireHeld {
-        /// Job, epoch and expiry of each lease when the silence began; at most `PAGE_ROWS_MAX`.
+        /// Job, epoch and expiry of each lease at the start of that period; at most
+        /// `PAGE_ROWS_MAX`.
         held: Vec<(JobId, Epoch, Timestamp)>,
     },
     PutParameter {
@@ -208,8 +209,8 @@ pub enum Command {
     },
     /// Consumes a join token and assigns a node ID.
     AdmitNode(Box<AdmitNode>),
-    /// Gives a node that lost its log a new ID that replaces the old one. Proposed under the old
-    /// ID.
+    /// Replaces the ID of a node that lost its log with a new ID. The node proposes this command
+    /// under its old ID.
     ReadmitNode(Box<ReadmitNode>),
     /// Updates a node's address and versions when it starts.
     UpdateNode {
@@ -295,7 +296,8 @@ pub enum Response {
     Removed(Vec<String>),
     Node(Box<Node>),
     JoinToken(Box<JoinToken>),
-    /// Omits the value, because the writer has it and responses are stored.
+    /// Omits the parameter's value, because the caller already has it and a stored response would
+    /// be a second copy.
     Parameter(Box<Parameter>),
     /// Omits the token.
     Driver(Box<Driver>),

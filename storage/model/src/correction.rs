@@ -29,7 +29,7 @@ pub struct Rule {
     pub description: String,
     /// Package type, as named in the contract.
     pub kind: String,
-    /// Fields and values that a package must all match.
+    /// Fields and values. A package must match all of them.
     pub fields: Vec<(String, String)>,
     /// Fields to overwrite.
     pub replace: Vec<(String, String)>,
@@ -53,8 +53,8 @@ impl Rule {
     }
 }
 
-/// Correction commands. `images` lists the affected images known to the proposer, at most
-/// `EXCEPTION_IMAGES_MAX`; they are re-evaluated.
+/// Correction commands. `images` lists the affected images that the proposer knows of, at most
+/// `EXCEPTION_IMAGES_MAX`. These images are re-evaluated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {
     Add { account: AccountName, rule: Rule, images: Vec<Digest> },

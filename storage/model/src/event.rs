@@ -7,8 +7,8 @@ use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// A hint to local watchers after a commit. Not authoritative: a watcher that misses one finds the
-/// change on its next timer tick.
+/// A hint to local watchers after a commit. Hints may be lost: a watcher that misses a hint finds
+/// the change on its next timer tick.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
     /// A job of this kind can be leased.
@@ -53,7 +53,7 @@ pub struct EventRecord {
     pub details: Vec<(String, String)>,
     /// The originating service: `analyzer`, `catalog`, `policy_engine` or `apiext`.
     pub service: String,
-    /// The node that proposed it.
+    /// The node that proposed the command that recorded the event.
     pub node: NodeId,
 }
 

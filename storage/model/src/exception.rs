@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 /// The first cluster version that supports these commands.
 const LEVEL: u32 = 8;
 
-/// An accepted risk. There is at most one per vulnerability, package and scope; a newer one
-/// replaces it.
+/// An accepted risk. There is at most one exception per vulnerability, package and scope. A new
+/// exception replaces the existing exception.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Exception {
     pub account: AccountName,
@@ -35,7 +35,8 @@ pub struct Exception {
 pub struct Subject {
     /// ID or alias.
     pub vulnerability: String,
-    /// A package URL, which matches all versions if it has none. Empty matches every package.
+    /// A package URL. A URL without a version matches all versions, and an empty string matches
+    /// every package.
     pub package: String,
     pub scope: Scope,
 }
@@ -73,8 +74,8 @@ impl Exception {
     }
 }
 
-/// Exception commands. `images` lists the covered images known to the proposer, at most
-/// `EXCEPTION_IMAGES_MAX`; they are re-evaluated.
+/// Exception commands. `images` lists the covered images that the proposer knows of, at most
+/// `EXCEPTION_IMAGES_MAX`. These images are re-evaluated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {
     Put {

@@ -31,7 +31,8 @@ impl FeedState {
 pub struct Generation {
     /// Digest of its content.
     pub id: String,
-    /// Blob of its manifest, whose segments are in [`crate::feed_sync::Segments`], or of a single file.
+    /// Blob of the generation's manifest; [`crate::feed_sync::Segments`] lists its segments. For a
+    /// generation that is a single file, this is the blob of that file.
     pub blob: Digest,
     /// Size of the segments or of the file.
     pub bytes: u64,
@@ -97,7 +98,7 @@ pub struct DriverReport {
     pub name: String,
     /// Records in the newest generation.
     pub record_count: u64,
-    /// Change in `record_count` with the last new data.
+    /// Change in `record_count` when the feed last had new data.
     pub record_change: i64,
     pub last_attempt: Option<Timestamp>,
     /// When the data was last downloaded or found unchanged.

@@ -31,7 +31,7 @@ impl Segments {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SyncProgress {
     pub job: JobId,
-    /// The lease of the node that runs it.
+    /// The lease epoch of the node that runs the sync.
     pub epoch: Epoch,
     /// One item for each feed of the sync; at most `DRIVERS_MAX`.
     pub feeds: Vec<FeedProgress>,
@@ -55,15 +55,16 @@ pub struct FeedProgress {
 /// A step of a sync. Only the holder of the job's lease may propose it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {
-    /// Stores the segments of a generation that is about to be activated, and deletes the lists of
-    /// generations that are no longer in use.
+    /// Stores the segment list of a generation that is about to be activated. Also deletes the
+    /// segment lists of generations that are no longer in use.
     AddSegments {
         job: JobId,
         /// The lease holder's epoch.
         epoch: Epoch,
         segments: Segments,
     },
-    /// Stores the progress, and activates a generation that lacks the unfinished feeds.
+    /// Stores the progress. If `partial` is set, also activates that generation, which does not yet
+    /// include the unfinished feeds.
     Report {
         progress: SyncProgress,
         /// The generation so far, if it has new documents.

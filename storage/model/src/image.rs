@@ -16,8 +16,8 @@ pub struct Image {
     pub parent_digest: Digest,
     /// Digest of the configuration, known once resolved.
     pub image_id: Option<Digest>,
-    /// Tags, newest first. The row, and therefore lists and command responses, hold only the newest
-    /// `IMAGE_TAGS_MAX`; `query::image::get` returns all.
+    /// Tags, newest first. The row holds only the newest `IMAGE_TAGS_MAX` tags, so image lists and
+    /// command responses have only these. `query::image::get` returns all tags.
     pub tags: Vec<ImageTag>,
     pub analysis: AnalysisState,
     pub created_at: Timestamp,
@@ -43,7 +43,7 @@ impl Image {
     }
 }
 
-/// A tag of an image, with the time it was first seen there.
+/// A tag of an image, with the time at which the tag was first seen on that image.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ImageTag {
     /// Registry host, with its port if any.

@@ -14,7 +14,7 @@ pub struct Job {
     pub state: JobState,
     pub priority: Priority,
     pub attempts: u32,
-    /// Incremented with each lease; fences late results.
+    /// Incremented with each lease, so that a late result from an earlier lease is rejected.
     pub epoch: Epoch,
     pub not_before: Timestamp,
     pub lease: Option<Lease>,
@@ -24,8 +24,8 @@ pub struct Job {
 }
 
 impl Job {
-    /// Returns the generations that an unfinished refresh compares, to protect them from garbage
-    /// collection.
+    /// Returns the blobs of the generations that an unfinished refresh compares, to protect them
+    /// from garbage collection.
     #[must_use]
     pub fn blobs(&self) -> Vec<Digest> {
         match self.task {
@@ -52,13 +52,13 @@ pub enum Task {
     /// Match and evaluate an image against the active policy, for every tag.
     Evaluate { digest: Digest },
     SyncFeeds {
-        /// Ignore validators and fetch everything again.
+        /// Downloads everything again, ignoring HTTP cache validators.
         force: bool,
     },
     SyncDrivers {
         /// Empty for all enabled feeds.
         drivers: Vec<String>,
-        /// Ignore validators and fetch everything again.
+        /// Downloads everything again, ignoring HTTP cache validators.
         force: bool,
     },
     /// Finds the images whose vulnerabilities changed with a newly activated generation, and queues

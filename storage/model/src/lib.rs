@@ -2,11 +2,13 @@
 //!
 //! - A *row* is a stored record, such as an account, image or job. Large documents are *blobs*,
 //!   which rows reference by digest.
-//! - A *command* ([`command`]) changes rows. It is appended to the Raft log in an *entry*, and
-//!   `kedge-state` applies it on every node.
+//! - A *command* ([`command`]) changes rows. A node, the *proposer*, submits the command. It is
+//!   appended to the Raft log in an *entry*, and `kedge-state` applies it on every node.
 //! - The result is a response or a *rejection* ([`rejection`]). Commands can also record *events*.
-//!   The wording of both is in [`message`].
-//! - `LEVEL` constants are cluster versions. *The contract* is Anchore's REST API.
+//!   The wording of rejections and events is in [`message`].
+//! - `LEVEL` constants are cluster versions. A *cluster without a version* has not stored a cluster
+//!   version yet, and counts as version 1.
+//! - *The contract* is Anchore's REST API.
 //!
 //! These types are stored on disk and in the Raft log with a positional encoding, so any change to
 //! a field requires a new row version (see `row.rs` in `kedge-state`). This crate does no I/O and

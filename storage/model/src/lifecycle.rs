@@ -51,7 +51,7 @@ pub struct Conditions {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {
     Put {
-        /// Which; `None` for a new one.
+        /// The policy to update; `None` creates a policy.
         id: Option<String>,
         settings: Settings,
         /// The version is assigned when the command is applied.

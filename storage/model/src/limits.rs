@@ -1,18 +1,18 @@
-//! Limits of the replicated state, each with its reason. Exceeding one causes a rejection that
-//! states the value.
+//! Limits of the replicated state, each with its reason. Exceeding a limit causes a rejection that
+//! states the limit's value.
 
 /// Rows per request or page. Keeps the time to apply one entry short.
 pub const PAGE_ROWS_MAX: usize = 1_000;
-/// The newest tags stored in an image's row, which shares 32 KiB with the annotations. Older tags
-/// have their own rows. Also the maximum number of evaluations per command.
+/// The newest tags stored in an image's row. The tags and annotations share that 32 KiB row. Older
+/// tags have their own rows. This is also the maximum number of evaluations per command.
 pub const IMAGE_TAGS_MAX: usize = 24;
-/// Tags per image: three years of tagging an unchanged image ten times a day. They are deleted with
-/// the image in one entry.
+/// Tags per image: enough to tag an unchanged image ten times a day for three years. All tags are
+/// deleted in the same entry as the image.
 pub const TAGS_PER_IMAGE_MAX: usize = 10_000;
 /// The newest digests stored in a tag's row. Older digests have their own rows.
 pub const TAG_HISTORY_MAX: usize = 128;
-/// Tags per image list beyond those in the images' rows: about 10 MB of JSON. Further images show
-/// only their newest tags and a count.
+/// Tags that one image list includes in addition to the tags in the images' rows: about 10 MB of
+/// JSON. Once this limit is reached, the remaining images show only their newest tags and a count.
 pub const LISTED_TAGS_MAX: u64 = 20_000;
 /// Annotations per image. They share the 32 KiB row.
 pub const ANNOTATIONS_MAX: usize = 64;
@@ -24,46 +24,52 @@ pub const ANNOTATIONS_BYTES_MAX: usize = 8_192;
 pub const JOB_ATTEMPTS_MAX: u32 = 3;
 /// Initial retry backoff; doubles with each attempt.
 pub const JOB_RETRY_BASE_MS: i64 = 2_000;
-/// Longest job delay. A later due time comes from a clock that was ahead, so the job counts as due.
+/// Longest job delay. A due time that is further away was set by a clock that was ahead, so the job
+/// counts as due.
 pub const JOB_WAIT_MS_MAX: i64 = 60_000;
 /// Waiting jobs per account, so that one tenant cannot flood the queue.
 pub const JOBS_WAITING_MAX: u64 = 100_000;
 /// Longest lease that a worker may request.
 pub const LEASE_MS_MAX: i64 = 60_000;
-/// Events kept for one account; the janitor removes the oldest beyond it.
+/// Events kept for one account. Pruning removes the oldest events beyond this number.
 pub const EVENTS_KEPT_MAX: usize = 10_000;
 /// Finished jobs are kept this long for `job list`.
 pub const JOB_KEPT_MS: i64 = 7 * 24 * 3_600_000;
 /// Retention of request IDs; longer than any client retries.
 pub const REQUEST_KEPT_MS: i64 = 24 * 3_600_000;
-/// Retention of the response to a command that only its own node retries, which it does for
-/// seconds.
+/// Retention of the response to a command that only the proposing node retries. A node retries for
+/// only a few seconds.
 pub const ANSWER_KEPT_MS: i64 = 600_000;
-/// Largest step of the prune time. Slightly more than the ten minutes between pruning rounds, so it
-/// catches up with a corrected clock.
+/// Largest step of the prune time. It is slightly more than the ten minutes between pruning rounds,
+/// so the prune time catches up with a clock that was corrected.
 pub const PRUNE_STEP_MS: i64 = 11 * 60_000;
-/// Entries of one round of pruning are closer together than this.
+/// Pruning entries that are less than this far apart belong to the same round.
 pub const PRUNE_ROUND_MS: i64 = 60_000;
-/// How far the clock may run ahead of the last round of pruning before deletions and schedules stop
-/// following it. Covers restarts and elections, and is small against retention periods of days.
+/// How far the clock may run ahead of the last round of pruning. Beyond this, deletions and
+/// schedules stop following the clock. The value is long enough for restarts and elections, and
+/// short compared with retention periods of days.
 pub const CLOCK_TOLERANCE_MS: i64 = 3_600_000;
 /// Evaluations kept per image, tag and policy; returned with `history=true`.
 pub const EVALUATIONS_KEPT_MAX: usize = 32;
 /// Bytes of the error message stored with a job or image.
 pub const ERROR_BYTES_MAX: usize = 2_048;
 pub const EMAIL_BYTES_MAX: usize = 254;
-/// Bytes of a registry string (`host:port/path/*`).
+/// Bytes of a registry string (`host:port/path/*`). The templates in `message/rejections.rs` repeat
+/// this value.
 pub const REGISTRY_BYTES_MAX: usize = 512;
-/// Bytes of a encrypted registry password: a JSON key file is about 2.3 KiB.
+/// Bytes of an encrypted registry password: a JSON key file is about 2.3 KiB. The templates in
+/// `message/rejections.rs` repeat this value.
 pub const SEALED_BYTES_MAX: usize = 20_000;
-/// Bytes of a registry's certificates: about six, in one row.
+/// Bytes of a registry's certificates. About six certificates fit, and they are stored in one row.
 pub const REACH_BYTES_MAX: usize = 16 * 1024;
-/// Token servers and mirrors per registry. They fit the same row even with the longest names.
+/// Token servers and mirrors per registry. They fit in the same row as the certificates, even with
+/// the longest names.
 pub const REACH_HOSTS_MAX: usize = 16;
 /// Longest delay that a registry can impose on a job at once. Docker Hub's rate limit window is six
 /// hours.
 pub const JOB_POSTPONED_MS_MAX: i64 = 24 * 3_600_000;
-/// An older job is no longer postponed for a registry, and its attempts count.
+/// A job older than this is no longer postponed at a registry's request, and each further attempt
+/// is counted.
 pub const JOB_PATIENCE_MS: i64 = 7 * 24 * 3_600_000;
 /// Registries of one account.
 pub const REGISTRIES_MAX: usize = 1_000;
@@ -71,7 +77,7 @@ pub const REGISTRIES_MAX: usize = 1_000;
 pub const POLICIES_MAX: usize = 1_000;
 /// Versions kept per policy. Each document is up to 2 MiB.
 pub const POLICY_VERSIONS_MAX: usize = 100;
-/// Bytes of a policy's id: part of the keys of its evaluations.
+/// Bytes of a policy's ID. The ID is part of the row keys of the policy's evaluations.
 pub const POLICY_ID_BYTES_MAX: usize = 256;
 /// Bytes of a policy's name or description in its row.
 pub const POLICY_TEXT_BYTES_MAX: usize = 4_096;
@@ -102,8 +108,8 @@ pub const NODE_VERSION_BYTES_MAX: usize = 64;
 /// Rows of removed nodes kept for reference. Unknown and removed nodes are both rejected, so
 /// dropping the oldest is safe.
 pub const NODES_REMOVED_KEPT_MAX: usize = 256;
-/// Leases examined when a node leaves. A node holds one per permit, a few dozen; any beyond this
-/// limit expire normally.
+/// Leases examined when a node leaves. A node holds one lease per running job, a few dozen in
+/// total. Leases beyond this limit expire normally.
 pub const LEASES_LOOK_MAX: usize = 10_000;
 /// Delayed jobs moved to their queues per scheduling step. Bounds the time to apply an entry; the
 /// next step moves more.
@@ -120,15 +126,18 @@ pub const DRIVERS_MAX: usize = 256;
 pub const SEGMENTS_MAX: usize = 900;
 /// Changed images per command: a few KiB including vulnerability IDs.
 pub const CHANGES_MAX: usize = 16;
-/// Vulnerability IDs listed per image change. The counts include all.
+/// Vulnerability IDs listed per image change. The counts also include the vulnerabilities that are
+/// not listed.
 pub const CHANGES_NAMED_MAX: usize = 20;
-/// Role members per account, counting each role separately; far more than an account has users.
+/// Role members per account. A user with several roles counts once for each role. The limit is far
+/// above the number of users in an account.
 pub const ROLE_MEMBERS_MAX: usize = 10_000;
 /// API keys per user, including expired and revoked keys.
 pub const KEYS_MAX: usize = 100;
-/// Minimum password length, except where a released route or script allows less.
+/// Minimum password length. Routes and scripts that were released with a lower minimum keep it.
 pub const STRONG_PASSWORD_CHARS_MIN: usize = 12;
-/// Minimum estimated strength of such a password: more than two common words with a short suffix.
+/// Minimum estimated strength of a password, where `STRONG_PASSWORD_CHARS_MIN` applies. Two common
+/// words with a short suffix are not enough.
 pub const STRONG_PASSWORD_BITS_MIN: usize = 36;
 /// Bytes of an API key's name.
 pub const KEY_NAME_BYTES_MAX: usize = 128;
@@ -136,7 +145,7 @@ pub const KEY_NAME_BYTES_MAX: usize = 128;
 pub const KEY_MS_MAX: i64 = 366 * 24 * 3_600_000;
 /// API key uses per command.
 pub const KEYS_USED_MAX: usize = 100;
-/// Concurrent sessions per user. A new session ends the oldest.
+/// Concurrent sessions per user. At the limit, a new session ends the oldest session.
 pub const SESSIONS_MAX: usize = 20;
 /// Longest session lifetime: a working day.
 pub const SESSION_MS_MAX: i64 = 12 * 3_600_000;
@@ -146,16 +155,18 @@ pub const SESSION_IDLE_MS: i64 = 3_600_000;
 pub const SESSION_TEXT_BYTES_MAX: usize = 256;
 /// Session uses per command.
 pub const SESSIONS_USED_MAX: usize = 100;
-/// Default number of newest audit records kept: about 30 MB. Older records must be exported in
-/// time.
+/// Default number of newest audit records kept: about 30 MB. To keep older records, export them
+/// before they are pruned.
 pub const AUDIT_KEPT_MAX: u64 = 100_000;
-/// Default number of access changes that are kept after they left the newest audit records.
+/// Default number of access changes that are kept in addition to the newest audit records.
 pub const AUDIT_ACCESS_KEPT: u64 = 100_000;
-/// Default number of admission decisions that an account keeps after they left its event list.
+/// Default number of older admission decisions that an account keeps in addition to its newest
+/// events.
 pub const DECISIONS_KEPT: u64 = 50_000;
-/// Default number of breakglass decisions that an account keeps beyond those.
+/// Default number of older breakglass decisions that an account keeps in addition to
+/// `DECISIONS_KEPT`.
 pub const BREAKGLASS_KEPT: u64 = 10_000;
-/// Lowest retention setting: lowering one must not erase the recent past.
+/// Lowest retention setting. It prevents a lowered setting from deleting recent records.
 pub const RETENTION_MIN: u64 = 1_000;
 /// Highest retention setting for audit records: about 300 MB.
 pub const AUDIT_RETENTION_MAX: u64 = 1_000_000;
@@ -177,30 +188,31 @@ pub const VEX_NAME_BYTES_MAX: usize = 256;
 pub const EXCEPTIONS_MAX: usize = 2_000;
 /// Bytes of an exception's reason or owner.
 pub const EXCEPTION_TEXT_BYTES_MAX: usize = 2_048;
-/// Images re-evaluated per exception command. The others are re-evaluated on request.
+/// Images re-evaluated per exception command. Any further images are re-evaluated on request.
 pub const EXCEPTION_IMAGES_MAX: usize = 1_000;
-/// Bytes of a vulnerability ID. The longest published ID has 60.
+/// Bytes of a vulnerability ID. The longest published ID has 60 bytes.
 pub const VULNERABILITY_ID_BYTES_MAX: usize = 128;
 /// Bytes of a package URL, or of a repository with its registry.
 pub const PACKAGE_URL_BYTES_MAX: usize = 1_024;
 /// Layers per progress command. No builder creates more than 127.
 pub const PROGRESS_LAYERS_MAX: usize = 1_000;
-/// Stored subscriptions per account: several each for 10,000 watched tags.
+/// Stored subscriptions per account: enough for 10,000 watched tags with several subscriptions
+/// each.
 pub const SUBSCRIPTIONS_MAX: u64 = 100_000;
 /// Watched repositories per account. All are read when one is added.
 pub const WATCHES_MAX: usize = 10_000;
 /// Include or exclude patterns per watch, counted separately. They must fit a 32 KiB row.
 pub const WATCH_PATTERNS_MAX: usize = 32;
-/// Bytes of a pattern or version range. A tag has at most 128.
+/// Bytes of a pattern or version range. A tag has at most 128 bytes.
 pub const WATCH_PATTERN_BYTES_MAX: usize = 256;
 /// Platforms analyzed per watched image.
 pub const WATCH_PLATFORMS_MAX: usize = 16;
 /// Repository check results per command.
 pub const WATCH_CHECKS_MAX: usize = 100;
-/// Watched tags per repository. Checking all takes about an hour at 200 requests per minute. Their
-/// rows are deleted with the watch in one entry.
+/// Watched tags per repository. Checking all of them takes about an hour at 200 requests per
+/// minute. Their rows are deleted in the same entry as the watch.
 pub const WATCHED_TAGS_MAX: usize = 20_000;
-/// Tags or repositories listed per event. The counts include all.
+/// Tags or repositories listed per event. The counts also include the items that are not listed.
 pub const TAGS_NAMED_MAX: usize = 20;
 /// User groups per cluster.
 pub const GROUPS_MAX: usize = 1_000;
@@ -221,9 +233,10 @@ pub const PROVIDER_CERTIFICATES_BYTES_MAX: usize = 8 * 1024;
 /// Retention of completed logins for replay protection: twice the login timeout, to allow for clock
 /// skew.
 pub const ANSWERED_KEPT_MS: i64 = 20 * 60_000;
-/// Completed logins per user within that period.
+/// Completed logins per user within `ANSWERED_KEPT_MS`.
 pub const ANSWERED_MAX: usize = 100;
-/// Bytes of a subject. OpenID Connect Core, section 2, allows 255.
+/// Bytes of a subject, the user's ID at an identity provider. OpenID Connect Core, section 2,
+/// allows 255.
 pub const SUBJECT_BYTES_MAX: usize = 255;
 /// External user checks per command. Each has a token of a few KiB.
 pub const CHECKS_MAX: usize = 20;
@@ -244,8 +257,8 @@ pub const DECISIONS_MAX: usize = 100;
 pub const INVENTORIES_MAX: u64 = 100_000;
 /// Inventory parts per command.
 pub const INVENTORY_PARTS_MAX: usize = 100;
-/// Bytes of a cluster or namespace name. An ARN has at most 2,048, but an ECS cluster's has about
-/// 300.
+/// Bytes of a cluster or namespace name. An ARN can have up to 2,048 bytes, but the ARN of an ECS
+/// cluster has about 300.
 pub const CLUSTER_NAME_BYTES_MAX: usize = 512;
 /// Retention of an inventory that is no longer reported. Incident response needs the last few
 /// months.
@@ -282,7 +295,7 @@ pub const SOURCES_MAX: u64 = 100_000;
 pub const APPLICATIONS_MAX: usize = 2_000;
 /// Versions per application: weekly releases for ten years.
 pub const APPLICATION_VERSIONS_MAX: usize = 500;
-/// Artifacts per version. The results of all are merged.
+/// Artifacts per version. The results of all artifacts of a version are merged.
 pub const APPLICATION_ARTIFACTS_MAX: usize = 500;
 /// Artifacts changed per command.
 pub const ARTIFACTS_CHANGED_MAX: usize = 100;
@@ -310,7 +323,8 @@ pub const ALERTS_CLOSED_KEPT_MAX: u64 = 10_000;
 pub const ALERT_EDITS_MAX: usize = 4;
 /// Alerts or images rechecked per command. Each reads the rows of a tag.
 pub const ALERTS_SETTLED_MAX: usize = 200;
-/// Images of a tag searched for other platforms of the same push. An index has about a dozen.
+/// Number of a tag's images that are searched for other platforms of the same push. An image index
+/// has about a dozen images.
 pub const IMAGE_PLATFORMS_LOOK_MAX: usize = 32;
 /// The newest action plans kept per account.
 pub const ACTION_PLANS_KEPT_MAX: usize = 5_000;
@@ -341,7 +355,8 @@ pub const DELIVERIES_OF_ENDPOINT_MAX: usize = 8;
 pub const DELIVERIES_KEPT_MAX: u64 = 5_000;
 /// Pending deliveries per endpoint. Further events are merged into one delivery.
 pub const DELIVERIES_UNSENT_MAX: u32 = 5_000;
-/// Deliveries per endpoint that collect events at the same time, one per cause.
+/// Deliveries per endpoint that can collect events at the same time. Each cause of events has its
+/// own delivery.
 pub const DELIVERIES_OPEN_MAX: usize = 32;
 /// How long a delivery waits for related events after the latest event.
 pub const GATHER_MS: i64 = 10_000;
@@ -349,8 +364,8 @@ pub const GATHER_MS: i64 = 10_000;
 pub const GATHER_MS_MAX: i64 = 300_000;
 /// How long a delivery about new vulnerability data waits for the refresh to finish.
 pub const REFRESH_GATHER_MS: i64 = 3_600_000;
-/// Event types per delivery. With the resources and vulnerabilities per type, they must fit one
-/// row.
+/// Event types per delivery. All types, each with its resources and vulnerabilities, must fit in
+/// one row.
 pub const TOPICS_MAX: usize = 6;
 /// See [`TOPICS_MAX`].
 pub const TOPIC_RESOURCES_MAX: usize = 8;

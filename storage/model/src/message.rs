@@ -93,8 +93,8 @@ impl fmt::Display for Message {
     }
 }
 
-/// Renders a stored message of any cluster version. One that was truncated to fit its row loses the
-/// end of its parameters.
+/// Renders a stored message of any cluster version. If the message was truncated to fit its row,
+/// the end of its parameters is missing.
 #[must_use]
 pub fn render(stored: &str) -> String {
     let Some(encoded) = stored.strip_prefix(MARK) else { return stored.to_owned() };
@@ -111,7 +111,8 @@ impl Template {
     }
 }
 
-/// Replaces each `{placeholder}` in one pass, so that braces in a value stay text.
+/// Replaces each `{placeholder}` in one pass, so that braces in a value are not treated as
+/// placeholders.
 fn fill<V: AsRef<str>>(template: &str, value: impl Fn(&str) -> Option<V>) -> String {
     let (mut text, mut rest) = (String::new(), template);
     while let Some((before, after)) = rest.split_once('{')

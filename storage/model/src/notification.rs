@@ -1,8 +1,8 @@
 //! Notifications: endpoints, and the messages queued for them.
 //!
-//! An [`Endpoint`] is a destination whose selectors choose events. Each event is matched in the
-//! entry that records it, and is added to a [`Delivery`] in the same batch, so no event can be lost
-//! in between.
+//! An [`Endpoint`] is a destination whose selectors choose events. The log entry that records an
+//! event also matches it against the selectors and adds it to a [`Delivery`]. All of these writes
+//! are in one batch, so no event can be lost between the steps.
 
 mod delivery;
 mod endpoint;
@@ -94,7 +94,8 @@ pub enum Change {
     Put {
         /// Timestamps are set when the endpoint is stored.
         endpoint: Box<Endpoint>,
-        /// The required `last_updated`; `None` if the endpoint must not exist.
+        /// The value that the stored endpoint's `last_updated` must have; `None` if the endpoint
+        /// must not exist.
         before: Option<Timestamp>,
     },
     /// Deletes an endpoint and its pending deliveries.
@@ -104,7 +105,7 @@ pub enum Change {
     /// Leases deliveries that are due at the entry's time.
     Take {
         limit: u32,
-        /// Deliveries without a reported outcome by this time are retried.
+        /// A delivery is retried if its outcome has not been reported by this time.
         until: Timestamp,
         /// Busy endpoints, whose deliveries are briefly delayed.
         busy: Vec<String>,
@@ -117,7 +118,7 @@ pub enum Change {
         /// At most `PAGE_ROWS_MAX`.
         numbers: Vec<u64>,
     },
-    /// Records expiry reminders. Ignored if another node did so since `before`.
+    /// Records expiry reminders. Ignored if another node has recorded reminders since `before`.
     Remind {
         before: ReminderCursor,
         now: ReminderCursor,

@@ -1,17 +1,18 @@
 //! Password strength, shared by the server and `kedgectl`.
 //!
-//! The estimate is the cheapest way to spell the password from common words, keyboard runs, years,
-//! repetitions and single characters. It catches the passwords that are guessed first; it does not
-//! prove that a password is strong.
+//! The password is split into common words, keyboard sequences, years, repetitions and single
+//! characters. Each part has a strength in bits, and the estimate is the lowest total of any split.
+//! This detects the passwords that an attacker tries first. It does not prove that a password is
+//! strong.
 
 use crate::limits::{STRONG_PASSWORD_BITS_MIN, STRONG_PASSWORD_CHARS_MIN};
 
 const COMMON: &str = include_str!("password/common.txt");
 
-/// Words that an attacker of this product tries in addition.
+/// Product-specific words that an attacker would try in addition to the common words.
 const CONTEXT: [&str; 4] = ["kedge", "anchore", "admin", "administrator"];
 
-/// Sequences that are typed forward or backward.
+/// Keyboard and character sequences (*runs*) that people type forward or backward.
 const RUNS: [&str; 6] = [
     "012345678901234567890",
     "abcdefghijklmnopqrstuvwxyz",
@@ -21,7 +22,8 @@ const RUNS: [&str; 6] = [
     "!@#$%^&*()",
 ];
 
-/// Estimated bits of one of about 3,000 common words, of a run, year or repetition, and of a character.
+/// Estimated strength in bits. `WORD_BITS` is for one of about 3,000 common words, `PATTERN_BITS`
+/// for a run, year or repetition, and `CHARACTER_BITS` for a single character.
 const WORD_BITS: usize = 12;
 const PATTERN_BITS: usize = 6;
 const CHARACTER_BITS: usize = 4;

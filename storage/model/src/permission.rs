@@ -1,6 +1,7 @@
 //! Permissions, which roles grant and which routes and commands require.
 //!
-//! A permission is a string only on the wire, as the contract's action (`x-anchore-authz-action`).
+//! A permission is represented as a string only in the API, where it is the contract's action
+//! (`x-anchore-authz-action`).
 
 use crate::account::Role;
 use std::fmt;
@@ -35,7 +36,8 @@ macro_rules! permissions {
                 match self { $(Self::$name => Group::$group,)+ }
             }
 
-            /// Returns the narrow roles that have this permission.
+            /// Returns the special-purpose roles that have this permission. The permission's group
+            /// determines the broad roles.
             const fn roles(self) -> &'static [Role] {
                 match self { $(Self::$name => &[$(Role::$role),*],)+ }
             }
@@ -300,7 +302,7 @@ permissions! {
     GetUserGroupRoles = "getUserGroupRoles", System;
     /// Give all members of a user group a role.
     AddUserGroupRole = "addUserGroupRole", System;
-    /// Take a role from all members of a user group.
+    /// Revoke a role from all members of a user group.
     DeleteUserGroupRole = "deleteUserGroupRole", System;
     /// View the members of a user group.
     GetUserGroupUsers = "getUserGroupUsers", System;
@@ -326,7 +328,7 @@ permissions! {
     DeleteLifecyclePolicy = "deleteArtifactLifecyclePolicy", System;
     /// View the cluster status.
     GetClusterStatus = "getClusterStatus", System;
-    /// Add, drain and remove nodes, upgrade, back up.
+    /// Add, drain and remove nodes, upgrade the cluster and create backups.
     ManageCluster = "manageCluster", System;
 }
 

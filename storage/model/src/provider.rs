@@ -109,7 +109,8 @@ pub struct Saml {
     pub groups_attribute: String,
 }
 
-/// The elements of a SAML login that must be signed. One of the two is always required.
+/// The elements of a SAML login that must be signed. At least one of the two elements must be
+/// signed in any case.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RequiredSignatures {
     /// The assertion needs its own signature.
@@ -181,7 +182,8 @@ pub enum Verdict {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Check {
     pub user: String,
-    /// The [`Watch::checked_at`] value that the check used. A newer login invalidates the result.
+    /// The [`Watch::checked_at`] value when the check began. The result is ignored if the user has
+    /// logged in since then.
     pub asked_with: Timestamp,
     pub verdict: Verdict,
 }
@@ -203,7 +205,8 @@ pub enum Change {
     LogIn(AuthenticatedUser),
     /// Records user checks; at most `CHECKS_MAX`.
     Checked(Vec<Check>),
-    /// Like [`Change::Put`], which keeps the required signatures, but also replaces them.
+    /// Like [`Change::Put`], but also replaces the required signatures. `Put` leaves them
+    /// unchanged.
     PutWithSignatures(Box<Provider>, RequiredSignatures),
 }
 

@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 /// The first cluster version that supports these commands.
 pub const LEVEL: u32 = 8;
 
-/// A registry's connection settings. A registry without this row was added by an older release, and
-/// its token server may use any port of its host.
+/// A registry's connection settings. A registry without this row was added by an older release. The
+/// token server of such a registry may use any port of the registry's host.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reach {
     /// Additional trusted CA certificates (PEM); may be empty.
@@ -21,16 +21,16 @@ pub struct Reach {
     pub token_hosts: Vec<String>,
     /// `HOST[:PORT][/PATH]` of mirrors, which are tried first.
     pub mirrors: Vec<String>,
-    /// `http://HOST:PORT` of the proxy; empty for none. It uses the credentials stored for the
-    /// registry `HOST:PORT`.
+    /// `http://HOST:PORT` of the proxy; empty for none. The proxy's credentials are stored as a
+    /// registry entry named `HOST:PORT`.
     pub proxy: String,
 }
 
 /// A short-lived registry token, shared by all nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RegistryToken {
-    /// [`Registry::last_updated`](crate::registry::Registry::last_updated) of the source
-    /// credentials. Changing them invalidates the token.
+    /// [`Registry::last_updated`](crate::registry::Registry::last_updated) of the credentials with
+    /// which the token was obtained. Changing these credentials invalidates the token.
     pub of: Timestamp,
     pub user: String,
     /// Password, encrypted with the account's data key.

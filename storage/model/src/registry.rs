@@ -21,8 +21,8 @@ pub struct Registry {
     pub last_updated: Timestamp,
 }
 
-/// How a registry authenticates. Stored by position: only append. All but the first need cluster
-/// version 8.
+/// The authentication method of a registry. Variants are stored by position, so only append. All
+/// variants except `DockerV2` require cluster version 8.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RegistryKind {
     /// User name and password, or none (`docker_v2`).

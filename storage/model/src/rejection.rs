@@ -1,4 +1,4 @@
-//! Rejections of commands. The codes are a closed table and part of the replicated response.
+//! Rejections of commands. The codes form a fixed table and are part of the replicated response.
 
 use crate::message::{self, Message};
 use serde::{Deserialize, Serialize};
@@ -10,7 +10,8 @@ pub struct Rejection {
     pub code: RejectionCode,
     /// Lowercase and without a final period, unless the contract fixes the text.
     pub message: String,
-    /// What `message` was rendered from, until the rejection is stored.
+    /// The code and parameters from which `message` was rendered. Kept only until the rejection is
+    /// stored.
     #[serde(skip)]
     template: Option<Box<Message>>,
 }
@@ -188,7 +189,7 @@ codes! {
     SourceNotFound = "source_not_found", 404;
     /// No such application, version or artifact.
     ApplicationNotFound = "application_not_found", 404;
-    /// An application, or a version of it, of that name exists.
+    /// An application or application version with that name already exists.
     ApplicationExists = "application_exists", 409;
     /// No such archived image.
     ArchivedNotFound = "archived_image_not_found", 404;

@@ -23,7 +23,8 @@ pub struct Report {
     pub keep_days: u32,
     pub changed_at: Timestamp,
     pub changed_by: String,
-    /// The base time of the schedule: its last run or change.
+    /// The time from which the next scheduled run is computed: the last run, or the last change to
+    /// the report.
     pub begun_at: Timestamp,
 }
 

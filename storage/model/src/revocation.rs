@@ -17,7 +17,8 @@ pub struct Revocation {
 /// The commands of this module.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {
-    /// Revokes a token. Any holder may do so, so a node proposes it on the holder's behalf.
+    /// Revokes a token. Anyone who holds the token may revoke it, so a node proposes the command on
+    /// the holder's behalf.
     Revoke {
         hash: [u8; 32],
         /// See [`Revocation::ends_at`].

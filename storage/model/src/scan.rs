@@ -1,5 +1,5 @@
-//! Scans that bring their own registry credentials, as Harbor's do. The credentials apply to one
-//! image and are deleted with the job that used them.
+//! Scans that supply their own registry credentials, such as scans that Harbor requests. The
+//! credentials apply to one image and are deleted with the job that used them.
 
 use crate::command::Needs;
 use crate::command::entities::Rules;

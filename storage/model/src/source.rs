@@ -88,8 +88,8 @@ impl Source {
         vec![made.sbom, made.files, made.manifest, made.config]
     }
 
-    /// Returns the source as an unlisted image `HOST/REPOSITORY:REVISION`, for matching and
-    /// evaluation.
+    /// Converts the source to an image named `HOST/REPOSITORY:REVISION`, for matching and
+    /// evaluation. This image does not appear in image lists.
     #[must_use]
     pub fn as_image(&self) -> Image {
         let SourceName { host, repository, revision } = self.name.clone();

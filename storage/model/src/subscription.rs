@@ -68,7 +68,8 @@ impl SubscriptionKind {
 pub enum SubscriptionState {
     Active,
     Inactive,
-    /// The row is kept as a tombstone where the tag would otherwise have a default subscription.
+    /// The row is kept as a tombstone, because without a row the tag would have a default
+    /// subscription again.
     Deleted,
 }
 
@@ -153,8 +154,8 @@ pub struct WatchedTag {
     pub digest: Digest,
     /// 0 if the tag never moved.
     pub moved_at: Timestamp,
-    /// True if the tag was deleted from the registry. Only tags with their own subscription keep a
-    /// row then.
+    /// True if the tag was deleted from the registry. A deleted tag keeps its row only if it has
+    /// its own subscription.
     pub is_gone: bool,
 }
 
@@ -167,8 +168,8 @@ pub struct WatchedRepository {
     /// Number of selected tags.
     pub chosen_count: u32,
     pub failure: Option<Failure>,
-    /// Blob of the tag names from the first listing, one per line. These are never reported as new,
-    /// however long processing takes.
+    /// Blob of the tag names from the repository's first listing, one per line. These tags are
+    /// never reported as new, even if it takes a long time to process them.
     pub first_tags: Option<Digest>,
 }
 

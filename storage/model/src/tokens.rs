@@ -56,9 +56,9 @@ impl RequestId {
     /// Prefix of IDs whose commands are retried only briefly.
     const FLEETING: [u8; 3] = *b"\xf1ee";
 
-    /// Creates an ID for a command that only its own node retries, and only briefly. These IDs sort
-    /// by creation time, which makes storing their responses cheap; correctness does not depend on
-    /// the clock. `unique` must never be reused.
+    /// Creates an ID for a command that only the proposing node retries, and only briefly. These
+    /// IDs sort by creation time, which makes storing their responses cheap. Correctness does not
+    /// depend on the clock. `unique` must never be reused.
     #[must_use]
     pub fn fleeting(now_ms: i64, unique: [u8; 7]) -> Self {
         let mut id = [0; 16];
@@ -85,7 +85,8 @@ impl RequestId {
     }
 }
 
-/// A job. Derived from the log index that created it, so it is unique and ordered.
+/// A job ID. It is derived from the log index at which the job was created, so IDs are unique and
+/// ordered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct JobId(pub u64);
 
@@ -123,7 +124,8 @@ pub enum Caller {
     /// An authenticated user.
     User {
         user: String,
-        /// The account acted in (`x-anchore-account`), usually the user's own.
+        /// The account in which the user acts (`x-anchore-account`), usually the user's own
+        /// account.
         account: AccountName,
     },
     /// A node acting for itself: leases, results and housekeeping.

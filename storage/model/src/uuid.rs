@@ -1,5 +1,5 @@
-//! Version 8 UUIDs for numbered rows (RFC 9562, section 5.8). They contain the row number, so
-//! lookups need no index, and the creation time, so they differ between clusters.
+//! Version 8 UUIDs for numbered rows (RFC 9562, section 5.8). A UUID contains the row number, so
+//! lookups need no index. It also contains the creation time, so UUIDs differ between clusters.
 
 use kedge_artifact::time::Timestamp;
 

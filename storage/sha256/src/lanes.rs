@@ -99,7 +99,8 @@ mod x86 {
     ) {
         let before = *states;
         let mut schedules: [Schedule; LANES] = from_fn(|lane| schedule(blocks[lane]));
-        // The lanes alternate. Unrolled, because a loop would spill the words to memory.
+        // The rounds alternate between the messages. They are unrolled, because a loop would spill
+        // the words from registers to memory.
         macro_rules! four_rounds {
             ($($at:literal)*) => {$(
                 for (state, schedule) in states.iter_mut().zip(&mut schedules) {
@@ -130,7 +131,8 @@ mod x86 {
         })
     }
 
-    /// Runs rounds `AT` to `AT + 3` and computes the words for sixteen rounds later.
+    /// Runs rounds `AT` to `AT + 3`, and computes the schedule words that are needed sixteen rounds
+    /// later.
     #[target_feature(enable = "sha,ssse3,sse4.1")]
     #[inline]
     fn four_rounds<const AT: usize>([abef, cdgh]: &mut Halves, words: &mut Schedule) {

@@ -1,11 +1,11 @@
 //! SHA-256 for all content addressing and verification.
 //!
-//! Layers are hashed twice, compressed and uncompressed, which dominates an analysis on CPUs
-//! without SHA instructions. For those CPUs this crate uses `ring`, whose hand-written assembly is
-//! more than twice as fast as compiled code (see `docs/decisions/008-inflate.md`).
+//! Each layer is hashed twice: compressed and uncompressed. On CPUs without SHA instructions, this
+//! takes most of the time of an analysis. For those CPUs this crate uses `ring`, whose hand-written
+//! assembly is more than twice as fast as compiled code (see `docs/decisions/008-inflate.md`).
 //!
 //! With SHA instructions, one message leaves the CPU half idle, so [`Sha256::update_both`] hashes
-//! two at once. Each message is a *lane*; see the `lanes` module.
+//! two messages at once. Each message is a *lane*; see the `lanes` module.
 
 mod lanes;
 
@@ -70,7 +70,7 @@ impl Sha256 {
         }
     }
 
-    /// Updates two hashers at once, which can take little longer than the longer input alone.
+    /// Updates two hashers at once. This can be almost as fast as hashing only the longer input.
     pub fn update_both(&mut self, bytes: &[u8], other: &mut Self, others: &[u8]) {
         if let (Kind::Instructions(one), Kind::Instructions(two)) = (&mut self.0, &mut other.0) {
             return one.update_both(bytes, two, others);

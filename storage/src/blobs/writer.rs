@@ -49,8 +49,9 @@ impl BlobWriter {
         self.store(*expected)
     }
 
-    /// Like [`BlobWriter::commit_as`], but until [`Blobs::sync_all`] a power failure may leave the
-    /// file with wrong content. Use only in a directory that nothing else uses before that sync.
+    /// Like [`BlobWriter::commit_as`], but does not sync. Until [`Blobs::sync_all`] is called, a
+    /// power failure may leave the file with wrong content. Use this only in a directory that
+    /// nothing else uses before that sync.
     pub fn commit_unsynced_as(self, expected: &BlobDigest) -> Result<(), BlobError> {
         self.check(expected)?;
         self.name(expected).map(drop)

@@ -21,7 +21,8 @@ pub enum LogError {
         offset: u64,
         reason: &'static str,
     },
-    /// A segment is missing between other segments, or held entries that are still needed.
+    /// A segment is missing, and it either lies between other segments or held entries that are
+    /// still needed.
     #[error("log segment {sequence} is missing in {path}")]
     MissingSegment { sequence: u64, path: String },
     /// A newer version of kedge wrote the segment.

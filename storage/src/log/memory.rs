@@ -204,8 +204,9 @@ impl Shared {
             if inner.closing {
                 return Err(LogError::Closed);
             }
-            // An empty queue accepts an operation of any size. A stepped log never waits, because
-            // this caller may be the one that steps it; a simulation's queue is small.
+            // An empty queue accepts an operation of any size. A log with `Writing::Stepped` never
+            // waits, because this caller may be the thread that must run the next step. Such a log
+            // is used in simulations, where the queue stays small.
             let never_waits = matches!(self.writing, Writing::Stepped(_));
             if never_waits || inner.queue.is_empty() || inner.queue_bytes < self.queue_bytes_max {
                 return Ok(inner);
@@ -434,8 +435,8 @@ impl Inner {
         self.evict_from = self.evict_from.clamp(self.content.first.min(end), end);
     }
 
-    /// Evicts the oldest cached payloads that are durable. Queued entries stay, so the queue limit
-    /// adds to the cache limit.
+    /// Evicts the oldest cached payloads that are durable. Queued entries stay in memory, so memory
+    /// use can reach the cache limit plus the queue limit.
     fn evict(&mut self, cache_bytes_max: usize) {
         self.evict_from = self.evict_from.max(self.content.first);
         while self.cached_bytes > cache_bytes_max {

@@ -1,13 +1,17 @@
 //! Reads the segments back after a shutdown or crash.
 //!
-//! Only the last batch of the last segment can be torn, because a batch starts only after the
-//! previous batch was synced, and a segment only after the previous segment. So if a record in the
-//! last segment is invalid, the rest of the file is searched for valid records. A record from a
-//! later batch proves that the damaged bytes had been synced; that is corruption and an error. A
-//! record from the same batch proves nothing, because a disk may write a batch's pages in any
-//! order. That batch was never acknowledged, so it is truncated from the first invalid record.
-//! (Damage to the last batch after it was acknowledged is indistinguishable from a torn write,
-//! except after a clean close, which appends its own batch.)
+//! Only the last batch of the last segment can be torn (partly written). A batch starts only after
+//! the previous batch was synced, and a segment starts only after the previous segment was synced.
+//! If a record in the last segment is invalid, the rest of the file is therefore searched for valid
+//! records:
+//!
+//! - A record from a later batch proves that the damaged bytes had been synced. That is corruption,
+//!   and recovery fails.
+//! - A record from the same batch proves nothing, because a disk may write a batch's pages in any
+//!   order. That batch was never acknowledged, so it is truncated from the first invalid record.
+//!
+//! Damage to the last batch after it was acknowledged cannot be distinguished from a torn write.
+//! The exception is a log that was closed cleanly, because closing appends another batch.
 //!
 //! The last record of the last segment may be followed by zeros that the writer preallocated, and
 //! by the remains of the segment that previously used the file. Neither is valid as a record of
@@ -26,7 +30,8 @@ use super::writer::create_segment;
 use super::{LogError, Purged, SPARE, segment_path};
 use crate::limits::{LOG_BATCH_BYTES_MAX, LOG_ENTRY_BYTES_MAX, LOG_SEGMENT_BYTES_MAX};
 
-/// A segment is closed once it passes its size, so it can exceed that size by one batch.
+/// A segment is closed only after it exceeds the configured size, so it can be larger than that
+/// size by one batch.
 const SEGMENT_FILE_BYTES_MAX: u64 =
     LOG_SEGMENT_BYTES_MAX + 2 * (LOG_BATCH_BYTES_MAX + LOG_ENTRY_BYTES_MAX) as u64;
 
@@ -61,8 +66,9 @@ pub(super) fn recover(disk: Arc<dyn Disk>, dir: &Path, group: u32) -> Result<Rec
     }
     replay.check_front(run[0], stale)?;
     let Replay { content, last_index, .. } = replay;
-    // Deletions of purged segments are not synced individually, so a power failure may bring back
-    // an older segment after a newer one is gone. Its entries are already purged.
+    // Deletions of purged segments are not synced individually, so a power failure may undo the
+    // deletion of an older segment but not of a newer segment. The older segment's entries are
+    // already purged.
     for sequence in stale {
         let path = segment_path(dir, *sequence);
         disk.remove(&path).map_err(|e| fail("deleting purged segment", e))?;
@@ -87,7 +93,8 @@ fn parse_name(name: &str) -> Option<u64> {
     digits.parse().ok()
 }
 
-/// Splits the sequences into those before the last contiguous run, and that run.
+/// Splits the sequence numbers at the last gap, into the numbers before the gap and the contiguous
+/// numbers after it.
 fn split_at_gap(sequences: &[u64]) -> (&[u64], &[u64]) {
     let gap = sequences.windows(2).rposition(|pair| pair[1] != pair[0] + 1);
     sequences.split_at(gap.map_or(0, |at| at + 1))
@@ -156,8 +163,8 @@ impl Replay<'_> {
         Ok(())
     }
 
-    /// Replays records up to the first invalid one. Returns its offset and the offset of the last
-    /// batch.
+    /// Replays records up to the first invalid record. Returns the offset of that record and the
+    /// offset of the last batch.
     fn records(
         &mut self,
         id: SegmentId,
@@ -250,16 +257,16 @@ impl Replay<'_> {
 }
 
 /// Rewrites the header and the last batch with their current bytes. After a failed sync, the OS may
-/// mark pages as clean that are not on disk, and the sync at the end of recovery would then do
-/// nothing. Only data written after the last successful sync can be affected: one batch, or a new
-/// segment's header.
+/// mark pages as clean although they are not on disk. Without the rewrite, the sync at the end of
+/// recovery would skip those pages. Only data written after the last successful sync can be
+/// affected: one batch, or a new segment's header.
 fn refresh(file: &dyn DiskFile, bytes: &[u8], last_batch: u64, end: u64) -> std::io::Result<()> {
     let at = |offset: u64| usize::try_from(offset).unwrap_or(usize::MAX).min(bytes.len());
     file.write_at(&bytes[..at(HEADER_BYTES)], 0)?;
     file.write_at(&bytes[at(last_batch)..at(end)], last_batch)
 }
 
-/// Returns true if a valid record follows whose batch starts after `damage`.
+/// Returns true if there is a valid record from a batch that starts after the offset `damage`.
 fn has_later_batch(id: SegmentId, bytes: &[u8], damage: usize) -> bool {
     let last = bytes.len().saturating_sub(RECORD_HEADER_BYTES);
     (damage + 1..=last).any(|at| {

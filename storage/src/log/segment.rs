@@ -39,8 +39,8 @@ pub(super) enum Kind {
     TruncateAll,
     /// Entries up to `index` are removed. The payload is the identifier of the last one.
     Purge,
-    /// The log was closed cleanly. This record starts its own batch, so damage before it is known
-    /// to be corruption rather than a torn write.
+    /// The log was closed cleanly. This record starts its own batch, which proves that any damage
+    /// before it is corruption and not a torn write.
     Closed,
 }
 

@@ -36,8 +36,9 @@ pub(super) struct Writer {
     last_index: BTreeMap<u64, u64>,
 }
 
-/// Larger buffers are freed. This size fits a whole batch plus its zero padding. Having the OS
-/// allocate and clear memory for each batch costs as much as copying the entries into it.
+/// Buffers larger than this are freed after use. This size fits a whole batch plus its zero
+/// padding. Buffers are reused because having the OS allocate and clear memory for each batch costs
+/// as much as copying the entries into the buffer.
 const BUFFER_BYTES_KEPT: usize = LOG_BATCH_BYTES_MAX + 2 * LOG_GROWTH_BYTES as usize;
 
 /// A purged segment file kept for reuse.
@@ -72,8 +73,8 @@ pub(super) fn prepare(
         last_index,
     };
     if content.segments.len() > 1 {
-        // The node may have stopped between creating the segment and carrying over the vote, which
-        // would then be lost with the older segments.
+        // The node may have stopped after creating the segment but before copying the vote into it.
+        // The vote would then be lost when the older segments are deleted.
         writer.carry_over()?;
         if let Some(segment) = content.segments.get_mut(&active) {
             segment.bytes = writer.end;
@@ -137,7 +138,8 @@ impl Writer {
             done(result.clone());
         }
         // Delete after the callbacks, because freeing a large file is slow. Do not delete after a
-        // failure: the purge record may be in the purged segment itself and not yet in the new one.
+        // failure: the purge record may exist only in the purged segment, and not yet in the new
+        // segment.
         let cleaned = if has_purge && result.is_ok() { self.delete_purged(shared) } else { Ok(()) };
         if let Err(error) = &cleaned {
             poison(shared, error);
@@ -145,7 +147,7 @@ impl Writer {
         result.is_ok() && cleaned.is_ok()
     }
 
-    /// Makes a batch durable. Every error poisons the log.
+    /// Makes a batch durable. After any error, the log accepts no more operations.
     fn write(&mut self, shared: &Shared, operations: Vec<Operation>) -> Result<(), LogError> {
         if self.end >= self.segment_bytes {
             self.rotate(shared)?;
@@ -265,8 +267,9 @@ impl Writer {
         Ok(())
     }
 
-    /// Reuses a spare file as the next segment, and also returns its size. No old record is valid
-    /// in it; see `segment.rs`. The file is renamed only after its header is written.
+    /// Reuses a spare file as the next segment, and also returns the file's size. The old records
+    /// in the file are not valid in the new segment; see `segment.rs`. The file is renamed only
+    /// after its header is written.
     fn renew(&self, spare: Spare, id: SegmentId) -> Result<(OpenSegment, u64), LogError> {
         let Spare { file, path: old } = spare;
         let path = segment_path(&self.dir, id.sequence);

@@ -15,8 +15,8 @@ use crate::private_files::{self, PrivateFileError};
 /// Suffix of the check file, which holds the key's ID.
 const CHECK_SUFFIX: &str = ".check";
 
-/// One-step key derivation with SHA-256 (NIST SP 800-56C rev. 2, section 4.1): the input is
-/// uniformly random, so nothing has to be extracted from it first.
+/// One-step key derivation with SHA-256 (NIST SP 800-56C rev. 2, section 4.1). The input is
+/// uniformly random, so no randomness extraction step is needed.
 fn export_key(shared: &Secret) -> SealingKey {
     let mut hasher = Sha256::new();
     hasher.update(1_u32.to_be_bytes());

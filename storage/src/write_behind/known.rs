@@ -1,8 +1,9 @@
 //! A read cache for the engine: some rows, and the last key of each keyspace.
 //!
 //! The engine blocks readers while it applies a batch, so every avoided read also avoids a wait.
-//! Frequently read rows (the caller, the account, the cluster version) are cached here. In
-//! keyspaces that grow at their end, new keys are known to be absent.
+//! Frequently read rows (the caller, the account, the cluster version) are cached here. A key that
+//! sorts after the last key of its keyspace is known to be absent without a read. This helps in
+//! keyspaces whose new keys are added at the end.
 
 use std::collections::HashMap;
 
@@ -11,8 +12,8 @@ use crate::limits::{KNOWN_ROWS_BYTES_MAX, WRITE_BEHIND_ENTRY_BYTES};
 
 #[derive(Default)]
 pub(super) struct ReadCache {
-    /// Rows read in the current and in the previous cache generation. Rows in neither have not been
-    /// used recently.
+    /// `young` holds the rows read in the current cache generation, and `old` holds the rows read
+    /// in the previous generation. Rows in neither map have not been used recently.
     young: HashMap<Key, Value>,
     old: HashMap<Key, Value>,
     young_bytes: usize,

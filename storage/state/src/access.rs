@@ -15,8 +15,9 @@ use kedge_storage::keyspaces::Keyspace;
 use kedge_storage::kv::View;
 use std::cell::RefCell;
 
-/// The cluster version from which `apply` protects roles from temporary administrators, and settings
-/// that affect all accounts from guests of the account `admin`.
+/// The first cluster version with stricter checks in `apply`. A temporary administrator cannot
+/// revoke roles that last longer than their own. A user who only has a role in the account `admin`,
+/// but is not a member of it, cannot change settings that affect all accounts.
 pub(crate) const STRICT_LEVEL: u32 = 10;
 
 /// Refuses a change that affects all accounts unless the caller has a system permission. A role in
@@ -46,8 +47,8 @@ pub fn is_of_callers(key: &[u8]) -> bool {
     key.first().is_some_and(|first| keyspaces.contains(first))
 }
 
-/// Cache of the permissions that [`check`] granted, with their expiry, since consecutive entries
-/// repeat the same checks. Valid until a user or account changes.
+/// Cache of the permissions that [`check`] granted, each with its expiry. Consecutive entries often
+/// repeat the same checks. The cache is valid until a user or account changes.
 #[derive(Debug, Default)]
 pub(crate) struct Allowed(RefCell<Vec<(Caller, AccountName, Permission, Timestamp)>>);
 

@@ -21,7 +21,8 @@ use kedge_storage::kv::View;
 const SERVICE: &str = "admission";
 /// The detail that marks a decision in which a breakglass rule applied.
 const BREAKGLASS: &str = "breakglass";
-/// Suffix of the message of a breakglass decision from before that detail existed.
+/// Text that ends the message of a breakglass decision, if the decision was recorded before the
+/// `breakglass` detail existed.
 const BREAKGLASS_REASON_BEFORE_10: &str = " lets everything pass";
 
 rows! {

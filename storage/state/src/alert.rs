@@ -1,4 +1,4 @@
-//! Alerts. They are opened and closed in the same entry that records the verdict, so none is
+//! Alerts. They are opened and closed in the same entry that records the verdict, so no verdict is
 //! missed.
 
 use crate::apply::{Draft, Result, Work, queue_reevaluation, record_event, reject};
@@ -94,7 +94,7 @@ pub enum TagStatus {
 }
 
 /// Returns the status of a tag (`registry/repository:tag`) under a policy, from stored verdicts.
-/// All platforms of the latest push count.
+/// The status covers the images of all platforms of the latest push.
 pub fn tag_status(
     view: &dyn View,
     account: &AccountName,

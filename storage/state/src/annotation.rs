@@ -273,7 +273,8 @@ pub(crate) fn forget_image(
     Ok(())
 }
 
-/// Deletes the account's index entries whose keys do not start with its name. Returns the count.
+/// Deletes the account's index entries whose keys do not start with the account name. Returns the
+/// count.
 pub(crate) fn forget_account(
     work: &mut Work<'_, '_>,
     name: &AccountName,

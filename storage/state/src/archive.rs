@@ -180,8 +180,8 @@ fn delete(work: &mut Work<'_, '_>, account: &AccountName, digest: &Digest) -> Re
     Ok(Moved::Done)
 }
 
-/// Records one event per command. Rules move thousands of images, which must not push everything
-/// else out of the event list.
+/// Records one event per command, instead of one per image. Rules move thousands of images, and
+/// that many events would push everything else out of the event list.
 fn record_archive_event(
     work: &mut Work<'_, '_>,
     account: &AccountName,

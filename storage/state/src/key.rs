@@ -153,8 +153,8 @@ fn manage(work: &Work<'_, '_>, name: &str, permission: Permission) -> Result<()>
     role::outranks(work, &user)
 }
 
-/// Refuses a key for another user that outlives the caller's own permission to create it. The caller
-/// knows the value, and the user may be granted more roles later.
+/// Rejects a key for another user if the key expires later than the caller's own permission to
+/// create it. The caller knows the key's value, and the user may be granted more roles later.
 fn check_lifetime(work: &Work<'_, '_>, name: &str, expires_at: Timestamp) -> Result<()> {
     let caller = &work.entry.caller;
     let is_own = matches!(caller, Caller::User { user, .. } if user == name);
@@ -224,7 +224,8 @@ fn delete(work: &mut Work<'_, '_>, key: &ApiKey) -> Result<()> {
     remove(work, key)
 }
 
-/// Removes the rows that depend on the key's name. The account limit must survive a rename.
+/// Removes the rows that depend on the key's name. The marker that limits the key to one account is
+/// kept, because it must survive a rename.
 fn remove(work: &mut Work<'_, '_>, key: &ApiKey) -> Result<()> {
     row::delete(&mut work.txn, people::api_key(&key.user, &key.name))?;
     row::delete(&mut work.txn, people::api_key_use(&key.user, &key.name))?;

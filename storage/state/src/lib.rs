@@ -3,11 +3,12 @@
 //! An *entry* is one command in the log, with its time and caller. A *row* is one stored value, and
 //! a *keyspace* holds the rows or index entries of one kind. A *view* gives read access to the
 //! rows. A *rejection* is the normal result of an invalid command, and discards the command's
-//! writes.
+//! writes. *The contract* is Anchore's REST API. A *cluster without a version* has not stored a
+//! cluster version yet, and counts as version 1.
 //!
 //! `apply` is synchronous and deterministic. The time, random bytes and caller are part of the
-//! entry, so the same log produces the same bytes on every peer. It must not read a clock, generate
-//! random numbers, read the environment or iterate over an unordered collection.
+//! entry, so the same log produces the same bytes on every peer. `apply` must not read a clock,
+//! generate random numbers, read the environment or iterate over an unordered collection.
 //!
 //! Only the consensus layer calls [`apply()`]. Any code with a view can call [`query`]. `row`
 //! defines the keys and row encodings, and most other modules hold the commands and queries of one

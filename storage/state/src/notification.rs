@@ -1,13 +1,14 @@
 //! Notification endpoints and their queued messages.
 //!
 //! An *endpoint* is a destination whose *selectors* choose events. A *delivery* is one message to
-//! an endpoint, and holds one or more *topics*. A delivery stays *open* for a while to collect
-//! related events. `route` turns events into deliveries, `pace` decides when they are due, and
-//! `send` leases them to senders and records the results.
+//! an endpoint. It holds one or more *topics*, each of which summarizes the events of one type. A
+//! delivery stays *open* for a while to collect related events. `route` turns events into
+//! deliveries, `pace` decides when they are due, and `send` leases them to senders and records the
+//! results.
 //!
-//! `route_event` is called for every recorded event in the same batch, so code that needs to notify
-//! users records an event. The only notification without an event is for known exploited
-//! vulnerabilities in a new image.
+//! Every recorded event is passed to `route_event` in the same batch. Code that needs to notify
+//! users therefore only records an event. The only notification without an event is for known
+//! exploited vulnerabilities in a new image.
 
 mod hold;
 mod key;

@@ -124,7 +124,7 @@ fn put(
         );
     }
     for action in permissions {
-        // A system permission would amount to every permission.
+        // A role with a system permission could be used to obtain every other permission.
         if Permission::named(action).is_none_or(Permission::is_system_wide) {
             return reject(RejectionCode::Invalid, message::permission_not_grantable(&action));
         }
@@ -172,7 +172,8 @@ fn give(work: &mut Work<'_, '_>, user: &str, grant: CustomGrant) -> Result<Answe
     let role = existing(work, &grant.role)?;
     role::covered(work, &grant.account, &role, end)?;
     let mut known = grants_of(&work.txn, user)?;
-    // A grant replaces the existing one, so an earlier expiry revokes the rest of it.
+    // A new grant replaces the existing grant. An earlier expiry therefore revokes the role for the
+    // remaining time.
     if let Some(end) = end_of(&known, &grant.account, &grant.role) {
         role::may_revoke(work, &grant.account, &role, end)?;
     }

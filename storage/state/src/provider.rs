@@ -27,7 +27,8 @@ rows! {
     Watch => ExternalWatches, 1, "external watch", [];
 }
 
-/// Stored parts of the keys of [`people::required_signature`].
+/// Element names in the keys of [`people::required_signature`]. They are stored and must not
+/// change.
 const ASSERTION: &str = "assertion";
 const RESPONSE: &str = "response";
 
@@ -74,8 +75,9 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
         }
         Change::Delete { name } => delete(work, name),
         Change::Invite { user, account, provider } => {
-            // User names are cluster-wide. An invitation claims the provider's user of this name,
-            // with their group roles, so that no other account can have that user.
+            // User names are cluster-wide. An invitation assigns the provider's user with this name
+            // to this account, together with the roles from the user's groups. No other account can
+            // then have that user.
             if existing(work, provider)?.new_users.as_ref() != Some(account) {
                 work.allow(AccountName::admin(), Permission::ManageRoles)?;
             }

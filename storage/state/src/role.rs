@@ -108,7 +108,7 @@ pub fn of_account(
     Ok(found)
 }
 
-/// Returns the accounts and roles that were granted to a user outside the user's row.
+/// Returns a user's role grants, as accounts and roles, that are stored outside the user's row.
 fn elsewhere(
     view: &dyn View,
     user: &str,
@@ -159,7 +159,8 @@ fn grant(work: &mut Work<'_, '_>, member: RoleMember) -> Result<Answer> {
         return reject(RejectionCode::Invalid, message::grant_expiry_in_past());
     }
     covered(work, account, &(*role).into(), member.end())?;
-    // A grant replaces the existing one, so an earlier expiry revokes the rest of it.
+    // A new grant replaces the existing grant. An earlier expiry therefore revokes the role for the
+    // remaining time.
     if let Some(end) = direct_end(work, &user, account, *role)? {
         may_revoke(work, account, &(*role).into(), end)?;
     }

@@ -98,8 +98,8 @@ pub struct Blobs {
 }
 
 /// Declares row types. Each line gives the keyspace, the encoding version, a name and, in brackets,
-/// the functions that find a row's blobs: none, one for a single row, or that function plus a
-/// faster one for all rows.
+/// the functions that find the referenced blobs. The brackets hold up to two functions: the first
+/// finds the blobs of a single row, and the second is a faster way to find the blobs of all rows.
 macro_rules! rows {
     ($($type:ty => $keyspace:ident, $version:literal, $name:literal, [$($blobs:path),*];)+) => {
         $(impl $crate::row::Row for $type {

@@ -20,14 +20,15 @@ pub fn is_due(job: &Job, now: Timestamp) -> bool {
     job.not_before <= now || is_left_behind(job, now)
 }
 
-/// Returns true if a job is delayed for longer than usual and was last updated in the future. A job
-/// with a long registry backoff does not match, because its update is in the past.
+/// Returns true if a job is delayed for longer than usual and its last update time is in the
+/// future. This indicates that a wrong clock set the delay. A job with a long registry backoff does
+/// not match, because its last update time is in the past.
 fn is_left_behind(job: &Job, now: Timestamp) -> bool {
     job.not_before > now.plus_ms(JOB_WAIT_MS_MAX) && job.last_updated > now
 }
 
-/// Returns the job of `kind` to lease after `turns` earlier leases: the first job of the first
-/// account in the class whose turn it is.
+/// Returns the next job of `kind` to lease. `turns`, the number of earlier leases, determines the
+/// priority class. The job is the first job of the first account in that class.
 pub fn choose(view: &dyn View, kind: JobKind, turns: u64) -> Result<Option<Job>, StateError> {
     let mut classes = Vec::new();
     for class in Priority::BY_RANK {
@@ -41,9 +42,9 @@ pub fn choose(view: &dyn View, kind: JobKind, turns: u64) -> Result<Option<Job>,
     row::get(view, at::job(id.1))
 }
 
-/// Picks the first of `classes`, which are sorted by rank. Every [`CLASS_TURN`]-th turn goes to one
-/// of the other classes in rotation, so that a flood in one class does not starve the classes below
-/// it.
+/// Picks the first of `classes`, which are sorted by rank. Once every [`CLASS_TURN`] turns, picks
+/// one of the other classes instead, in rotation. This prevents many jobs in one class from
+/// starving the classes below it.
 fn whose_turn<T>(classes: &[T], turns: u64) -> Option<&T> {
     let (first, others) = classes.split_first()?;
     let turn = turns + 1;
@@ -109,8 +110,8 @@ fn in_turns(
     Ok(ranked.into_iter().map(|(_, _, id)| id).collect())
 }
 
-/// Returns up to `limit` delayed jobs that are due at `now`. Includes jobs that are delayed for
-/// longer than any job can be, because the clock has since gone backward.
+/// Returns up to `limit` delayed jobs that are due at `now`. Includes jobs whose due time is
+/// further away than the longest possible delay, which happens if the clock has gone backward.
 pub(crate) fn woken(
     view: &dyn View,
     kind: JobKind,
@@ -190,8 +191,9 @@ pub fn earliest(view: &dyn View, kind: JobKind) -> Result<Option<Timestamp>, Sta
     Ok(firsts.into_iter().map(|(not_before, _)| not_before).min())
 }
 
-/// Returns up to `limit` leases that have expired at `now`, oldest first. Includes leases that
-/// expire later than any lease can, because the clock has since gone backward.
+/// Returns up to `limit` leases that have expired at `now`, oldest first. Includes leases whose
+/// expiry is further away than the longest possible lease, which happens if the clock has gone
+/// backward.
 pub fn expired(view: &dyn View, now: Timestamp, limit: usize) -> Result<Vec<JobId>, StateError> {
     let mut jobs = Vec::new();
     let latest = now.plus_ms(LEASE_MS_MAX);

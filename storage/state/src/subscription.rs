@@ -216,8 +216,9 @@ fn delete(
     Ok(Answer::Done)
 }
 
-/// Deletes the last seen state of tags and repositories that are no longer watched. A tag with its
-/// own watch is simply checked again, with no other effect.
+/// Deletes the last seen state of tags and repositories that are no longer watched. This may also
+/// delete the state of a tag that has its own watch. The only effect is that the tag is checked
+/// again.
 fn forget(
     work: &mut Work<'_, '_>,
     account: &AccountName,

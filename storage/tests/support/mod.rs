@@ -28,7 +28,8 @@ impl Random {
     }
 }
 
-/// Returns verifiable bytes that encode their index and generation. The rest is derived from those.
+/// Returns verifiable bytes. They start with the index and generation, and the remaining bytes are
+/// derived from these two numbers.
 pub fn payload(index: u64, generation: u64, bytes: usize) -> Vec<u8> {
     let mut random = Random::new(index.rotate_left(32) ^ generation);
     let mut out = [index.to_le_bytes(), generation.to_le_bytes()].concat();

@@ -1,6 +1,6 @@
-//! An in-memory disk that keeps synced data and an arbitrary part of the rest after a power
-//! failure. Unsynced writes survive per sector in any order, and unsynced names survive
-//! individually.
+//! An in-memory disk. After a power failure, it keeps all synced data and an arbitrary part of the
+//! unsynced data. Each sector of an unsynced write may survive, in any order. Each unsynced file
+//! name may also survive independently.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -325,8 +325,8 @@ impl DiskFile for SimFile {
             |state| state.change(true),
             |file, verdict| match verdict {
                 Verdict::Pass => {
-                    // Replayed rather than copied from `live`: pages that a failed sync has
-                    // dropped are not written by the next one.
+                    // Replay the pending changes instead of copying `live`, because pages that a
+                    // failed sync has dropped are not written by the next sync.
                     for change in std::mem::take(&mut file.pending) {
                         match change {
                             Change::Write { offset, bytes } => {

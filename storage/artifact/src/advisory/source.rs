@@ -17,10 +17,10 @@ pub struct Candidate {
     pub affected: Affected,
 }
 
-/// Read access to one generation of advisory data. Implemented by the feed dataset, and over
-/// vectors in tests.
+/// Read access to one generation of advisory data. The feed dataset implements it, and tests use an
+/// implementation that is backed by vectors.
 pub trait AdvisorySource {
-    /// Returns the digest of the generation's content, which results record.
+    /// Returns the digest of the generation's content. Match results store this digest.
     fn generation(&self) -> String;
 
     /// Returns all rows for `package` in `scope`, including withdrawn and unaffected rows. A short

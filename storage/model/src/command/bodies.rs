@@ -132,7 +132,7 @@ pub struct AdmitNode {
 pub struct ReadmitNode {
     /// The ID of the node whose log was lost.
     pub old: NodeId,
-    /// SHA-256 of the public key of the new number.
+    /// SHA-256 of the public key that the node uses with its new ID.
     pub public_key: [u8; 32],
 }
 
@@ -149,7 +149,7 @@ pub struct PutDriver {
 /// See [`crate::command::Command::FinishSync`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FinishSync {
-    /// Completed if there is a generation.
+    /// The sync job. It is completed if `generation` is set.
     pub job: JobId,
     /// The lease holder's epoch.
     pub epoch: Epoch,

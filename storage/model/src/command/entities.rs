@@ -1,9 +1,10 @@
 //! Entities whose commands are in their own modules.
 //!
-//! The commands of the earliest entities are variants of [`Command`](super::Command), and existing
-//! logs fix their positions. A later entity defines a `Change` enum that implements [`Rules`], and
-//! an `Answer` enum. One row in the table below adds them to `Command` and `Response`, and makes
-//! `kedge-state` apply them with its module of the same name.
+//! The commands of the earliest entities are variants of [`Command`](super::Command). Their
+//! positions cannot change, because existing logs store them. A later entity defines a `Change`
+//! enum that implements [`Rules`], and an `Answer` enum. One row in the table below adds these
+//! enums to `Command` and `Response`. The row also makes `kedge-state` apply the commands in its
+//! module with the entity's name.
 
 use super::needs::Needs;
 use serde::{Deserialize, Serialize};

@@ -11,9 +11,9 @@ use crate::tokens::{AccountName, NodeId};
 pub enum Needs<'a> {
     /// Cluster nodes only: leases, results and housekeeping.
     Node,
-    /// That node only.
+    /// Only the given node.
     Itself(NodeId),
-    /// That node, or a user with this system permission.
+    /// The given node, or a user with this system permission.
     ItselfOr(NodeId, Permission),
     /// This permission in this account. Nodes have every permission.
     Account(&'a AccountName, Permission),

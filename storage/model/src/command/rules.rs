@@ -70,8 +70,9 @@ impl Command {
 
     /// Returns the minimum cluster version. Older clusters reject the command.
     ///
-    /// No cluster has version 2, 3 or 4, so those commands require the first release's version. The
-    /// numbers must stay because rejections contain them, and rejections are replicated state.
+    /// No cluster has version 2, 3 or 4, so a command with one of these numbers in effect requires
+    /// version 5, the version of the first release. The numbers must not change, because rejections
+    /// contain them and rejections are replicated state.
     #[must_use]
     pub fn level(&self) -> u32 {
         match self {
@@ -99,7 +100,7 @@ impl Command {
             | Self::DrainNode { .. }
             | Self::RemoveNode { .. }
             | Self::FinishEvaluation { .. } => 2,
-            // Older nodes cannot read the other kinds.
+            // Older nodes cannot read the other registry kinds.
             Self::PutRegistry(command) if command.kind != RegistryKind::DockerV2 => reach::LEVEL,
             Self::Bootstrap(_)
             | Self::CreateAccount(_)
@@ -128,7 +129,7 @@ impl Command {
             | Self::ActivateGeneration(_)
             | Self::DeleteEvents { .. }
             | Self::Prune
-            // Raising the version must be possible in the old one.
+            // A cluster of any version must accept the command that raises the version.
             | Self::SetClusterLevel { .. } => 1,
             Self::Entity(change) => change.rules().level(),
             Self::Audited(audited) => audited.command.level().max(audit::LEVEL),

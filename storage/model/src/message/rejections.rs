@@ -1,5 +1,5 @@
-//! The wording of rejections. Anchore clients match some of these texts, such as "Not authorized";
-//! the tests of the REST API pin those.
+//! The wording of rejections. Anchore clients match on some of these texts, such as "Not
+//! authorized". The tests of the REST API check that those texts do not change.
 
 messages! {
     permission_required(domain, permission) =

@@ -14,7 +14,8 @@ pub struct Delivery {
     pub number: u64,
     pub endpoint: String,
     pub state: DeliveryState,
-    /// Time of the next attempt. While sending, the time at which another node takes over.
+    /// Time of the next attempt. While an attempt is running, this is the time at which another
+    /// node may retry the delivery.
     pub due_at: Timestamp,
     pub topics: Vec<Topic>,
     /// Number of events omitted because `topics` was full.
@@ -95,7 +96,7 @@ impl Delivery {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Topic {
     pub event: String,
-    /// The worst of their levels.
+    /// The most severe level among the events.
     pub level: EventLevel,
     /// The message of the first event.
     pub message: String,

@@ -220,8 +220,8 @@ fn matches_pattern(pattern: &str, text: &str) -> bool {
     rest.ends_with(last)
 }
 
-/// Additional conditions. If any except `labels` is set, the endpoint receives only matching
-/// vulnerabilities that are new or worse.
+/// Additional conditions. If any condition other than `labels` is set, the endpoint receives only
+/// the matching vulnerabilities that are new or have become worse.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Condition {
     /// Minimum severity.

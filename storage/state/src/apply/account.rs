@@ -155,8 +155,8 @@ pub(super) fn set_state(
     Ok(Response::Account(Box::new(account)))
 }
 
-/// The first cluster version in which a deleted account's name can be reused, and in which accounts
-/// that are not enabled reject changes.
+/// The first cluster version in which a deleted account's name can be reused. From this version on,
+/// an account that is not enabled also rejects changes.
 pub(super) const RELEASED_SINCE: u32 = 8;
 
 /// Removes the row of a deleted, empty account, which frees its name.
@@ -207,8 +207,8 @@ pub(super) fn sweep(work: &mut Work<'_, '_>, name: &AccountName, limit: usize) -
     Ok(removed)
 }
 
-/// Announces a removed image, so that a later account with the same name does not see data that
-/// nodes have cached for it.
+/// Announces that an image was removed, so that nodes drop their cached data for the image.
+/// Otherwise a later account with the same name could see that data.
 fn announce_image_removed(work: &mut Work<'_, '_>, account: &AccountName, key: &[u8]) {
     let digest = KeyReader::new(Keyspace::Images, key).and_then(|mut reader| {
         reader.text()?;

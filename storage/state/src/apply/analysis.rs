@@ -1,4 +1,5 @@
-//! Stores the result of an analysis exactly once, fenced by the lease epoch.
+//! Stores the result of an analysis exactly once. A result with an outdated lease epoch is
+//! rejected.
 
 use super::{Result, Work, event, image, job, reject};
 use crate::row::{self, at};
@@ -29,7 +30,7 @@ pub(super) fn finish(
     job::done(work, held)?;
     store(work, &mut analyzed, result, ("job", id.to_string()))?;
     // The evaluation inherits the priority, because the client that waited for the analysis also
-    // waits for it.
+    // waits for the evaluation.
     job::enqueue(work, &account, Task::Evaluate { digest }, class)?;
     Ok(Response::Image(Box::new(analyzed)))
 }

@@ -2,8 +2,8 @@
 //!
 //! A request with a client's idempotency key may be repeated for a day. Any other request (a
 //! *fleeting* request) is retried only by the node that received it, while that node looks for a
-//! leader. Nearly all requests are fleeting, so their responses are stored in time order, and
-//! responses from the same few milliseconds share one row.
+//! leader. Nearly all requests are fleeting, so their responses are stored in time order. Responses
+//! from the same few milliseconds (one *moment*) are stored together in a *shared row*.
 
 use super::{Refusal, too_large};
 use crate::row::{self, Answer, Answered, StateError};
@@ -25,12 +25,13 @@ const SHARED_BYTES_MAX: usize = 8 * 1024;
 /// Shared rows read per page during pruning.
 const PRUNE_ROWS: usize = 100;
 
-/// Maximum number of rows scanned for responses from before the cluster had a version. If there are
-/// more, every request is looked up individually until the last of those responses has expired.
+/// Maximum number of rows scanned for responses that were stored before the cluster had a version.
+/// If there are more rows, every request is looked up individually until the last of those
+/// responses has expired.
 const EARLIER_ROWS_MAX: usize = 256;
 
-/// Size of the placeholder that a shared row holds for a response with its own row: only the
-/// timestamp. No stored [`Answer`] is this short.
+/// Size of a placeholder in a shared row. A placeholder stands for a response that has its own row,
+/// and contains only the timestamp. No stored [`Answer`] is this short.
 const ELSEWHERE_BYTES: usize = 8;
 
 /// Size of the header before each response in a shared row: the request ID and the response length.
@@ -74,7 +75,8 @@ enum LegacyAnswers {
 }
 
 impl LegacyAnswers {
-    /// Scans for these responses. Most come from the first steps of cluster initialization.
+    /// Scans for responses from before the cluster had a version. Most come from the first steps of
+    /// cluster initialization.
     fn look(view: &dyn View) -> Result<Self, StateError> {
         let prefix = Key::new(Keyspace::Answers).build();
         let end = prefix_end(&prefix);
@@ -88,7 +90,7 @@ impl LegacyAnswers {
     }
 }
 
-/// Shared rows that entries have read since the rows were last written.
+/// Cache of the shared rows that entries have read since those rows were last written.
 #[derive(Debug, Default)]
 pub(super) struct AnswerCache {
     rows: BTreeMap<Moment, SharedRow>,
@@ -156,8 +158,8 @@ impl AnswerCache {
         };
         match known {
             Lookup::Answer(outcome) => return Ok(Some(outcome)),
-            // No response with its own row remains from the time when shared rows did not list such
-            // responses.
+            // Only a response from before the cluster had a version can have its own row without a
+            // placeholder in a shared row. Such responses have expired, or this request has none.
             Lookup::Nothing
                 if level >= LEVEL_FIRST
                     && (entry.at > since.plus_ms(ANSWER_KEPT_MS)
@@ -171,8 +173,8 @@ impl AnswerCache {
     }
 
     /// Stores a response. An oversized response is not stored; the command's own checks then reject
-    /// a repeated request. Returns the bytes appended to a shared row that has not been written
-    /// yet.
+    /// a repeated request. Returns the bytes that were appended to a shared row. That row is
+    /// written later, by `settle`.
     pub(super) fn keep(
         &mut self,
         txn: &mut Txn<'_>,
@@ -294,7 +296,8 @@ fn prune_page(
     let own_bytes = key_of(&RequestId::fleeting(0, [0; 7])).build().len();
     let mut count = 0;
     for (key, value) in txn.range(&prefix, prefix_end(&prefix).as_deref(), is_reverse, rows)? {
-        // A shared row's responses are moments apart, and the last is the newest.
+        // The responses in a shared row have almost the same time, and the last response is the
+        // newest.
         let last = match key.len() == own_bytes {
             true => Some(&value[..]),
             false => answers(&value).last().map(|(_, answer)| answer),

@@ -16,8 +16,8 @@ pub(crate) fn is_busy(work: &Work<'_, '_>, account: &AccountName, digest: &Diges
     Ok(active_analysis(work, account, digest)?.is_some())
 }
 
-/// Removes an image from the working set. Returns the time since which each of its tags pointed to
-/// it.
+/// Removes an image from the working set. For each of its tags, returns the time at which the tag
+/// started pointing to the image.
 pub(crate) fn archive_image(work: &mut Work<'_, '_>, image: &Image) -> Result<Vec<Timestamp>> {
     let (account, digest) = (&image.account, &image.digest);
     for job in query::job::of_image(&work.txn, account, digest)? {

@@ -113,8 +113,8 @@ pub(super) fn delete(
             }
         }
         let deleted = (removed.len() - before) as u64;
-        // Every version writes the first counter, even if it is unchanged. Older versions have no
-        // other tier.
+        // Every cluster version writes the counter of `Tier::Recent`, even if it is unchanged.
+        // Older versions have no other tier.
         if tier == Tier::Recent || deleted > 0 {
             let count = row::counter(&work.txn, tier.counter(account))?;
             row::set_counter(&mut work.txn, tier.counter(account), count.saturating_sub(deleted))?;

@@ -1,5 +1,6 @@
-//! Pruning of events. An admission decision that leaves one [`Tier`] moves to the next, so other
-//! events cannot push decisions out, and routine decisions cannot push breakglass decisions out.
+//! Pruning of events. An admission decision that is pruned from one [`Tier`] moves to the next
+//! tier. Other events therefore cannot displace decisions, and routine decisions cannot displace
+//! breakglass decisions.
 
 use super::{Result, Work};
 use crate::query::event::{Borrowed, Tier};

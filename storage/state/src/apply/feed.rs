@@ -44,8 +44,9 @@ pub(crate) fn held_sync(work: &Work<'_, '_>, id: JobId, epoch: Epoch) -> Result<
 pub(super) fn activate(work: &mut Work<'_, '_>, command: &ActivateGeneration) -> Result<Response> {
     if let Some((id, epoch)) = command.job {
         let held = held_sync(work, id, epoch)?;
-        // Without a generation the sync failed, and its worker next reports the cause and whether
-        // to retry. A cluster without a version has no such report.
+        // If there is no generation, the sync has failed. The job stays leased, because its worker
+        // next reports the cause and whether to retry. In a cluster without a version, the worker
+        // sends no such report.
         if command.generation.is_some() || !work.has_version() {
             job::done(work, held)?;
         }
@@ -92,7 +93,7 @@ pub(crate) fn activate_partial(work: &mut Work<'_, '_>, generation: &Generation)
     Ok(row::put(&mut work.txn, at::feeds(), &feeds)?)
 }
 
-/// Activates a synced generation, or lets it wait after a rollback.
+/// Activates a synced generation. After a rollback, stores it as the waiting generation instead.
 fn offer(work: &mut Work<'_, '_>, feeds: &mut FeedState, generation: &Generation) -> Result<()> {
     let Some(mut hold) = query::feed::hold(&work.txn)? else {
         return activate_generation(work, feeds, generation);

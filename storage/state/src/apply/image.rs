@@ -71,7 +71,8 @@ pub(crate) fn import(
     Ok(image)
 }
 
-/// Returns the image with the submission applied but not yet written, and whether it is new.
+/// Applies the command to the image without writing the row. Returns the image and whether it is
+/// new.
 fn record(work: &mut Work<'_, '_>, command: &AddImage) -> Result<(Image, bool)> {
     let account = &command.account;
     let known = match row::get::<Image>(&work.txn, at::image(account, &command.digest))? {
@@ -222,7 +223,8 @@ pub(super) fn remove_rows(work: &mut Work<'_, '_>, image: &Image) -> Result<()> 
     }
     work.announce(Event::ImageChanged { account: account.clone(), digest: image.digest });
     let evaluations = at::evaluations_of(account, &image.digest);
-    // Delete in pages: there can be tags times policies times history length rows.
+    // Delete in pages, because there is a row for each combination of tag, policy and history
+    // entry.
     loop {
         let keys = row::keys(&work.txn, &evaluations, PAGE_ROWS_MAX)?;
         if keys.is_empty() {

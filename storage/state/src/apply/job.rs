@@ -1,4 +1,5 @@
-//! Jobs are leased with an epoch, retried a limited number of times, and then parked.
+//! Jobs are leased with an epoch and retried a limited number of times. After that they are
+//! *parked*, which means that only a manual retry runs them again.
 
 use super::{Result, Work, cut, image, parked, queue, reject};
 use crate::query::{self, cluster};
@@ -128,7 +129,8 @@ fn existing(work: &Work<'_, '_>, id: JobId) -> Result<Job> {
     }
 }
 
-/// Returns the job if the caller still holds its lease. This fences off late results.
+/// Returns the job if the caller still holds its lease. This rejects late results from an earlier
+/// lease.
 pub(super) fn held(work: &Work<'_, '_>, id: JobId, epoch: Epoch) -> Result<Job> {
     let job = existing(work, id)?;
     if job.state != JobState::Leased || job.epoch != epoch {
@@ -209,9 +211,9 @@ pub(super) fn renew(
     Ok(Response::Done)
 }
 
-/// Returns the new expiry of a lease. It always changes, because the expiry identifies the renewal.
-/// It stays within twice the maximum lease duration of the entry's time, regardless of the clock
-/// that set the old expiry.
+/// Returns the new expiry of a lease. The new expiry always differs from the old expiry, because
+/// the expiry identifies the renewal. It is at most twice the maximum lease duration after the
+/// entry's time, even if a wrong clock set the old expiry.
 fn renewed(work: &Work<'_, '_>, old: Timestamp, requested: Timestamp) -> Result<Timestamp> {
     let requested = bounded(work, requested);
     if !work.has_version() {
@@ -445,7 +447,8 @@ pub(super) fn retry(work: &mut Work<'_, '_>, id: JobId) -> Result<Response> {
     Ok(Response::Job(Box::new(job)))
 }
 
-/// A retried job must not run alongside a newer job for the same target, or for a deleted target.
+/// Rejects the retry of a job if a newer job exists for the same target, or if the target was
+/// deleted.
 fn reject_duplicate(work: &Work<'_, '_>, job: &Job) -> Result<()> {
     let second = match &job.task {
         Task::Analyze { digest, .. } | Task::Evaluate { digest } => {

@@ -118,9 +118,9 @@ impl Work<'_, '_> {
         self.level >= LEVEL_FIRST
     }
 
-    /// Returns true if the cluster version is at least `level`. Until then, existing commands must
-    /// write exactly what older binaries write: even deleting a missing row changes the digest that
-    /// peers compare.
+    /// Returns true if the cluster version is at least `level`. Below that version, existing
+    /// commands must write exactly what older binaries write. Even deleting a missing row changes
+    /// the digest that peers compare.
     pub(crate) const fn knows(&self, level: u32) -> bool {
         self.level >= level
     }
@@ -311,8 +311,8 @@ fn run(
         Ok(response) => Ok((Ok(response), work.txn.into_batch(), work.events)),
         Err(Refusal::Rejected(rejection)) => Ok((Err(rejection), Batch::new(), Vec::new())),
         Err(Refusal::Broken(error)) => match too_large(&error) {
-            // The entity's own limits should have rejected this earlier. An oversized row is the
-            // command's fault and must never stop a node.
+            // The entity's own limits should have rejected this earlier. An oversized row is caused
+            // by the command, so it is a rejection and must never stop a node.
             Some(rejection) => Ok((Err(rejection), Batch::new(), Vec::new())),
             None => Err(error),
         },
@@ -333,7 +333,8 @@ fn too_large(error: &StateError) -> Option<Rejection> {
 }
 
 /// Returns true if the command's response is stored under its request ID, so that a retry gets the
-/// same response. Commands that are safe to repeat are excluded because they are the most frequent.
+/// same response. Responses to commands that are safe to repeat are not stored, because these
+/// commands are the most frequent.
 #[must_use]
 pub fn is_remembered(command: &Command) -> bool {
     if let Command::Entity(change) = command

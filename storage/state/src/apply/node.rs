@@ -203,8 +203,8 @@ pub(super) fn admit(work: &mut Work<'_, '_>, command: &AdmitNode) -> Result<Resp
     Ok(Response::Node(Box::new(node)))
 }
 
-/// Returns the node that already joined with this token and key. It is retrying after a lost
-/// response.
+/// Returns the node that already joined with this token and key, if any. That node is retrying
+/// because it did not receive the response.
 fn admitted_before(work: &Work<'_, '_>, command: &AdmitNode) -> Result<Option<Node>> {
     let token = cluster::token(&work.txn, &command.token)?;
     let Some(by) = token.and_then(|token| token.used_by) else { return Ok(None) };
@@ -226,8 +226,8 @@ fn check_room(nodes: &[Node], node: &Node) -> Result<()> {
     Ok(())
 }
 
-/// A node that lost its log must not rejoin under its old ID: it may have cast votes and made
-/// promises that it has no record of.
+/// A node that lost its log must not rejoin under its old ID. It may have cast votes and
+/// acknowledged entries that it no longer has a record of.
 pub(super) fn readmit(work: &mut Work<'_, '_>, command: &ReadmitNode) -> Result<Response> {
     let mut old = present(work, command.old)?;
     let nodes = cluster::nodes(&work.txn)?;
@@ -299,8 +299,8 @@ pub(super) fn set_role(work: &mut Work<'_, '_>, id: NodeId, role: NodeRole) -> R
     let nodes = cluster::nodes(&work.txn)?;
     let before = node.role;
     let (kind, message) = match (before, role) {
-        // A worker stores no blobs, so it must first become a full replica. A voter must hand over
-        // its blobs before it stops storing them.
+        // A worker stores no blobs, so it must become a learner (a full replica) before it can
+        // vote. A voter must hand over its blobs before it stops storing them.
         (NodeRole::Worker, NodeRole::Voter) | (NodeRole::Voter, NodeRole::Worker) => {
             return reject(
                 RejectionCode::NodeState,
@@ -373,10 +373,11 @@ fn wake_workers(work: &mut Work<'_, '_>) {
 
 /// Removes a node permanently.
 ///
-/// Voters are counted in the desired membership. The last voter is never removed. The second to
-/// last is removed only with `force` or when another voter replaces it, because the remaining voter
-/// decides alone and its loss stops the cluster. With three or more voters, any removal leaves at
-/// least two that agree by majority; the caller must check that they are alive.
+/// Voters are counted in the desired membership. The last voter is never removed. If two voters
+/// remain, one of them is removed only with `force` or when another voter replaces it. The reason
+/// is that the remaining voter would be the whole quorum, and its failure would stop the cluster.
+/// With three or more voters, any removal leaves at least two voters. The caller must check that
+/// they are alive.
 pub(super) fn remove(work: &mut Work<'_, '_>, id: NodeId, force: bool) -> Result<Response> {
     let mut node = present(work, id)?;
     let nodes = cluster::nodes(&work.txn)?;

@@ -80,7 +80,7 @@ fn remember(work: &mut Work<'_, '_>, before: Option<&Policy>, policy: &Policy) -
         None => Vec::new(),
     };
     if let [first] = &known[..] {
-        // This version may predate the history and have no row yet.
+        // This version may be older than the version history feature, and then has no row yet.
         row::put(&mut work.txn, key().newest_first(first.number), first)?;
     }
     let version = PolicyVersion {

@@ -56,7 +56,7 @@ fn time(work: &mut Work<'_, '_>) -> Result<Timestamp> {
     if !work.knows(PRUNE_TIME_SINCE) {
         return Ok(at);
     }
-    // Older versions accept any time in the first round.
+    // Older cluster versions accept any time in the first round of pruning.
     let known: Option<PruneTime> = match work.knows(GUARDED_SINCE) {
         true => clock::prune_time(&work.txn)?,
         false => row::get(&work.txn, at::prune_time())?,
@@ -77,7 +77,7 @@ fn time(work: &mut Work<'_, '_>) -> Result<Timestamp> {
 /// Advances the prune time by one step toward the entry's time.
 fn moved(known: &PruneTime, at: Timestamp) -> PruneTime {
     let ran_ms = at.0.saturating_sub(known.moved_at.0);
-    // If the clock went backward, the elapsed time is unknown and the day restarts.
+    // If the clock went backward, the elapsed time is unknown, so the day of uptime starts again.
     let (mut day_began, mut day_ms) = match ran_ms > 0 {
         true => (known.day_began, known.day_ms + ran_ms.min(PRUNE_STEP_MS)),
         false => (at, 0),
@@ -107,8 +107,8 @@ fn requests(work: &mut Work<'_, '_>, now: Timestamp) -> Result<u64> {
     Ok(count)
 }
 
-/// Deletes old finished jobs, including parked jobs. Failures that no user has looked at by then
-/// remain in the events.
+/// Deletes old finished jobs, including parked jobs. The failure of a deleted job remains visible
+/// in the events.
 fn jobs(work: &mut Work<'_, '_>, now: Timestamp) -> Result<u64> {
     let horizon = Timestamp(now.0.saturating_sub(JOB_KEPT_MS));
     let mut count = 0;

@@ -122,9 +122,9 @@ fn wake(work: &mut Work<'_, '_>, kind: JobKind) -> Result<()> {
 }
 
 /// Builds the queues from the single queue of a cluster without a version. Runs once per cluster,
-/// in one entry. The cost is proportional to the number of job rows, which pruning and
-/// `JOBS_WAITING_MAX` bound. The alternative, maintaining both orders for a while, would have to be
-/// correct in every command.
+/// in one entry. The cost is proportional to the number of job rows, which is bounded by pruning
+/// and `JOBS_WAITING_MAX`. The alternative is to maintain the old and the new queues together for a
+/// while, but then every command would have to update both correctly.
 pub(super) fn build(work: &mut Work<'_, '_>) -> Result<()> {
     for key in row::keys(&work.txn, &Key::new(Keyspace::JobsReady), usize::MAX)? {
         work.txn.delete(key).map_err(StateError::from)?;

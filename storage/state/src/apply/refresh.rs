@@ -97,8 +97,9 @@ fn record_change(
     queue_reevaluation(work, account, digest)
 }
 
-/// Notifies the endpoints that receive new vulnerabilities about a new image. No event is listed,
-/// because in the contract this event type means that the feed data changed.
+/// Sends a notification about a new image to the endpoints that receive new vulnerabilities. No
+/// event is added to the event list, because in the contract this event type means that the feed
+/// data changed.
 pub(crate) fn notify_new_image(
     work: &mut Work<'_, '_>,
     account: &AccountName,
@@ -146,7 +147,7 @@ pub(crate) fn queue_reevaluation(
 
 /// Records one event per tag, as the contract requires. Tags that now point to another image are
 /// skipped. An image with hundreds of tags must not push everything else out of the event list, so
-/// only the newest tags get events, which include the number of remaining tags.
+/// only the newest tags get events. Those events include the number of remaining tags.
 fn record_tag_events(
     work: &mut Work<'_, '_>,
     change: &ImageChange,
@@ -184,7 +185,8 @@ fn current_tags(work: &Work<'_, '_>, image: &Image, tags: &[ImageTag]) -> Result
     Ok(current)
 }
 
-/// Lists the event for one tag. Returns the event and whether the tag's subscription is active.
+/// Adds the event for one tag to the event list. Returns the event and whether the tag's
+/// subscription is active.
 fn announce(
     work: &mut Work<'_, '_>,
     change: &ImageChange,

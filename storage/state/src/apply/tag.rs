@@ -66,7 +66,7 @@ fn keep(work: &mut Work<'_, '_>, image: &Image, seen: &ImageTag) -> Result<()> {
     Ok(row::put(&mut work.txn, key_of(image, seen), &older)?)
 }
 
-/// Points the submitted tag to its image. Returns true if it pointed to another image before.
+/// Points the submitted tag to its image. Returns true if the tag pointed to another image before.
 pub(super) fn point(work: &mut Work<'_, '_>, command: &AddImage) -> Result<bool> {
     let AddImage { account, registry, repository, tag: name, digest, .. } = command;
     let key = at::tag(account, registry, repository, name);
@@ -108,8 +108,8 @@ pub(super) fn forget_all(work: &mut Work<'_, '_>, image: &Image) -> Result<()> {
     Ok(row::delete(&mut work.txn, at::older_tag_count(&image.account, &image.digest))?)
 }
 
-/// Removes an image from the histories of all its tags so that it can be restored later. Returns
-/// the time since which each tag in the image's row pointed to it.
+/// Removes an image from the histories of all its tags so that it can be restored later. For each
+/// tag in the image's row, returns the time at which the tag started pointing to the image.
 pub(super) fn withdraw(work: &mut Work<'_, '_>, image: &Image) -> Result<Vec<Timestamp>> {
     let mut pointed_at = Vec::with_capacity(image.tags.len());
     for seen in &image.tags {
@@ -190,8 +190,9 @@ fn forget(work: &mut Work<'_, '_>, image: &Image, seen: &ImageTag) -> Result<()>
     Ok(())
 }
 
-/// Takes the newest of a tag's overflow images, to move them back into the tag's row. Reads all
-/// overflow rows, once per `TAG_HISTORY_MAX` deleted images.
+/// Removes and returns the newest of a tag's overflow images, so that they can move back into the
+/// tag's row. This reads all overflow rows, but happens only once per `TAG_HISTORY_MAX` deleted
+/// images.
 fn take_back(work: &mut Work<'_, '_>, older: &Key) -> Result<Vec<(Digest, Timestamp)>> {
     let mut rows = query::image::older_digests(&work.txn, older)?;
     rows.truncate(TAG_HISTORY_MAX);
@@ -201,9 +202,9 @@ fn take_back(work: &mut Work<'_, '_>, older: &Key) -> Result<Vec<(Digest, Timest
     Ok(rows.into_iter().map(|(digest, row)| (digest, row.since)).collect())
 }
 
-/// Rebuilds the histories of tags that had more images than fit in their rows, from the tags that
-/// the images still list. Runs once per cluster, in one entry. Reads all tag rows, reads image rows
-/// only if such a tag exists, and writes only for such tags.
+/// Rebuilds the history of each tag that had more images than fit in its row. The source is the
+/// tags that the images still list. Runs once per cluster, in one entry. Reads all tag rows. Reads
+/// image rows only if such a tag exists, and writes only for such tags.
 pub(super) fn build(work: &mut Work<'_, '_>) -> Result<()> {
     let mut full: BTreeMap<Vec<u8>, BTreeSet<Digest>> = BTreeMap::new();
     each::<Tag>(work, Keyspace::Tags, |_, key, tag| {
@@ -221,7 +222,7 @@ pub(super) fn build(work: &mut Work<'_, '_>) -> Result<()> {
             let key = at::tag(&image.account, registry, repository, tag).build();
             if full.get(&key).is_some_and(|known| !known.contains(&image.digest)) {
                 let older = at::older_digests(&image.account, registry, repository, tag);
-                // Sorts as older than any later overflow.
+                // With order 0, this row sorts as older than any row that overflows later.
                 let row = OlderDigest { order: 0, since: seen.detected_at };
                 row::put(&mut work.txn, older.fixed(image.digest.as_bytes()), &row)?;
             }

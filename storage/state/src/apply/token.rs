@@ -64,7 +64,8 @@ pub(super) fn create(work: &mut Work<'_, '_>, request: &TokenRequest) -> Result<
     Ok(Response::JoinToken(Box::new(token)))
 }
 
-/// Deletes expired tokens, used or not. An unknown token is rejected too.
+/// Deletes expired tokens, used or not. This is safe, because an unknown token is rejected just
+/// like an expired token.
 fn forget_spent(work: &mut Work<'_, '_>) -> Result<()> {
     for token in cluster::tokens(&work.txn)? {
         if token.expires_at <= work.at() {
@@ -89,7 +90,7 @@ pub(super) fn revoke(work: &mut Work<'_, '_>, hash: &[u8; 32]) -> Result<Respons
 }
 
 /// Marks a token as used by the node `bearer`. A caller that presents a known hash holds the
-/// secret, so the rejection may give the cause.
+/// secret, so it is safe to state the cause in a rejection.
 pub(super) fn spend(work: &mut Work<'_, '_>, hash: &[u8; 32], bearer: NodeId) -> Result<JoinToken> {
     let Some(mut token) = cluster::token(&work.txn, hash)? else {
         return reject(RejectionCode::JoinTokenRefused, message::join_token_not_found());

@@ -12,8 +12,8 @@ use kedge_model::rejection::RejectionCode;
 use kedge_model::role::FOREVER;
 use kedge_model::tokens::{AccountName, Caller};
 
-/// Writes a new user, with full control of the account only if the caller has it too. A caller that
-/// may only manage users must not gain privileges by creating a user.
+/// Writes a new user. The user gets full control of the account only if the caller also has full
+/// control. A caller that may only manage users must not gain privileges by creating a user.
 pub(super) fn write_new(
     work: &mut Work<'_, '_>,
     account: &AccountName,

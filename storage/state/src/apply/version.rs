@@ -21,7 +21,7 @@ pub(super) fn now(view: &dyn View) -> std::result::Result<ClusterVersion, StateE
 }
 
 /// Rejects proposals from a removed node. Peers refuse its connections, but a peer may not have
-/// seen the removal yet. Its requests for work return no job instead.
+/// seen the removal yet. `LeaseNext` is not rejected; for a removed node it returns no job.
 pub(super) fn fence(work: &Work<'_, '_>, command: &Command) -> Result<()> {
     let Caller::Node(id) = work.entry.caller else { return Ok(()) };
     if !work.has_version() || matches!(command, Command::LeaseNext { .. }) {
@@ -38,10 +38,12 @@ pub(super) fn fence(work: &Work<'_, '_>, command: &Command) -> Result<()> {
 /// Rejects a command that is newer than the cluster version, because a node with an older binary
 /// could not apply it.
 ///
-/// Installing the first CA is exempt: it comes with the first node, which is the whole cluster and
-/// raises the version to its own. No other command may raise the version implicitly. No command may
-/// take the version from the binary that applies it, because a later binary that replays the same
-/// log would reach a different state.
+/// Installing the first CA is exempt. That command also adds the first node, which is then the
+/// whole cluster, and raises the cluster version to the version of that node. No other command may
+/// raise the version implicitly.
+///
+/// No command may take the version from the binary that applies it, because a later binary that
+/// replays the same log would reach a different state.
 pub(super) fn gate(work: &Work<'_, '_>, command: &Command) -> Result<()> {
     let needed = command.level();
     let is_first = matches!(command, Command::InstallAuthority(install) if install.first.is_some());
@@ -89,7 +91,8 @@ pub(super) fn set(work: &mut Work<'_, '_>, level: u32) -> Result<Response> {
         );
     }
     let nodes = cluster::nodes(&work.txn)?;
-    // A node that is the whole cluster vouches for its own binary.
+    // If no nodes are registered, the proposing node is the whole cluster. Its proposal confirms
+    // that its binary supports the version.
     let is_vouched = !nodes.is_empty() || matches!(work.entry.caller, Caller::Node(_));
     if !is_vouched && level > before {
         return reject(RejectionCode::ClusterVersion, message::cluster_version_unconfirmed(&level));

@@ -7,7 +7,8 @@ use crate::row::StateError;
 use kedge_model::group::{Change, Group, GroupRole};
 use kedge_storage::kv::View;
 
-/// The subject of a change, from the state `before` it: a revoked role is gone afterward.
+/// Returns the subject of a change. It reads the state `before` the change, because a revoked role
+/// no longer exists afterward.
 pub(super) fn subject(before: &dyn View, change: &Change) -> Result<String, StateError> {
     let id = match change {
         Change::Create { name, .. } => return Ok(name.clone()),

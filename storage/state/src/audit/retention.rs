@@ -27,8 +27,9 @@ const DROP_ROUTINE: &str = "drop_audit_records";
 /// Operation of the record that reports dropped access changes.
 const DROP_ACCESS: &str = "drop_access_changes";
 
-/// Successful requests at or below these paths are access changes. Paths also classify records that
-/// older versions wrote. The list decides what replicas delete: changing it needs a new cluster version.
+/// Successful requests at or below these paths are access changes. Classifying by path also works
+/// for records that older versions wrote. This list determines which records the nodes delete, so
+/// changing it requires a new cluster version.
 const ACCESS_PATHS: [&str; 21] = [
     "/kedge/v1/admission",
     "/kedge/v1/api-keys",
@@ -116,7 +117,8 @@ pub(super) fn set(work: &mut Work<'_, '_>, update: &RetentionUpdate) -> Result<R
     Ok(new)
 }
 
-/// Applies retention to a bounded number of records. Returns how many were dropped or set aside.
+/// Applies retention to a bounded number of records. Returns how many records were dropped or were
+/// retained outside the recent window.
 pub(crate) fn prune(work: &mut Work<'_, '_>) -> Result<u64> {
     let Some(newest) = newest(&work.txn)? else { return Ok(0) };
     if !work.knows(RETENTION_SINCE) {
@@ -127,8 +129,9 @@ pub(crate) fn prune(work: &mut Work<'_, '_>) -> Result<u64> {
     Ok(aged + drop_access_changes(work, retention.access_changes)?)
 }
 
-/// Records to remove in one entry. Dropping adds a record, which must not cause the next drop, so
-/// nothing is dropped until the limit is exceeded by one percent.
+/// Returns the number of records to remove in one entry. Dropping records adds a new record that
+/// reports the drop. To keep that record from causing the next drop, nothing is dropped until the
+/// limit is exceeded by one percent.
 fn excess(count: u64, limit: u64) -> usize {
     let excess = count.saturating_sub(limit);
     if excess < limit / 100 { 0 } else { excess.min(PAGE_ROWS_MAX as u64) as usize }

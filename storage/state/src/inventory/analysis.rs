@@ -131,8 +131,8 @@ pub fn is_same_machine(one: &Platform, other: &Platform) -> bool {
 }
 
 /// Like [`image_of`], but if the platform is known, only that platform's image of an index matches.
-/// Without a digest the image has not been pulled yet, so the tag's newest image is the fallback if
-/// the platform's image is missing.
+/// If there is no digest, the image has not been pulled yet. In that case, the tag's newest image
+/// is returned if no image exists for the platform.
 pub fn image_on(
     view: &dyn View,
     account: &AccountName,
@@ -165,8 +165,8 @@ pub fn image_on(
         let history = tag_of(&reference, tag)?.map(|tag| tag.history).unwrap_or_default();
         for (known, _) in history.iter().take(DIGESTS_TRIED) {
             let image = query::image::brief(view, account, known)?;
-            // An image records only its newest index, but the placeholder tag of an earlier index
-            // remains.
+            // An image records only its newest index. An earlier index can still be recognized by
+            // its placeholder tag.
             let is_it = |image: &Image| image.parent_digest == digest || *tag == of_index;
             if let Some(image) = image.filter(is_it).filter(fits) {
                 return Ok(Some(image));

@@ -40,8 +40,8 @@ fn hold_one(txn: &mut Txn<'_>, place: &[u8], now: Timestamp) -> Result<bool, Sta
     };
     let is_later = match delivery.state {
         DeliveryState::Waiting => due > now,
-        // Other open messages are sent before their due time, as soon as all their events have
-        // occurred.
+        // An open message that waits only for related events may have been sent before its due
+        // time, as soon as all its events had occurred.
         DeliveryState::Open => {
             let group = state.open.iter().find(|open| open.number == number);
             due > now && group.is_some_and(|open| pace::is_later(&open.group))

@@ -1,6 +1,7 @@
-//! Recovery from a clock that was ahead: messages and endpoint backoffs that it scheduled.
+//! Reschedules the messages and endpoint backoffs that were scheduled while the clock was ahead.
 //!
-//! The current clock may be the wrong one, so this only sends messages earlier and deletes nothing.
+//! It is possible that the earlier clock was correct and the current clock is wrong. This module
+//! therefore only sends messages earlier, and deletes nothing.
 
 use super::route::move_to;
 use super::{key, pace, query};
@@ -15,8 +16,8 @@ use kedge_storage::kv::{View, prefix_end};
 /// The longest regular wait: a weekly digest that falls into quiet hours.
 const WAIT_MS_MAX: i64 = 8 * pace::DAY_MS;
 
-/// Makes items that were scheduled by a clock that was ahead due now. Returns the number of changed
-/// rows.
+/// Finds the items that were scheduled while the clock was ahead, and makes them due now. Returns
+/// the number of changed rows.
 pub(crate) fn reschedule(work: &mut Work<'_, '_>) -> Result<u64> {
     Ok(endpoints(work)? + deliveries(work)?)
 }
@@ -50,7 +51,8 @@ fn deliveries(work: &mut Work<'_, '_>) -> Result<u64> {
         let Some(mut delivery) = delivery.filter(|delivery| is_stranded(delivery, now)) else {
             continue;
         };
-        // Without this, each round would cancel the message's regular backoff.
+        // Move the message's other times out of the future too. Otherwise every later round would
+        // reschedule the message again and cancel its regular backoff.
         delivery.created_at = delivery.created_at.min(now);
         delivery.tried_at = delivery.tried_at.map(|at| at.min(now));
         if let Some(last) = &mut delivery.last {
@@ -62,7 +64,8 @@ fn deliveries(work: &mut Work<'_, '_>) -> Result<u64> {
     Ok(count)
 }
 
-/// Returns true if a message that is due after the clock tolerance got that time from a wrong clock.
+/// Returns true if a wrong clock set the message's due time. Called only for messages whose due
+/// time is further ahead than the clock tolerance.
 fn is_stranded(delivery: &Delivery, now: Timestamp) -> bool {
     // A lease lasts a minute at most.
     delivery.state == DeliveryState::Sending

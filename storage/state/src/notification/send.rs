@@ -82,8 +82,8 @@ impl<'a> Shares<'a> {
     }
 
     /// Returns a later due time if the message's endpoint or account has used its share; `None` to
-    /// send now. A backlog is spread over time, or all of it would be rewritten for every few
-    /// messages sent.
+    /// send now. The due times of a backlog are spread out. Otherwise the rows of the whole backlog
+    /// would be rewritten each time a few messages are sent.
     fn later(&mut self, endpoint: &Endpoint, now: Timestamp) -> Option<Timestamp> {
         let is_full = self.busy.contains(&endpoint.id)
             || self.endpoints.get(&endpoint.id) >= Some(&DELIVERIES_OF_ENDPOINT_MAX)
@@ -146,7 +146,7 @@ pub(super) fn take(
         }
         row::put(&mut work.txn, key::state(&account, &endpoint.id), &state)?;
         if delivery.attempt_count == 0 {
-            // The message may have been waiting for its endpoint to be enabled.
+            // `tried_at` may have been set while the message waited for its endpoint to be enabled.
             delivery.tried_at = None;
         }
         delivery.state = DeliveryState::Sending;
@@ -166,8 +166,8 @@ fn hold_back(work: &mut Work<'_, '_>, delivery: &mut Delivery, later: Timestamp)
     move_to(work, delivery, later)
 }
 
-/// Defers a message whose endpoint is disabled, and eventually gives up on it. A message that never
-/// finishes would never be pruned, and would block the pruning of later messages.
+/// Defers a message whose endpoint is disabled, and eventually stops retrying it. A message that
+/// never finishes would never be pruned, and would block the pruning of later messages.
 fn wait_for_switch(
     work: &mut Work<'_, '_>,
     mut delivery: Delivery,
@@ -248,7 +248,8 @@ fn record_attempt(
     if let Some(turn) = turn {
         announce(work, &endpoint, &state, turn)?;
     }
-    // Otherwise two endpoints that reject everything would notify each other forever.
+    // A failed message that is only about other notifications causes no event. Otherwise two
+    // endpoints that reject everything would be notified of each other's failures forever.
     let is_news = !delivery.topics.iter().all(|topic| topic.event.starts_with(OWN_EVENTS));
     if delivery.state == DeliveryState::Dead && is_news {
         announce(work, &endpoint, &state, StatusChange::GivenUp)?;
@@ -287,7 +288,8 @@ fn update_health(
         (state.failure_count, state.rests_until) = (0, Timestamp(0));
         return was_broken.then_some(StatusChange::Recovered);
     }
-    // Ignore attempts that were in flight when the endpoint broke, except for the probe.
+    // Ignore attempts that were already running when the endpoint was marked as broken. Only the
+    // attempt that probes for recovery counts.
     if state.rests_until > now && state.rests_until != until {
         return None;
     }
@@ -309,7 +311,8 @@ fn next_attempt(
         return None;
     }
     let pause = pace::pause(delivery.attempt_count, delivery.number).max(requested_backoff(result));
-    // A broken endpoint is not the message's fault, so it waits as long as the other messages.
+    // If the endpoint is broken, the message did not cause the failure. It therefore waits as long
+    // as the endpoint's other messages.
     let due = if is_broken(state) { state.rests_until } else { now.plus_ms(pause) };
     let tried = delivery.tried_at.unwrap_or(now);
     // A clock jump does not count as time spent retrying.

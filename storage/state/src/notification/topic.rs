@@ -1,5 +1,5 @@
-//! Summarizes the events of a message: total counts, plus the worst vulnerabilities and the first
-//! resources by name.
+//! Summarizes the events of a message. A summary has the total counts, and names only the worst
+//! vulnerabilities and the first resources.
 
 use crate::apply::cut;
 use kedge_model::event::EventRecord;
@@ -59,8 +59,8 @@ pub(super) fn of(event: &EventRecord, facts: &[VulnerabilityFact]) -> Topic {
     topic
 }
 
-/// Merges vulnerabilities and keeps the worst. An evicted vulnerability never returns, so the
-/// remaining counts are complete.
+/// Merges vulnerabilities and keeps the worst. A vulnerability that was dropped is never added
+/// again, so the counts of the kept vulnerabilities are complete.
 fn add_vulnerabilities(topic: &mut Topic, found: impl Iterator<Item = Vulnerability>) {
     let known = &mut topic.vulnerabilities;
     for one in found {

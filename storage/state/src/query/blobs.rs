@@ -19,8 +19,9 @@ pub fn referenced(view: &dyn View) -> Result<BTreeSet<Digest>, StateError> {
     of_kinds(view, row::kinds())
 }
 
-/// Returns the blobs that a complete state requires: all that are referenced by rows other than
-/// jobs. A job whose blob is missing fails, and the next job does its work.
+/// Returns the blobs that a complete state requires: all blobs that are referenced by rows other
+/// than jobs. Jobs are excluded because a job whose blob is missing just fails, and the next job
+/// does the same work.
 pub fn referenced_permanently(view: &dyn View) -> Result<BTreeSet<Digest>, StateError> {
     of_kinds(view, row::kinds().filter(|kind| kind.keyspace != Keyspace::Jobs))
 }

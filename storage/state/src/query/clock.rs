@@ -1,8 +1,9 @@
-//! The guarded time: the clock, limited by how long the cluster has been running.
+//! The guarded time: the current time, but limited so that it advances no faster than the cluster's
+//! uptime allows.
 //!
 //! Deletions and schedules compare stored times with the guarded time, so a clock that jumps ahead
-//! makes nothing old or due. Expiry of credentials, grants and exceptions uses the plain clock: a
-//! delay there would extend access.
+//! does not make any row old or due. Expiry of credentials, grants and exceptions uses the plain
+//! clock, because a delayed expiry would extend access.
 
 use crate::query::cluster;
 use crate::row::{self, StateError, at};

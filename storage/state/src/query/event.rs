@@ -30,12 +30,12 @@ pub struct Borrowed<'a> {
     pub details: Vec<(&'a str, &'a str)>,
     /// The component that caused the event.
     pub service: &'a str,
-    /// The node that proposed it.
+    /// The node that proposed the command that recorded the event.
     pub node: NodeId,
 }
 
 /// A part of an account's event list with its own retention. All events of a tier are newer than
-/// those of the next, so the list is the tiers in order.
+/// the events of the next tier, so the whole list is the concatenation of the tiers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Tier {
     /// The newest events of any type.

@@ -107,8 +107,8 @@ fn candidates(
     images.filter_map(Result::transpose).collect()
 }
 
-/// Returns a tag's current image, or every image that it has pointed to if history is requested or
-/// the tag names an index.
+/// Returns a tag's current image. If history is requested or the tag names an image index, returns
+/// every image that the tag has pointed to.
 fn named(
     view: &dyn View,
     account: &AccountName,

@@ -1,8 +1,9 @@
 //! The effect of a tag's subscriptions on its events. Below [`LEVEL`] they have no effect.
 //!
-//! No row records that a tag move was reported. It is reported at the single moment at which the
-//! move and the verdicts of both images first exist: either with the move, or with the first
-//! verdict of the image that is evaluated last.
+//! A tag move is reported exactly once, although no row records that it was reported. A report
+//! requires the move and the verdicts of both images, and is made when the last of these three is
+//! recorded. That is either the move itself, or the first verdict of the image that is evaluated
+//! last.
 
 use super::key;
 use crate::apply::{Draft, Result, Work, queue_reevaluation, record_event};
@@ -136,7 +137,8 @@ pub(crate) fn on_first_verdict(
     let has_others = row::keys(&work.txn, &of_tag, 2)?.len() > 1;
     for pair in line(work, image, &place)?.windows(2).rev() {
         let [(current, since), (last, _)] = *pair else { continue };
-        // A policy that was activated later re-evaluates all images, which is not a tag move.
+        // Activating a policy later re-evaluates all images. Those verdicts must not be reported as
+        // tag moves.
         let is_old = has_others && since < policy.last_updated;
         if !is_old && [last, current].contains(digest) {
             compare(work, account, (tag, &policy.id), (last, current))?;
@@ -145,8 +147,9 @@ pub(crate) fn on_first_verdict(
     Ok(())
 }
 
-/// Returns the tag's recent images for the platform of `image`, newest first. The platforms of one
-/// push are adjacent in the history and are not moves. Images that cannot be evaluated are skipped.
+/// Returns the tag's recent images for the platform of `image`, newest first. The images of one
+/// multi-platform push are adjacent in the history, and do not count as tag moves. Images that
+/// cannot be evaluated are skipped.
 fn line(
     work: &Work<'_, '_>,
     image: &Image,

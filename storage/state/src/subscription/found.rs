@@ -136,7 +136,7 @@ fn has_own(work: &Work<'_, '_>, account: &AccountName, place: &SubscriptionTarge
     Ok(own.is_some_and(|own| own.state == SubscriptionState::Active))
 }
 
-/// Returns the equivalent last seen state of a tag that was submitted manually.
+/// Builds a last seen state for a tag that was submitted manually, as if a check had found it.
 fn submitted_state(
     work: &Work<'_, '_>,
     account: &AccountName,

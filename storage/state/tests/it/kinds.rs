@@ -1,5 +1,5 @@
-//! Properties of every kind of row, including future kinds. Add a new kind to [`full`]; nothing
-//! else here needs to name it.
+//! Properties of every kind of row, including future kinds. Add a new kind to [`full`]; no other
+//! change is needed in this file.
 
 use crate::audit::audited;
 use crate::feeds::sync;

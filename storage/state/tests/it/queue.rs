@@ -136,7 +136,7 @@ fn waits(flood: usize) -> Vec<usize> {
 fn an_account_with_ten_thousand_jobs_delays_others_at_most_twofold() {
     let (alone, beside) = (waits(0), waits(10_000));
     for (number, (alone, beside)) in alone.iter().zip(&beside).enumerate() {
-        // The first few cannot start before a worker is free.
+        // The first few jobs cannot start before a worker is free.
         assert!(*beside <= 2 * alone + 4, "job {number} began after {beside}, alone after {alone}");
     }
     let sum = |waits: &[usize]| waits.iter().sum::<usize>();

@@ -91,7 +91,7 @@ fn a_token_is_bound_to_the_current_credentials() {
     world.now = world.now.plus_ms(5);
     world.ok(user("ann", "acme"), entity(put(false)));
     assert_eq!(reach::pass(&world.kv, &row(&world)).unwrap(), None);
-    // A token that was in flight belongs to credentials that are no longer stored.
+    // This token was obtained before the change, with credentials that are no longer stored.
     world.ok(node(), entity(pass(first.last_updated)));
     assert_eq!(reach::pass(&world.kv, &row(&world)).unwrap(), None);
     let delete = Command::DeleteRegistry { account: "acme".into(), registry: NAME.into() };

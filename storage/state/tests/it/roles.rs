@@ -142,13 +142,14 @@ fn callers_cannot_grant_permissions_they_lack() {
     for role in [Role::FullControl, Role::ReadWrite, Role::ReadOnly] {
         assert_eq!(world.code(bob(), grant("bob", role, Some(end))), RejectionCode::Forbidden);
     }
-    // Nor can the caller grant a role for longer than they hold it.
+    // The caller also cannot grant a role for longer than they hold it.
     for until in [None, Some(end.plus_ms(1))] {
         let longer = grant("bob", Role::AccountUserAdmin, until);
         assert_eq!(world.code(bob(), longer), RejectionCode::Forbidden);
     }
     world.ok(bob(), grant("admin", Role::AccountUserAdmin, Some(end)));
-    // Nor can the caller create a user, or set the password of a user, with more permissions.
+    // The caller also cannot create a user with more permissions, or set the password of such a
+    // user.
     world.ok(bob(), create_user("acme", "dan"));
     assert_eq!(held(&world, "dan"), []);
     let set = |name: &str| Command::SetPassword { name: name.into(), password_hash: "h".into() };

@@ -171,8 +171,9 @@ fn an_analysis_is_reported_if_any_tag_is_subscribed() {
     assert_eq!(event_details(&world, ANALYSIS, "subscription_key"), ["h.io/team/app:2"]);
 }
 
-/// Moves the tag to a failing image, which then passes and gains a vulnerability, and moves the tag
-/// back. Returns the subscriptions named in the analysis, verdict and vulnerability events.
+/// Moves the tag to a failing image. That image then passes and gains a vulnerability, and the tag
+/// is moved back. Returns the subscriptions named in the analysis, verdict and vulnerability
+/// events.
 fn story(world: &mut World) -> [Vec<String>; 3] {
     for (content, action) in [("a", Action::Go), ("b", Action::Stop)] {
         push(world, content);
