@@ -14,7 +14,8 @@ const ALL: &str = "all";
 /// Gaps that a CI gate accepts
 #[derive(Debug, Args)]
 pub(crate) struct AllowedGaps {
-    /// Let a gate pass even if something was not checked; =CODE,… accepts only those gaps
+    /// Let a CI gate pass even if something was not checked; with =CODE,…, accept only the gaps
+    /// that have these codes
     #[arg(long, value_name = "CODE,…", num_args = 0..=1, require_equals = true, default_missing_value = ALL, value_delimiter = ',')]
     allow_incomplete: Vec<String>,
 }
@@ -32,12 +33,12 @@ impl AllowedGaps {
         let lines: Vec<String> = refused.iter().map(ToString::to_string).collect();
         let codes: Vec<&str> = refused.iter().map(|gap| gap.code.as_str()).collect();
         let what = format!(
-            "cannot evaluate the gate, {} not checked: {}",
+            "cannot evaluate the gate ({} not checked): {}",
             text::count(refused.len(), "part"),
             lines.join("; ")
         );
         let hint =
-            format!("fix the cause, or accept it with --allow-incomplete={}", codes.join(","));
+            format!("fix the cause, or accept the gaps with --allow-incomplete={}", codes.join(","));
         Err(Failure::error(what).code("scan_incomplete").hint(hint))
     }
 }

@@ -102,13 +102,19 @@ pub(crate) fn count(number: usize, noun: &str) -> String {
     }
 }
 
+/// Like `count`, for a `u64`.
+pub(crate) fn count_u64(number: u64, noun: &str) -> String {
+    count(usize::try_from(number).unwrap_or(usize::MAX), noun)
+}
+
 /// Quotes a word for a shell command that the user may copy.
 pub(crate) fn shell(word: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:@".contains(c);
     if !word.is_empty() && word.chars().all(is_plain) {
         return word.to_owned();
     }
-    // A line break in a copied command would run it before it was read.
+    // Replace control characters: a line break would run a pasted command before the user could
+    // review it.
     format!("'{}'", word.replace(char::is_control, " ").replace('\'', r"'\''"))
 }
 

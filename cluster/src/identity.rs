@@ -1,7 +1,7 @@
 //! This node's identity: its cluster ID and node ID.
 //!
 //! The file is written once, before the log exists, and never changed. A node that lost its log
-//! must return under a new ID, because the old ID may have cast a vote that is now forgotten.
+//! must return under a new ID, because the old ID may have cast a vote that is no longer recorded.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
@@ -21,18 +21,20 @@ const FORMAT: u32 = 1;
 const FILE_BYTES_MAX: u64 = 4 * 1024;
 
 /// The hint for an identity that cannot be recovered.
-const RECOVERY_HINT: &str = "restore it from a copy of the directory, replace this node (run kedgectl cluster replace on \
-    another node), or, if there is no other node, create a new cluster from its data (kedge recover)";
+const RECOVERY_HINT: &str = "restore the file from a copy of the directory, replace this node (run kedgectl cluster \
+     replace on another node), or, if there is no other node, create a new cluster from this \
+     node's data (kedge recover)";
 
-/// The founder's ID. Other nodes derive theirs from the log index of their join, which is always
-/// greater.
+/// The ID of the node that creates a cluster. Every other node derives its ID from the log index of
+/// its join, which is always greater.
 pub(crate) const FIRST_NODE: NodeId = NodeId(1);
 
 #[derive(Debug, Error)]
 pub enum IdentityError {
     #[error("identity file {path} is corrupt: {reason}; {RECOVERY_HINT}")]
     Damaged { path: PathBuf, reason: String },
-    #[error("identity file {path} has format {found}, but this version supports up to {known}")]
+    #[error("identity file {path} has format {found}, but this version of kedge supports only \
+         formats up to {known}")]
     NewerFormat { path: PathBuf, found: u32, known: u32 },
     /// There is a log or state but no identity, and the owner cannot be inferred.
     #[error(
@@ -51,7 +53,7 @@ pub enum IdentityError {
     },
     #[error("cannot generate a random cluster ID: {0}")]
     Random(getrandom::Error),
-    #[error("{operation} identity file {path}: {source}")]
+    #[error("cannot {operation} identity file {path}: {source}")]
     Io {
         operation: &'static str,
         path: PathBuf,
@@ -115,7 +117,7 @@ fn read(root: &Path) -> Result<Option<Identity>, IdentityError> {
     let file = match File::open(&path) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(io("opening")(error)),
+        Err(error) => return Err(io("open")(error)),
     };
     let mut text = String::new();
     match file.take(FILE_BYTES_MAX).read_to_string(&mut text) {
@@ -123,7 +125,7 @@ fn read(root: &Path) -> Result<Option<Identity>, IdentityError> {
         Err(error) if error.kind() == io::ErrorKind::InvalidData => {
             Err(IdentityError::Damaged { path, reason: "not valid UTF-8".to_owned() })
         }
-        Err(error) => Err(io("reading")(error)),
+        Err(error) => Err(io("read")(error)),
     }
 }
 
@@ -153,7 +155,7 @@ pub fn identity_of(root: &Path) -> Result<Option<Identity>, IdentityError> {
     {
         return Ok(Some(identity));
     }
-    let io = |source| IdentityError::Io { operation: "looking for", path: root.join(FILE), source };
+    let io = |source| IdentityError::Io { operation: "look for", path: root.join(FILE), source };
     let entries = match root.read_dir() {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -201,7 +203,7 @@ fn create(root: &Path) -> Result<Identity, IdentityError> {
     crate::simulation::fill(&mut cluster).map_err(IdentityError::Random)?;
     let identity = Identity { cluster: ClusterId(cluster), node: FIRST_NODE };
     first_start::allow(root, identity).map_err(|source| IdentityError::Io {
-        operation: "preparing",
+        operation: "prepare",
         path: path(root),
         source,
     })?;
@@ -230,7 +232,7 @@ pub(crate) fn write(root: &Path, identity: Identity) -> Result<(), IdentityError
         fs::rename(&temporary, &path)?;
         File::open(root)?.sync_all()
     });
-    written.map_err(|source| IdentityError::Io { operation: "writing", path, source })
+    written.map_err(|source| IdentityError::Io { operation: "write", path, source })
 }
 
 #[cfg(test)]

@@ -1,7 +1,8 @@
 //! Gets a new ID for a node that lost its log or its state.
 //!
-//! The node proves its old ID with its certificate, and a peer proposes the replacement. That needs a
-//! quorum without this node, which takes no part in consensus until it has the new ID.
+//! The node proves its old ID with its certificate, and a peer proposes the replacement. The
+//! proposal needs a quorum without this node, because this node takes no part in consensus until it
+//! has the new ID.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -35,10 +36,10 @@ const REJOIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to wait for a call from a peer. Peers retry a missing member at least every 2 s.
 const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// Makes one attempt to replace the node's ID with a new one.
+/// Makes one attempt to replace the node's ID with a new ID.
 ///
 /// # Errors
-/// See [`JoinClusterError`]; [`JoinClusterError::NotReadmitted`] is worth a retry.
+/// See [`JoinClusterError`]. After [`JoinClusterError::NotReadmitted`], a retry may succeed.
 pub async fn rejoin(data_dir: &Path, options: &PeerOptions) -> Result<Identity, JoinClusterError> {
     let root = data_dir.to_owned();
     let (data, old, credentials, book) = blocking(move || {
@@ -95,7 +96,7 @@ async fn discover(
         return Ok(());
     }
     let address = options.listen.to_string();
-    let failed = || io_error("listening on", Path::new(&address));
+    let failed = || io_error("listen on", Path::new(&address));
     let port = TcpListener::bind(options.listen).await.map_err(failed())?;
     let collector = Arc::new(AddressCollector { book: Arc::clone(book), called: Notify::new() });
     let services = listen::Services {
@@ -111,7 +112,7 @@ async fn discover(
     listener.stop().await;
     if called.is_err() && own.node == FIRST_NODE && options.seeds.is_empty() {
         // Nothing indicates that the cluster ever had a second node.
-        return Err(JoinClusterError::CannotRejoin("no peer is known, and none has called"));
+        return Err(JoinClusterError::CannotRejoin("no peer is known, and no peer has connected to this node"));
     }
     Ok(())
 }
@@ -140,7 +141,7 @@ async fn request_id(
     old: Identity,
     request: Vec<u8>,
 ) -> Result<IssuedCredentials, JoinClusterError> {
-    let mut reason = "no peer is known; name one with --peer-seed".to_owned();
+    let mut reason = "no peer is known; specify a peer with --peer-seed".to_owned();
     for node in nodes {
         let request = Request::Rejoin { request: Bytes(request.clone()) };
         reason = match peers.call(node, Lane::Work, request, REJOIN_TIMEOUT).await {

@@ -3,8 +3,9 @@
 //!
 //! Formats: docs.conda.io, "Creating an environment file manually" and "Package match
 //! specifications"; conda/conda-lock, "conda-lock.yml"; pixi.sh, "The lock file". `==1.2` and
-//! `=1.2=build` are exact. `=1.2` matches every 1.2.x, so this form is treated as exact only if the
-//! file was exported (`prefix:`) or the version has at least three parts, since few have more.
+//! `=1.2=build` are exact. `=1.2` matches every 1.2.x, so this form is treated as exact in only two
+//! cases: the file was exported (it has `prefix:`), or the version has at least three parts. Few
+//! versions have more than three parts.
 
 use super::listing::{Listing, json, limits::LOCK_BYTES_MAX, malformed};
 use super::places::file_name;
@@ -109,7 +110,7 @@ fn conda(name: &str, version: &str, build: &str, channel: &str) -> Option<Packag
     blank::with_purl(PackageKind::Conda, name, version, &qualifiers)
 }
 
-/// Adds an entry of `conda-lock.yml`, which has one per platform.
+/// Adds an entry of `conda-lock.yml`. The file has one entry per package and platform.
 fn add_locked(lock: &mut Listing, entry: &Yaml<'_>) {
     let text = |key: &str| entry.field(key).unwrap_or_default();
     let (name, version) = (text("name"), text("version"));
@@ -122,7 +123,7 @@ fn add_locked(lock: &mut Listing, entry: &Yaml<'_>) {
             let development = text("category") == "dev";
             lock.put(Package { development, ..package });
         }
-        None => lock.degraded(MALFORMED, format_args!("package {name:?}")),
+        None => lock.degraded(MALFORMED, format_args!("invalid entry for package {name:?}")),
     }
 }
 
@@ -145,7 +146,7 @@ fn add_of_pixi(lock: &mut Listing, entry: &Yaml<'_>) {
             .field("conda")
             .or(entry.field("pypi"))
             .is_some_and(|it| it.starts_with('.')) => {}
-        None => lock.degraded(MALFORMED, format_args!("package {name:?}")),
+        None => lock.degraded(MALFORMED, format_args!("invalid entry for package {name:?}")),
     }
 }
 

@@ -153,7 +153,7 @@ fn status(content: &str, path: &str, is_database: bool, found: &mut CatalogResul
         true
     });
     if bad > STANZA_PROBLEMS_MAX {
-        let what = format!("{} more malformed stanzas", bad - STANZA_PROBLEMS_MAX);
+        let what = format!("additional malformed stanzas that are not listed: {}", bad - STANZA_PROBLEMS_MAX);
         found.problems.push(Problem::degraded("dpkg_stanza_malformed", format!("/{path}"), what));
     }
     found.problems.extend(left.problem(path));
@@ -224,8 +224,9 @@ fn package(stanza: &Stanza<'_>, is_database: bool) -> Result<Option<Package>, St
     }))
 }
 
-/// Parses `Status: want flag state`. Only the state determines whether files are present: a package
-/// marked for removal is still installed, and one that was removed but not purged is not.
+/// Parses `Status: want flag state`. Only the state determines whether files are present. A package
+/// that is marked for removal is still installed. A package that was removed but not purged is not
+/// installed.
 fn is_installed(status: Option<&str>, name: &str) -> Result<bool, String> {
     let Some(status) = status else { return Err(format!("package {name} has no Status field")) };
     match status.split_ascii_whitespace().nth(2) {

@@ -101,7 +101,7 @@ impl FileProblems {
     /// Returns the problems, plus a summary entry if some were omitted.
     pub(super) fn finish(mut self) -> Vec<Problem> {
         if self.left_out > 0 {
-            let message = format!("{} more problems omitted (limit: 50 per file)", self.left_out);
+            let message = format!("additional problems that are not listed: {} (limit: 50 per file)", self.left_out);
             self.list.push(match self.gap_left_out {
                 true => Problem::degraded("problems_left_out", self.place, message),
                 false => Problem::info("problems_left_out", self.place, message),
@@ -147,7 +147,7 @@ mod tests {
         }
         let list = problems.finish();
         assert_eq!(list.len(), PROBLEMS_PER_FILE_MAX + 1);
-        assert!(list.last().unwrap().message.starts_with("7 more"));
+        assert!(list.last().unwrap().message.contains("are not listed: 7 ("));
     }
 
     #[test]
@@ -162,7 +162,7 @@ mod tests {
         assert_eq!(list.len(), PROBLEMS_PER_FILE_MAX + 1);
         assert!(list.iter().any(|problem| problem.code == "grave"));
         assert!(list.iter().all(|problem| problem.code != "late"));
-        assert!(list.last().unwrap().message.starts_with("2 more"));
+        assert!(list.last().unwrap().message.contains("are not listed: 2 ("));
     }
 
     #[test]

@@ -64,8 +64,8 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
     let mut packages: Vec<Package> =
         others.into_iter().filter_map(|package| stated(package, &tool)).collect();
     let what = format!(
-        "packages listed in this SBOM, not verified by kedge: {} (omitted: {} OS packages, {} \
-         without a name)",
+        "packages listed in this SBOM but not verified by kedge: {} (omitted OS packages: {}, \
+         omitted packages without a name: {})",
         packages.len(),
         os.len(),
         total - packages.len() - os.len()
@@ -100,7 +100,8 @@ fn stated(package: Package, tool: &str) -> Option<Package> {
     })
 }
 
-/// Removes stated packages that were also detected, so that a statement never replaces a detection.
+/// Removes stated packages that a cataloger also detected, so that a stated package never replaces
+/// a detected package.
 pub fn keep_unseen<T>(sightings: &mut Vec<T>, package: impl Fn(&T) -> &Package) {
     if !sightings.iter().any(|sighting| is_stated(package(sighting))) {
         return;
@@ -144,8 +145,8 @@ mod tests {
         assert_eq!(found.problems[0].code, "sbom_stated");
         assert_eq!(
             found.problems[0].message,
-            "packages listed in this SBOM, not verified by kedge: 2 (omitted: 1 OS packages, 0 \
-             without a name)"
+            "packages listed in this SBOM but not verified by kedge: 2 (omitted OS packages: 1, \
+             omitted packages without a name: 0)"
         );
     }
 

@@ -18,8 +18,8 @@ use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 
 /// The query for one page. `after` is the cursor of the previous page and `since` is the time of
-/// the last sync; both are initially null. A list returns at most 100 entries, so the query
-/// requests an advisory's packages from both ends.
+/// the last sync; both are initially null. The API returns at most 100 entries of a list, so the
+/// query requests both the first and the last packages of an advisory.
 pub(crate) const QUERY: &str = "\
 query($after: String, $since: DateTime) {
   securityAdvisories(first: 100, after: $after, updatedSince: $since,
@@ -199,7 +199,8 @@ fn advisory(
     };
     let known = node.first.nodes.len() + node.last.nodes.len();
     if node.first.total_count > known {
-        let message = format!("{} has {} packages", node.ghsa_id, node.first.total_count);
+        let (id, total) = (&node.ghsa_id, node.first.total_count);
+        let message = format!("{id} has {total} packages, but the API returned only {known}");
         out.problems.push(Problem::degraded("ghsa_packages_left_out", place, message));
     }
     let affected = rows(node.first.nodes.into_iter().chain(node.last.nodes))?;

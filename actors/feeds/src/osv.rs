@@ -128,7 +128,8 @@ pub(crate) fn parse(
         }
     })?;
     for (ecosystem, rows) in unsupported {
-        let message = format!("skipped {rows} rows of unsupported ecosystem '{ecosystem}'");
+        let noun = if rows == 1 { "row" } else { "rows" };
+        let message = format!("skipped {rows} {noun} of unsupported ecosystem '{ecosystem}'");
         out.problems.push(Problem::info("osv_ecosystem_unsupported", ecosystem, message));
     }
     Ok(())
@@ -307,8 +308,8 @@ fn entry_severities(entry: &Entry, source: &str, found: &mut Vec<Severity>) {
 /// Programs whose records name a repository instead of a package, with their `vendor:product`.
 const PROGRAMS: [(&str, &str); 1] = [("https://github.com/python/cpython", "python:python")];
 
-/// Returns the row for such a program, with the affected tags as its versions. Commits alone cannot
-/// be compared with an installed version.
+/// Returns the row for a program in `PROGRAMS`, with the affected tags as its versions. Commits
+/// alone cannot be compared with an installed version.
 fn program(entry: &Entry) -> Option<Affected> {
     let repository = |known: &&(&str, &str)| entry.ranges.iter().any(|range| range.repo == known.0);
     let (_, package) = PROGRAMS.iter().find(repository)?;

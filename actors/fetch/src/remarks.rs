@@ -5,13 +5,15 @@ use crate::outcome::{DocumentResult, DocumentState};
 use kedge_artifact::time::Timestamp;
 use kedge_feeds::Source;
 
-/// Returns a warning if the source's clock is far off. The sync does not depend on that clock, but
-/// the source's own timestamps do.
+/// Returns a warning if the source's clock differs greatly from the local clock. The sync does not
+/// depend on the source's clock, but the source's own timestamps do.
 pub(crate) fn wrong_clock(source: Timestamp, now: Timestamp) -> Option<String> {
     let off = source.0 - now.0;
     let way = if off > 0 { "ahead of" } else { "behind" };
     (off.abs() > CLOCK_MS).then(|| {
-        format!("the source's clock is {} days {way} the local clock", off.abs() / CLOCK_MS)
+        let days = off.abs() / CLOCK_MS;
+        let unit = if days == 1 { "day" } else { "days" };
+        format!("the source's clock is {days} {unit} {way} the local clock")
     })
 }
 

@@ -123,8 +123,8 @@ pub(crate) struct Run<'a> {
     context: &'a Context<'a>,
     examiner: Examiner<'a>,
     ratings: Ratings<'a>,
-    /// Kernel headers alone would exceed the lookup limit. A separate budget keeps them from
-    /// causing a gap or unrated findings.
+    /// Kernel headers alone would exceed the limit on severity lookups. They have a separate
+    /// budget, so that they cause neither a gap nor unrated findings.
     header_ratings: Ratings<'a>,
     statements: Option<Statements<'a>>,
     coverage: CoverageTracker<'a>,
@@ -237,7 +237,8 @@ impl<'a> Run<'a> {
             if let Some(statements) = &mut self.statements {
                 draft.finding.vex = statements.about(&draft.finding, &draft.same, package);
             }
-            // Last, because it reads NVD's record, and most suppressed findings never need that.
+            // This rule is checked last because it reads NVD's record, which is unnecessary if
+            // another rule has already suppressed the finding.
             let rejected = || {
                 let is_rejected =
                     !draft.finding.is_malware() && ratings.is_rejected(&draft.finding);
@@ -259,8 +260,8 @@ impl<'a> Run<'a> {
         if self.owner.as_ref().is_some_and(|(known, _)| std::ptr::eq(*known, owner)) {
             return;
         }
-        // The owner's problems are reported when it is matched itself. The examiner deduplicates
-        // its own.
+        // The problems of the owner's plan are reported when the owner itself is matched. The
+        // examiner's problems are deduplicated, so examining the owner twice is harmless.
         let plan = matchers::plan(owner, self.context);
         self.examiner.is_owned = false;
         let verdicts = self.examiner.examine(owner, &plan.lookups, self.context).verdicts();
@@ -276,14 +277,16 @@ impl<'a> Run<'a> {
         problems.extend(self.ratings.problems);
         problems.extend(self.statements.into_iter().flat_map(Statements::into_problems));
         if self.left_out > 0 {
+            let what = if self.left_out == 1 { "package was" } else { "packages were" };
             let message = format!(
-                "exceeded the limit of {FINDINGS_MAX} findings: {} packages were not matched",
+                "exceeded the limit of {FINDINGS_MAX} findings: {} {what} not matched",
                 self.left_out
             );
             problems.push(Problem::error("findings_truncated", "", message));
         }
         if self.development > 0 {
-            let message = format!("{} development dependencies", self.development);
+            let noun = if self.development == 1 { "dependency" } else { "dependencies" };
+            let message = format!("{} development {noun}", self.development);
             problems.push(Problem::info(DEVELOPMENT_NOT_MATCHED, "", message));
         }
         problems.extend(headers::remark(&self.sbom.packages));
@@ -354,7 +357,8 @@ fn finalize_problems(mut problems: Vec<Problem>) -> Vec<Problem> {
         let is_gap = problems[PROBLEMS_MAX].is_gap();
         problems.truncate(PROBLEMS_MAX);
         problems.sort();
-        let what = format!("{dropped} more problems are not listed (limit: {PROBLEMS_MAX})");
+        let subject = if dropped == 1 { "problem is" } else { "problems are" };
+        let what = format!("{dropped} more {subject} not listed (limit: {PROBLEMS_MAX})");
         problems.push(match is_gap {
             true => Problem::error("problems_truncated", "", what),
             false => Problem::info("problems_truncated", "", what),

@@ -234,7 +234,8 @@ impl Bucket {
         written
     }
 
-    /// Aborts an upload. Otherwise its parts remain invisible but are billed.
+    /// Aborts an upload. Otherwise its parts stay in the bucket, where they are invisible but still
+    /// billed.
     async fn abort_upload(&self, name: &str, upload: &str) {
         let query = [("uploadId", upload)];
         let question = S3Request {
@@ -247,7 +248,7 @@ impl Bucket {
     }
 
     /// Deletes the parts of uploads whose node crashed. The bucket may be shared, so this covers
-    /// only names that match `name` up to its last hyphen.
+    /// only uploads whose name matches `name` up to the last hyphen.
     async fn delete_abandoned_uploads(&self, name: &str) {
         let Some((stem, _)) = name.rsplit_once('-') else { return };
         let stem = format!("{stem}-");
@@ -326,13 +327,13 @@ impl Bucket {
         }
         let length = response.headers().get(CONTENT_LENGTH).and_then(|text| text.to_str().ok());
         let expected = length.and_then(|text| text.parse::<u64>().ok());
-        let mut file = tokio::fs::File::create(to).await.map_err(Error::io("creating", to))?;
+        let mut file = tokio::fs::File::create(to).await.map_err(Error::io("create", to))?;
         let mut bytes = 0;
         while let Some(piece) = response.chunk().await.map_err(|error| failed(&error))? {
-            file.write_all(&piece).await.map_err(Error::io("writing", to))?;
+            file.write_all(&piece).await.map_err(Error::io("write", to))?;
             bytes += piece.len() as u64;
         }
-        file.flush().await.map_err(Error::io("writing", to))?;
+        file.flush().await.map_err(Error::io("write", to))?;
         match expected {
             Some(expected) if expected != bytes => {
                 let what = format!("a download ended after {bytes} of {expected} bytes");

@@ -133,8 +133,8 @@ struct RuleResults<'a> {
 }
 
 impl RuleResults<'_> {
-    /// Stops the target if a mapping or image list reached the backtracking limit: other rules may apply,
-    /// or the image may be denied.
+    /// Stops the target if a pattern in a mapping or image list reached the backtracking limit. In
+    /// that case, it is unknown whether other rules should apply or whether the image is denied.
     fn stopped_if(mut self, has_overrun: bool) -> Self {
         if has_overrun {
             let details =
@@ -199,7 +199,8 @@ struct Run<'a> {
     names: OnceCell<VulnerabilityIds>,
     /// Gaps caused by the policy, as opposed to gaps in the data.
     policy_gaps: Vec<Problem>,
-    /// Cached descriptions of the gaps in the contents, and in contents and advisories together.
+    /// Two cached descriptions: of the gaps in the image's contents, and of the gaps in the
+    /// contents and the advisory data together.
     missing: [OnceCell<Option<String>>; 2],
 }
 
@@ -228,8 +229,8 @@ impl Run<'_> {
                 rules.iter().for_each(|rule| self.rule(policy, set, rule));
             } else {
                 self.not_applicable(set, subjects(mapped.artifact));
-                // This mapping overrode the source mappings, under which this rule set might have
-                // stopped the SBOM.
+                // An SBOM mapping overrides the source mappings. With a source mapping, this rule
+                // set might have stopped the SBOM, so the SBOM must not pass.
                 is_stopped |= mapped.artifact == ArtifactType::Sbom;
             }
         }
@@ -294,8 +295,9 @@ impl Run<'_> {
         self.findings.push(place, EVALUATION_ERROR.to_owned(), message, Action::Warn);
     }
 
-    /// Records a failure of the rule itself; gaps in the data are reported once for all rules. A
-    /// failed `STOP` rule leaves a gap unless an allowlist waives the finding.
+    /// Records a failure that the rule itself caused. Gaps in the data are not recorded here,
+    /// because they are reported once for all rules. A failed `STOP` rule leaves a gap unless an
+    /// allowlist waives the finding.
     fn policy_gaps(&mut self, place: &RuleLocation<'_>, message: String) {
         self.failed(place, message.clone());
         let is_accepted = self.findings.listed.last().is_some_and(|finding| finding.allowlisted);
@@ -359,12 +361,15 @@ impl Run<'_> {
         }
         let more = match more_rules {
             0 => String::new(),
-            count => format!(" and {count} more"),
+            1 => " and 1 more rule".to_owned(),
+            count => format!(" and {count} more rules"),
         };
+        let (noun, verb, pronoun) =
+            if *findings == 1 { ("finding", "is", "it") } else { ("findings", "are", "them") };
         let limits: Vec<&str> = limits.iter().copied().collect();
         let details = format!(
-            "{findings} more findings of {rule}{more} are not listed ({}); the verdict includes \
-             them",
+            "{findings} more {noun} of {rule}{more} {verb} not listed ({}); the verdict includes \
+             {pronoun}",
             limits.join(", ")
         );
         self.problems.push(EvaluationProblem::warn("TooManyFindingsWarning", details));
@@ -376,7 +381,9 @@ impl Run<'_> {
             // Sort errors first so that truncation drops warnings.
             self.problems.sort_by_key(|problem| problem.severity);
             self.problems.truncate(PROBLEMS_MAX);
-            let details = format!("{} more problems are not listed", total - PROBLEMS_MAX);
+            let dropped = total - PROBLEMS_MAX;
+            let subject = if dropped == 1 { "problem is" } else { "problems are" };
+            let details = format!("{dropped} more {subject} not listed (limit: {PROBLEMS_MAX})");
             self.problems.push(EvaluationProblem::warn("TooManyProblemsWarning", details));
         }
     }

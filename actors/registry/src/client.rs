@@ -103,12 +103,13 @@ impl Client {
         self.shared.budgets.get(&quota_key(endpoint)).flatten()
     }
 
-    /// Fetches the current pull quota, which includes other machines' pulls, with a `HEAD` request
-    /// that does not count as a pull. Skips the request if the registry has no limit or its mirrors
-    /// have served every pull.
+    /// Fetches the current pull quota, which includes other machines' pulls. Uses a `HEAD` request,
+    /// which does not count as a pull. Skips the request if the registry has no limit or its
+    /// mirrors have served every pull.
     ///
     /// # Errors
-    /// [`Error::RateLimited`]. Other failures are left to the pull, which may work without `HEAD`.
+    /// Returns only [`Error::RateLimited`]. Other failures are ignored, because the pull may work
+    /// even if `HEAD` does not.
     pub async fn budget_now(
         &self,
         endpoint: &Endpoint,
@@ -435,12 +436,13 @@ fn header_mismatches(
     if let Some(claimed) = header(headers, "docker-content-digest")
         && claimed.parse() != Ok(actual)
     {
-        let message = format!("the registry's digest header differs from the content's {actual}");
+        let message = format!("the registry's digest header does not match the manifest's digest {actual}");
         problems.push(Problem::info("registry_digest_header_wrong", subject, message));
     }
     let claimed = header(headers, CONTENT_TYPE.as_str()).and_then(MediaType::parse);
     if let Some(claimed) = claimed.filter(|claimed| *claimed != media_type) {
-        let message = format!("the registry calls it {claimed}, it is {media_type}");
+        let message = format!("the registry's Content-Type header is {claimed}, but the manifest has type \
+             {media_type}");
         problems.push(Problem::info("registry_media_type_wrong", subject, message));
     }
     problems

@@ -64,7 +64,7 @@ pub enum Error {
     },
     #[error("manifest of {reference} is not supported: {what}")]
     ManifestUnsupported { reference: String, what: String },
-    #[error("registry {host} rate limit exceeded")]
+    #[error("rate limit exceeded for registry {host}")]
     RateLimited {
         host: String,
         /// The `Retry-After` delay, already capped.
@@ -93,8 +93,9 @@ pub enum Error {
     /// The host of an [`crate::Endpoint`] is not a host with an optional port.
     #[error("invalid registry host '{0}'; expected HOST or HOST:PORT")]
     HostInvalid(String),
-    /// The client could not be built from its options.
-    #[error("registry client: {0}")]
+    /// The client could not be built from its options, or the settings for obtaining cloud
+    /// credentials are missing or invalid.
+    #[error("cannot set up the registry client: {0}")]
     Setup(String),
 }
 

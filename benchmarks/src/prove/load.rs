@@ -28,7 +28,7 @@ const KEYS: u64 = 1_000;
 const WARM_UP: Duration = Duration::from_millis(500);
 /// Maximum wait for the machine to become idle.
 const SETTLE_MAX: Duration = Duration::from_secs(20);
-/// Raises the concurrent request limit, because one user may use only a quarter of it.
+/// Raises the concurrent request limit, because one user may use only a quarter of the limit.
 const SETTINGS: &str = "[rest]\nrequests_max = 4096\n";
 
 /// Options for the write benchmark
@@ -177,8 +177,8 @@ async fn form(mut program: Program) -> Result<Cluster> {
 
 pub async fn run(options: &Options) -> Result<Report> {
     let (heading, rival_name) = match &options.other {
-        Some(_) => ("Replicated writes beside another build of kedge", "other"),
-        None => ("Replicated writes beside etcd", "etcd"),
+        Some(_) => ("Replicated writes compared with another build of kedge", "other"),
+        None => ("Replicated writes compared with etcd", "etcd"),
     };
     let mut report = Report::new(heading, &options.common);
     for line in ABOUT {

@@ -98,7 +98,8 @@ enum Transition {
 
 #[derive(Debug, Args)]
 pub(crate) struct RuleArgs {
-    /// Match images analyzed (with --transition delete: archived) more than this many days ago
+    /// Match images that were analyzed more than this many days ago; with --transition delete, the
+    /// days count from archiving
     #[arg(long, value_name = "DAYS", value_parser = clap::value_parser!(u32).range(1..))]
     analysis_age_days: Option<u32>,
     /// Match images whose tags have at least this many newer images
@@ -134,7 +135,8 @@ pub(crate) struct RuleArgs {
     /// Apply the rule to all accounts (administrators only)
     #[arg(long)]
     system_global: bool,
-    /// Match the oldest images above this per-account limit (requires --system-global)
+    /// Limit the number of images per account: match the oldest images above the limit (requires
+    /// --system-global)
     #[arg(long, value_name = "COUNT")]
     max_images_per_account: Option<u32>,
     /// List the matching images without adding the rule
@@ -273,7 +275,7 @@ async fn find(client: &Client, name: &str) -> Result<ArchivedAnalysis, Failure> 
         wanted.is(&row.image_digest) || tags.any(|tag| wanted.is(tag))
     };
     let missing = || {
-        let hint = "list them with 'kedgectl archive image list'";
+        let hint = "list archived images with 'kedgectl archive image list'";
         Failure::not_found(format!("archived image {name} not found")).hint(hint)
     };
     rows.into_iter().find(is_it).ok_or_else(missing)
@@ -326,7 +328,7 @@ async fn preview(
     output.list(session.out, "ArchivePreview", &found.images, &columns)?;
     let (archived, deleted) = (found.archive_count as usize, found.delete_count as usize);
     session.ui.note(&format!(
-        "{} would be archived, {} deleted from the archive",
+        "{} would be archived, and {} would be deleted from the archive",
         text::count(archived, "image"),
         text::count(deleted, "image")
     ));

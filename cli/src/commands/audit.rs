@@ -54,7 +54,8 @@ pub(crate) struct RetentionArgs {
     /// Keep this many of the newest audit records
     #[arg(long, value_name = "COUNT")]
     audit_records: Option<u64>,
-    /// Also keep this many older changes to accounts, users, roles, keys and the cluster
+    /// Also keep this many older audit records of changes to accounts, users, roles, keys and the
+    /// cluster
     #[arg(long, value_name = "COUNT")]
     access_changes: Option<u64>,
     /// Keep this many of the newest events per account
@@ -63,7 +64,8 @@ pub(crate) struct RetentionArgs {
     /// Also keep this many older admission decisions per account
     #[arg(long, value_name = "COUNT")]
     admission_decisions: Option<u64>,
-    /// Also keep this many still older breakglass decisions per account
+    /// In addition to those admission decisions, keep this many older breakglass decisions per
+    /// account
     #[arg(long, value_name = "COUNT")]
     breakglass_decisions: Option<u64>,
     #[command(flatten)]
@@ -111,7 +113,7 @@ async fn export(session: &Session) -> Result<(), Failure> {
 }
 
 async fn verify(session: &Session, args: VerifyArgs) -> Result<(), Failure> {
-    // Never take the key from the export: a forger would supply both.
+    // Never take the key from the export: a forger would supply both the key and the signatures.
     let (pem, source) = match &args.key {
         Some(file) => (input::document(file)?, file.display().to_string()),
         None => {
@@ -131,6 +133,10 @@ async fn verify(session: &Session, args: VerifyArgs) -> Result<(), Failure> {
     session.ui.note(&match verifier.finish()? {
         (0, _) if args.file.is_some() => return Err(verify::empty()),
         (0, _) => "the audit log is empty".to_owned(),
+        (1, end) => format!(
+            "record {} is intact; cluster {} signed it at {} with key {} from {source}",
+            end.last, end.cluster, end.at, end.key_id
+        ),
         (count, end) => format!(
             "{count} records up to {} are intact; cluster {} signed them at {} with key {} from {source}",
             end.last, end.cluster, end.at, end.key_id
@@ -193,7 +199,7 @@ async fn each_signed(
             return Ok(());
         }
         if last <= after {
-            return Err(Failure::error(format!("the node returned no records after {after}")));
+            return Err(Failure::error(format!("the node returned no audit records after record {after}")));
         }
         after = last;
     }

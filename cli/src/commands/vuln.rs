@@ -80,7 +80,8 @@ pub(crate) struct ImagesArgs {
     /// Vulnerability ID or alias
     #[arg(required_unless_present = "kev")]
     id: Option<String>,
-    /// Match only known exploited vulnerabilities; without an ID, match all of them
+    /// Match only known exploited vulnerabilities; without an ID, match every known exploited
+    /// vulnerability
     #[arg(long, aliases = ["exploited", "known-exploited"])]
     kev: bool,
     /// Include findings that the vendor will not fix
@@ -279,7 +280,8 @@ async fn images_page(
             let page = client.get(&place, query).await?;
             session
                 .ui
-                .warn("this node omits images with an exception or a VEX statement; upgrade it");
+                .warn("this node omits images with an exception or a VEX statement; upgrade the \
+                     node to list them");
             Ok(page)
         }
         page => page,

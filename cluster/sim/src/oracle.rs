@@ -2,11 +2,15 @@
 //! received.
 //!
 //! A parameter is a register with increasing versions, and every write returns the version it
-//! created. There is therefore only one candidate order: writes by version, and each read after the
-//! write it saw. The history is linearizable if and only if that order never puts an operation
-//! before one that ended before it began, and conditional writes and conflicts are consistent with
-//! it. An operation with an unknown outcome may take effect at any time after it began, or never; a
-//! read of its value proves that it did.
+//! created. There is therefore only one candidate order: the writes are sorted by version, and each
+//! read follows the write whose value it returned. The history is linearizable if and only if both
+//! of these conditions hold:
+//!
+//! - If operation A ended before operation B began, the order never puts B before A.
+//! - Conditional writes and conflicts are consistent with the order.
+//!
+//! An operation with an unknown outcome may take effect at any time after it began, or never. A
+//! read of its value proves that it took effect.
 
 use std::collections::BTreeMap;
 
@@ -51,7 +55,7 @@ impl Register {
         self.writes_begun.entry(value).or_insert(at);
     }
 
-    /// Records a response. A write that never gets one may still take effect.
+    /// Records a response. A write that never gets a response may still take effect.
     pub fn add(&mut self, began: u64, ended: u64, observation: Observation) {
         self.operations.push(Operation { began, ended, observation });
     }
@@ -116,7 +120,8 @@ impl Register {
             if is_between(expect, other, version) || is_between(expected, version, other) {
                 let (low, high) = (version.min(other), version.max(other));
                 return Err(format!(
-                    "version {high} was written on the condition of a version before {low}"
+                    "the write of version {high} succeeded although it expected a version older \
+                     than {low}"
                 ));
             }
             if expect.is_some() && expect == expected {
@@ -142,19 +147,20 @@ impl Register {
         let made_expect = self.values.get(&expect);
         let may_be_replaced = self.writes_begun.iter().any(|(value, began)| {
             Some(value) != made_expect && *began < conflict.ended && {
-                // Writes that are known to be older replaced nothing.
+                // A write that is known to be older than the expected version cannot have replaced
+                // it.
                 !self.wrote().any(|(_, version, _)| {
                     version < expect && self.values.get(&version) == Some(value)
                 })
             }
         });
         if was_there && !may_be_replaced {
-            return Err(format!("a write was refused although version {expect} was there"));
+            return Err(format!("a write was rejected although its expected version {expect} was current"));
         }
         Ok(())
     }
 
-    /// Checks that no operation is ordered before one that ended before it began.
+    /// Checks that if operation A ended before operation B began, B is not ordered before A.
     fn check_order(&self) -> Result<(), String> {
         let place = |operation: &Operation| match &operation.observation {
             Observation::Wrote { version, .. } => Some(2 * version),
@@ -240,13 +246,13 @@ mod tests {
         check(&[(1, 2, wrote(5, 1, None)), (3, 4, read(0, 0))], "had ended");
         check(&[(1, 2, wrote(5, 1, None)), (3, 4, wrote(4, 2, None))], "had ended");
         check(&[(1, 2, wrote(5, 1, None)), (1, 2, wrote(5, 2, None))], "two values");
-        check(&[(1, 9, wrote(5, 1, Some(3))), (1, 9, wrote(6, 2, Some(3)))], "before");
-        check(&[(1, 9, wrote(6, 1, Some(4))), (1, 9, wrote(5, 2, None))], "before");
+        check(&[(1, 9, wrote(5, 1, Some(3))), (1, 9, wrote(6, 2, Some(3)))], "older than");
+        check(&[(1, 9, wrote(6, 1, Some(4))), (1, 9, wrote(5, 2, None))], "older than");
         check(&[(1, 2, read(5, 1))], "was never written");
         check(&[(9, 10, wrote(5, 1, None)), (1, 2, read(5, 1))], "before it was written");
         let refused = Observation::Conflict { expect: 5 };
-        check(&[(1, 2, wrote(5, 1, None)), (3, 4, refused)], "although version 5 was there");
-        check(&[(1, 2, Observation::Conflict { expect: 0 })], "although version 0 was there");
+        check(&[(1, 2, wrote(5, 1, None)), (3, 4, refused)], "version 5 was current");
+        check(&[(1, 2, Observation::Conflict { expect: 0 })], "version 0 was current");
         check(&[(1, 2, wrote(5, 1, Some(5)))], "replaced version 5");
         let later = [(1, 2, wrote(5, 1, None)), (3, 4, read(5, 1)), (5, 6, read(0, 0))];
         check(&later, "had ended");

@@ -1,6 +1,6 @@
-//! One simulation run: start a cluster, apply the planned faults (`inject`), then stop them and
-//! check that the cluster recovers (`heal`). Every event goes to the invariants and, formatted by
-//! `history`, to the trace.
+//! One simulation run: start a cluster, apply the planned faults (`inject`), then stop the faults
+//! and check that the cluster recovers (`heal`). Every event is passed to the invariants. `history`
+//! also formats each event for the trace.
 
 mod heal;
 mod history;
@@ -220,7 +220,8 @@ impl Run {
                     None => {}
                 }
                 if self.now_ms > deadline {
-                    let reason = format!("not within {ELECTION_MS_MAX} ms without any fault");
+                    let reason = format!("setup did not finish within {ELECTION_MS_MAX} ms, although no fault \
+                         was injected");
                     return Err(self.broken("the cluster is set up", reason));
                 }
                 if slot.is_none() {

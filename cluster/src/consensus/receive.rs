@@ -17,8 +17,8 @@ use parking_lot::Mutex;
 use super::snapshot::{SnapshotDirectory, SnapshotError, SnapshotFile};
 use crate::limits::{PIECE_BYTES_MAX, SNAPSHOT_BYTES_MAX, SNAPSHOT_SYNC_BYTES};
 
-/// The incoming snapshot, if any. Only one leader sends at a time; starting another snapshot
-/// discards the previous one.
+/// The incoming snapshot, if any. Only one leader sends at a time. Starting another transfer
+/// discards the previous transfer.
 #[derive(Default)]
 pub(crate) struct Incoming {
     arriving: Mutex<Option<PartialSnapshot>>,
@@ -52,8 +52,8 @@ impl PartialSnapshot {
 
 impl Drop for PartialSnapshot {
     fn drop(&mut self) {
-        // A complete file was renamed, and an incomplete file is useless. If removal fails, the
-        // next start removes it.
+        // A complete file has already been renamed, and an incomplete file is useless. If the
+        // removal fails, the next start removes the file.
         let _ = fs::remove_file(&self.path);
     }
 }
@@ -110,9 +110,9 @@ impl Incoming {
             let fits = bytes.len() <= PIECE_BYTES_MAX
                 && offset.checked_add(bytes.len() as u64).is_some_and(|end| end <= known.bytes);
             if !fits {
-                return Err(Refusal::Bad(
-                    "piece is too large or extends past the end of the snapshot".into(),
-                ));
+                return Err(Refusal::Bad(format!(
+                    "piece exceeds {PIECE_BYTES_MAX} bytes or extends past the end of the snapshot"
+                )));
             }
             Arc::clone(&known.file)
         };
@@ -127,7 +127,7 @@ impl Incoming {
                 known.note(offset, end);
                 Ok(known.reached.max(end))
             }
-            None => Err(Refusal::Missing("snapshot transfer was replaced by another".into())),
+            None => Err(Refusal::Missing("snapshot transfer was replaced by a newer transfer".into())),
         }
     }
 

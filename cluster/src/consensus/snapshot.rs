@@ -1,12 +1,15 @@
 //! Snapshot files: the whole state at one log index.
 //!
-//! Format 1, integers little-endian: magic `KEDGESNP`, `u32` format, `u32` header length, the
-//! header; then one record per key, ascending: `u32` key length, `u32` value length, key, value;
-//! then `u32::MAX`, `u64` record count, and the SHA-256 of all preceding bytes.
+//! Format 1 uses little-endian integers and has three parts:
 //!
-//! A file gets its name (`<index, 20 digits>.snapshot`) only when it is complete and durable: write
-//! under a temporary name, sync, rename, sync the directory. The log may be purged only as far as
-//! these files cover, so a corrupt file is quarantined, never deleted.
+//! - The magic `KEDGESNP`, `u32` format, `u32` header length, and the header.
+//! - One record per key, in ascending order: `u32` key length, `u32` value length, key, value.
+//! - `u32::MAX`, `u64` record count, and the SHA-256 of all preceding bytes.
+//!
+//! A file gets its final name (`<index, 20 digits>.snapshot`) only when it is complete and durable.
+//! It is written under a temporary name, synced and renamed, and then the directory is synced. The
+//! log may be purged only as far as these files cover, so a corrupt file is quarantined and never
+//! deleted.
 //!
 //! This module handles only files and does not depend on the state store.
 
@@ -48,8 +51,8 @@ pub(crate) struct SnapshotFile {
 impl SnapshotFile {
     /// Opens and verifies a snapshot of any cluster.
     pub(crate) fn open(path: &Path) -> Result<Self, SnapshotError> {
-        let file = File::open(path).map_err(SnapshotError::io("opening", path))?;
-        let bytes = file.metadata().map_err(SnapshotError::io("reading size of", path))?.len();
+        let file = File::open(path).map_err(SnapshotError::io("open snapshot", path))?;
+        let bytes = file.metadata().map_err(SnapshotError::io("read the size of snapshot", path))?.len();
         let file = Arc::new(file);
         let (header, digest) = SnapshotReader::begin(path, Arc::clone(&file))?.verify()?;
         Ok(Self { header, path: path.to_owned(), bytes, digest, file })
@@ -84,7 +87,8 @@ pub enum SnapshotError {
     #[error("snapshot {path} is corrupt: {reason}")]
     Corrupt { path: PathBuf, reason: &'static str },
     /// Written by a newer version of this program.
-    #[error("snapshot {path} has format {found}, but this version supports up to {known}")]
+    #[error("snapshot {path} has format {found}, but this version of kedge supports only formats up \
+         to {known}")]
     NewerFormat { path: PathBuf, found: u32, known: u32 },
     #[error("snapshot {path} belongs to cluster {found}, not {expected}")]
     WrongCluster {
@@ -94,7 +98,7 @@ pub enum SnapshotError {
         /// This cluster, hex.
         expected: String,
     },
-    #[error("{operation} snapshot {path}: {source}")]
+    #[error("cannot {operation} {path}: {source}")]
     Io {
         operation: &'static str,
         path: PathBuf,
@@ -104,7 +108,7 @@ pub enum SnapshotError {
     #[error("snapshot aborted: the node is stopping")]
     Stopping,
     /// The state store failed while the snapshot was made or loaded.
-    #[error("snapshot of the state store: {0}")]
+    #[error("the state store failed while a snapshot was being created or loaded: {0}")]
     Store(#[from] kedge_storage::kv::KvError),
 }
 

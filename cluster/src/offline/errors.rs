@@ -24,7 +24,8 @@ pub enum OfflineError {
     /// No node has run in the directory.
     #[error("{path} is not a node's data directory")]
     NotDataDirectory { path: PathBuf },
-    /// Recovering a removed node would create a second cluster beside the one that removed it.
+    /// Recovering a removed node would create a second cluster in addition to the cluster that
+    /// removed it.
     #[error(
         "{node} was removed from its cluster, so recovering it would create a second cluster; add the \
          machine again with `kedge join`, or delete {record} if every other node is permanently lost"
@@ -55,7 +56,7 @@ pub enum OfflineError {
     #[error(transparent)]
     Key(#[from] PrivateFileError),
     /// A log entry is invalid.
-    #[error("log entry {index}: {source}")]
+    #[error("cannot read or apply log entry {index}: {source}")]
     Entry {
         index: u64,
         #[source]
@@ -84,20 +85,21 @@ pub enum OfflineError {
     /// The files do not form one backup chain.
     #[error(transparent)]
     Chain(#[from] ChainError),
-    #[error("the backup is missing {count} blobs that its state references, including {digest}")]
+    #[error("the backup is missing blobs that its state references ({count} in total), including \
+         {digest}")]
     BlobsMissing { count: usize, digest: String },
     /// A backup does not match its header or lacks data that a node needs.
     #[error("{path}: {reason}")]
     BackupContent { path: PathBuf, reason: String },
     /// A recovery was interrupted while moving files ([`super::recover::resume`]).
-    #[error("a recovery of {path} was interrupted; run it again to finish it")]
+    #[error("a recovery of {path} was interrupted; run the recovery again to finish it")]
     Unfinished { path: PathBuf },
     /// The state rejected a command that must succeed, which is a bug.
     #[error("cannot release job {job}: {reason}")]
     Refused { job: u64, reason: String },
     #[error("cannot generate a random cluster ID: {0}")]
     Random(getrandom::Error),
-    #[error("{operation} {path}: {source}")]
+    #[error("cannot {operation} {path}: {source}")]
     Io {
         operation: &'static str,
         path: PathBuf,
@@ -130,7 +132,7 @@ pub enum BackupError {
     #[error(transparent)]
     State(#[from] StateError),
     /// No reachable node has a blob.
-    #[error("blob {digest}: {source}")]
+    #[error("cannot back up blob {digest}: {source}")]
     Blob {
         digest: String,
         #[source]

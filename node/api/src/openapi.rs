@@ -124,8 +124,8 @@ fn operation(route: &Route, schemas: &mut Schemas) -> Value {
 }
 
 /// Returns a route's error response. Native routes return problem documents. The contract's routes
-/// return its error body from handlers and problem documents from the router. Token routes have
-/// their own format (RFC 6749, section 5.2).
+/// return the contract's error body from handlers, and problem documents from the router. Token
+/// routes have their own format (RFC 6749, section 5.2).
 fn failure(route: &Route) -> Value {
     let problem = json!({"schema": {"$ref": "#/components/schemas/ProblemDocument"}});
     let mut content = Map::new();
@@ -178,7 +178,8 @@ fn parameters(route: &Route) -> Vec<Value> {
     if route.takes_stale() {
         parameters.push(json!({
             "name": "stale", "in": "query", "required": false,
-            "description": "With ok, read from this node's local state, which may lag behind the cluster",
+            "description": "If set to ok, read from this node's local state, which may lag behind the \
+                 cluster",
             "schema": {"type": "string", "enum": ["ok"]}
         }));
     }

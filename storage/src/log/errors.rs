@@ -21,7 +21,8 @@ pub enum LogError {
         offset: u64,
         reason: &'static str,
     },
-    /// A segment is missing between other segments, or held entries that are still needed.
+    /// A segment is missing, and it either lies between other segments or held entries that are
+    /// still needed.
     #[error("log segment {sequence} is missing in {path}")]
     MissingSegment { sequence: u64, path: String },
     /// A newer version of kedge wrote the segment.
@@ -34,7 +35,7 @@ pub enum LogError {
     #[error("appended entry has index {found}, expected {expected}")]
     NotContiguous { expected: u64, found: u64 },
     /// An entry, vote or identifier is over its limit.
-    #[error("{what} has {bytes} bytes, {limit_name} is {limit}")]
+    #[error("{what} has {bytes} bytes, but {limit_name} is {limit}")]
     TooLarge {
         what: &'static str,
         bytes: usize,

@@ -117,7 +117,8 @@ fn direct_dependencies(project: &Project<'_>, found: &CatalogResult) -> Vec<Dire
     asked.collect()
 }
 
-/// Adds the packages of one target, and inserts those deployed with the application into `running`.
+/// Adds the packages of one target. Packages that are deployed with the application are also
+/// inserted into `running`.
 fn read_target(lock: &mut Listing, rows: json::Rows<'_>, running: &mut HashSet<u32>) {
     let mut edges = Edges::default();
     for (key, raw) in rows.0 {
@@ -129,7 +130,7 @@ fn read_target(lock: &mut Listing, rows: json::Rows<'_>, running: &mut HashSet<u
         }
         let package = key.split_once('/').and_then(|(name, version)| listed(name, version));
         let (Some(entry), Some(package)) = (entry, package) else {
-            lock.degraded("nuget_assets_entry_malformed", format_args!("package {key:?}"));
+            lock.degraded("nuget_assets_entry_malformed", format_args!("invalid entry for package {key:?}"));
             continue;
         };
         let name = package.name.clone();

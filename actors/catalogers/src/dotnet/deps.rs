@@ -89,7 +89,7 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
     let mut edges = Edges::default();
     for (key, raw) in document.libraries.map(|rows| rows.0).unwrap_or_default() {
         let Some(library) = json::member::<Library<'_>>(raw) else {
-            lock.degraded("dotnet_deps_entry_malformed", format_args!("library {key:?}"));
+            lock.degraded("dotnet_deps_entry_malformed", format_args!("invalid entry for library {key:?}"));
             continue;
         };
         let is_pack = library.kind.0.eq_ignore_ascii_case("runtimepack");
@@ -105,7 +105,7 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
         let (name, version) = key.split_once('/').unwrap_or((&key, ""));
         let real = name.strip_prefix("runtimepack.").filter(|_| is_pack).unwrap_or(name);
         let Some(package) = listed(real, version) else {
-            lock.degraded("dotnet_deps_entry_malformed", format_args!("library {key:?}"));
+            lock.degraded("dotnet_deps_entry_malformed", format_args!("invalid entry for library {key:?}"));
             continue;
         };
         let Some(index) = lock.add(package) else { continue };
@@ -117,7 +117,7 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
     lock.finish()
 }
 
-/// Returns the runtime target: the named one, or else the only one.
+/// Returns the runtime target that the document names, or else the document's only target.
 fn target<'a>(document: &Document<'a>) -> Option<HashMap<Cow<'a, str>, &'a RawValue>> {
     let targets = &document.targets.as_ref()?.0;
     let name = document.runtime_target.and_then(|raw| {

@@ -110,8 +110,8 @@ impl Listing {
     }
 
     /// Adds a package and returns its index. Packages with the same purl and architecture are
-    /// merged. Returns `None` if the entry is invalid, or if the limit is reached, which is
-    /// reported.
+    /// merged. Returns `None` if the entry is invalid or the package limit is reached. Reaching the
+    /// limit is reported as a problem.
     pub(super) fn add(&mut self, package: impl Into<Option<Package>>) -> Option<u32> {
         let Some(package) = package.into() else {
             self.add_unusable();
@@ -276,7 +276,8 @@ impl Listing {
                     .info(DEVELOPMENT_VERSION_NOT_EXACT, cut(message, MESSAGE_BYTES_MAX)),
             }
         }
-        // A partial list cannot show that all the packages are installed.
+        // If the list of names is truncated, it cannot be used to show that all the packages are
+        // installed.
         if self.left_out > UNVERSIONED_MAX {
             self.unversioned.clear();
         }
@@ -309,7 +310,7 @@ pub(super) fn toml(bytes: &[u8]) -> Result<toml::Table, String> {
     text.parse::<toml::Table>().map_err(|error| {
         let at = error.span().map_or(0, |span| span.start.min(text.len()));
         let line = memchr::memchr_iter(b'\n', &text.as_bytes()[..at]).count() + 1;
-        format!("line {line}: {}", error.message())
+        format!("invalid TOML at line {line}: {}", error.message())
     })
 }
 
@@ -353,8 +354,8 @@ pub(super) mod testing {
         found.problems.iter().map(|problem| problem.code.as_str()).collect()
     }
 
-    /// Asserts that `read` returns for truncated or corrupted copies of `bytes`, with hardly more
-    /// output than for the original.
+    /// Asserts that `read` does not panic on truncated or corrupted copies of `bytes`, and that it
+    /// finds at most three more packages than in the original.
     pub(crate) fn survives(bytes: &[u8], read: impl Fn(&[u8]) -> CatalogResult) {
         let whole = read(bytes).packages.len();
         let step = (bytes.len() / 120).max(1);
@@ -445,7 +446,7 @@ mod tests {
     #[test]
     fn malformed_toml_is_reported_with_its_line() {
         assert_eq!(toml(b"\xef\xbb\xbfa = 1").unwrap().len(), 1);
-        assert!(toml(b"a = 1\nb = ").unwrap_err().starts_with("line 2: "));
+        assert!(toml(b"a = 1\nb = ").unwrap_err().starts_with("invalid TOML at line 2: "));
         assert!(toml("a = [".repeat(100_000).as_bytes()).is_err());
         assert!(toml("[a.".repeat(100_000).as_bytes()).is_err());
         let dotted = "a.b.c.d=1\n".repeat(TOML_MARKS_MAX / 4 + 1);

@@ -23,8 +23,8 @@ pub(crate) struct PackageFiles {
     databases: Vec<Database>,
 }
 
-/// The checksums of a file. Package managers use different algorithms, and the one that applies may
-/// be unknown until the last layer is read.
+/// The checksums of a file, in every algorithm. Package managers use different algorithms, and the
+/// algorithm that applies may be unknown until the last layer is read.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Sums {
     row: u32,
@@ -168,11 +168,11 @@ pub(super) fn compare(
     let mut notes = StateNotes::new();
     if found.len() > ALTERED_FILES_MAX {
         let more = found.len() - ALTERED_FILES_MAX;
-        notes.push((format!("too many altered files: {more} more are not listed"), true));
+        notes.push((format!("too many altered files (limit: 100000); files not listed: {more}"), true));
         found.truncate(ALTERED_FILES_MAX);
     }
     if unread > 0 {
-        notes.push((format!("{unread} package files were not read"), true));
+        notes.push((format!("package files that were not read: {unread}"), true));
     }
     if databases.iter().any(|database| database.is_cut) {
         notes.push(("a package database was not read completely".to_owned(), true));

@@ -102,9 +102,9 @@ impl ProviderClient {
         send_request(&self.client, question, deadline).await
     }
 
-    /// Sends a request to a provider's service through the registry's proxy. A service that the
-    /// operator configured without TLS is on the local network and bypasses the proxy, which could
-    /// read the traffic.
+    /// Sends a request to a provider's service through the registry's proxy. If the operator
+    /// configured the service without TLS, the service is on the local network. The request then
+    /// bypasses the proxy, because the proxy could read the traffic.
     pub(super) async fn call_service(
         &self,
         proxy: Option<&Proxy>,
@@ -180,11 +180,11 @@ pub(super) async fn read(
 
 /// Reads a token from a file that the platform rotates.
 pub(super) async fn token_file(path: &Path) -> Result<Zeroizing<String>, Error> {
-    let failed = |what: String| Error::Setup(format!("{}: {what}", path.display()));
+    let failed = |what: String| Error::Setup(format!("cannot read the token file {}: {what}", path.display()));
     let file = tokio::fs::File::open(path).await.map_err(|error| failed(error.to_string()))?;
     let mut text = Zeroizing::new(String::new());
     let read = file.take(TOKEN_RESPONSE_BYTES_MAX).read_to_string(&mut text).await;
     read.map_err(|error| failed(error.to_string()))?;
     let trimmed = Zeroizing::new(text.trim().to_owned());
-    if trimmed.is_empty() { Err(failed("the token file is empty".into())) } else { Ok(trimmed) }
+    if trimmed.is_empty() { Err(failed("the file is empty".into())) } else { Ok(trimmed) }
 }

@@ -99,13 +99,14 @@ async fn redirects_end() {
     let error =
         client().blob_bytes(&fake.endpoint(), "a", &descriptor(b"x"), 10).await.unwrap_err();
     assert_eq!(error.code(), "registry_redirect_refused");
-    assert!(error.to_string().contains("more than 5 redirects"));
+    assert!(error.to_string().contains("exceeds the limit of 5 redirects"));
     assert_eq!(fake.seen().len(), 6);
 }
 
 #[tokio::test]
 async fn odd_targets_are_refused() {
-    // Every target points at the fake, so no other host is contacted if one is followed.
+    // Every target points at the fake registry, so no other host is contacted if the client follows
+    // a redirect.
     for to in ["file:///x", "ftp://HOST/x", "http://u:p@HOST/x", "http://[x/"] {
         let at = move |seen: &RecordedRequest| to.replace("HOST", seen.header("host").unwrap());
         let fake = Fake::http(move |seen| Reply::redirect(&at(seen))).await;

@@ -260,12 +260,12 @@ pub(super) fn document(mut bom: BomIn, format: Format) -> Result<Document, SbomE
         Some(serial) if !is_serial(serial) => {
             gathered.issue(Level::Error, "serial_number_invalid", "serialNumber", serial);
         }
-        None => gathered.issue(Level::Warning, "serial_number_missing", "", "no serial number"),
+        None => gathered.issue(Level::Warning, "serial_number_missing", "", "the document has no serial number"),
         Some(_) => {}
     }
     match bom.metadata.take() {
         Some(found) => metadata(found, &mut gathered)?,
-        None => gathered.issue(Level::Warning, "metadata_missing", "", "no metadata"),
+        None => gathered.issue(Level::Warning, "metadata_missing", "", "the document has no metadata"),
     }
     let ours = gathered.header.is_some();
     for (path, count) in std::mem::take(&mut bom.census) {
@@ -377,9 +377,10 @@ fn components(found: Vec<ComponentIn>, gathered: &mut DocumentBuilder) -> Result
     Ok(())
 }
 
-/// Some documents list the kernel as an operating system, but it is a package, not the
-/// distribution. kedge's documents do not, although they use the name `linux` for a distribution
-/// without an ID.
+/// Returns true if an operating system component is the Linux kernel. Some documents list the
+/// kernel in this way, but the kernel is a package and not the distribution. kedge's own
+/// distribution component is never treated as the kernel, although it has the name `linux` if the
+/// distribution has no ID.
 fn is_kernel(component: &ComponentIn) -> bool {
     let named = ["kernel", "linux", "linux-kernel", "linux_kernel"];
     let cpe = component.cpe.as_deref().unwrap_or("");

@@ -89,7 +89,8 @@ pub(crate) async fn replace(session: &Session, args: &ReplaceArgs) -> Result<(),
     let client = session.client()?;
     let old: Member = client.get(&path(&["members", &args.node]), Vec::new()).await?;
     session.ui.note(&format!(
-        "{} ({}) stays a {} until the new node has caught up and votes, then it is removed",
+        "{} ({}) stays a {} until the new node has caught up and votes; the old node is then \
+         removed",
         old.id,
         old.name,
         role_word(old.role)
@@ -102,7 +103,7 @@ pub(crate) async fn replace(session: &Session, args: &ReplaceArgs) -> Result<(),
     create(session, &wanted, &args.output).await
 }
 
-/// Whole minutes, rounded up.
+/// Converts a lifetime to whole minutes, rounded up.
 fn minutes(valid: Duration) -> Result<u32, Failure> {
     let minutes = valid.as_secs().div_ceil(60);
     match u32::try_from(minutes) {
@@ -137,7 +138,7 @@ async fn create(
     Ok(())
 }
 
-/// Returns the peer address to join: the leader's, or that of any reachable node.
+/// Returns the peer address to join: the address of the leader, or else of any reachable node.
 fn join_address(status: &ClusterStatus) -> Option<String> {
     let known =
         |node: &&kedge_api::kedge::cluster::NodeStatus| node.reachable && !node.address.is_empty();

@@ -25,8 +25,8 @@ const NODE_READ_BYTES: usize = 4 << 20;
 /// A shared copy that replaces the upstreams.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct SharedFlags {
-    /// Get vulnerability data from 'node' (your current node), or from a directory, URL or
-    /// oci://REGISTRY/REPOSITORY:TAG written by 'db publish'
+    /// Get vulnerability data from a shared copy. PLACE is 'node' (your current node), or a
+    /// directory, URL or oci://REGISTRY/REPOSITORY:TAG that holds the output of 'db publish'
     #[arg(long, value_name = "PLACE", env = "KEDGE_FEEDS_FROM", hide_env_values = true)]
     feeds_from: Option<String>,
     /// PEM file with the public keys trusted to sign a published copy
@@ -146,7 +146,7 @@ pub(super) async fn publish(session: &Session, args: &PublishArgs) -> Result<Exi
         session.ui.note(&format!("feed {} is omitted: {}", feed.name, feed.reason));
     }
     if publication.dataset.parts().is_empty() {
-        return Err(Failure::error("the database has no feed that may be redistributed"));
+        return Err(Failure::error("the database has no feed whose license allows redistribution"));
     }
     let new_bytes = match repository {
         Some(repository) => repository.publish(&publication).await,

@@ -27,10 +27,10 @@ pub(crate) struct DiffArgs {
 fn generation_cell(generation: Option<&FeedGeneration>) -> Cell {
     let Some(generation) = generation else { return Cell::toned("none", Tone::Dim) };
     format!(
-        "{}, built {}, {} records",
+        "{}, built {}, {}",
         short(&generation.id),
         text::ago_text(&generation.built_at),
-        generation.record_count
+        text::count_u64(generation.record_count, "record")
     )
     .into()
 }
@@ -71,7 +71,8 @@ fn show(session: &Session, output: &ListOutput, status: &FeedStatus) -> Result<(
     }
     if let Some(hold) = &status.hold {
         let text = format!(
-            "{} rolled back from {} {}; new data is held until 'kedgectl feed release'",
+            "{} rolled back from generation {} {}; new data is not activated until you run \
+             'kedgectl feed release'",
             hold.by,
             short(&hold.refused),
             text::ago_text(&hold.since)

@@ -37,7 +37,7 @@ use kedge_client::{Client, Query, put};
 
 const NOTES: &str = "\
 IMAGE is a reference (registry/repository:tag), or the digest (sha256:…) of an image, its config
-or its index. Except for 'add' and 'delete', you can omit the registry if the rest is unique.";
+or its index. You can omit the registry if repository:tag is unique, except in 'add' and 'delete'.";
 
 /// Add images to a node and inspect the results
 #[derive(Debug, Subcommand)]
@@ -123,7 +123,7 @@ pub(crate) async fn run(session: &Session, command: ImageCommand) -> Result<Exit
     }
 }
 
-/// Hex digits in a short digest, which is also the shortest accepted prefix.
+/// Number of hex digits in a short digest. Shorter digest prefixes are not accepted.
 const SHORT_DIGITS: usize = 12;
 
 /// A parsed `IMAGE` argument.
@@ -385,7 +385,8 @@ async fn delete(session: &Session, args: DeleteArgs) -> Result<Exit, Failure> {
     let client = session.client()?;
     let mut digests = Vec::new();
     for image in &args.images {
-        // A short name could select an image of another registry than the user meant.
+        // Do not resolve short names here: a short name could select an image in a registry that
+        // the user did not mean.
         let digest = match parse(image)? {
             ImageName::Digest(digest) => digest,
             ImageName::Short(_) | ImageName::Tag(_) => {

@@ -25,7 +25,7 @@ pub(crate) struct RestoreArgs {
 
 pub(super) async fn run(session: &Session, args: RestoreArgs) -> Result<(), Failure> {
     let text = args.passphrase.read(session)?;
-    let own = std::env::current_exe().map_err(|error| Failure::error(format!("kedge: {error}")))?;
+    let own = std::env::current_exe().map_err(|error| Failure::error(format!("failed to locate the kedge binary: {error}")))?;
     let kedge = own.with_file_name("kedge");
     if !kedge.is_file() {
         let what = format!("{} not found", kedge.display());
@@ -37,7 +37,8 @@ pub(super) async fn run(session: &Session, args: RestoreArgs) -> Result<(), Fail
         let mut command = Command::new(&kedge);
         command.arg("restore").args(args.drill.then_some("--drill"));
         command.arg("--data-dir").arg(&args.data_dir).arg("--").args(&args.files);
-        // Only its owner can read a process's environment, but any user can read its arguments.
+        // Pass the passphrase in the environment. Only the owner of a process can read its
+        // environment, but any user can read its arguments.
         command.env(VARIABLE, text).status().map_err(|error| Failure::file(&kedge, &error))
     };
     let status = tokio::task::spawn_blocking(run).await.map_err(Failure::error)??;

@@ -130,8 +130,8 @@ pub(super) async fn connect(
     configs: Arc<Configs>,
     counters: CallCounters,
 ) -> Result<Connection, NoConnection> {
-    // Report the failure at the most likely address; the seeds after it usually belong to other
-    // nodes.
+    // Report the failure at the most likely address. The seeds that are tried after that address
+    // usually belong to other nodes.
     let mut first: Option<String> = None;
     for candidate in candidates {
         match connect_to(node, &candidate, &configs, counters.clone()).await {
@@ -193,8 +193,8 @@ fn explain(error: &std::io::Error) -> String {
     let unknown = rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer);
     match inner {
         Some(inner) if *inner == unknown => format!(
-            "a node of another cluster has this address ({error}); check whether its disk is \
-             mounted or it was reinstalled"
+            "a node of another cluster has this address ({error}); check whether that node's \
+             disk is not mounted or the node was reinstalled"
         ),
         Some(_) | None => error.to_string(),
     }

@@ -4,8 +4,9 @@
 //! declared length is never preallocated: memory grows only with received data.
 //!
 //! The RPC library counts requests, matches responses and tracks deadlines. Its own message types,
-//! such as trace contexts, are not sent. [`ToServer`] and [`ToClient`] are sent instead and
-//! converted here, so that a peer's bytes never reach code that does not expect hostile input.
+//! such as trace contexts, are not sent. Instead, [`ToServer`] and [`ToClient`] are sent and are
+//! converted in this module. A peer's bytes therefore never reach code that does not expect hostile
+//! input.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -25,7 +26,7 @@ use crate::limits::FRAME_BYTES_MAX;
 /// Bytes of a frame's length.
 pub(super) const HEAD_BYTES: usize = 4;
 
-/// The maximum timeout that a caller may request. It can only shorten the wait.
+/// The maximum timeout that a caller may request. A caller can only choose a shorter timeout.
 pub(super) const TIMEOUT_MS_MAX: u32 = 3_600_000;
 /// How much longer the server waits than the caller. This matters only if the caller's cancellation
 /// is lost.
@@ -40,7 +41,7 @@ pub(super) enum FrameError {
         limit: usize,
         limit_name: &'static str,
     },
-    #[error("bad frame: {0}")]
+    #[error("invalid frame: {0}")]
     Bad(#[from] CodecError),
     /// A frame was not completed in time.
     #[error("frame incomplete after {0} s")]
@@ -265,7 +266,9 @@ impl Encoder<Response<Outcome>> for ServerCodec {
         });
         match write(&ToClient::Answer { id, outcome }, into, PEER_LIMIT) {
             Err(FrameError::TooLarge { .. }) => {
-                let refusal = Refusal::Failed("response exceeds the peer frame limit".to_owned());
+                let refusal = Refusal::Failed(format!(
+                    "response exceeds the peer frame limit of {FRAME_BYTES_MAX} bytes"
+                ));
                 write(&ToClient::Answer { id, outcome: Err(refusal) }, into, PEER_LIMIT)
             }
             other => other,

@@ -80,9 +80,9 @@ pub struct JoinAnswer {
 pub enum JoinRefusal {
     #[error("the join token is not known to this cluster")]
     UnknownToken,
-    #[error("the join token has expired; create a new one")]
+    #[error("the join token has expired; create a new token")]
     Expired,
-    #[error("the join token was already used; create a new one")]
+    #[error("the join token was already used; create a new token")]
     Used,
     #[error("too many attempts to join with an unknown token; wait a minute")]
     TooManyAttempts,
@@ -95,7 +95,7 @@ pub enum JoinRefusal {
     /// The cluster cannot write now: it has no leader or quorum, or is overloaded.
     #[error("the cluster cannot admit a node now: {0}")]
     Unavailable(String),
-    /// The cluster's rules forbid it: the name is taken, or there are too many nodes.
+    /// The cluster rejects the node because the name is taken or there are too many nodes.
     #[error("not admitted: {0}")]
     NotAdmitted(String),
 }
@@ -170,7 +170,7 @@ impl JoinRequest {
             return bad(&format!("the signing request exceeds {CERTIFICATE_BYTES_MAX} bytes"));
         }
         if self.version.len() > VERSION_BYTES_MAX {
-            return bad("the version is too long");
+            return bad(&format!("the version exceeds {VERSION_BYTES_MAX} bytes"));
         }
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! Responses to clients are accurate. An acknowledged write was applied before the acknowledgment,
-//! returned the outcome in the log, and eventually reaches every node. A write reported as failed
-//! is never applied.
+//! and it eventually reaches every node. The client receives the same outcome that the log entry
+//! had. A write reported as failed is never applied.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -70,7 +70,7 @@ impl Invariant for AcknowledgedSurvives {
                 Ok(())
             }
             EventKind::Converged { forgotten, .. } => match forgotten.first() {
-                Some(one) => Err(format!("{} writes were lost: {one}", forgotten.len())),
+                Some(one) => Err(format!("acknowledged writes were lost ({} in total), including {one}", forgotten.len())),
                 None => Ok(()),
             },
             EventKind::Ended { .. }

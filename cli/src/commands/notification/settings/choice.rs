@@ -91,16 +91,16 @@ impl SettingsArgs {
         Ok(Some(selectors))
     }
 
-    /// Adds the vulnerability filters to the matching selectors. Other events have no severity, so
-    /// filtering a broader selector would silently drop them.
+    /// Adds the vulnerability filters to the selectors for vulnerability events. Other events have
+    /// no severity, so a filter on a broader selector would silently drop those events.
     fn choose_vulnerabilities(&self, selectors: &mut Vec<Selector>) -> Result<(), Failure> {
         let is_named = !self.on.is_empty();
         let wide =
             selectors.iter().find(|it| covers_vulnerabilities(it) && !is_of_vulnerabilities(it));
         if let Some(wide) = wide.filter(|_| !is_named) {
             let text = format!(
-                "the endpoint receives '{}', which includes more than vulnerabilities; select \
-                 its events with --on, for example --on {VULNERABILITIES}",
+                "the endpoint receives '{}', which includes more than vulnerability events; \
+                 select its events with --on, for example --on {VULNERABILITIES}",
                 wide.event_type
             );
             return Err(Failure::usage(text));
