@@ -158,7 +158,7 @@ fn one_flipped_bit_of_the_node_key_is_noticed() {
         fs::write(&path, &bytes).unwrap();
         let error = NodeKey::open(&path).unwrap_err();
         assert!(matches!(&error, SecretError::DamagedKey { .. }), "{error}");
-        assert!(error.to_string().contains("copy it from another node"), "{error}");
+        assert!(error.to_string().contains("copy the key from another node"), "{error}");
     }
     // A directory from a version that wrote no key ID.
     fs::write(&path, &whole).unwrap();

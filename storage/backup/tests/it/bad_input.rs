@@ -137,7 +137,7 @@ fn other_files_and_newer_formats_are_named() {
     assert!(matches!(fail(&newer), ReadError::Header(_)));
     let mut long = write(None, b"state", &[], &[]);
     long[12..16].copy_from_slice(&u32::MAX.to_le_bytes());
-    assert!(fail(&long).to_string().contains("length over 16 KiB"));
+    assert!(fail(&long).to_string().contains("longer than 16 KiB"));
 }
 
 fn begun() -> Writer<Vec<u8>> {

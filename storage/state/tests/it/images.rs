@@ -168,7 +168,7 @@ fn the_largest_image_fits_its_row_and_more_is_refused() {
     over.annotations = (0..64).map(|n| (format!("k{n}"), "v".repeat(200))).collect();
     let refused = world.refused(ann(), Command::AddImage(Box::new(over)));
     assert_eq!(refused.code, RejectionCode::Limit);
-    assert!(refused.message.contains("annotations exceed the limit"), "{refused}");
+    assert!(refused.message.contains("annotations exceed the combined limit"), "{refused}");
     // The row size limit catches anything that the entity's limits miss. The command is rejected
     // and the node keeps running.
     let mut key = add_image("acme", "y");
