@@ -153,7 +153,7 @@ served() {
 }
 
 if add "$gitlab" gitlab 2>"$work/refused.log"; then die "a token server that nobody named was accepted"; fi
-grep -q 'wants its password sent to' "$work/refused.log" || die "refused for another reason"
+grep -q 'requested that credentials be sent to' "$work/refused.log" || die "refused for another reason"
 [ "$(count tokens . .)" -eq 0 ] || die "a token server that nobody named was asked"
 add "$gitlab" gitlab "{\"registry_token_hosts\":[\"$tokens\"]}"
 pull "$gitlab/team/gitlab:1"

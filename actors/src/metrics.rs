@@ -149,18 +149,38 @@ impl Metrics {
 
     fn register_tasks(&self, registry: &mut Registry) {
         let help = "Duration of one run of a periodic task, by outcome";
-        registry.register_with_unit("task_duration", help, Unit::Seconds, self.task_seconds.clone());
+        registry.register_with_unit(
+            "task_duration",
+            help,
+            Unit::Seconds,
+            self.task_seconds.clone(),
+        );
         let help = "Notification delivery attempts, by endpoint kind and outcome";
         registry.register("notifications", help, self.notifications.clone());
         let help = "Unix time at which a periodic task last succeeded on this node";
         let task_success = self.task_success.clone();
-        registry.register_with_unit("task_last_success_timestamp", help, Unit::Seconds, task_success);
+        registry.register_with_unit(
+            "task_last_success_timestamp",
+            help,
+            Unit::Seconds,
+            task_success,
+        );
         let help = "Unix time of the newest scheduled backup; 0 if this node knows of none";
         let backup_made = self.backup_made.clone();
-        registry.register_with_unit("backup_last_success_timestamp", help, Unit::Seconds, backup_made);
+        registry.register_with_unit(
+            "backup_last_success_timestamp",
+            help,
+            Unit::Seconds,
+            backup_made,
+        );
         let help = "Unix time of the last test restore of a scheduled backup";
         let backup_restored = self.backup_restored.clone();
-        registry.register_with_unit("backup_last_restore_timestamp", help, Unit::Seconds, backup_restored);
+        registry.register_with_unit(
+            "backup_last_restore_timestamp",
+            help,
+            Unit::Seconds,
+            backup_restored,
+        );
     }
 
     fn register_leases(&self, registry: &mut Registry) {

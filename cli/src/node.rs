@@ -133,8 +133,8 @@ fn hint(exit: Exit, refusal: &Refusal) -> Option<&'static str> {
             Some("try another user, or another account with --account")
         }
         Exit::Auth if refusal.logged_in => {
- Some("check the username and password; an API key may be expired or revoked")
- }
+            Some("check the username and password; an API key may be expired or revoked")
+        }
         Exit::Auth => Some(
             "log in with 'kedgectl login URL --username NAME', or set KEDGE_USERNAME and KEDGE_PASSWORD",
         ),

@@ -37,8 +37,10 @@ impl AllowedGaps {
             text::count(refused.len(), "part"),
             lines.join("; ")
         );
-        let hint =
-            format!("fix the cause, or accept the gaps with --allow-incomplete={}", codes.join(","));
+        let hint = format!(
+            "fix the cause, or accept the gaps with --allow-incomplete={}",
+            codes.join(",")
+        );
         Err(Failure::error(what).code("scan_incomplete").hint(hint))
     }
 }

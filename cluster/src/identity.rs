@@ -33,8 +33,10 @@ pub(crate) const FIRST_NODE: NodeId = NodeId(1);
 pub enum IdentityError {
     #[error("identity file {path} is corrupt: {reason}; {RECOVERY_HINT}")]
     Damaged { path: PathBuf, reason: String },
-    #[error("identity file {path} has format {found}, but this version of kedge supports only \
-         formats up to {known}")]
+    #[error(
+        "identity file {path} has format {found}, but this version of kedge supports only \
+         formats up to {known}"
+    )]
     NewerFormat { path: PathBuf, found: u32, known: u32 },
     /// There is a log or state but no identity, and the owner cannot be inferred.
     #[error(

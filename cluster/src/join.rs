@@ -162,8 +162,7 @@ pub fn join(options: JoinOptions) -> BoxFuture<'static, Result<Identity, JoinClu
                 new_id::adopt(&data, identity, key, issued)?;
                 return Ok(identity);
             }
-            first_start::allow(data.root(), identity)
-                .map_err(io_error("write to", data.root()))?;
+            first_start::allow(data.root(), identity).map_err(io_error("write to", data.root()))?;
             let aad = export_aad(identity.node, key.public_key());
             NodeKey::import(
                 &keys.join(NODE_KEY_FILE),

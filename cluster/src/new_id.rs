@@ -54,7 +54,8 @@ fn stage(
     first_start::allow(&unfinished, identity).map_err(io_error("write to", &unfinished))?;
     identity::write(&unfinished, identity)?;
     let staged = data.root().join(STAGED);
-    fs::rename(&unfinished, &staged).map_err(io_error("rename a temporary directory to", &staged))?;
+    fs::rename(&unfinished, &staged)
+        .map_err(io_error("rename a temporary directory to", &staged))?;
     sync(data.root())
 }
 

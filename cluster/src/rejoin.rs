@@ -112,7 +112,9 @@ async fn discover(
     listener.stop().await;
     if called.is_err() && own.node == FIRST_NODE && options.seeds.is_empty() {
         // Nothing indicates that the cluster ever had a second node.
-        return Err(JoinClusterError::CannotRejoin("no peer is known, and no peer has connected to this node"));
+        return Err(JoinClusterError::CannotRejoin(
+            "no peer is known, and no peer has connected to this node",
+        ));
     }
     Ok(())
 }

@@ -67,7 +67,8 @@ fn metric(file: &str, statement: &str, last_help: &str) -> Option<String> {
     let (name, help) = (literals.next()?, literals.next().unwrap_or(last_help));
     let unit = between(arguments, "Unit::", ",").map(|unit| format!("_{}", unit.to_lowercase()));
     let field = arguments.replace(".clone()", "");
-    let field = field.rsplit(|c: char| !c.is_alphanumeric() && c != '_').find(|it| !it.is_empty())?;
+    let field =
+        field.rsplit(|c: char| !c.is_alphanumeric() && c != '_').find(|it| !it.is_empty())?;
     let declared = between(file, &format!("\n    {field}: "), ",\n");
     let (kind, labels) = match declared.map(|it| (it, between(it, "Family<", ">"))) {
         None if field == "build" => ("Info", vec!["version"]),
@@ -89,7 +90,8 @@ fn metric(file: &str, statement: &str, last_help: &str) -> Option<String> {
 #[test]
 fn the_metrics_in_the_manual_are_current() {
     let mut rows = BTreeSet::new();
-    for Source { text, .. } in sources().iter().filter(|it| it.text.contains("registry.register(")) {
+    for Source { text, .. } in sources().iter().filter(|it| it.text.contains("registry.register("))
+    {
         let mut help = "";
         for statement in text.split(";\n") {
             help = between(statement, "let help = \"", "\"").unwrap_or(help);
@@ -97,6 +99,7 @@ fn the_metrics_in_the_manual_are_current() {
         }
     }
     let rows: String = rows.into_iter().collect();
-    let table = format!("| Metric | Type | Labels | Description |\n| --- | --- | --- | --- |\n{rows}");
+    let table =
+        format!("| Metric | Type | Labels | Description |\n| --- | --- | --- | --- |\n{rows}");
     assert_generated("docs/reference/metrics.md", &table);
 }

@@ -185,7 +185,10 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
         found.problems.push(file_lists_truncated(file.path));
     }
     if bad > STANZA_PROBLEMS_MAX {
-        let what = format!("additional malformed stanzas that are not listed: {}", bad - STANZA_PROBLEMS_MAX);
+        let what = format!(
+            "additional malformed stanzas that are not listed: {}",
+            bad - STANZA_PROBLEMS_MAX
+        );
         found.problems.push(Problem::degraded("apk_stanza_malformed", place, what));
     }
     found

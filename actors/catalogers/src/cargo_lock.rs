@@ -64,7 +64,10 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
         let text = |key: &str| table.get(key).and_then(Value::as_str).unwrap_or_default();
         let (name, version, source) = (text("name"), text("version"), text("source"));
         let Some(package) = listed(name, version, source) else {
-            lock.degraded("cargo_lock_entry_malformed", format_args!("invalid entry for package {name:?}"));
+            lock.degraded(
+                "cargo_lock_entry_malformed",
+                format_args!("invalid entry for package {name:?}"),
+            );
             continue;
         };
         let Some(index) = lock.add(package) else { continue };

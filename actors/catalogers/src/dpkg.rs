@@ -153,7 +153,10 @@ fn status(content: &str, path: &str, is_database: bool, found: &mut CatalogResul
         true
     });
     if bad > STANZA_PROBLEMS_MAX {
-        let what = format!("additional malformed stanzas that are not listed: {}", bad - STANZA_PROBLEMS_MAX);
+        let what = format!(
+            "additional malformed stanzas that are not listed: {}",
+            bad - STANZA_PROBLEMS_MAX
+        );
         found.problems.push(Problem::degraded("dpkg_stanza_malformed", format!("/{path}"), what));
     }
     found.problems.extend(left.problem(path));

@@ -114,7 +114,10 @@ fn gem<'a>(lock: &mut Listing, section: &Section<'_>, body: &'a str) -> Option<(
         body.split_once(" (").and_then(|(name, rest)| Some((name, rest.strip_suffix(')')?)));
     let package = stated.and_then(|(name, version)| listed(section, name, version));
     let (Some(package), Some((name, _))) = (package, stated) else {
-        lock.degraded("gemfile_lock_entry_malformed", format_args!("invalid entry for gem {body:?}"));
+        lock.degraded(
+            "gemfile_lock_entry_malformed",
+            format_args!("invalid entry for gem {body:?}"),
+        );
         return None;
     };
     lock.add(package).map(|index| (index, name))

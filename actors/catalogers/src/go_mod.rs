@@ -70,7 +70,10 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
         }
         match listed(path, version) {
             Some(package) => lock.put(package),
-            None => lock.degraded("go_mod_line_malformed", format_args!("invalid path or version for module {path:?}")),
+            None => lock.degraded(
+                "go_mod_line_malformed",
+                format_args!("invalid path or version for module {path:?}"),
+            ),
         }
     }
     lock.finish()

@@ -101,7 +101,10 @@ impl FileProblems {
     /// Returns the problems, plus a summary entry if some were omitted.
     pub(super) fn finish(mut self) -> Vec<Problem> {
         if self.left_out > 0 {
-            let message = format!("additional problems that are not listed: {} (limit: 50 per file)", self.left_out);
+            let message = format!(
+                "additional problems that are not listed: {} (limit: 50 per file)",
+                self.left_out
+            );
             self.list.push(match self.gap_left_out {
                 true => Problem::degraded("problems_left_out", self.place, message),
                 false => Problem::info("problems_left_out", self.place, message),

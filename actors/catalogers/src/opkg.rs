@@ -117,7 +117,10 @@ fn stanzas(content: &str, path: &str, is_database: bool, found: &mut CatalogResu
         true
     });
     if bad > STANZA_PROBLEMS_MAX {
-        let what = format!("additional malformed stanzas that are not listed: {}", bad - STANZA_PROBLEMS_MAX);
+        let what = format!(
+            "additional malformed stanzas that are not listed: {}",
+            bad - STANZA_PROBLEMS_MAX
+        );
         found.problems.push(Problem::degraded("opkg_stanza_malformed", place, what));
     }
     found.problems.extend(left.problem(path));

@@ -348,6 +348,9 @@ mod tests {
         let error = terms(&deep, Dialect::Erlang).unwrap_err();
         assert_eq!(error.what, "terms are nested more than 64 levels deep");
         let many = format!("[{}].", "1,".repeat(TERMS_MAX));
-        assert_eq!(terms(&many, Dialect::Erlang).unwrap_err().what, "the file has more than 500000 terms");
+        assert_eq!(
+            terms(&many, Dialect::Erlang).unwrap_err().what,
+            "the file has more than 500000 terms"
+        );
     }
 }

@@ -121,7 +121,9 @@ impl Options {
     fn upstream(&self, url: &str) -> Location {
         match &self.mirror {
             Some(mirror) => mirror.join(url.trim_start_matches("https://")),
-            None => url.parse().expect("a test checks that every base URL in the feed table is valid"),
+            None => {
+                url.parse().expect("a test checks that every base URL in the feed table is valid")
+            }
         }
     }
 

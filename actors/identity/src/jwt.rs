@@ -138,7 +138,9 @@ fn check(all: Map<String, Value>, expected: &ExpectedClaims<'_>) -> Result<Claim
     check_times(&all, expected.now_s)?;
     let subject = text("sub").unwrap_or_default().to_owned();
     if !(1..=SUBJECT_BYTES_MAX).contains(&subject.len()) {
-        return Err(TokenError::Claim("subject (sub) is missing or exceeds the limit of 255 bytes"));
+        return Err(TokenError::Claim(
+            "subject (sub) is missing or exceeds the limit of 255 bytes",
+        ));
     }
     Ok(Claims { subject, all })
 }

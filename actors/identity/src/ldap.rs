@@ -214,7 +214,8 @@ impl Directory {
         let entry = found.pop().ok_or(Error::WrongPassword)?;
         // Use the directory's spelling, because the search is case-insensitive.
         let name = first(&entry, user_attribute).filter(|name| name.len() <= SUBJECT_BYTES_MAX);
-        let name = name.ok_or_else(|| Error::Malformed("the directory entry has no user name".to_owned()))?;
+        let name = name
+            .ok_or_else(|| Error::Malformed("the directory entry has no user name".to_owned()))?;
         let groups = self.groups(ldap, &entry, &name).await?;
         let person = Person { subject: name.clone(), name, groups };
         Ok((entry, person))

@@ -148,7 +148,9 @@ impl Collector {
     fn link_text(&mut self, new: &NewEntry<'_>, path: &str) -> Option<String> {
         let text = match new.kind {
             FileKind::Hardlink => links::normalize_path(new.link).map(|path| path.into_owned()),
-            FileKind::Symlink if new.link.len() > PATH_BYTES_MAX => Err("link target is too long (limit: 4096 bytes)"),
+            FileKind::Symlink if new.link.len() > PATH_BYTES_MAX => {
+                Err("link target is too long (limit: 4096 bytes)")
+            }
             FileKind::Symlink => Ok(links::escaped(new.link).into_owned()),
             FileKind::File | FileKind::Directory | FileKind::Special => Ok(String::new()),
         };

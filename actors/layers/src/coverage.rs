@@ -389,7 +389,11 @@ fn outcome(item: &Item<'_>, cover: &Cover<'_>) -> (Option<Leftover>, bool) {
                  add `--catalogers +declared`";
             item.leftover("lock_file_not_read", false, cause)
         }
-        Role::LockFile(_) => item.leftover("lock_file_not_read", is_project, "the lock file has an unsupported format"),
+        Role::LockFile(_) => item.leftover(
+            "lock_file_not_read",
+            is_project,
+            "the lock file has an unsupported format",
+        ),
         Role::PackageLoader if cover.read_locks.contains(&(PackageKind::Npm, item.root())) => None,
         Role::PackageLoader => item.leftover(
             "lock_file_not_read",

@@ -177,8 +177,9 @@ impl<R: Read> Gunzip<R> {
     }
 
     fn byte(&mut self, left: &mut usize) -> Result<u8, GunzipError> {
-        *left =
-            left.checked_sub(1).ok_or_else(|| GunzipError::corrupt("gzip header is too long (limit: 1 MiB)"))?;
+        *left = left
+            .checked_sub(1)
+            .ok_or_else(|| GunzipError::corrupt("gzip header is too long (limit: 1 MiB)"))?;
         let ahead = self.source.fill(1).map_err(|()| GunzipError::Source)?;
         let byte = *ahead.first().ok_or(GunzipError::Truncated)?;
         self.source.consume(1);

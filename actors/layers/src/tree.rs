@@ -239,7 +239,8 @@ impl<'a> Squash<'a> {
             // Drop gaps last.
             self.problems.sort_by_key(|problem| !problem.is_gap());
             let dropped = self.problems.split_off(PROBLEMS_MAX);
-            let what = format!("too many problems (limit: 1000); problems not listed: {}", dropped.len());
+            let what =
+                format!("too many problems (limit: 1000); problems not listed: {}", dropped.len());
             self.problems.push(match dropped.iter().any(Problem::is_gap) {
                 true => Problem::degraded(PROBLEMS_DROPPED, "", what),
                 false => Problem::info(PROBLEMS_DROPPED, "", what),

@@ -53,7 +53,10 @@ pub(crate) async fn write(root: &Path, name: &str, mut pieces: Chunks) -> Result
     let written = match written {
         Ok(bytes) => {
             let path = root.join(name);
-            fs::rename(&unfinished, &path).await.map_err(Error::io("rename a temporary file to", &path)).map(|()| bytes)
+            fs::rename(&unfinished, &path)
+                .await
+                .map_err(Error::io("rename a temporary file to", &path))
+                .map(|()| bytes)
         }
         Err(error) => Err(error),
     };

@@ -102,7 +102,8 @@ impl Options {
             "" => format!("https://s3.{}.amazonaws.com", self.region),
             given => given.to_owned(),
         };
-        let url = Url::parse(&text).map_err(|error| format!("endpoint '{text}' is not a valid URL: {error}"))?;
+        let url = Url::parse(&text)
+            .map_err(|error| format!("endpoint '{text}' is not a valid URL: {error}"))?;
         let is_plain = url.username().is_empty() && url.password().is_none();
         match matches!(url.scheme(), "http" | "https") && url.has_host() && is_plain {
             true => Ok(url),
@@ -117,7 +118,8 @@ impl Options {
     /// use of the store.
     pub(crate) fn keys(&self) -> Result<Keys, String> {
         let place = self.credentials_file.display();
-        let failed = |error: std::io::Error| format!("cannot read credentials_file {place}: {error}");
+        let failed =
+            |error: std::io::Error| format!("cannot read credentials_file {place}: {error}");
         let file = std::fs::File::open(&self.credentials_file).map_err(failed)?;
         let mut text = Zeroizing::new(String::new());
         file.take(CREDENTIALS_BYTES_MAX).read_to_string(&mut text).map_err(failed)?;

@@ -436,13 +436,16 @@ fn header_mismatches(
     if let Some(claimed) = header(headers, "docker-content-digest")
         && claimed.parse() != Ok(actual)
     {
-        let message = format!("the registry's digest header does not match the manifest's digest {actual}");
+        let message =
+            format!("the registry's digest header does not match the manifest's digest {actual}");
         problems.push(Problem::info("registry_digest_header_wrong", subject, message));
     }
     let claimed = header(headers, CONTENT_TYPE.as_str()).and_then(MediaType::parse);
     if let Some(claimed) = claimed.filter(|claimed| *claimed != media_type) {
-        let message = format!("the registry's Content-Type header is {claimed}, but the manifest has type \
-             {media_type}");
+        let message = format!(
+            "the registry's Content-Type header is {claimed}, but the manifest has type \
+             {media_type}"
+        );
         problems.push(Problem::info("registry_media_type_wrong", subject, message));
     }
     problems

@@ -21,7 +21,7 @@ pub enum Error {
     AuthFailed { host: String, what: String },
     /// The registry's token server is not trusted to receive the credentials.
     #[error(
-        "registry {registry} wants its password sent to {realm}, which is not a trusted token \
+        "registry {registry} requested that credentials be sent to {realm}, which is not a trusted token \
          server for this registry"
     )]
     RealmRefused {

@@ -212,7 +212,8 @@ impl DocumentBuilder {
         );
         let mut problems = vec![Problem::info("sbom_foreign", "", message)];
         for (fact, count) in &self.left {
-            let message = format!("items of this kind that were not imported from the SBOM: {count}");
+            let message =
+                format!("items of this kind that were not imported from the SBOM: {count}");
             problems.push(Problem::info("sbom_part_left", fact.as_str(), message));
         }
         for issue in self.issues.iter().filter(|issue| issue.level == Level::Error) {
@@ -243,7 +244,12 @@ impl DocumentBuilder {
         let id = stated.id.clone();
         let place = if id.is_empty() { stated.name.clone() } else { id.clone() };
         if !id.is_empty() && (table.refs.contains_key(&id) || self.others.contains(&id)) {
-            self.issue(Level::Error, "id_repeated", &place, "duplicate ID: another element of the SBOM has the same ID");
+            self.issue(
+                Level::Error,
+                "id_repeated",
+                &place,
+                "duplicate ID: another element of the SBOM has the same ID",
+            );
         }
         let is_named = !stated.cpes.is_empty();
         let Some((package, extras)) = self.package(stated, &place, distro) else {
@@ -376,7 +382,10 @@ impl DocumentBuilder {
             let evidence = "sbom".to_owned();
             package.details = PackageDetails::Program { evidence, cpes: new_cpes };
         } else if !new_cpes.is_empty() {
-            self.count_losses("CPE names that differ from the names that kedge generates", new_cpes.len());
+            self.count_losses(
+                "CPE names that differ from the names that kedge generates",
+                new_cpes.len(),
+            );
         }
     }
 
@@ -436,7 +445,12 @@ impl DocumentBuilder {
             return Some(id.clone());
         }
         if !self.others.contains(reference) {
-            self.issue(Level::Error, "reference_dangling", reference, "a relationship refers to this ID, but no element of the SBOM has it");
+            self.issue(
+                Level::Error,
+                "reference_dangling",
+                reference,
+                "a relationship refers to this ID, but no element of the SBOM has it",
+            );
             // Report each dangling ID only once.
             self.others.insert(reference);
         }

@@ -383,16 +383,20 @@ fn is_of_image(file: File) -> std::io::Result<bool> {
 pub(crate) fn detect(path: &Path) -> Result<TargetSpec, SpecError> {
     let fail = |what| SpecError::File { path: path.to_owned(), what };
     if !path.is_file() {
-        return Err(fail("it is not a regular file; to scan a stream, send it to standard input and use the \
-             target `docker-archive:-`"));
+        return Err(fail(
+            "it is not a regular file; to scan a stream, send it to standard input and use the \
+             target `docker-archive:-`",
+        ));
     }
     let file = File::open(path).map_err(|_| fail("the file cannot be read"))?;
     if is_packed(path) {
         // A corrupt archive is treated as not being an image.
         return match is_of_image(file).unwrap_or(false) {
             true => Ok(TargetSpec::DockerArchive { path: path.to_owned(), name: None }),
-            false => Err(fail("it is compressed, and no manifest.json or oci-layout was found in it; to scan \
-                 it as a single file, put `file:` before the path")),
+            false => Err(fail(
+                "it is compressed, and no manifest.json or oci-layout was found in it; to scan \
+                 it as a single file, put `file:` before the path",
+            )),
         };
     }
     let is_tar = path.extension().is_some_and(|ending| ending == "tar") || is_tar(file);
@@ -407,8 +411,10 @@ pub(crate) fn detect(path: &Path) -> Result<TargetSpec, SpecError> {
     } else if archive.has("manifest.json") {
         Ok(TargetSpec::DockerArchive { path, name })
     } else {
-        Err(fail("the archive contains neither manifest.json nor an OCI layout (oci-layout and \
-             index.json)"))
+        Err(fail(
+            "the archive contains neither manifest.json nor an OCI layout (oci-layout and \
+             index.json)",
+        ))
     }
 }
 

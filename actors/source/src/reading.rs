@@ -67,7 +67,9 @@ pub(crate) fn in_order(
                 facts.blob = layer.blob;
                 Arc::new(facts)
             }
-            None => shared.get(layer).expect("every layer, or an identical layer, was read").clone(),
+            None => {
+                shared.get(layer).expect("every layer, or an identical layer, was read").clone()
+            }
         };
         shared.entry(layer).or_insert_with(|| facts.clone());
         layers.push(facts);

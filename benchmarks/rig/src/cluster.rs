@@ -135,7 +135,8 @@ impl Cluster {
     /// Waits until all running nodes reach the leader's current applied index.
     pub async fn wait_caught_up(&self) -> Result<()> {
         let leader = self.wait_leader().await?;
-        let wanted = applied(&self.nodes[leader].client.status().await?).context("the leader's status has no applied index")?;
+        let wanted = applied(&self.nodes[leader].client.status().await?)
+            .context("the leader's status has no applied index")?;
         let look = || async {
             let all = join_all(self.nodes.iter().map(|node| node.client.status())).await;
             let behind = all.into_iter().flatten().filter(|s| applied(s) < Some(wanted)).count();

@@ -69,7 +69,9 @@ impl Etcd {
             let Ok(message) = answer else { continue };
             // StatusResponse: header = 1 (its member_id = 2), leader = 4.
             let header = field(&message, 1).context("the etcd status response has no header")?;
-            let Some(Field::Bytes(header)) = Some(header) else { bail!("the etcd status response has an invalid header") };
+            let Some(Field::Bytes(header)) = Some(header) else {
+                bail!("the etcd status response has an invalid header")
+            };
             let (member, leader) = (field(header, 2), field(&message, 4));
             if let (Some(Field::Number(member)), Some(Field::Number(leader))) = (member, leader)
                 && member == leader

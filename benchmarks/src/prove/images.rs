@@ -43,8 +43,10 @@ pub async fn run(options: &Options) -> Result<Report> {
     );
     report.line("the benefit of more machines.");
     report.line("");
-    report.line("| nodes | leader killed | seconds | images/s | analyzed | jobs | completed events | \
-         tried more than once |");
+    report.line(
+        "| nodes | leader killed | seconds | images/s | analyzed | jobs | completed events | \
+         tried more than once |",
+    );
     report.line("|---|---|---|---|---|---|---|---|");
     for (count, is_killed) in options.nodes.iter().map(|count| (*count, false)).chain([(3, true)]) {
         let round = Round::run(options, count, is_killed).await?;

@@ -280,7 +280,9 @@ async fn measure(options: &Options, work: Work, report: &mut Report) -> Result<(
     report.line("|---|---|---|---|---|---|---|");
     report.line(&peak.row(&format!("full capacity, {BUSY_CLIENTS} clients"), seconds));
     report.line(&many.row(&format!("{MANY_CLIENTS} clients"), ONSET_S + half));
-    report.line(&flood.0.row(&format!("flood at {} times the capacity: onset", options.times), ONSET_S));
+    report.line(
+        &flood.0.row(&format!("flood at {} times the capacity: onset", options.times), ONSET_S),
+    );
     report.line(&flood.1.row("flood: after the onset", seconds));
     report.line(&after.row(&format!("{BUSY_CLIENTS} clients, a second after the flood"), 1));
     report.line(&alone.row("another account, alone", half));
@@ -288,7 +290,9 @@ async fn measure(options: &Options, work: Work, report: &mut Report) -> Result<(
     report.line(&beside.0.row("another account, onset", ONSET_S));
     report.line(&beside.1.row("another account, after the onset", seconds));
     report.line(&ready.1.row("`/readyz` during the flood", seconds));
-    report.line(&format!("\nMemory: {before_mib} MiB before the flood, at most {most_mib} MiB during the flood."));
+    report.line(&format!(
+        "\nMemory: {before_mib} MiB before the flood, at most {most_mib} MiB during the flood."
+    ));
     Ok(())
 }
 

@@ -111,7 +111,10 @@ pub async fn run(options: &Options) -> Result<Report> {
         "- dropped by the cuts: {} unsynced bytes and {} unsynced directory entry changes",
         tally.unsynced_bytes, tally.unsynced_names
     ));
-    report.line(&format!("- stores that were set aside and rebuilt automatically: {}", tally.rebuilt));
+    report.line(&format!(
+        "- stores that were set aside and rebuilt automatically: {}",
+        tally.rebuilt
+    ));
     for line in tally.lost.iter().chain(&tally.unopened).take(50) {
         report.line(&format!("- {line}"));
     }

@@ -88,8 +88,10 @@ pub async fn run(options: &Options) -> Result<Report> {
     }
     let mut report = Report::new("A revoked API key", &options.common);
     report.line("");
-    report
-        .line(&format!("Three nodes, {} keys per row. The table shows the time until all nodes reject a key.", options.rounds));
+    report.line(&format!(
+        "Three nodes, {} keys per row. The table shows the time until all nodes reject a key.",
+        options.rounds
+    ));
     report.line("");
     report.line("| | median | longest |");
     report.line("|---|---|---|");

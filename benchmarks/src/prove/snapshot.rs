@@ -55,7 +55,9 @@ pub async fn run(options: &Options) -> Result<Report> {
     let during = Probe::start(&nodes, ProbeKind::Write, PACE, TIMEOUT, "snapshot/during");
     let began = Instant::now();
     let index = cluster.add(Topology::Loopback).await?;
-    let wanted = applied(&cluster.nodes[leader].client).await.context("the leader's status has no applied index")?;
+    let wanted = applied(&cluster.nodes[leader].client)
+        .await
+        .context("the leader's status has no applied index")?;
     let token = cluster.nodes[leader].client.token().await?;
     let (at, program) = (cluster.nodes[leader].advertised, cluster.program.clone());
     cluster.nodes[index].spawn(&program, StartMode::Join { at, token: &token })?;

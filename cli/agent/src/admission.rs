@@ -216,8 +216,7 @@ impl AdmissionHandler {
         if !request["uid"].is_string() || !is_open {
             return unavailable(why);
         }
-        let warning =
-            "kedge is unavailable: the images were not evaluated, and the namespace is \
+        let warning = "kedge is unavailable: the images were not evaluated, and the namespace is \
              configured to fail open";
         let response = json!({"uid": request["uid"], "allowed": true, "warnings": [warning]});
         let answer = json!({"apiVersion": review["apiVersion"], "kind": review["kind"],

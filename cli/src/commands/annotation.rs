@@ -87,7 +87,7 @@ pub(crate) async fn run(session: &Session, command: AnnotationCommand) -> Result
     match command {
         AnnotationCommand::Add(args) => add(session, *args).await?,
         AnnotationCommand::List(args) => {
-            let image = digest(&client, &args.image).await?;
+            let image = digest(session, &client, &args.image).await?;
             let mut query = Query::new();
             put(&mut query, "vulnerability_id", args.vulnerability.as_deref());
             let found: PackageVulnerabilityAnnotationResponseList =
@@ -95,7 +95,7 @@ pub(crate) async fn run(session: &Session, command: AnnotationCommand) -> Result
             args.output.list(session.out, "AnnotationList", &found.items, &columns())?;
         }
         AnnotationCommand::Delete(args) => {
-            let image = digest(&client, &args.image).await?;
+            let image = digest(session, &client, &args.image).await?;
             let path = ["v2", "images", &image, "vuln-annotations", &args.id];
             client.delete(&path, Vec::new()).await?;
             session.ui.note(&format!("deleted annotation {}", args.id));
@@ -135,7 +135,7 @@ async fn packages(
 
 async fn add(session: &Session, args: AddArgs) -> Result<(), Failure> {
     let client = session.client()?;
-    let image = digest(&client, &args.image).await?;
+    let image = digest(session, &client, &args.image).await?;
     let until = args.expires.as_deref().map(text::until).transpose().map_err(Failure::usage)?;
     let annotation = VulnerabilityAnnotation {
         vulnerability_id: args.vulnerability.clone(),

@@ -237,7 +237,7 @@ async fn create_if_missing(
 async fn add(session: &Session, client: &Client, args: &AddArgs) -> Result<(), Failure> {
     let mut body = CompositionRequest { tags: args.tags.clone(), ..Default::default() };
     for image in &args.images {
-        body.images.push(digest(client, image).await?);
+        body.images.push(digest(session, client, image).await?);
     }
     for name in &args.sources {
         body.sources.push(source::id(client, name).await?);

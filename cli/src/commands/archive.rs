@@ -247,7 +247,7 @@ async fn images(session: &Session, client: &Client, command: ImageCommand) -> Re
 async fn add(session: &Session, client: &Client, args: ImagesArgs) -> Result<(), Failure> {
     let mut digests = Vec::new();
     for name in &args.images {
-        digests.push(image::digest(client, name).await?);
+        digests.push(image::digest(session, client, name).await?);
     }
     let results: Vec<AnalysisArchiveAddResult> =
         client.send_json(Method::POST, &IMAGES, Vec::new(), &digests).await?;

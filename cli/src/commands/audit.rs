@@ -199,7 +199,9 @@ async fn each_signed(
             return Ok(());
         }
         if last <= after {
-            return Err(Failure::error(format!("the node returned no audit records after record {after}")));
+            return Err(Failure::error(format!(
+                "the node returned no audit records after record {after}"
+            )));
         }
         after = last;
     }

@@ -57,7 +57,8 @@ pub(crate) fn run(session: &Session, args: &ExplainArgs) -> Result<Exit, Failure
         ),
         Ok(rows) if !rows.is_empty() && document.development_not_judged > 0 => {
             let packages = text::count(document.development_not_judged, "development package");
-            failure.hint(format!("{packages} not checked; run 'kedgectl scan TARGET --dev -o json'"))
+            failure
+                .hint(format!("{packages} not checked; run 'kedgectl scan TARGET --dev -o json'"))
         }
         Ok(rows) if !rows.is_empty() => failure.hint(format!(
             "the database has {} for this ID, but no row matches a package in the target; \

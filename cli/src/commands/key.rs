@@ -133,10 +133,10 @@ async fn place(
 
 async fn create(session: &Session, client: &Client, args: CreateArgs) -> Result<(), Failure> {
     if args.owner.account.is_some() && args.owner.username.is_none() {
-        session
-            .ui
-            .warn("--account does not limit the key: without --username, the key has your own \
-                 permissions");
+        session.ui.warn(
+            "--account does not limit the key: without --username, the key has your own \
+                 permissions",
+        );
     }
     let body = KeyRequest {
         name: args.name,

@@ -217,7 +217,7 @@ async fn store(session: &Session, args: RegistryArgs, method: Method) -> Result<
             return failure;
         }
         // The registry refers to a token server that is not trusted.
-        if failure.message.contains("wants its password sent to") {
+        if failure.message.contains("requested that credentials be sent to") {
             return failure
                 .hint("if that server belongs to the registry, allow it with --token-host");
         }

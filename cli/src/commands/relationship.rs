@@ -76,14 +76,18 @@ enum Relation {
 const BASE_PATH: [&str; 2] = ["v2", "artifact-relationships"];
 
 /// Resolves an artifact. A UUID or a name with a commit is a source; anything else is an image.
-async fn artifact(client: &Client, text: &str) -> Result<ArtifactReference, Failure> {
+async fn artifact(
+    session: &Session,
+    client: &Client,
+    text: &str,
+) -> Result<ArtifactReference, Failure> {
     let is_uuid = text.len() == 36 && text.split('-').count() == 5;
     let is_commit = text.rsplit_once('@').is_some_and(|(_, rest)| !rest.contains(':'));
     Ok(if is_uuid || is_commit {
         let artifact_id = source::id(client, text).await?;
         ArtifactReference { artifact_id, artifact_type: RelatedType::Source }
     } else {
-        let artifact_id = image::digest(client, text).await?;
+        let artifact_id = image::digest(session, client, text).await?;
         ArtifactReference { artifact_id, artifact_type: RelatedType::Image }
     })
 }
@@ -95,8 +99,8 @@ pub(crate) async fn run(session: &Session, command: RelationshipCommand) -> Resu
             let relationship = ArtifactRelationship {
                 relationship_id: None,
                 created_at: None,
-                source: artifact(&client, &args.artifact).await?,
-                target: artifact(&client, &args.other).await?,
+                source: artifact(session, &client, &args.artifact).await?,
+                target: artifact(session, &client, &args.other).await?,
                 relationship_type: match args.relationship {
                     Relation::Contains => RelationshipType::Contains,
                     Relation::ContainedBy => RelationshipType::ContainedBy,
@@ -111,7 +115,7 @@ pub(crate) async fn run(session: &Session, command: RelationshipCommand) -> Resu
         RelationshipCommand::List(args) => {
             let mut query = Query::new();
             if let Some(named) = &args.artifact {
-                let id = artifact(&client, named).await?.artifact_id;
+                let id = artifact(session, &client, named).await?.artifact_id;
                 put(&mut query, "artifact_id", Some(id));
             }
             let found: Vec<ArtifactRelationship> = client.get(&BASE_PATH, query).await?;

@@ -215,7 +215,10 @@ pub(crate) fn convert(session: &Session, args: &ConvertArgs) -> Result<Exit, Fai
     for (name, losses) in &lost {
         for loss in losses.iter().filter(|loss| !loss.carried) {
             gone = true;
-            session.ui.warn(&format!("{name} cannot represent this data: {} ({})", loss.fact, loss.count));
+            session.ui.warn(&format!(
+                "{name} cannot represent this data: {} ({})",
+                loss.fact, loss.count
+            ));
         }
         let carried = losses.iter().filter(|loss| loss.carried).count();
         if carried > 0 && session.ui.verbose {

@@ -78,7 +78,7 @@ pub(crate) async fn run(session: &Session, command: VexCommand) -> Result<Exit, 
         }
         VexCommand::Get(args) => session.out.print(&client.bytes(&path(&args.name)).await?)?,
         VexCommand::Export(args) => {
-            let image = digest(&client, &args.image).await?;
+            let image = digest(session, &client, &args.image).await?;
             let document = client.bytes(&["v2", "images", &image, "vex", &args.format]).await?;
             match args.file {
                 Some(path) => {

@@ -278,10 +278,10 @@ async fn images_page(
     match client.get(&place, extended).await.map_err(Failure::from) {
         Err(failure) if failure.message.contains(PARAMETER) => {
             let page = client.get(&place, query).await?;
-            session
-                .ui
-                .warn("this node omits images with an exception or a VEX statement; upgrade the \
-                     node to list them");
+            session.ui.warn(
+                "this node omits images with an exception or a VEX statement; upgrade the \
+                     node to list them",
+            );
             Ok(page)
         }
         page => page,

@@ -283,7 +283,7 @@ fn bad_input_is_named() {
     check(
         &["scan", "./cut.tar"],
         1,
-        "neither an OCI archive nor a Docker archive; the file is corrupt",
+        "neither an OCI archive nor a Docker archive; the file is not a valid tar archive",
     );
     check(&["scan", "wrong.json"], 1, "[sbom_unreadable]");
     check(&["scan", "app.tar", "--policy", "policy.json"], 1, "[policy_invalid]");

@@ -155,7 +155,9 @@ impl Register {
             }
         });
         if was_there && !may_be_replaced {
-            return Err(format!("a write was rejected although its expected version {expect} was current"));
+            return Err(format!(
+                "a write was rejected although its expected version {expect} was current"
+            ));
         }
         Ok(())
     }

@@ -220,8 +220,10 @@ impl Run {
                     None => {}
                 }
                 if self.now_ms > deadline {
-                    let reason = format!("setup did not finish within {ELECTION_MS_MAX} ms, although no fault \
-                         was injected");
+                    let reason = format!(
+                        "setup did not finish within {ELECTION_MS_MAX} ms, although no fault \
+                         was injected"
+                    );
                     return Err(self.broken("the cluster is set up", reason));
                 }
                 if slot.is_none() {

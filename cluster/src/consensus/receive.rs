@@ -127,7 +127,9 @@ impl Incoming {
                 known.note(offset, end);
                 Ok(known.reached.max(end))
             }
-            None => Err(Refusal::Missing("snapshot transfer was replaced by a newer transfer".into())),
+            None => {
+                Err(Refusal::Missing("snapshot transfer was replaced by a newer transfer".into()))
+            }
         }
     }
 

@@ -52,7 +52,8 @@ impl SnapshotFile {
     /// Opens and verifies a snapshot of any cluster.
     pub(crate) fn open(path: &Path) -> Result<Self, SnapshotError> {
         let file = File::open(path).map_err(SnapshotError::io("open snapshot", path))?;
-        let bytes = file.metadata().map_err(SnapshotError::io("read the size of snapshot", path))?.len();
+        let bytes =
+            file.metadata().map_err(SnapshotError::io("read the size of snapshot", path))?.len();
         let file = Arc::new(file);
         let (header, digest) = SnapshotReader::begin(path, Arc::clone(&file))?.verify()?;
         Ok(Self { header, path: path.to_owned(), bytes, digest, file })
@@ -87,8 +88,10 @@ pub enum SnapshotError {
     #[error("snapshot {path} is corrupt: {reason}")]
     Corrupt { path: PathBuf, reason: &'static str },
     /// Written by a newer version of this program.
-    #[error("snapshot {path} has format {found}, but this version of kedge supports only formats up \
-         to {known}")]
+    #[error(
+        "snapshot {path} has format {found}, but this version of kedge supports only formats up \
+         to {known}"
+    )]
     NewerFormat { path: PathBuf, found: u32, known: u32 },
     #[error("snapshot {path} belongs to cluster {found}, not {expected}")]
     WrongCluster {

@@ -347,7 +347,8 @@ impl StateStore {
         self.kv.apply(batch)?;
         self.kv.durable_point()?;
         self.kv.clear()?;
-        failpoint("snapshot::install").map_err(SnapshotError::io("load snapshot", &snapshot.path))?;
+        failpoint("snapshot::install")
+            .map_err(SnapshotError::io("load snapshot", &snapshot.path))?;
         load(&*self.kv, &snapshot)?;
         let applied = snapshot.header.applied;
         let mut batch = Batch::new();

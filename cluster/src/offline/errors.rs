@@ -85,8 +85,10 @@ pub enum OfflineError {
     /// The files do not form one backup chain.
     #[error(transparent)]
     Chain(#[from] ChainError),
-    #[error("the backup is missing blobs that its state references ({count} in total), including \
-         {digest}")]
+    #[error(
+        "the backup is missing blobs that its state references ({count} in total), including \
+         {digest}"
+    )]
     BlobsMissing { count: usize, digest: String },
     /// A backup does not match its header or lacks data that a node needs.
     #[error("{path}: {reason}")]

@@ -214,8 +214,10 @@ fn access(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
     if !facts.notice.is_empty() {
         let advice = match facts.is_drill {
             true => "for a production node, restore again without --drill",
-            false => "set tls.certificate_file and tls.key_file, or tls.self_signed, in the \
-                 configuration file",
+            false => {
+                "set tls.certificate_file and tls.key_file, or tls.self_signed, in the \
+                 configuration file"
+            }
         };
         tell(Level::Warn, facts.notice.clone(), advice);
     }
@@ -255,7 +257,10 @@ fn feeds(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
         let more = old.len().saturating_sub(FEEDS_NAMED_MAX);
         old.truncate(FEEDS_NAMED_MAX);
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-        let text = format!("these feeds are failing and have not synced in the last 3 days: {}{more}", old.join(", "));
+        let text = format!(
+            "these feeds are failing and have not synced in the last 3 days: {}{more}",
+            old.join(", ")
+        );
         tell(Level::Warn, text, offline);
     }
 }

@@ -199,7 +199,7 @@ async fn damaged_keys_are_reported_and_damaged_identity_files_are_regenerated() 
         let wait_for_output = node.process().output();
         assert!(
             wait_for_output.contains("node.key")
-                && wait_for_output.contains("copy it from another node"),
+                && wait_for_output.contains("copy the key from another node"),
             "{wait_for_output}"
         );
         fs::remove_file(keys[1].join("node.key.check")).unwrap_or_default();

@@ -70,7 +70,10 @@ fn inputs() -> String {
         ("Rules per policy", count(policy::RULES_MAX)),
         ("Allowlist items per policy", count(policy::ALLOWLIST_ITEMS_MAX)),
         ("Length of a regular expression", bytes(policy::REGEX_BYTES_MAX)),
-        ("Findings listed per rule (all count for the verdict)", count(policy::FINDINGS_PER_RULE_MAX)),
+        (
+            "Findings listed per rule (all count for the verdict)",
+            count(policy::FINDINGS_PER_RULE_MAX),
+        ),
     ];
     section("Images", &images) + &section("Requests", &requests) + &section("Policies", &policies)
 }
@@ -111,7 +114,9 @@ fn objects() -> String {
         ("Custom roles", count(model::OWN_ROLES_MAX)),
         ("Lifecycle policies", count(model::LIFECYCLE_POLICIES_MAX)),
     ];
-    section("Per account", &account) + &section("Per user", &user) + &section("Per cluster", &cluster)
+    section("Per account", &account)
+        + &section("Per user", &user)
+        + &section("Per cluster", &cluster)
 }
 
 #[test]

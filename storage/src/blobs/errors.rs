@@ -13,7 +13,9 @@ pub enum BlobError {
     #[error("blob {digest} is not stored on this node")]
     Missing { digest: BlobDigest },
     /// The content on disk does not match the digest. The file has been quarantined.
-    #[error("blob {digest} is corrupt (its content has digest {found}) and was moved to quarantine")]
+    #[error(
+        "blob {digest} is corrupt (its content has digest {found}) and was moved to quarantine"
+    )]
     Corrupt {
         digest: BlobDigest,
         /// Digest of the content on disk.

@@ -130,7 +130,10 @@ fn read_target(lock: &mut Listing, rows: json::Rows<'_>, running: &mut HashSet<u
         }
         let package = key.split_once('/').and_then(|(name, version)| listed(name, version));
         let (Some(entry), Some(package)) = (entry, package) else {
-            lock.degraded("nuget_assets_entry_malformed", format_args!("invalid entry for package {key:?}"));
+            lock.degraded(
+                "nuget_assets_entry_malformed",
+                format_args!("invalid entry for package {key:?}"),
+            );
             continue;
         };
         let name = package.name.clone();

@@ -47,7 +47,10 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
                 let development = stated.is_some_and(|text| text.eq_ignore_ascii_case("true"));
                 lock.put(Package { development, ..package });
             }
-            None => lock.degraded("nuget_config_entry_malformed", format_args!("invalid entry for package {name:?}")),
+            None => lock.degraded(
+                "nuget_config_entry_malformed",
+                format_args!("invalid entry for package {name:?}"),
+            ),
         }
     }
     lock.finish()

@@ -89,7 +89,10 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
     let mut edges = Edges::default();
     for (key, raw) in document.libraries.map(|rows| rows.0).unwrap_or_default() {
         let Some(library) = json::member::<Library<'_>>(raw) else {
-            lock.degraded("dotnet_deps_entry_malformed", format_args!("invalid entry for library {key:?}"));
+            lock.degraded(
+                "dotnet_deps_entry_malformed",
+                format_args!("invalid entry for library {key:?}"),
+            );
             continue;
         };
         let is_pack = library.kind.0.eq_ignore_ascii_case("runtimepack");
@@ -105,7 +108,10 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
         let (name, version) = key.split_once('/').unwrap_or((&key, ""));
         let real = name.strip_prefix("runtimepack.").filter(|_| is_pack).unwrap_or(name);
         let Some(package) = listed(real, version) else {
-            lock.degraded("dotnet_deps_entry_malformed", format_args!("invalid entry for library {key:?}"));
+            lock.degraded(
+                "dotnet_deps_entry_malformed",
+                format_args!("invalid entry for library {key:?}"),
+            );
             continue;
         };
         let Some(index) = lock.add(package) else { continue };

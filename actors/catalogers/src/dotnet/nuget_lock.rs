@@ -64,7 +64,10 @@ fn read_framework(lock: &mut Listing, rows: json::Rows<'_>) {
     let mut edges = Edges::default();
     for (name, raw) in rows.0 {
         let Some(entry) = json::member::<Entry<'_>>(raw) else {
-            lock.degraded("nuget_lock_entry_malformed", format_args!("invalid entry for package {name:?}"));
+            lock.degraded(
+                "nuget_lock_entry_malformed",
+                format_args!("invalid entry for package {name:?}"),
+            );
             continue;
         };
         // Another project of the same solution.
@@ -76,7 +79,10 @@ fn read_framework(lock: &mut Listing, rows: json::Rows<'_>) {
             continue;
         };
         let Some(package) = listed(&name, &version.0) else {
-            lock.degraded("nuget_lock_entry_malformed", format_args!("invalid entry for package {name:?}"));
+            lock.degraded(
+                "nuget_lock_entry_malformed",
+                format_args!("invalid entry for package {name:?}"),
+            );
             continue;
         };
         let Some(index) = lock.add(package) else { continue };

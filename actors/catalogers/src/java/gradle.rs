@@ -56,7 +56,8 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
                 let development = configurations.split(',').all(is_test_configuration);
                 lock.put(Package { development, ..package });
             }
-            None => lock.degraded("gradle_lock_line_malformed", format_args!("cannot parse line {line:?}")),
+            None => lock
+                .degraded("gradle_lock_line_malformed", format_args!("cannot parse line {line:?}")),
         }
     }
     lock.finish()

@@ -130,7 +130,10 @@ fn project(path: &str, pom: Rc<Pom>, resolver: &mut Resolver<'_>) -> CatalogResu
         };
         let package = listed(group, artifact, version);
         if package.is_none() {
-            lock.degraded("maven_dependency_malformed", format_args!("invalid coordinates for dependency {name:?}"));
+            lock.degraded(
+                "maven_dependency_malformed",
+                format_args!("invalid coordinates for dependency {name:?}"),
+            );
         }
         indexes.push(package.and_then(|package| lock.add(Package { development, ..package })));
     }

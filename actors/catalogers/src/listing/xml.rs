@@ -103,7 +103,8 @@ fn parse(text: &str, is_lenient: bool) -> Result<Element, String> {
                 count += 1;
                 if open.len() == XML_NESTING_MAX || count > XML_ELEMENTS_MAX {
                     return Err(
-                        "XML has more than 64 levels of nesting or more than 200000 elements".to_owned()
+                        "XML has more than 64 levels of nesting or more than 200000 elements"
+                            .to_owned(),
                     );
                 }
                 open.push(element(&start)?);

@@ -80,7 +80,10 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
     for (place, raw) in &document.packages.0 {
         let items = json::member::<Vec<&RawValue>>(raw).filter(|_| place.len() <= PLACE_BYTES_MAX);
         let Some(items) = items else {
-            lock.degraded("bun_lock_entry_malformed", format_args!("invalid lock file entry {place:?}"));
+            lock.degraded(
+                "bun_lock_entry_malformed",
+                format_args!("invalid lock file entry {place:?}"),
+            );
             continue;
         };
         let info = items.iter().skip(1).find_map(|item| json::member::<Info<'_>>(item));
@@ -121,7 +124,10 @@ fn package<'a>(
     workspaces: &HashMap<&str, &'a RawValue>,
 ) -> Option<(u32, Option<Info<'a>>)> {
     let Some((name, rest)) = split(ident) else {
-        lock.degraded("bun_lock_entry_malformed", format_args!("invalid lock file entry {ident:?}"));
+        lock.degraded(
+            "bun_lock_entry_malformed",
+            format_args!("invalid lock file entry {ident:?}"),
+        );
         return None;
     };
     let mut own = None;
@@ -141,7 +147,10 @@ fn package<'a>(
     }
     let provenance = if own.is_some() { Provenance::Local } else { Provenance::Registry };
     let Some(package) = listed(name, &version, &Source::own(provenance)) else {
-        lock.degraded("bun_lock_entry_malformed", format_args!("invalid lock file entry {ident:?}"));
+        lock.degraded(
+            "bun_lock_entry_malformed",
+            format_args!("invalid lock file entry {ident:?}"),
+        );
         return None;
     };
     Some((lock.add(package)?, own))

@@ -117,7 +117,10 @@ impl<'a> Reader<'a> {
             let entry = json::member::<Entry<'a>>(raw);
             let package = entry.as_ref().and_then(|_| package(&key, origin));
             let Some(package) = package else {
-                self.lock.degraded("deno_lock_entry_malformed", format_args!("invalid lock file entry {key:?}"));
+                self.lock.degraded(
+                    "deno_lock_entry_malformed",
+                    format_args!("invalid lock file entry {key:?}"),
+                );
                 continue;
             };
             let name = (origin, split(&key).map_or(key.as_ref(), |(name, _)| name).to_owned());

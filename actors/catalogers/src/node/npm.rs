@@ -123,7 +123,10 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
 
 impl<'a> Reader<'a> {
     fn malformed(&mut self, place: &str) {
-        self.lock.degraded("npm_lock_entry_malformed", format_args!("invalid lock file entry {place:?}"));
+        self.lock.degraded(
+            "npm_lock_entry_malformed",
+            format_args!("invalid lock file entry {place:?}"),
+        );
     }
 
     /// Versions 2 and 3.

@@ -157,7 +157,10 @@ impl<'a> Reader<'_, 'a> {
             return None;
         }
         let Some(mut package) = listed(name, version, &source(entry)) else {
-            self.lock.degraded("pnpm_lock_entry_malformed", format_args!("invalid name or version for package {key:?}"));
+            self.lock.degraded(
+                "pnpm_lock_entry_malformed",
+                format_args!("invalid name or version for package {key:?}"),
+            );
             return None;
         };
         package.development = entry.field("dev") == Some("true");

@@ -40,7 +40,9 @@ impl<'a> Value<'a> {
 /// Parses a whole file. Errors include the byte offset.
 pub(super) fn read(bytes: &[u8]) -> Result<Value<'_>, String> {
     let mut reader = Reader { bytes, at: 0, values: 0 };
-    reader.value(0).map_err(|what| format!("cannot parse serialized PHP data at byte {}: {what}", reader.at))
+    reader
+        .value(0)
+        .map_err(|what| format!("cannot parse serialized PHP data at byte {}: {what}", reader.at))
 }
 
 struct Reader<'a> {
@@ -99,7 +101,8 @@ impl<'a> Reader<'a> {
         self.expect(b":")?;
         let digits = self.until(b':')?;
         let text = std::str::from_utf8(digits).ok();
-        text.and_then(|text| text.parse::<usize>().ok()).ok_or("the length of a string or array is not a number")
+        text.and_then(|text| text.parse::<usize>().ok())
+            .ok_or("the length of a string or array is not a number")
     }
 
     /// Parses a string after its `s`.

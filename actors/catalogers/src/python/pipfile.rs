@@ -68,7 +68,10 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
 
 fn add(lock: &mut Listing, name: &str, row: &RawValue, development: bool) {
     let Some(entry) = json::member::<Entry<'_>>(row) else {
-        return lock.degraded("pipfile_lock_entry_malformed", format_args!("invalid entry for package {name:?}"));
+        return lock.degraded(
+            "pipfile_lock_entry_malformed",
+            format_args!("invalid entry for package {name:?}"),
+        );
     };
     let Some(version) = entry.version.as_ref().and_then(|version| pinned(&version.0)) else {
         // A project directory needs no version.
@@ -81,7 +84,10 @@ fn add(lock: &mut Listing, name: &str, row: &RawValue, development: bool) {
     let vcs = entry.git.map(|url| vcs_url(&url.0, &revision)).unwrap_or_default();
     match listed(name, version, &[("vcs_url", &vcs)]) {
         Some(package) => lock.put(Package { development, ..package }),
-        None => lock.degraded("pipfile_lock_entry_malformed", format_args!("invalid name or version for package {name:?}")),
+        None => lock.degraded(
+            "pipfile_lock_entry_malformed",
+            format_args!("invalid name or version for package {name:?}"),
+        ),
     }
 }
 

@@ -48,7 +48,10 @@ impl Collector {
             self.file_problem(Problem::error("packages_dropped", "", error.to_string()));
         }
         if self.problems_dropped > 0 {
-            let what = format!("too many problems (limit: 1000); problems not listed: {}", self.problems_dropped);
+            let what = format!(
+                "too many problems (limit: 1000); problems not listed: {}",
+                self.problems_dropped
+            );
             self.problems.push(match self.gap_dropped {
                 true => Problem::degraded("problems_dropped", "", what),
                 false => Problem::info("problems_dropped", "", what),

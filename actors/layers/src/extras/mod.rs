@@ -57,8 +57,10 @@ pub struct Retrieve {
 pub enum RetrieveError {
     #[error("too many files to retrieve: {found} (limit: {max})")]
     Many { found: usize, max: usize },
-    #[error("the configured size limit for retrieved files is {found} bytes, but it must be at most \
-         {max} bytes")]
+    #[error(
+        "the configured size limit for retrieved files is {found} bytes, but it must be at most \
+         {max} bytes"
+    )]
     Large { found: u64, max: u64 },
     #[error("cannot retrieve '{0}' because it is not an absolute file path")]
     Path(String),

@@ -168,7 +168,10 @@ pub(super) fn compare(
     let mut notes = StateNotes::new();
     if found.len() > ALTERED_FILES_MAX {
         let more = found.len() - ALTERED_FILES_MAX;
-        notes.push((format!("too many altered files (limit: 100000); files not listed: {more}"), true));
+        notes.push((
+            format!("too many altered files (limit: 100000); files not listed: {more}"),
+            true,
+        ));
         found.truncate(ALTERED_FILES_MAX);
     }
     if unread > 0 {

@@ -260,8 +260,13 @@ fn retrieved(
         let large = layer.is_some_and(|(_, extras)| extras.too_large.contains(&place.1));
         match kept {
             Some(content) if total + content.len() > RETRIEVED_BYTES_TOTAL_MAX => {
-                notes.push((format!("/{path} was not retrieved because the retrieved files would exceed the \
-                     total limit of {RETRIEVED_BYTES_TOTAL_MAX} bytes"), true));
+                notes.push((
+                    format!(
+                        "/{path} was not retrieved because the retrieved files would exceed the \
+                     total limit of {RETRIEVED_BYTES_TOTAL_MAX} bytes"
+                    ),
+                    true,
+                ));
             }
             Some(content) => {
                 total += content.len();
@@ -283,7 +288,10 @@ fn retrieved(
     }
     if absent > 0 {
         notes.push((
-            format!("files to retrieve that are not in the image: {absent} of {}", list.paths().len()),
+            format!(
+                "files to retrieve that are not in the image: {absent} of {}",
+                list.paths().len()
+            ),
             false,
         ));
     }

@@ -247,9 +247,11 @@ impl Taps {
                     self.held.hold(2 * ACCOUNT_FILE_BYTES_MAX)?;
                     self.out.accounts.push((wanted.row, file));
                 }
-                None => {
-                    self.count(analyzer::ACCOUNTS, "over the size limit of 1 MiB for account files", true)
-                }
+                None => self.count(
+                    analyzer::ACCOUNTS,
+                    "over the size limit of 1 MiB for account files",
+                    true,
+                ),
             }
         }
         Ok(())
@@ -262,7 +264,9 @@ impl Taps {
             ScanExtent::End => (SEEN, false),
             ScanExtent::Binary => (BINARY, false),
             ScanExtent::Size => ("partly searched (limit: 32 MiB per file)", true),
-            ScanExtent::Candidates => ("partly searched (limit: 1048576 keyword matches per file)", true),
+            ScanExtent::Candidates => {
+                ("partly searched (limit: 1048576 keyword matches per file)", true)
+            }
             ScanExtent::Findings => ("partly searched (limit: 100 secrets per file)", true),
         };
         self.count(analyzer::SECRETS, what, gap);
@@ -285,7 +289,10 @@ impl Taps {
         let (what, gap) = match searched {
             SearchExtent::All => (SEEN, false),
             SearchExtent::Binary => (BINARY, false),
-            SearchExtent::Cut => ("partly searched (limit: 32 MiB per file, or 1000 matching lines per expression)", true),
+            SearchExtent::Cut => (
+                "partly searched (limit: 32 MiB per file, or 1000 matching lines per expression)",
+                true,
+            ),
         };
         self.count(analyzer::CONTENT, what, gap);
         for (index, lines) in found {

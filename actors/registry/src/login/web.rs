@@ -180,7 +180,9 @@ pub(super) async fn read(
 
 /// Reads a token from a file that the platform rotates.
 pub(super) async fn token_file(path: &Path) -> Result<Zeroizing<String>, Error> {
-    let failed = |what: String| Error::Setup(format!("cannot read the token file {}: {what}", path.display()));
+    let failed = |what: String| {
+        Error::Setup(format!("cannot read the token file {}: {what}", path.display()))
+    };
     let file = tokio::fs::File::open(path).await.map_err(|error| failed(error.to_string()))?;
     let mut text = Zeroizing::new(String::new());
     let read = file.take(TOKEN_RESPONSE_BYTES_MAX).read_to_string(&mut text).await;

@@ -260,12 +260,19 @@ pub(super) fn document(mut bom: BomIn, format: Format) -> Result<Document, SbomE
         Some(serial) if !is_serial(serial) => {
             gathered.issue(Level::Error, "serial_number_invalid", "serialNumber", serial);
         }
-        None => gathered.issue(Level::Warning, "serial_number_missing", "", "the document has no serial number"),
+        None => gathered.issue(
+            Level::Warning,
+            "serial_number_missing",
+            "",
+            "the document has no serial number",
+        ),
         Some(_) => {}
     }
     match bom.metadata.take() {
         Some(found) => metadata(found, &mut gathered)?,
-        None => gathered.issue(Level::Warning, "metadata_missing", "", "the document has no metadata"),
+        None => {
+            gathered.issue(Level::Warning, "metadata_missing", "", "the document has no metadata")
+        }
     }
     let ours = gathered.header.is_some();
     for (path, count) in std::mem::take(&mut bom.census) {

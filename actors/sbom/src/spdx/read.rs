@@ -230,7 +230,11 @@ fn heading(document: &mut DocumentIn, gathered: &mut DocumentBuilder) {
     }
     let namespace = &document.document_namespace;
     if namespace.contains('#') || !namespace.contains(':') {
-        error(gathered, "namespace_invalid", "the document's namespace must be a URI without a fragment");
+        error(
+            gathered,
+            "namespace_invalid",
+            "the document's namespace must be a URI without a fragment",
+        );
     }
     if document.name.is_empty() {
         error(gathered, "name_missing", "the document has no name");
@@ -319,7 +323,12 @@ fn package_entry(
     gathered: &mut DocumentBuilder,
 ) -> PackageEntry {
     if package.id.is_empty() || package.name.is_empty() {
-        gathered.issue(Level::Error, "name_missing", &package.id, "a package is missing its ID or name");
+        gathered.issue(
+            Level::Error,
+            "name_missing",
+            &package.id,
+            "a package is missing its ID or name",
+        );
     }
     let id = package.annotations.iter().flatten().find_map(|it| it.comment.strip_prefix("PkgID: "));
     let name = with_capitals(package.name, id);

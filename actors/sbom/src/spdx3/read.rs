@@ -232,7 +232,12 @@ fn package_in(package: ElementIn, gathered: &mut DocumentBuilder) -> PackageIn {
 fn creation(sorted: &mut ElementsByType, gathered: &mut DocumentBuilder) {
     gathered.info.name = std::mem::take(&mut sorted.document_name);
     let Some(creation) = sorted.creation.take() else {
-        gathered.issue(Level::Error, "creation_missing", "", "the document has no CreationInfo element");
+        gathered.issue(
+            Level::Error,
+            "creation_missing",
+            "",
+            "the document has no CreationInfo element",
+        );
         return;
     };
     if let Some(version) = creation.spec_version.filter(|version| !version.starts_with("3.0")) {

@@ -186,8 +186,8 @@ fn inflate(packed: &[u8], encoding: Encoding) -> Result<Vec<u8>, String> {
 }
 
 fn parse(json: &[u8], data_end: u64, encoding: Encoding) -> Result<Table, String> {
-    let document: Document =
-        serde_json::from_slice(json).map_err(|error| format!("invalid table of contents: {error}"))?;
+    let document: Document = serde_json::from_slice(json)
+        .map_err(|error| format!("invalid table of contents: {error}"))?;
     let mut entries: Vec<Entry> = Vec::new();
     for row in document.entries {
         if row.r#type == "chunk" {
@@ -226,7 +226,8 @@ fn parse(json: &[u8], data_end: u64, encoding: Encoding) -> Result<Table, String
 
 fn piece(row: &Row, size: u64, whole: &str) -> Result<Piece, String> {
     let rest = size.checked_sub(row.chunk_offset);
-    let rest = rest.ok_or_else(|| format!("a chunk of {:?} starts after the end of the file", row.name))?;
+    let rest =
+        rest.ok_or_else(|| format!("a chunk of {:?} starts after the end of the file", row.name))?;
     let length = if row.chunk_size == 0 { rest } else { row.chunk_size };
     let stated = match row.chunk_digest.as_str() {
         // A file with a single piece can use its own digest.

@@ -127,8 +127,14 @@ impl Client {
         let allowed = frames::allowed(&settings.content)?;
         let before = self.plan.writes.iter().map(|write| write.before.len()).max().unwrap_or(0);
         let bytes = before + self.plan.value.len();
-        ensure!(bytes <= allowed.body_bytes as usize, "a body of {bytes} bytes exceeds the server's limits: {allowed:?}");
-        ensure!(count <= allowed.streams as usize, "{count} concurrent requests exceed the server's limits: {allowed:?}");
+        ensure!(
+            bytes <= allowed.body_bytes as usize,
+            "a body of {bytes} bytes exceeds the server's limits: {allowed:?}"
+        );
+        ensure!(
+            count <= allowed.streams as usize,
+            "{count} concurrent requests exceed the server's limits: {allowed:?}"
+        );
         Ok(())
     }
 
@@ -208,8 +214,10 @@ impl Client {
         if pending.is_success != Some(true) || self.plan.needs_body && is_empty {
             let excerpt = &pending.body[..pending.body.len().min(FAILURE_BYTES_MAX)];
             let text = String::from_utf8_lossy(excerpt).into_owned();
-            return self
-                .fail(stream, if is_empty { "rejected with an empty response body".into() } else { text });
+            return self.fail(
+                stream,
+                if is_empty { "rejected with an empty response body".into() } else { text },
+            );
         }
         let (since, now) = (pending.since, Instant::now());
         // Count only writes that lie entirely within the measurement period.

@@ -105,7 +105,7 @@ async fn submit(
 
 pub(crate) async fn wait(session: &Session, args: WaitArgs) -> Result<Exit, Failure> {
     let client = session.client()?;
-    let digest = digest(&client, &args.image).await?;
+    let digest = digest(session, &client, &args.image).await?;
     let image = follow(session, &client, &digest, args.timeout).await?;
     show(session, &args.output, &image)?;
     Ok(Exit::Ok)

@@ -19,7 +19,7 @@ pub(crate) struct AncestorsArgs {
 /// Lists the images that an image was built on and marks the chosen base image.
 pub(crate) async fn run(session: &Session, args: AncestorsArgs) -> Result<Exit, Failure> {
     let client = session.client()?;
-    let digest = digest(&client, &args.image).await?;
+    let digest = digest(session, &client, &args.image).await?;
     let path = ["v2", "images", &digest, "ancestors"];
     let ancestors: Vec<ImageAncestor> = client.get(&path, Vec::new()).await?;
     let columns = [

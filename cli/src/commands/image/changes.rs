@@ -49,7 +49,8 @@ impl Change {
 
 pub(crate) async fn run(session: &Session, args: ChangesArgs) -> Result<Exit, Failure> {
     let client = session.client()?;
-    let (image, from) = (digest(&client, &args.image).await?, digest(&client, &args.from).await?);
+    let (image, from) =
+        (digest(session, &client, &args.image).await?, digest(session, &client, &args.from).await?);
     let mut query = Query::new();
     put(&mut query, "from", Some(from));
     let path = ["kedge", "v1", "images", &image, "changes"];

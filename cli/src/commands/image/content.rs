@@ -88,7 +88,7 @@ pub(crate) struct MetadataArgs {
 
 pub(crate) async fn content(session: &Session, args: ContentArgs) -> Result<Exit, Failure> {
     let client = session.client()?;
-    let digest = digest(&client, &args.image).await?;
+    let digest = digest(session, &client, &args.image).await?;
     let place = |last| ["v2", "images", &digest, "content", last].map(str::to_owned);
     let stage = session.ui.stage("Fetching content");
     let (out, output) = (session.out, &args.output);
@@ -247,7 +247,7 @@ fn file_columns() -> [Column<FilesContent>; 7] {
 /// Writes the SBOM exactly as the node returns it.
 pub(crate) async fn sbom(session: &Session, args: SbomArgs) -> Result<Exit, Failure> {
     let client = session.client()?;
-    let digest = digest(&client, &args.image).await?;
+    let digest = digest(session, &client, &args.image).await?;
     for spec in &args.output {
         let place = ["v2", "images", &digest, "sboms", spec.format.path()];
         let bytes = client.bytes(&place).await?;
@@ -259,7 +259,7 @@ pub(crate) async fn sbom(session: &Session, args: SbomArgs) -> Result<Exit, Fail
 /// Writes decoded metadata.
 pub(crate) async fn metadata(session: &Session, args: MetadataArgs) -> Result<Exit, Failure> {
     let client = session.client()?;
-    let digest = digest(&client, &args.image).await?;
+    let digest = digest(session, &client, &args.image).await?;
     let Some(kind) = &args.kind else {
         let kinds: Vec<String> =
             client.get(&["v2", "images", &digest, "metadata"], Vec::new()).await?;

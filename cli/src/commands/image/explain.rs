@@ -23,7 +23,7 @@ pub(crate) struct ExplainArgs {
 /// Explains why a vulnerability is reported, suppressed or absent.
 pub(crate) async fn run(session: &Session, args: ExplainArgs) -> Result<Exit, Failure> {
     let client = session.client()?;
-    let digest = digest(&client, &args.image).await?;
+    let digest = digest(session, &client, &args.image).await?;
     let place = ["kedge", "v1", "images", &digest, "explain", &args.vulnerability];
     let answer: Explanation = client.get(&place, Vec::new()).await?;
     if args.output.is_plain() {

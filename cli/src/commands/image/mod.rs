@@ -105,7 +105,7 @@ pub(crate) async fn run(session: &Session, command: ImageCommand) -> Result<Exit
         ImageCommand::Summary(output) => summary::run(session, &output).await,
         ImageCommand::Get(args) => {
             let client = session.client()?;
-            let image = find(&client, &args.image).await?;
+            let image = find_named(session, &client, &args.image).await?.0;
             let running = running(&client, &image.image_digest).await;
             show_running(session, &args.output, &image, running)?;
             Ok(Exit::Ok)
@@ -167,12 +167,8 @@ impl ArchivedName {
     }
 }
 
-/// Looks up an image by reference, digest or short name.
-async fn find(client: &Client, text: &str) -> Result<AnchoreImage, Failure> {
-    Ok(resolve(client, text).await?.0)
-}
-
-/// Like [`find`], but also returns the full name, and reports which image a short name selected.
+/// Returns the image that `text` refers to and its full name. If `text` is a short name, reports
+/// which image it selected.
 async fn find_named(
     session: &Session,
     client: &Client,
@@ -233,10 +229,16 @@ async fn find_exact(client: &Client, text: &str) -> Result<AnchoreImage, Failure
 }
 
 /// Resolves a reference to a digest. A full digest is returned without a lookup.
-pub(crate) async fn digest(client: &Client, text: &str) -> Result<String, Failure> {
+pub(crate) async fn digest(
+    session: &Session,
+    client: &Client,
+    text: &str,
+) -> Result<String, Failure> {
     match parse(text)? {
         ImageName::Digest(digest) => Ok(digest),
-        ImageName::Short(_) | ImageName::Tag(_) => Ok(find(client, text).await?.image_digest),
+        ImageName::Short(_) | ImageName::Tag(_) => {
+            Ok(find_named(session, client, text).await?.0.image_digest)
+        }
     }
 }
 

@@ -55,7 +55,9 @@ impl VulnOutput {
     pub(super) fn cyclonedx(&self) -> impl Iterator<Item = (&Spec<VulnFormat>, &'static str)> {
         self.output.iter().filter_map(|spec| match spec.format {
             VulnFormat::CycloneDx(segment) => Some((spec, segment)),
-            VulnFormat::List(_) | VulnFormat::Sarif | VulnFormat::Gitlab | VulnFormat::Junit => None,
+            VulnFormat::List(_) | VulnFormat::Sarif | VulnFormat::Gitlab | VulnFormat::Junit => {
+                None
+            }
         })
     }
 

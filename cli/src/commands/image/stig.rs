@@ -57,18 +57,18 @@ pub(crate) async fn run(session: &Session, command: StigCommand) -> Result<Exit,
     match command {
         StigCommand::Add(args) => add(session, args).await?,
         StigCommand::List(args) => {
-            let image = digest(&client, &args.image).await?;
+            let image = digest(session, &client, &args.image).await?;
             let path = ["v2", "images", &image, "stig"];
             let list: StigMetadataResponseList = client.get(&path, Vec::new()).await?;
             args.output.list(session.out, "STIGMetadataResponseList", &list.items, &columns())?;
         }
         StigCommand::Get(args) => {
-            let image = digest(&client, &args.image).await?;
+            let image = digest(session, &client, &args.image).await?;
             let path = ["v2", "images", &image, "stig", &args.id, "file"];
             session.out.print(&client.bytes(&path).await?)?;
         }
         StigCommand::Delete(args) => {
-            let image = digest(&client, &args.image).await?;
+            let image = digest(session, &client, &args.image).await?;
             session.confirm(&format!("remove the STIG result {}?", args.id))?;
             client.delete(&["v2", "images", &image, "stig", &args.id], Vec::new()).await?;
             session.ui.note(&format!("removed STIG result {}", args.id));
@@ -79,7 +79,7 @@ pub(crate) async fn run(session: &Session, command: StigCommand) -> Result<Exit,
 
 async fn add(session: &Session, args: AddArgs) -> Result<(), Failure> {
     let client = session.client()?;
-    let image = digest(&client, &args.image).await?;
+    let image = digest(session, &client, &args.image).await?;
     let mut parts = Parts::new()?;
     parts.put("stig_profile", Some(args.profile.into_bytes()));
     parts.put("file", Some(input::document(&args.file)?));

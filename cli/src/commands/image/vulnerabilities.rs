@@ -75,7 +75,8 @@ impl VulnArgs {
             ("--ignore-states", !self.ignore_states.is_empty()),
             ("--ignore-file", !self.ignore_file.is_empty()),
         ];
-        match filters.iter().find(|(_, is_set)| *is_set && self.output.cyclonedx().next().is_some()) {
+        match filters.iter().find(|(_, is_set)| *is_set && self.output.cyclonedx().next().is_some())
+        {
             None => Ok(()),
             Some((flag, _)) => Err(Failure::usage(format!(
                 "{flag} does not apply to CycloneDX output; omit it or choose another format"

@@ -117,8 +117,13 @@ fn print_summary(session: &Session, preview: &PolicyPreview) {
     }
     let (newly, seen) = (preview.newly, &preview.looked_at);
     session.ui.note(&format!(
-        "{} of {} images evaluated: {} newly stop, {} newly warn, {} newly go, {} unchanged",
-        seen.looked_at, seen.images, newly.stop, newly.warn, newly.go, newly.unchanged
+        "{} of {} evaluated: {} newly stop, {} newly warn, {} newly go, {} unchanged",
+        seen.looked_at,
+        crate::text::count_u64(seen.images, "image"),
+        newly.stop,
+        newly.warn,
+        newly.go,
+        newly.unchanged
     ));
     for left_out in &seen.not_looked_at {
         let hint = match left_out.reason.as_str() {

@@ -133,7 +133,13 @@ impl IgnoreFile {
 
     /// Warns about unused entries. An entry counts as used even if VEX or another file suppresses
     /// its finding.
-    fn warn_unused(&self, session: &Session, entries: &[&Entry], findings: &[Subject<'_>], suppressed: &[Subject<'_>]) {
+    fn warn_unused(
+        &self,
+        session: &Session,
+        entries: &[&Entry],
+        findings: &[Subject<'_>],
+        suppressed: &[Subject<'_>],
+    ) {
         let all = || findings.iter().chain(suppressed);
         let mut unused = Vec::new();
         for entry in entries.iter().filter(|entry| !all().any(|finding| entry.is_about(finding))) {

@@ -25,7 +25,8 @@ pub(crate) struct RestoreArgs {
 
 pub(super) async fn run(session: &Session, args: RestoreArgs) -> Result<(), Failure> {
     let text = args.passphrase.read(session)?;
-    let own = std::env::current_exe().map_err(|error| Failure::error(format!("failed to locate the kedge binary: {error}")))?;
+    let own = std::env::current_exe()
+        .map_err(|error| Failure::error(format!("failed to locate the kedge binary: {error}")))?;
     let kedge = own.with_file_name("kedge");
     if !kedge.is_file() {
         let what = format!("{} not found", kedge.display());

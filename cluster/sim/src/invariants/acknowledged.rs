@@ -70,7 +70,10 @@ impl Invariant for AcknowledgedSurvives {
                 Ok(())
             }
             EventKind::Converged { forgotten, .. } => match forgotten.first() {
-                Some(one) => Err(format!("acknowledged writes were lost ({} in total), including {one}", forgotten.len())),
+                Some(one) => Err(format!(
+                    "acknowledged writes were lost ({} in total), including {one}",
+                    forgotten.len()
+                )),
                 None => Ok(()),
             },
             EventKind::Ended { .. }

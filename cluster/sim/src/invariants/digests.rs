@@ -19,7 +19,9 @@ impl EqualStates {
             return Ok(());
         }
         let (digest, known) = (hex::encode(&digest[..8]), hex::encode(&known[..8]));
-        Err(format!("the state digest at index {index} is {digest} on {node}, but was {known} on {other}"))
+        Err(format!(
+            "the state digest at index {index} is {digest} on {node}, but was {known} on {other}"
+        ))
     }
 }
 

@@ -25,7 +25,9 @@ impl Invariant for InOrder {
             EventKind::Installed { node, index, .. } => {
                 let last = self.last.insert(*node, *index);
                 if let Some(last) = last.filter(|last| last > index) {
-                    return Err(format!("{node} went back from entry {last} to a snapshot at entry {index}"));
+                    return Err(format!(
+                        "{node} went back from entry {last} to a snapshot at entry {index}"
+                    ));
                 }
             }
             EventKind::Applied(applied) => {

@@ -64,7 +64,10 @@ impl Run {
                 return self.check_final_state();
             }
         }
-        let reason = format!("the cluster did not converge and finish its jobs within {HEALING_MS_MAX} ms: {}", self.describe());
+        let reason = format!(
+            "the cluster did not converge and finish its jobs within {HEALING_MS_MAX} ms: {}",
+            self.describe()
+        );
         Err(self.broken("a healed cluster converges and finishes its work", reason))
     }
 

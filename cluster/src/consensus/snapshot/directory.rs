@@ -43,7 +43,8 @@ impl SnapshotDirectory {
         for path in list(dir)? {
             let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
             if name.ends_with(TEMPORARY_SUFFIX) {
-                fs::remove_file(&path).map_err(SnapshotError::io("remove unfinished snapshot", &path))?;
+                fs::remove_file(&path)
+                    .map_err(SnapshotError::io("remove unfinished snapshot", &path))?;
             } else if name.ends_with(SUFFIX) {
                 known.extend(open_or_set_aside(&path, cluster)?);
             }
@@ -183,7 +184,8 @@ fn open_or_set_aside(
 
 fn open_file(path: &Path, cluster: [u8; 16]) -> Result<SnapshotFile, SnapshotError> {
     let file = File::open(path).map_err(SnapshotError::io("open snapshot", path))?;
-    let bytes = file.metadata().map_err(SnapshotError::io("read the size of snapshot", path))?.len();
+    let bytes =
+        file.metadata().map_err(SnapshotError::io("read the size of snapshot", path))?.len();
     let file = Arc::new(file);
     let (header, digest) = SnapshotReader::begin(path, Arc::clone(&file))?.verify()?;
     check_cluster(&header, cluster, path)?;

@@ -75,7 +75,8 @@ impl SnapshotWriter {
         let file = out
             .into_inner()
             .map_err(|error| SnapshotError::io("write snapshot", &temporary)(error.into_error()))?;
-        failpoint("snapshot::before_sync").map_err(SnapshotError::io("sync snapshot", &temporary))?;
+        failpoint("snapshot::before_sync")
+            .map_err(SnapshotError::io("sync snapshot", &temporary))?;
         file.sync_all().map_err(SnapshotError::io("sync snapshot", &temporary))?;
         publish(&temporary, &target)?;
         Ok(SnapshotFile { header, path: target, bytes, digest: checksum, file: Arc::new(file) })
@@ -95,7 +96,8 @@ impl SnapshotWriter {
 
 /// Renames a complete, synced file and makes the rename durable.
 pub(super) fn publish(temporary: &Path, target: &Path) -> Result<(), SnapshotError> {
-    failpoint("snapshot::before_rename").map_err(SnapshotError::io("rename snapshot to", target))?;
+    failpoint("snapshot::before_rename")
+        .map_err(SnapshotError::io("rename snapshot to", target))?;
     fs::rename(temporary, target).map_err(SnapshotError::io("rename snapshot to", target))?;
     failpoint("snapshot::after_rename").map_err(SnapshotError::io("rename snapshot to", target))?;
     let folder = target.parent().expect("a snapshot path has a parent directory");

@@ -35,7 +35,9 @@ impl Wanted {
         let image_id = filter.image_id.as_deref().map(|id| {
             let hex = id.strip_prefix("sha256:").unwrap_or(id);
             format!("sha256:{hex}").parse().map_err(|_| {
-                AppError::invalid("image_id must be the digest of the image configuration (64 hex digits)")
+                AppError::invalid(
+                    "image_id must be the digest of the image configuration (64 hex digits)",
+                )
             })
         });
         let since = filter.analyzed_since.as_deref().map(|text| time("analyzed_since", text));

@@ -270,7 +270,9 @@ async fn add_artifact_to_application_version(
         ArtifactName::Tag(name) => member.name().ends_with(name.as_str()),
     };
     let member = composed.members.iter().find(is_it).or(composed.members.last());
-    let member = member.ok_or_else(|| Failure::Malformed("no artifact was added to the application version".to_owned()))?;
+    let member = member.ok_or_else(|| {
+        Failure::Malformed("no artifact was added to the application version".to_owned())
+    })?;
     let (mut source, mut found) = (None, None);
     match &member.thing {
         ArtifactTarget::Image(row) => found = Some(image(row)),

@@ -94,7 +94,12 @@ impl Metrics {
             Histogram::new(exponential_buckets(0.001, 2.0, 16))
         });
         let help = "HTTP request duration";
-        registry.register_with_unit("http_request_duration", help, Unit::Seconds, durations.clone());
+        registry.register_with_unit(
+            "http_request_duration",
+            help,
+            Unit::Seconds,
+            durations.clone(),
+        );
         let (jobs, images, feed_age) = (Family::default(), Family::default(), Family::default());
         registry.register("jobs", "Jobs by kind and state", jobs.clone());
         registry.register("images", "Images by analysis status", images.clone());

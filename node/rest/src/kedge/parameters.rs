@@ -60,7 +60,9 @@ fn expectation(headers: &HeaderMap) -> Result<Option<u64>, Failure> {
             let version = digits.and_then(|digits| digits.parse::<u64>().ok());
             // 0 would mean that it must not exist, which is the other header's word.
             let version = version.filter(|version| *version > 0);
-            version.map(Some).ok_or_else(|| malformed("If-Match", "a single version number in double quotes"))
+            version
+                .map(Some)
+                .ok_or_else(|| malformed("If-Match", "a single version number in double quotes"))
         }
     }
 }

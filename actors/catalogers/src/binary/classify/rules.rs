@@ -259,8 +259,14 @@ fn rule(row: Row) -> Result<Rule, String> {
     let check = |good: bool, what: &str| if good { Ok(()) } else { Err(what.to_owned()) };
     let short = |text: &str| is_token(text) && text.len() <= CLASSIFIER_TEXT_BYTES_MAX;
     check(short(&row.name), "'name' is empty, is longer than 256 bytes or contains whitespace")?;
-    check(short(&row.package), "'package' is empty, is longer than 256 bytes or contains whitespace")?;
-    check(row.group.is_empty() || short(&row.group), "'group' is longer than 256 bytes or contains whitespace")?;
+    check(
+        short(&row.package),
+        "'package' is empty, is longer than 256 bytes or contains whitespace",
+    )?;
+    check(
+        row.group.is_empty() || short(&row.group),
+        "'group' is longer than 256 bytes or contains whitespace",
+    )?;
     check(
         (1..=CLASSIFIER_FILES_MAX).contains(&row.files.len()),
         "'files' must have 1 to 32 entries",

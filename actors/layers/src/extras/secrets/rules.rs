@@ -106,7 +106,10 @@ impl SecretSearch {
     #[must_use]
     pub fn builtin() -> Arc<Self> {
         static RULES: LazyLock<Arc<SecretSearch>> = LazyLock::new(|| {
-            Arc::new(SecretSearch::read(BUILTIN, &[]).expect("a test verifies that the built-in rules are valid"))
+            Arc::new(
+                SecretSearch::read(BUILTIN, &[])
+                    .expect("a test verifies that the built-in rules are valid"),
+            )
         });
         RULES.clone()
     }

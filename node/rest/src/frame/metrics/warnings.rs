@@ -30,7 +30,12 @@ impl Warnings {
         let gauges = Self::default();
         let help = "When the next certificate of a kind expires, in Unix time";
         let certificates = gauges.certificates.clone();
-        registry.register_with_unit("certificate_expiry_timestamp", help, Unit::Seconds, certificates);
+        registry.register_with_unit(
+            "certificate_expiry_timestamp",
+            help,
+            Unit::Seconds,
+            certificates,
+        );
         let help = "API keys that expire within 30 days";
         registry.register("api_keys_expiring", help, gauges.expiring_keys.clone());
         let help = "Notifications that were dead-lettered in the last 7 days and not sent again";
