@@ -28,7 +28,7 @@ pub enum TokenError {
     #[error("expired {0} s ago; check the clocks of the provider and this node")]
     Expired(i64),
     /// The token is not valid yet.
-    #[error("not valid for another {0} s; check the clocks of the provider and this node")]
+    #[error("not valid until {0} s from now; check the clocks of the provider and this node")]
     Future(i64),
     /// The token is too old for a login that has just completed.
     #[error("issued {0} s ago, which is too old; check the clocks of the provider and this node")]

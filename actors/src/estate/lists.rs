@@ -71,7 +71,7 @@ enum Set {
     Current,
     Analysis(AnalysisState),
     Verdict(Option<Action>),
-    /// Images are entered both with and without the release.
+    /// Images of a distribution. Each image is in two sets, such as `debian` and `debian:12`.
     Distro(String),
 }
 

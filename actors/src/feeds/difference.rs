@@ -26,7 +26,8 @@ fn inputs(manifest: &Manifest) -> Inputs<'_> {
     inputs
 }
 
-/// Compares segments if available, because different bytes often yield the same records.
+/// Returns true if an input is unchanged. Compares the segments if both inputs have one, because a
+/// download can change while the records parsed from it stay the same.
 fn is_same(before: Option<&&InputManifest>, after: Option<&&InputManifest>) -> bool {
     before.zip(after).is_some_and(|(before, after)| match before.segment.zip(after.segment) {
         Some((before, after)) => before == after,

@@ -24,8 +24,8 @@ async fn end(services: Arc<Services>) -> Result<u64, Fault> {
     let (shared, mut count) = (&services.shared, 0);
     for account in shared.handle.read(query::account::list)? {
         let all = shared.handle.read(|view| kedge_state::exception::list(view, &account.name))?;
-        // An exception is marked as ended only once. If a wrong clock ended it early, its images
-        // would not be re-evaluated when it really expires.
+        // Use the guarded time, because an exception is marked as ended only once. If a wrong clock
+        // ended it early, its images would not be re-evaluated when it really expires.
         let now = shared.guarded_now()?;
         for exception in all.into_iter().filter(|it| !it.is_ended && !it.is_active_at(now)) {
             let OutdatedImages { first: images, rest } =

@@ -78,7 +78,7 @@ pub struct Machine {
     pub missed_ticks: u64,
     /// Restart time, if the machine is down.
     pub starts_at_ms: u64,
-    /// An injected fault would explain a fatal error.
+    /// True if a fault was injected that allows the node to report a fatal error or fail to start.
     pub may_give_up: bool,
     /// Parts of its data directory were deleted, so the node may refuse to start.
     has_lost_files: bool,

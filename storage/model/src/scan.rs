@@ -33,8 +33,8 @@ pub struct Scan {
 /// The commands of this module.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {
-    /// Stores credentials until the image is analyzed, replacing earlier credentials. The timestamp
-    /// comes from the entry.
+    /// Stores credentials until the image is analyzed, replacing earlier credentials. `created_at`
+    /// is set to the time of the log entry.
     Begin(Scan),
     /// Deletes the credentials.
     End { account: AccountName, digest: Digest },

@@ -1,4 +1,5 @@
-//! Derives new files and parts from a generation: a single file, one segment, or retired releases.
+//! Writes a generation as a single file, writes one of its parts as a segment, and collects the
+//! rows of releases that upstream has dropped.
 
 use super::builder::{BuildError, GenerationBuilder, origin_of};
 use super::part::{Origin, PartBuilder};

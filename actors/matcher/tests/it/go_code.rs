@@ -57,7 +57,7 @@ fn unlinked_code_is_suppressed() {
         (&[("b.org/net/html", &["Render", "Parse"])], None),
         (&[("b.org/net/html", &[])], None),
         (&[("b.org/net/idna", &[]), ("b.org/net/http2", &["Server.Serve"])], None),
-        // In another module, whose presence is unknown here.
+        // This package belongs to another module and may be in the binary, so the finding stays.
         (&[("b.org/network", &["Dial"])], None),
         (&[], None),
         (&[("b.org/net/html", &["Render"])], Some("none of the functions affected by GO-1")),

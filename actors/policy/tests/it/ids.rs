@@ -1,5 +1,5 @@
-//! Allowlists written for other tools or earlier releases keep matching: every ID that a finding
-//! ever had waives it.
+//! Allowlists written for other tools or earlier releases keep matching: an allowlist item waives
+//! a finding if it names the finding's current ID or any earlier one.
 
 use crate::common::{Image, file, finding, image, params, policy, rule};
 use kedge_artifact::advisory::SeverityRank;
@@ -116,7 +116,8 @@ pub(crate) fn md5(text: &str) -> String {
     hex::encode(md5::Md5::digest(text.as_bytes()))
 }
 
-/// A secret rule with one of Anchore's names also matches the ID from Anchore's default expression.
+/// A secret finding's ID depends on the rule's regular expression. If the rule has one of Anchore's
+/// names, allowlists can also use the ID that Anchore's default expression would produce.
 #[test]
 fn secrets_are_known_by_the_default_expressions_too() {
     let mut image = image();

@@ -138,8 +138,8 @@ async fn egress_rules_apply_to_token_servers() {
     let inside = Fake::http(|_| Reply::ok(r#"{"token":"t"}"#)).await;
     let challenge = format!("Bearer realm=\"{}\"", inside.url("/token"));
     let fake = Fake::http(move |_| unauthorized(&challenge)).await;
-    // Neither the exception for the registry's port nor a `HOST:*` entry allows the token server's
-    // address.
+    // The egress rules allow the registry's port, but not the token server's port on the same host.
+    // Listing `HOST:*` in `token_hosts` does not change that.
     let token_hosts = vec!["127.0.0.1:*".to_owned()];
     let as_bob = Endpoint { token_hosts, ..fake.endpoint_as_bob() };
     for endpoint in [fake.endpoint(), as_bob] {

@@ -123,7 +123,8 @@ pub(crate) struct ScanArgs {
     #[arg(long)]
     offline: bool,
     /// Also download NVD, which covers severities and binaries that other feeds lack. A CI gate
-    /// that needs NVD implies this flag. Applies only to a database that scans fill on demand
+    /// that needs NVD implies this flag. Has no effect if 'db update' or 'db import'
+    /// created the database
     #[arg(long, conflicts_with = "offline")]
     fetch_nvd: bool,
     #[command(flatten)]

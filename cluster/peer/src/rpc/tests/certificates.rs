@@ -36,13 +36,13 @@ async fn only_the_clusters_certificates_are_accepted() {
     assert!(call(&server, credentials(&ours, 1)).await.is_ok());
     until("it is closed", || server.listener.connection_count() == 0).await;
 
-    // Another CA, which the client also trusts.
+    // The client trusts the server, but its own certificate comes from another CA.
     let other = authority();
     let client = credentials(&other, 1).trusting([ours.certificate().to_vec()]).unwrap();
     check_refused(&server, client).await;
     // A client that trusts only another CA rejects the server.
     unreachable(call(&server, credentials(&other, 1)).await);
-    // Another cluster with its own CA, whose server is mistaken for a member.
+    // A node of another cluster, with its own CA, mistakes this server for one of its peers.
     let elsewhere = ClusterId([1; 16]);
     let foreign = Authority::generate(elsewhere, now_ms()).unwrap();
     let client = credentials_of(&foreign, elsewhere, 1);
@@ -91,7 +91,7 @@ async fn certificates_count_only_in_their_time() {
 async fn a_node_cannot_stand_in_for_another() {
     let ours = authority();
     let (one, two) = pair(&ours).await;
-    // The book lists node 3 at node 2's address.
+    // Node 1's address book lists node 3 at node 2's address.
     one.meet(3, &two.address());
     let reason = unreachable(one.ask(3, Lane::Work).await);
     assert!(reason.contains("certificate"), "{reason}");
