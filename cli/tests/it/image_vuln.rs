@@ -145,7 +145,7 @@ fn an_ignore_file_matches_aliases_and_source_packages() {
 
 #[test]
 fn cyclonedx_comes_from_the_node_and_rejects_filters() {
-    let stub = node(&[], &vulnerabilities());
+    let stub = node(&["q.io/app:1"], &vulnerabilities());
     let home = home(&stub);
     let command = ["image", "vuln", DIGEST, "--type", "os", "-o", "cyclonedx-xml"];
     assert_eq!(home.ok(&command).stdout.trim_end(), vulnerabilities().to_string());
