@@ -3,10 +3,12 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+#[cfg(test)]
 use utoipa::ToSchema;
 
 /// Error response of a `/v2` handler. Contains the fields of every error format that clients parse.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ApiError {
     /// Human-readable error message.
     pub message: String,
@@ -24,14 +26,15 @@ pub struct ApiError {
 }
 
 /// Structured details of an [`ApiError`].
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ErrorDetail {
     /// Stable error codes. See [`ERROR_CODES`].
     #[serde(default)]
     pub error_codes: Vec<String>,
     /// Additional fields, such as `validation_details` for a rejected policy.
     #[serde(flatten)]
-    #[schema(value_type = Object)]
+    #[cfg_attr(test, schema(value_type = Object))]
     pub more: Map<String, Value>,
 }
 
@@ -72,7 +75,8 @@ impl ApiError {
 
 /// An RFC 9457 problem document. Used for routing errors and malformed requests on all paths, and
 /// for every error under `/kedge/v1`. Its `detail` is a string.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ProblemDocument {
     /// URI of the problem type, or `about:blank` if the title is sufficient.
     #[serde(rename = "type")]
@@ -181,7 +185,8 @@ impl ProblemDocument {
 }
 
 /// One entry of `GET /v2/system/error-codes`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct AnchoreErrorCode {
     pub name: String,
     pub description: String,

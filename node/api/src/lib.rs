@@ -15,6 +15,9 @@
 //! - Native request bodies reject unknown fields. The contract's request bodies ignore unknown
 //!   fields, as its clients expect; policies are the exception. Responses are parsed leniently.
 
+#[macro_use]
+pub mod operation;
+
 pub mod anchore;
 pub mod harbor;
 pub mod kedge;
@@ -26,7 +29,6 @@ pub mod query;
 #[cfg(test)]
 mod released;
 pub mod routes;
-mod table;
 
 pub use kedge_model::password;
 

@@ -2,7 +2,7 @@
 //! request that a release accepted must still be valid, and a response must keep the fields that it
 //! had.
 
-use crate::openapi::document;
+use crate::openapi::generate::document;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 use std::path::Path;

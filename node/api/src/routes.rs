@@ -5,12 +5,10 @@
 //! routes. All route-specific behavior is declared in the route's row. Middleware never inspects a
 //! route's name or path.
 
-use crate::table::join_routes;
+#[cfg(test)]
+use crate::openapi::generate::Documentation;
 use crate::{anchore, harbor, kedge};
 use kedge_model::permission::Permission;
-use utoipa::openapi::path::{Parameter, ParameterIn};
-use utoipa::openapi::{RefOr, Schema};
-use utoipa::{IntoParams, ToSchema};
 
 /// HTTP method of a route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -74,34 +72,22 @@ pub enum Reads {
     Nothing,
 }
 
-/// Registers the schemas that a body needs and returns the body's schema name.
-pub type SchemaFn = fn(&mut Vec<(String, RefOr<Schema>)>) -> String;
-
-/// Returns the query parameters of a route.
-pub type ParamsFn = fn() -> Vec<Parameter>;
-
 /// A request or response body.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Body {
     Empty,
-    /// A JSON document of the given type.
-    Json(SchemaFn),
-    /// A bare JSON array of the given type.
-    List(SchemaFn),
-    /// A bare JSON array of strings.
-    StringList,
-    /// A JSON string.
-    JsonString,
-    /// A JSON object without a declared schema, such as an SBOM.
+    /// A JSON document of a declared type.
+    Json,
+    /// A JSON object without a declared type, such as an SBOM.
     JsonObject,
-    /// A URL-encoded form with the fields of the given type.
-    Form(SchemaFn),
+    /// A URL-encoded form.
+    Form,
     /// Raw bytes of the given media type.
     Bytes(&'static str),
     /// A document in one of these media types. The first is the default.
     Document(&'static [&'static str]),
-    /// `multipart/form-data` with one part per field of the given type.
-    Parts(SchemaFn),
+    /// `multipart/form-data` with one part per field of a declared type.
+    Parts,
     /// `multipart/form-data` with a single part named `file`.
     Upload,
 }
@@ -190,8 +176,6 @@ pub struct Route {
     /// Name of the operation and its handler. For an operation of the contract, this is the
     /// contract's name.
     pub operation_id: &'static str,
-    /// One-line summary for the OpenAPI document.
-    pub summary: &'static str,
     pub access: Access,
     pub reads: Reads,
     pub limit: ConcurrencyLimit,
@@ -206,10 +190,10 @@ pub struct Route {
     pub allows_anonymous: bool,
     /// Route-specific request headers.
     pub headers: &'static [Header],
-    /// Query parameters.
-    pub params: Option<ParamsFn>,
     /// Request body.
     pub request: Body,
+    /// Whether the server parses the body into the operation. Otherwise the handler reads it.
+    pub parses_body: bool,
     /// HTTP status on success.
     pub status: u16,
     /// An alternative success status and the condition for it.
@@ -218,10 +202,13 @@ pub struct Route {
     pub response: Body,
     /// Whether the last path parameter may contain slashes. It is decoded once.
     pub tail: bool,
+    /// Adds the summary and the schemas for the OpenAPI document.
+    #[cfg(test)]
+    pub(crate) document: fn(&mut Documentation),
 }
 
 impl Route {
-    const fn new(method: Method, path: &'static str, access: Access) -> Self {
+    pub(crate) const fn new(method: Method, path: &'static str, access: Access) -> Self {
         let is_read = matches!(method, Method::Get);
         Self {
             api_family: ApiFamily::Kedge,
@@ -229,7 +216,6 @@ impl Route {
             path,
             alias: None,
             operation_id: "",
-            summary: "",
             access,
             reads: Reads::Cluster,
             limit: match access {
@@ -250,44 +236,20 @@ impl Route {
             key_header: None,
             allows_anonymous: false,
             headers: &[],
-            params: None,
             request: Body::Empty,
+            parses_body: false,
             status: 200,
             or_status: None,
             response: Body::Empty,
             tail: false,
+            #[cfg(test)]
+            document: |_| {},
         }
     }
 
-    pub(crate) const fn get(path: &'static str, access: Access) -> Self {
-        Self::new(Method::Get, path, access)
-    }
-
-    pub(crate) const fn post(path: &'static str, access: Access) -> Self {
-        Self::new(Method::Post, path, access)
-    }
-
-    pub(crate) const fn put(path: &'static str, access: Access) -> Self {
-        Self::new(Method::Put, path, access)
-    }
-
-    pub(crate) const fn patch(path: &'static str, access: Access) -> Self {
-        Self::new(Method::Patch, path, access)
-    }
-
-    pub(crate) const fn delete(path: &'static str, access: Access) -> Self {
-        Self::new(Method::Delete, path, access)
-    }
-
-    /// Used by [`crate::table::routes`].
     pub(crate) const fn named(mut self, api_family: ApiFamily, operation_id: &'static str) -> Self {
         self.api_family = api_family;
         self.operation_id = operation_id;
-        self
-    }
-
-    pub(crate) const fn about(mut self, summary: &'static str) -> Self {
-        self.summary = summary;
         self
     }
 
@@ -343,18 +305,33 @@ impl Route {
         self
     }
 
-    pub(crate) const fn params(mut self, params: ParamsFn) -> Self {
-        self.params = Some(params);
-        self
-    }
-
     pub(crate) const fn takes(mut self, body: Body) -> Self {
         self.request = body;
         self
     }
 
-    pub(crate) const fn gives(mut self, body: Body) -> Self {
-        self.response = body;
+    // The type parameters let the `operations!` macro call these methods only if a type is given.
+    #[expect(clippy::extra_unused_type_parameters)]
+    pub(crate) const fn takes_json<T>(mut self) -> Self {
+        (self.request, self.parses_body) = (Body::Json, true);
+        self
+    }
+
+    #[expect(clippy::extra_unused_type_parameters)]
+    pub(crate) const fn gives_json<T>(mut self) -> Self {
+        self.response = Body::Json;
+        self
+    }
+
+    /// Sets the media type of a `Raw` response.
+    pub(crate) const fn produces(mut self, media_type: &'static str) -> Self {
+        self.response = Body::Bytes(media_type);
+        self
+    }
+
+    #[cfg(test)]
+    pub(crate) const fn documented(mut self, document: fn(&mut Documentation)) -> Self {
+        self.document = document;
         self
     }
 
@@ -426,20 +403,7 @@ impl Route {
     }
 }
 
-/// For [`Body::Json`] and [`Body::List`].
-pub(crate) fn schema<T: ToSchema>(schemas: &mut Vec<(String, RefOr<Schema>)>) -> String {
-    T::schemas(schemas);
-    let name = T::name().into_owned();
-    schemas.push((name.clone(), T::schema()));
-    name
-}
-
-/// For [`Route::params`].
-pub(crate) fn query<T: IntoParams>() -> Vec<Parameter> {
-    T::into_params(|| Some(ParameterIn::Query))
-}
-
-join_routes!(anchore, kedge, harbor);
+join_operations!(anchore, kedge, harbor);
 
 pub fn all() -> impl Iterator<Item = &'static Route> {
     routes()

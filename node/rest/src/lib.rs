@@ -6,6 +6,9 @@
 //! and a handler, which converts between the words of the interface and those of the product and does
 //! nothing else. Only this crate names axum. It must not know stores, clusters or actors.
 
+// A handler that ignores a parameter of its operation must not compile.
+#![deny(unused_variables)]
+
 pub mod limits;
 mod options;
 
@@ -25,6 +28,7 @@ mod kedge;
 mod v1;
 
 use crate::frame::Server;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::{ErrorBody, problem_body};
 use crate::frame::metrics::Metrics;
 use crate::frame::observe::observe;
@@ -34,7 +38,7 @@ use axum::body::HttpBody;
 use axum::extract::Request;
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use kedge_api::routes::{ApiFamily, Handlers};
+use kedge_api::routes::{ApiFamily, Operations};
 use kedge_app::App;
 use prometheus_client::registry::Registry;
 use tower::BoxError;
@@ -68,11 +72,10 @@ impl Interface {
             Box::pin(async move { metrics.scrape(&app).await })
         }));
         let server = Server::new(app, metrics, options.clone());
-        let handlers = Handlers {
-            anchore: anchore::handlers(),
-            kedge: kedge::handlers(),
-            harbor: harbor::handlers(),
-        };
+        let handlers: Handlers<Operations> = Handlers::new()
+            .join(anchore::handlers())
+            .join(kedge::handlers())
+            .join(harbor::handlers());
         let router = v1::beside(router(&server, handlers.into_rows(), error_body));
         Self { server, router, source: Source::default() }
     }

@@ -1,27 +1,27 @@
 //! Action plans: remediation steps for an image that fails a policy.
 
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Route, query, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Anchore,
-    get_action_plans = Route::get("/v2/actions", InAccount(Permission::GetActions))
-        .params(query::<ActionPlansQuery>)
-        .gives(Body::List(schema::<ActionPlan>))
-        .about("List action plans, newest first"),
-    add_action_plan = Route::post("/v2/actions", InAccount(Permission::AddAction))
-        .takes(Body::Json(schema::<ActionPlan>))
-        .gives(Body::Json(schema::<ActionPlan>))
-        .about("Create an action plan and notify its endpoint"),
-);
+operations! {
+    ApiFamily::Anchore;
+
+    /// List action plans, newest first
+    GetActionPlans: GET "/v2/actions", InAccount(Permission::GetActions),
+        query: ActionPlansQuery => Vec<ActionPlan>;
+
+    /// Create an action plan and notify its endpoint
+    AddActionPlan: POST "/v2/actions", InAccount(Permission::AddAction),
+        body: ActionPlan => ActionPlan;
+}
 
 /// Query of `GET /v2/actions`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct ActionPlansQuery {
     /// Filter by tag (`registry/repository:tag`).
     pub image_tag: Option<String>,
@@ -32,7 +32,8 @@ pub struct ActionPlansQuery {
 }
 
 /// Remediation steps for an image that fails a policy.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(default)]
 pub struct ActionPlan {
     /// Free-form plan type.
@@ -58,16 +59,17 @@ pub struct ActionPlan {
     pub uuid: String,
     /// Creation time. Set by the server.
     #[serde(skip_serializing_if = "String::is_empty")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: String,
     /// Same as `created_at`.
     #[serde(skip_serializing_if = "String::is_empty")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_updated: String,
 }
 
 /// A remediation step for a set of findings.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(default)]
 pub struct ActionPlanResolution {
     /// Trigger IDs of the findings, from `GET /v2/images/{image_digest}/check`.

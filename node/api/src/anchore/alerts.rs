@@ -2,41 +2,42 @@
 
 use crate::query::list;
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Repeat, Route, query, schema};
-use crate::table::routes;
+use crate::routes::{ApiFamily, Repeat};
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Anchore,
-    get_compliance_violation_alerts =
-        Route::get("/v2/alerts/compliance-violations", InAccount(Permission::ListAlerts))
-            .params(query::<AlertsQuery>)
-            .gives(Body::List(schema::<ComplianceViolationAlert>))
-            .about("List alerts for tags that fail the active policy, newest first"),
-    get_compliance_violation_alert =
-        Route::get("/v2/alerts/compliance-violations/{uuid}", InAccount(Permission::GetAlert))
-            .gives(Body::Json(schema::<ComplianceViolationAlert>))
-            .about("Get an alert"),
-    update_compliance_violation_alert_state =
-        Route::patch("/v2/alerts/compliance-violations/{uuid}", InAccount(Permission::UpdateAlert))
-            .takes(Body::Json(schema::<ComplianceViolationAlertState>))
-            .gives(Body::Json(schema::<ComplianceViolationAlert>))
-            .repeat(Repeat::Idempotent)
-            .about("Open or close an alert"),
-    get_alert_summaries = Route::get("/v2/alerts/summaries", InAccount(Permission::ListAlerts))
-        .params(query::<AlertSummariesQuery>)
-        .gives(Body::List(schema::<AlertSummary>))
-        .about("List alert summaries, newest first"),
-);
+operations! {
+    ApiFamily::Anchore;
+
+    /// List alerts for tags that fail the active policy, newest first
+    GetComplianceViolationAlerts: GET "/v2/alerts/compliance-violations",
+        InAccount(Permission::ListAlerts),
+        query: AlertsQuery => Vec<ComplianceViolationAlert>;
+
+    /// Get an alert
+    GetComplianceViolationAlert: GET "/v2/alerts/compliance-violations/{uuid}",
+        InAccount(Permission::GetAlert),
+        path(uuid: String) => ComplianceViolationAlert;
+
+    /// Open or close an alert
+    UpdateComplianceViolationAlertState: PATCH "/v2/alerts/compliance-violations/{uuid}",
+        InAccount(Permission::UpdateAlert),
+        path(uuid: String), body: ComplianceViolationAlertState => ComplianceViolationAlert,
+        .repeat(Repeat::Idempotent);
+
+    /// List alert summaries, newest first
+    GetAlertSummaries: GET "/v2/alerts/summaries", InAccount(Permission::ListAlerts),
+        query: AlertSummariesQuery => Vec<AlertSummary>;
+}
 
 /// The only alert type.
 pub const ALERT_TYPE: &str = "compliance_violation";
 
 /// Query of `GET /v2/alerts/compliance-violations`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct AlertsQuery {
     /// Page number, starting at 1.
     pub page: Option<u32>,
@@ -59,8 +60,8 @@ pub struct AlertsQuery {
 }
 
 /// Query of `GET /v2/alerts/summaries`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct AlertSummariesQuery {
     /// Page number, starting at 1.
     pub page: Option<u32>,
@@ -82,7 +83,8 @@ pub struct AlertSummariesQuery {
 }
 
 /// An alert for a tag that fails, or previously failed, the active policy.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ComplianceViolationAlert {
     /// Alert ID.
     pub uuid: String,
@@ -97,9 +99,9 @@ pub struct ComplianceViolationAlert {
     pub closed_by: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub closed_reason: Option<String>,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: String,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_updated: String,
     /// Source of the verdict: `policy_evaluation` or `denylisted`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -110,7 +112,8 @@ pub struct ComplianceViolationAlert {
 }
 
 /// The subject of an alert.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ComplianceResource {
     /// Digest of the image that failed most recently.
     pub image_digest: String,
@@ -122,19 +125,21 @@ pub struct ComplianceResource {
     pub repository: String,
     /// ID of the evaluation that produced the verdict.
     pub evaluation_id: String,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub evaluated_at: String,
 }
 
 /// Body of `PATCH /v2/alerts/compliance-violations/{uuid}`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ComplianceViolationAlertState {
     /// `open` or `closed`.
     pub state: String,
 }
 
 /// Summary of an alert.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct AlertSummary {
     /// Alert ID.
     pub uuid: String,
@@ -150,14 +155,15 @@ pub struct AlertSummary {
     pub closed_by: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub closed_reason: Option<String>,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: String,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_updated: String,
 }
 
 /// A label that identifies the subject of an alert.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ResourceLabel {
     /// `tag`, `registry`, `repository`, `image_digest` or `policy_id`.
     pub key: String,

@@ -1,10 +1,12 @@
 //! Base images.
 
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::ToSchema;
 
 /// An image that another image was built on.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ImageAncestor {
     /// Manifest digest.
     pub image_digest: String,
@@ -22,7 +24,8 @@ pub struct ImageAncestor {
 }
 
 /// How an ancestor was identified.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ImageAncestorBasis {
     /// Declared by the image in an unsigned annotation or label.

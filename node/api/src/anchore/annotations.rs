@@ -1,72 +1,69 @@
 //! Vulnerability annotations of an image, and their export as VEX documents.
 
+use crate::operation::Raw;
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Reads, Route, query, schema};
-use crate::table::routes;
+use crate::routes::{ApiFamily, Reads};
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Anchore,
-    list_image_vuln_annotations = Route::get(
-        "/v2/images/{image_digest}/vuln-annotations",
-        InAccount(Permission::ListVulnAnnotations)
-    )
-    .params(query::<AnnotationsQuery>)
-    .gives(Body::Json(schema::<PackageVulnerabilityAnnotationResponseList>))
-    .about("List an image's vulnerability annotations"),
-    create_image_vuln_annotation = Route::post(
-        "/v2/images/{image_digest}/vuln-annotations",
-        InAccount(Permission::CreateVulnAnnotation)
-    )
-    .takes(Body::Json(schema::<PackageVulnerabilityAnnotation>))
-    .gives(Body::Json(schema::<PackageVulnerabilityAnnotation>))
-    .status(201)
-    .about("Annotate a vulnerability; the annotation applies to findings and verdicts"),
-    get_image_vuln_annotation = Route::get(
-        "/v2/images/{image_digest}/vuln-annotations/{vuln_annotation_uuid}",
-        InAccount(Permission::GetVulnAnnotation)
-    )
-    .gives(Body::Json(schema::<PackageVulnerabilityAnnotation>))
-    .about("Get an annotation"),
-    update_image_vuln_annotation = Route::put(
-        "/v2/images/{image_digest}/vuln-annotations/{vuln_annotation_uuid}",
-        InAccount(Permission::UpdateVulnAnnotation)
-    )
-    .takes(Body::Json(schema::<VulnerabilityAnnotation>))
-    .gives(Body::Json(schema::<PackageVulnerabilityAnnotation>))
-    .about("Update an annotation"),
-    delete_image_vuln_annotation = Route::delete(
-        "/v2/images/{image_digest}/vuln-annotations/{vuln_annotation_uuid}",
-        InAccount(Permission::DeleteVulnAnnotation)
-    )
-    .reads(Reads::Nothing)
-    .status(204)
-    .about("Delete an annotation"),
-    get_image_openvex = Route::get(
-        "/v2/images/{image_digest}/vex/openvex",
-        InAccount(Permission::ListVulnAnnotations)
-    )
-    .gives(Body::JsonObject)
-    .about("Export an image's VEX statements as OpenVEX"),
-    get_image_cyclonedx_json = Route::get(
-        "/v2/images/{image_digest}/vex/cyclonedx-json",
-        InAccount(Permission::ListVulnAnnotations)
-    )
-    .gives(Body::JsonObject)
-    .about("Export an image's VEX statements as CycloneDX JSON"),
-    get_image_cyclonedx_xml = Route::get(
-        "/v2/images/{image_digest}/vex/cyclonedx-xml",
-        InAccount(Permission::ListVulnAnnotations)
-    )
-    .gives(Body::Bytes("application/xml"))
-    .about("Export an image's VEX statements as CycloneDX XML"),
-);
+operations! {
+    ApiFamily::Anchore;
+
+    /// List an image's vulnerability annotations
+    ListImageVulnAnnotations: GET "/v2/images/{image_digest}/vuln-annotations",
+        InAccount(Permission::ListVulnAnnotations),
+        path(image_digest: String), query: AnnotationsQuery
+        => PackageVulnerabilityAnnotationResponseList;
+
+    /// Annotate a vulnerability; the annotation applies to findings and verdicts
+    CreateImageVulnAnnotation: POST "/v2/images/{image_digest}/vuln-annotations",
+        InAccount(Permission::CreateVulnAnnotation),
+        path(image_digest: String), body: PackageVulnerabilityAnnotation
+        => PackageVulnerabilityAnnotation,
+        .status(201);
+
+    /// Get an annotation
+    GetImageVulnAnnotation: GET "/v2/images/{image_digest}/vuln-annotations/{vuln_annotation_uuid}",
+        InAccount(Permission::GetVulnAnnotation),
+        path(image_digest: String, vuln_annotation_uuid: String) => PackageVulnerabilityAnnotation;
+
+    /// Update an annotation
+    UpdateImageVulnAnnotation:
+        PUT "/v2/images/{image_digest}/vuln-annotations/{vuln_annotation_uuid}",
+        InAccount(Permission::UpdateVulnAnnotation),
+        path(image_digest: String, vuln_annotation_uuid: String), body: VulnerabilityAnnotation
+        => PackageVulnerabilityAnnotation;
+
+    /// Delete an annotation
+    DeleteImageVulnAnnotation:
+        DELETE "/v2/images/{image_digest}/vuln-annotations/{vuln_annotation_uuid}",
+        InAccount(Permission::DeleteVulnAnnotation),
+        path(image_digest: String, vuln_annotation_uuid: String),
+        .reads(Reads::Nothing).status(204);
+
+    /// Export an image's VEX statements as OpenVEX
+    GetImageOpenvex: GET "/v2/images/{image_digest}/vex/openvex",
+        InAccount(Permission::ListVulnAnnotations),
+        path(image_digest: String) => Value;
+
+    /// Export an image's VEX statements as CycloneDX JSON
+    GetImageCyclonedxJson: GET "/v2/images/{image_digest}/vex/cyclonedx-json",
+        InAccount(Permission::ListVulnAnnotations),
+        path(image_digest: String) => Value;
+
+    /// Export an image's VEX statements as CycloneDX XML
+    GetImageCyclonedxXml: GET "/v2/images/{image_digest}/vex/cyclonedx-xml",
+        InAccount(Permission::ListVulnAnnotations),
+        path(image_digest: String) => Raw,
+        .produces("application/xml");
+}
 
 /// Query of `GET /v2/images/{image_digest}/vuln-annotations`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct AnnotationsQuery {
     /// Filter by vulnerability ID.
     pub vulnerability_id: Option<String>,
@@ -79,13 +76,15 @@ pub struct AnnotationsQuery {
 }
 
 /// Annotations of an image.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct PackageVulnerabilityAnnotationResponseList {
     pub items: Vec<PackageVulnerabilityAnnotation>,
 }
 
 /// A vulnerability annotation and the package that it applies to.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct PackageVulnerabilityAnnotation {
     pub annotation: VulnerabilityAnnotation,
     /// The annotated package. Omitted if the annotation applies to the whole image.
@@ -94,7 +93,8 @@ pub struct PackageVulnerabilityAnnotation {
 }
 
 /// A package, as identified in vulnerability reports.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct PackageIdentifier {
     pub name: String,
     pub version: String,
@@ -118,7 +118,8 @@ pub const ANNOTATION_JUSTIFICATIONS: &[&str] = &[
 ];
 
 /// A VEX statement about one vulnerability.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct VulnerabilityAnnotation {
     /// Annotation ID. Set by the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -129,11 +130,11 @@ pub struct VulnerabilityAnnotation {
     pub author: Option<String>,
     /// Creation time. Set by the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: Option<String>,
     /// Time of the last update. Set by the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub updated_at: Option<String>,
     /// Revision number. Set by the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -155,7 +156,7 @@ pub struct VulnerabilityAnnotation {
     pub additional_details: Option<String>,
     /// Expiration time. If omitted, the annotation never expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub kedge_expires_at: Option<String>,
     /// The tag's previous image, from which the annotation was carried over.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -2,70 +2,73 @@
 
 use crate::query::flag;
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Route, query, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Anchore,
-    list_archives = Route::get("/v2/archives", InAccount(Permission::ListArchives))
-        .gives(Body::Json(schema::<ArchiveSummary>))
-        .about("Get an archive summary"),
-    list_analysis_archive =
-        Route::get("/v2/archives/images", InAccount(Permission::ListArchivedImages))
-            .gives(Body::List(schema::<ArchivedAnalysis>))
-            .about("List archived images"),
-    archive_image_analysis =
-        Route::post("/v2/archives/images", InAccount(Permission::CreateArchivedImage))
-            .takes(Body::Json(schema::<ImageAnalysisReferences>))
-            .gives(Body::List(schema::<AnalysisArchiveAddResult>))
-            .about("Archive images by digest"),
-    get_archived_analysis =
-        Route::get("/v2/archives/images/{image_digest}", InAccount(Permission::GetArchivedImage))
-            .gives(Body::Json(schema::<ArchivedAnalysis>))
-            .about("Get an archived image"),
-    delete_archived_analysis = Route::delete(
-        "/v2/archives/images/{image_digest}",
-        InAccount(Permission::DeleteArchivedImage)
-    )
-    .params(query::<DeleteArchivedQuery>)
-    .about("Permanently delete an archived image"),
-    list_analysis_archive_rules =
-        Route::get("/v2/archives/rules", InAccount(Permission::ListArchiveRules))
-            .params(query::<ListArchiveRulesQuery>)
-            .gives(Body::List(schema::<AnalysisArchiveTransitionRule>))
-            .about("List archive rules"),
-    create_analysis_archive_rule =
-        Route::post("/v2/archives/rules", InAccount(Permission::CreateArchiveRule))
-            .takes(Body::Json(schema::<AnalysisArchiveTransitionRule>))
-            .gives(Body::Json(schema::<AnalysisArchiveTransitionRule>))
-            .about("Create an archive rule"),
-    get_analysis_archive_rule =
-        Route::get("/v2/archives/rules/{rule_id}", InAccount(Permission::GetArchiveRule))
-            .gives(Body::Json(schema::<AnalysisArchiveTransitionRule>))
-            .about("Get an archive rule"),
-    delete_analysis_archive_rule =
-        Route::delete("/v2/archives/rules/{rule_id}", InAccount(Permission::DeleteArchiveRule))
-            .about("Delete an archive rule; archived images are not affected"),
-);
+operations! {
+    ApiFamily::Anchore;
+
+    /// Get an archive summary
+    ListArchives: GET "/v2/archives", InAccount(Permission::ListArchives) => ArchiveSummary;
+
+    /// List archived images
+    ListAnalysisArchive: GET "/v2/archives/images", InAccount(Permission::ListArchivedImages)
+        => Vec<ArchivedAnalysis>;
+
+    /// Archive images by digest
+    ArchiveImageAnalysis: POST "/v2/archives/images", InAccount(Permission::CreateArchivedImage),
+        body: ImageAnalysisReferences => Vec<AnalysisArchiveAddResult>;
+
+    /// Get an archived image
+    GetArchivedAnalysis: GET "/v2/archives/images/{image_digest}",
+        InAccount(Permission::GetArchivedImage),
+        path(image_digest: String) => ArchivedAnalysis;
+
+    /// Permanently delete an archived image
+    DeleteArchivedAnalysis: DELETE "/v2/archives/images/{image_digest}",
+        InAccount(Permission::DeleteArchivedImage),
+        path(image_digest: String), query: DeleteArchivedQuery;
+
+    /// List archive rules
+    ListAnalysisArchiveRules: GET "/v2/archives/rules", InAccount(Permission::ListArchiveRules),
+        query: ListArchiveRulesQuery => Vec<AnalysisArchiveTransitionRule>;
+
+    /// Create an archive rule
+    CreateAnalysisArchiveRule: POST "/v2/archives/rules", InAccount(Permission::CreateArchiveRule),
+        body: AnalysisArchiveTransitionRule => AnalysisArchiveTransitionRule;
+
+    /// Get an archive rule
+    GetAnalysisArchiveRule: GET "/v2/archives/rules/{rule_id}",
+        InAccount(Permission::GetArchiveRule),
+        path(rule_id: String) => AnalysisArchiveTransitionRule;
+
+    /// Delete an archive rule; archived images are not affected
+    DeleteAnalysisArchiveRule: DELETE "/v2/archives/rules/{rule_id}",
+        InAccount(Permission::DeleteArchiveRule),
+        path(rule_id: String);
+}
 
 /// Digests of the images to archive.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(transparent)]
 pub struct ImageAnalysisReferences(pub Vec<String>);
 
 /// Summary of archived images and archive rules.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ArchiveSummary {
     pub images: AnalysisArchiveSummary,
     pub rules: AnalysisArchiveRulesSummary,
 }
 
 /// Totals for archived images.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct AnalysisArchiveSummary {
     pub total_image_count: u64,
     pub total_tag_count: u64,
@@ -73,23 +76,25 @@ pub struct AnalysisArchiveSummary {
     pub total_data_bytes: u64,
     /// Time at which an image was last archived. Omitted if the archive is empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_updated: Option<String>,
 }
 
 /// Totals for archive rules.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct AnalysisArchiveRulesSummary {
     /// Number of rules in the account.
     pub count: u64,
     /// Creation time of the newest rule. Omitted if there are no rules.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_updated: Option<String>,
 }
 
 /// Archive status of an image.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ArchiveStatus {
     Archiving,
@@ -99,31 +104,33 @@ pub enum ArchiveStatus {
 }
 
 /// An archived image.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ArchivedAnalysis {
     pub image_digest: String,
     /// Digest of the image index, or of the manifest if there is no index.
     pub parent_digest: String,
     /// User-defined key-value pairs.
-    #[schema(value_type = Object)]
+    #[cfg_attr(test, schema(value_type = Object))]
     pub annotations: BTreeMap<String, String>,
     /// Always `archived`.
     pub status: ArchiveStatus,
     /// Tags, newest first.
     pub image_detail: Vec<ArchiveTagEntry>,
     /// Time at which the image was archived.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: String,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_updated: String,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub analyzed_at: String,
     /// Size of the archived documents, in bytes.
     pub archive_size_bytes: u64,
 }
 
 /// A tag of an archived image.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ArchiveTagEntry {
     /// Full tag, as `registry/repository:tag`.
     pub pull_string: String,
@@ -132,17 +139,18 @@ pub struct ArchiveTagEntry {
     pub repository: String,
     pub tag: String,
     /// Time at which the tag was first seen pointing to the image.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub detected_at: String,
     /// Time at which the image was archived.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: String,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_updated: String,
 }
 
 /// Outcome of a request to archive an image.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ArchiveAddStatus {
     Archived,
@@ -152,7 +160,8 @@ pub enum ArchiveAddStatus {
 }
 
 /// Result of archiving one image.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct AnalysisArchiveAddResult {
     /// Digest, as given in the request.
     pub digest: String,
@@ -162,8 +171,8 @@ pub struct AnalysisArchiveAddResult {
 }
 
 /// Query for deleting an archived image.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct DeleteArchivedQuery {
     /// Delete the image even if it is still running.
     #[serde(default, deserialize_with = "flag")]
@@ -171,8 +180,8 @@ pub struct DeleteArchivedQuery {
 }
 
 /// Query of `GET /v2/archives/rules`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct ListArchiveRulesQuery {
     /// Include global rules, which apply to all accounts (default: true).
     #[serde(default, deserialize_with = "flag")]
@@ -180,7 +189,8 @@ pub struct ListArchiveRulesQuery {
 }
 
 /// The action of an archive rule.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ArchiveTransition {
     /// Archive matching images.
@@ -190,7 +200,8 @@ pub enum ArchiveTransition {
 }
 
 /// Selects tags by patterns in which `*` matches any text. Omitted fields default to `*`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ImageSelector {
     /// Registry host and port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -203,7 +214,8 @@ pub struct ImageSelector {
 
 /// A rule that archives images or deletes archived images. An image is affected only if each of its
 /// tags matches a rule, and never while it is running.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct AnalysisArchiveTransitionRule {
     /// Tags that the rule applies to (default: all).
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -225,11 +237,11 @@ pub struct AnalysisArchiveTransitionRule {
     pub system_global: Option<bool>,
     /// Set by the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: Option<String>,
     /// Set by the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_updated: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exclude: Option<AnalysisArchiveTransitionRuleExclude>,
@@ -240,7 +252,8 @@ pub struct AnalysisArchiveTransitionRule {
 }
 
 /// Images that are excluded from an archive rule.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct AnalysisArchiveTransitionRuleExclude {
     /// Exclude images with a matching tag. Matches nothing if omitted or empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -1,36 +1,34 @@
 //! Analyzer results other than packages: secrets, regular expression matches and retrieved files.
 
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Route, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::ToSchema;
 
-routes!(
-    ApiFamily::Anchore,
-    list_secret_search_results = Route::get(
-        "/v2/images/{image_digest}/artifacts/secret-search",
-        InAccount(Permission::GetImage)
-    )
-    .gives(Body::List(schema::<SecretSearchResult>))
-    .about("List secrets found in an image, by file"),
-    list_file_content_search_results = Route::get(
-        "/v2/images/{image_digest}/artifacts/file-content-search",
-        InAccount(Permission::GetImage)
-    )
-    .gives(Body::List(schema::<FileContentSearchResult>))
-    .about("List lines that match the configured regular expressions, by file"),
-    list_retrieved_files = Route::get(
-        "/v2/images/{image_digest}/artifacts/retrieved-files",
-        InAccount(Permission::GetImage)
-    )
-    .gives(Body::List(schema::<RetrievedFile>))
-    .about("List files retrieved from an image"),
-);
+operations! {
+    ApiFamily::Anchore;
+
+    /// List secrets found in an image, by file
+    ListSecretSearchResults: GET "/v2/images/{image_digest}/artifacts/secret-search",
+        InAccount(Permission::GetImage),
+        path(image_digest: String) => Vec<SecretSearchResult>;
+
+    /// List lines that match the configured regular expressions, by file
+    ListFileContentSearchResults: GET "/v2/images/{image_digest}/artifacts/file-content-search",
+        InAccount(Permission::GetImage),
+        path(image_digest: String) => Vec<FileContentSearchResult>;
+
+    /// List files retrieved from an image
+    ListRetrievedFiles: GET "/v2/images/{image_digest}/artifacts/retrieved-files",
+        InAccount(Permission::GetImage),
+        path(image_digest: String) => Vec<RetrievedFile>;
+}
 
 /// Secrets found in one file. The secret values are not stored.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct SecretSearchResult {
     /// Absolute path.
     pub path: String,
@@ -39,7 +37,8 @@ pub struct SecretSearchResult {
 }
 
 /// Matches of the configured regular expressions in one file.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct FileContentSearchResult {
     /// Absolute path.
     pub path: String,
@@ -48,7 +47,8 @@ pub struct FileContentSearchResult {
 }
 
 /// Lines that match one regular expression.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct RegexContentMatch {
     /// Name of the regular expression.
     pub name: String,
@@ -58,7 +58,8 @@ pub struct RegexContentMatch {
 }
 
 /// A file whose content was stored during analysis.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct RetrievedFile {
     /// Absolute path.
     pub path: String,

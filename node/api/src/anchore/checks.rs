@@ -4,25 +4,25 @@ use crate::anchore::policies::{ImageSelectionRule, MappingRule, Policy};
 use crate::kedge::findings::NotChecked;
 use crate::query::flag;
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, ConcurrencyLimit, Route, query, schema};
-use crate::table::routes;
+use crate::routes::{ApiFamily, ConcurrencyLimit};
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Anchore,
-    get_image_policy_check_by_digest =
-        Route::get("/v2/images/{image_digest}/check", InAccount(Permission::GetImageEvaluation))
-            .params(query::<CheckQuery>)
-            .gives(Body::Json(schema::<PolicyEvaluation>))
-            .limit(ConcurrencyLimit::Verdicts)
-            .about("Evaluate an image against a policy"),
-);
+operations! {
+    ApiFamily::Anchore;
+
+    /// Evaluate an image against a policy
+    GetImagePolicyCheckByDigest: GET "/v2/images/{image_digest}/check",
+        InAccount(Permission::GetImageEvaluation),
+        path(image_digest: String), query: CheckQuery => PolicyEvaluation,
+        .limit(ConcurrencyLimit::Verdicts);
+}
 
 /// Query of `GET /v2/images/{image_digest}/check`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct CheckQuery {
     /// Policy to evaluate (default: the active policy).
     pub policy_id: Option<String>,
@@ -46,7 +46,8 @@ pub struct CheckQuery {
 }
 
 /// Evaluations of one image under one tag, newest first.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct PolicyEvaluation {
     pub policy_id: String,
     pub image_digest: String,
@@ -56,7 +57,8 @@ pub struct PolicyEvaluation {
 }
 
 /// Outcome of a rule or policy.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum PolicyAction {
     /// Pass.
@@ -68,7 +70,8 @@ pub enum PolicyAction {
 }
 
 /// Whether the image passes the policy.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum PolicyStatus {
     /// `go` or `warn`.
@@ -78,7 +81,8 @@ pub enum PolicyStatus {
 }
 
 /// Source of the final action.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum FinalActionReason {
     /// The policy's rules.
@@ -90,14 +94,15 @@ pub enum FinalActionReason {
 }
 
 /// One evaluation. The `matched_…` and `comparison_…` fields are always present and may be null.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct PolicyEvaluationResult {
     /// Policy and findings. Omitted if `detail=false`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub details: Option<PolicyEvaluationDetails>,
     /// Digest of the base image used for comparison.
     pub comparison_image_digest: Option<String>,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub evaluation_time: String,
     /// Problems encountered during the evaluation.
     pub evaluation_problems: Vec<PolicyEvaluationProblem>,
@@ -131,7 +136,8 @@ pub struct PolicyEvaluationResult {
 }
 
 /// Policy and findings of an evaluation.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct PolicyEvaluationDetails {
     /// The policy document that was evaluated.
     pub policy: Policy,
@@ -142,7 +148,8 @@ pub struct PolicyEvaluationDetails {
 }
 
 /// A finding. Every key is always present.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct PolicyEvaluationFinding {
     /// Stable ID for use in allowlists.
     pub trigger_id: String,
@@ -164,7 +171,8 @@ pub struct PolicyEvaluationFinding {
 }
 
 /// The allowlist item that waived a finding.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct PolicyFindingAllowlistMatch {
     /// Allowlist ID.
     pub id: String,
@@ -175,7 +183,8 @@ pub struct PolicyFindingAllowlistMatch {
 }
 
 /// Suggested remediation for a set of findings.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct PolicyEvaluationRemediation {
     pub suggestions: Vec<PolicyEvaluationRemediationSuggestion>,
     /// Trigger IDs of the findings.
@@ -183,7 +192,8 @@ pub struct PolicyEvaluationRemediation {
 }
 
 /// A suggested fix.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct PolicyEvaluationRemediationSuggestion {
     pub message: String,
     /// Whether this is the recommended fix.
@@ -191,7 +201,8 @@ pub struct PolicyEvaluationRemediationSuggestion {
 }
 
 /// Severity of an evaluation problem.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum ProblemWeight {
     /// The result is unreliable.
@@ -201,7 +212,8 @@ pub enum ProblemWeight {
 }
 
 /// A problem encountered during an evaluation.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct PolicyEvaluationProblem {
     pub severity: ProblemWeight,
     pub problem_type: String,

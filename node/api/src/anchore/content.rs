@@ -1,70 +1,74 @@
 //! Image contents: packages, files, metadata and SBOM documents.
 
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Route, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+#[cfg(test)]
 use utoipa::ToSchema;
 
-routes!(
-    ApiFamily::Anchore,
-    list_image_content =
-        Route::get("/v2/images/{image_digest}/content", InAccount(Permission::GetImage))
-            .gives(Body::StringList)
-            .about("List an image's content types"),
-    get_image_content_summary =
-        Route::get("/v2/images/{image_digest}/content-summary", InAccount(Permission::GetImage))
-            .gives(Body::Json(schema::<ImageContentSummary>))
-            .about("Count an image's items by content type"),
-    get_image_content_by_type_files =
-        Route::get("/v2/images/{image_digest}/content/files", InAccount(Permission::GetImage))
-            .gives(Body::Json(schema::<ContentFilesResponse>))
-            .about("List an image's files"),
-    get_image_content_by_type_malware =
-        Route::get("/v2/images/{image_digest}/content/malware", InAccount(Permission::GetImage))
-            .gives(Body::Json(schema::<ContentMalwareResponse>))
-            .about("Get an image's malware scan results"),
-    get_image_content_by_type_java_package =
-        Route::get("/v2/images/{image_digest}/content/java", InAccount(Permission::GetImage))
-            .gives(Body::Json(schema::<ContentJavaPackageResponse>))
-            .about("List an image's Java archives"),
-    get_image_content_by_type_license =
-        Route::get("/v2/images/{image_digest}/content/licenses", InAccount(Permission::GetImage))
-            .gives(Body::Json(schema::<LicenseReviewResponse>))
-            .about("List an image's licenses by package"),
-    get_image_content_by_type = Route::get(
-        "/v2/images/{image_digest}/content/{content_type}",
-        InAccount(Permission::GetImage)
-    )
-    .gives(Body::Json(schema::<ContentPackageResponse>))
-    .about("List an image's packages of one type"),
-    list_image_metadata =
-        Route::get("/v2/images/{image_digest}/metadata", InAccount(Permission::GetImage))
-            .gives(Body::StringList)
-            .about("List an image's metadata types"),
-    get_image_metadata_by_type = Route::get(
-        "/v2/images/{image_digest}/metadata/{metadata_type}",
-        InAccount(Permission::GetImage)
-    )
-    .gives(Body::Json(schema::<MetadataResponse>))
-    .about("Get an image's manifest, history or Dockerfile, base64-encoded"),
-    get_image_sbom_native_json =
-        Route::get("/v2/images/{image_digest}/sboms/native-json", InAccount(Permission::GetImage))
-            .gives(Body::JsonObject)
-            .about("Get an image's SBOM in kedge's native format"),
-    get_image_sbom_cyclonedx_json = Route::get(
-        "/v2/images/{image_digest}/sboms/cyclonedx-json",
-        InAccount(Permission::GetImage)
-    )
-    .gives(Body::JsonObject)
-    .about("Get an image's SBOM as CycloneDX 1.6"),
-    get_image_sbom_spdx_json =
-        Route::get("/v2/images/{image_digest}/sboms/spdx-json", InAccount(Permission::GetImage))
-            .gives(Body::JsonObject)
-            .about("Get an image's SBOM as SPDX 2.3"),
-);
+operations! {
+    ApiFamily::Anchore;
+
+    /// List an image's content types
+    ListImageContent: GET "/v2/images/{image_digest}/content", InAccount(Permission::GetImage),
+        path(image_digest: String) => Vec<String>;
+
+    /// Count an image's items by content type
+    GetImageContentSummary: GET "/v2/images/{image_digest}/content-summary",
+        InAccount(Permission::GetImage),
+        path(image_digest: String) => ImageContentSummary;
+
+    /// List an image's files
+    GetImageContentByTypeFiles: GET "/v2/images/{image_digest}/content/files",
+        InAccount(Permission::GetImage),
+        path(image_digest: String) => ContentFilesResponse;
+
+    /// Get an image's malware scan results
+    GetImageContentByTypeMalware: GET "/v2/images/{image_digest}/content/malware",
+        InAccount(Permission::GetImage),
+        path(image_digest: String) => ContentMalwareResponse;
+
+    /// List an image's Java archives
+    GetImageContentByTypeJavaPackage: GET "/v2/images/{image_digest}/content/java",
+        InAccount(Permission::GetImage),
+        path(image_digest: String) => ContentJavaPackageResponse;
+
+    /// List an image's licenses by package
+    GetImageContentByTypeLicense: GET "/v2/images/{image_digest}/content/licenses",
+        InAccount(Permission::GetImage),
+        path(image_digest: String) => LicenseReviewResponse;
+
+    /// List an image's packages of one type
+    GetImageContentByType: GET "/v2/images/{image_digest}/content/{content_type}",
+        InAccount(Permission::GetImage),
+        path(image_digest: String, content_type: String) => ContentPackageResponse;
+
+    /// List an image's metadata types
+    ListImageMetadata: GET "/v2/images/{image_digest}/metadata", InAccount(Permission::GetImage),
+        path(image_digest: String) => Vec<String>;
+
+    /// Get an image's manifest, history or Dockerfile, base64-encoded
+    GetImageMetadataByType: GET "/v2/images/{image_digest}/metadata/{metadata_type}",
+        InAccount(Permission::GetImage),
+        path(image_digest: String, metadata_type: String) => MetadataResponse;
+
+    /// Get an image's SBOM in kedge's native format
+    GetImageSbomNativeJson: GET "/v2/images/{image_digest}/sboms/native-json",
+        InAccount(Permission::GetImage),
+        path(image_digest: String) => Value;
+
+    /// Get an image's SBOM as CycloneDX 1.6
+    GetImageSbomCyclonedxJson: GET "/v2/images/{image_digest}/sboms/cyclonedx-json",
+        InAccount(Permission::GetImage),
+        path(image_digest: String) => Value;
+
+    /// Get an image's SBOM as SPDX 2.3
+    GetImageSbomSpdxJson: GET "/v2/images/{image_digest}/sboms/spdx-json",
+        InAccount(Permission::GetImage),
+        path(image_digest: String) => Value;
+}
 
 /// Content types, in listing order. `os` covers all distribution packages.
 pub const CONTENT_TYPES: &[&str] = &[
@@ -75,14 +79,16 @@ pub const CONTENT_TYPES: &[&str] = &[
 pub const METADATA_TYPES: &[&str] = &["manifest", "docker_history", "dockerfile"];
 
 /// Number of items by content type.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ImageContentSummary {
     /// One entry per type that has items.
     pub items: Vec<ContentCount>,
 }
 
 /// Number of items of one content type.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ContentCount {
     /// One of [`CONTENT_TYPES`].
     pub content_type: String,
@@ -91,7 +97,8 @@ pub struct ContentCount {
 }
 
 /// Files of an image.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ContentFilesResponse {
     pub image_digest: String,
     /// Always `files`.
@@ -100,7 +107,8 @@ pub struct ContentFilesResponse {
 }
 
 /// A file in an image.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct FilesContent {
     /// Absolute path.
     pub filename: String,
@@ -120,7 +128,8 @@ pub struct FilesContent {
 }
 
 /// Malware scans of an image. Empty if no scanner ran.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ContentMalwareResponse {
     pub image_digest: String,
     /// Always `malware`.
@@ -130,20 +139,22 @@ pub struct ContentMalwareResponse {
 }
 
 /// The result of one malware scanner.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct MalwareScan {
     /// Whether the scanner ran.
     pub enabled: bool,
     /// Scanner name.
     pub scanner: String,
     /// Metadata reported by the scanner.
-    #[schema(value_type = Object)]
+    #[cfg_attr(test, schema(value_type = Object))]
     pub metadata: Value,
     pub findings: Vec<MalwareFinding>,
 }
 
 /// A malware detection.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct MalwareFinding {
     pub path: String,
     /// Name of the matching signature.
@@ -151,7 +162,8 @@ pub struct MalwareFinding {
 }
 
 /// Java archives of an image.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ContentJavaPackageResponse {
     pub image_digest: String,
     /// Always `java`.
@@ -160,7 +172,8 @@ pub struct ContentJavaPackageResponse {
 }
 
 /// A Java archive. Field names are hyphenated, as in the Anchore API.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "kebab-case")]
 pub struct JavaPackageContent {
     /// Package name.
@@ -186,7 +199,8 @@ pub struct JavaPackageContent {
 }
 
 /// Packages of one type.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ContentPackageResponse {
     pub image_digest: String,
     /// One of [`CONTENT_TYPES`].
@@ -195,7 +209,8 @@ pub struct ContentPackageResponse {
 }
 
 /// A package in an image.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct PackageContent {
     /// Package name.
     pub package: String,
@@ -215,28 +230,31 @@ pub struct PackageContent {
     pub metadata_type: Option<String>,
     /// Ecosystem-specific metadata.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<Object>)]
+    #[cfg_attr(test, schema(value_type = Option<Object>))]
     pub metadata: Option<Value>,
     /// Package URL.
     pub purl: String,
 }
 
 /// Licenses by package.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct LicenseReviewResponse {
     /// One entry per package.
     pub items: Vec<LicenseReviewItem>,
 }
 
 /// A package and its licenses.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct LicenseReviewItem {
     pub package: LicenseReviewPackage,
     pub licenses: Vec<LicenseReviewPackageLicense>,
 }
 
 /// A package in a license report.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct LicenseReviewPackage {
     pub name: String,
     pub version: String,
@@ -248,7 +266,8 @@ pub struct LicenseReviewPackage {
 }
 
 /// A license of a package.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct LicenseReviewPackageLicense {
     /// SPDX ID, or the name as declared by the package.
     pub license_id: String,
@@ -265,7 +284,8 @@ pub struct LicenseReviewPackageLicense {
 }
 
 /// Source of the license information.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum LicenseSource {
     /// A user's correction.
@@ -276,7 +296,8 @@ pub enum LicenseSource {
 }
 
 /// An image's manifest, history or Dockerfile.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct MetadataResponse {
     pub image_digest: String,
     /// One of [`METADATA_TYPES`].

@@ -2,48 +2,51 @@
 
 use crate::query::limit;
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Route, query, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
 // Deleting events, even a single event, requires more than read permission, although the contract's
 // OpenAPI document requires only read permission.
-routes!(
-    ApiFamily::Anchore,
-    list_event_types = Route::get("/v2/event-types", InAccount(Permission::ListEvents))
-        .gives(Body::List(schema::<EventCategory>))
-        .about("List event types"),
-    list_events = Route::get("/v2/events", InAccount(Permission::ListEvents))
-        .params(query::<ListEventsQuery>)
-        .gives(Body::Json(schema::<EventsList>))
-        .about("List events, newest first"),
-    delete_events = Route::delete("/v2/events", InAccount(Permission::DeleteEvents))
-        .params(query::<DeleteEventsQuery>)
-        .gives(Body::StringList)
-        .about("Delete events and return their IDs"),
-    get_event = Route::get("/v2/events/{event_id}", InAccount(Permission::GetEvent))
-        .gives(Body::Json(schema::<EventResponse>))
-        .about("Get an event"),
-    delete_event = Route::delete("/v2/events/{event_id}", InAccount(Permission::DeleteEvents))
-        .about("Delete an event"),
-);
+operations! {
+    ApiFamily::Anchore;
+
+    /// List event types
+    ListEventTypes: GET "/v2/event-types", InAccount(Permission::ListEvents) => Vec<EventCategory>;
+
+    /// List events, newest first
+    ListEvents: GET "/v2/events", InAccount(Permission::ListEvents),
+        query: ListEventsQuery => EventsList;
+
+    /// Delete events and return their IDs
+    DeleteEvents: DELETE "/v2/events", InAccount(Permission::DeleteEvents),
+        query: DeleteEventsQuery => Vec<String>;
+
+    /// Get an event
+    GetEvent: GET "/v2/events/{event_id}", InAccount(Permission::GetEvent),
+        path(event_id: String) => EventResponse;
+
+    /// Delete an event
+    DeleteEvent: DELETE "/v2/events/{event_id}", InAccount(Permission::DeleteEvents),
+        path(event_id: String);
+}
 
 /// Default and maximum page size for events.
 pub const EVENTS_PAGE_MAX: u32 = 100;
 
 /// Query of `GET /v2/events`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct ListEventsQuery {
     /// Filter by service.
     pub source_service_name: Option<String>,
     /// Filter by node.
     pub source_host_id: Option<String>,
     /// Filter by event type prefix. `*` matches any text.
-    #[param(pattern = "^[a-z0-9-_.*]+$")]
+    #[cfg_attr(test, param(pattern = "^[a-z0-9-_.*]+$"))]
     pub event_type: Option<String>,
     /// Filter by resource type.
     pub resource_type: Option<String>,
@@ -63,8 +66,8 @@ pub struct ListEventsQuery {
 }
 
 /// Query of `DELETE /v2/events`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct DeleteEventsQuery {
     /// Delete only events before this RFC 3339 time.
     pub before: Option<String>,
@@ -75,7 +78,8 @@ pub struct DeleteEventsQuery {
 }
 
 /// A page of events.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct EventsList {
     pub results: Vec<EventResponse>,
     /// Whether another page follows.
@@ -87,16 +91,18 @@ pub struct EventsList {
 }
 
 /// A recorded event.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct EventResponse {
     pub event_id: String,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: String,
     pub event: Event,
 }
 
 /// The content of an event.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct Event {
     pub source: EventSource,
     pub resource: EventResource,
@@ -109,14 +115,15 @@ pub struct Event {
     pub level: String,
     pub message: String,
     /// Event-specific data. Always an object.
-    #[schema(value_type = Object)]
+    #[cfg_attr(test, schema(value_type = Object))]
     pub details: Value,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub timestamp: String,
 }
 
 /// The service that reported an event.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct EventSource {
     pub service_name: String,
     /// The reporting node.
@@ -128,7 +135,8 @@ pub struct EventSource {
 }
 
 /// The subject of an event.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct EventResource {
     pub account_name: String,
     pub id: String,
@@ -139,7 +147,8 @@ pub struct EventResource {
 }
 
 /// A group of event types.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct EventCategory {
     /// First part of the event type.
     pub name: String,
@@ -148,7 +157,8 @@ pub struct EventCategory {
 }
 
 /// A subgroup of event types.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct EventSubcategory {
     /// Middle part of the event type.
     pub name: String,
@@ -157,7 +167,8 @@ pub struct EventSubcategory {
 }
 
 /// An event type.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct EventDescription {
     /// Last part of the event type.
     pub name: String,

@@ -2,70 +2,69 @@
 
 use crate::query::flag;
 use crate::routes::Access::{AnyUser, InAccount, InSystem};
-use crate::routes::{ApiFamily, Body, Repeat, Route, Timeout, query, schema};
-use crate::table::routes;
+use crate::routes::{ApiFamily, Body, Repeat, Timeout};
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Anchore,
-    get_system_feeds = Route::get("/v2/system/feeds", AnyUser)
-        .gives(Body::List(schema::<FeedMetadata>))
-        .about("List feeds and their groups"),
-    post_system_feeds = Route::post("/v2/system/feeds", InSystem(Permission::UpdateFeeds))
-        .params(query::<SyncFeedsQuery>)
-        .gives(Body::Json(schema::<SyncFeedsResponse>))
-        .timeout(Timeout::FeedSync)
-        .about("Sync all feeds and wait for the result"),
-    toggle_feed_enabled = Route::put("/v2/system/feeds/{feed}", InSystem(Permission::UpdateFeeds))
-        .params(query::<ToggleFeedQuery>)
-        .gives(Body::Json(schema::<FeedMetadata>))
-        .about("Enable or disable all drivers of a feed"),
-    get_system_feed = Route::get("/v2/system/feeds/{feed}", InAccount(Permission::ListFeeds))
-        .params(query::<FeedVersionQuery>)
-        .gives(Body::Json(schema::<FeedDataRecord>))
-        .about("Get a dataset"),
-    upload_system_feed = Route::post("/v2/system/feeds/{feed}", InSystem(Permission::UpdateFeeds))
-        .params(query::<UploadFeedQuery>)
-        .takes(Body::Upload)
-        .status(202)
-        .timeout(Timeout::Transfer)
-        .repeat(Repeat::Never)
-        .about("Upload a dataset"),
-);
+operations! {
+    ApiFamily::Anchore;
+
+    /// List feeds and their groups
+    GetSystemFeeds: GET "/v2/system/feeds", AnyUser => Vec<FeedMetadata>;
+
+    /// Sync all feeds and wait for the result
+    PostSystemFeeds: POST "/v2/system/feeds", InSystem(Permission::UpdateFeeds),
+        query: SyncFeedsQuery => SyncFeedsResponse,
+        .timeout(Timeout::FeedSync);
+
+    /// Enable or disable all drivers of a feed
+    ToggleFeedEnabled: PUT "/v2/system/feeds/{feed}", InSystem(Permission::UpdateFeeds),
+        path(feed: String), query: ToggleFeedQuery => FeedMetadata;
+
+    /// Get a dataset
+    GetSystemFeed: GET "/v2/system/feeds/{feed}", InAccount(Permission::ListFeeds),
+        path(feed: String), query: FeedVersionQuery => FeedDataRecord;
+
+    /// Upload a dataset
+    UploadSystemFeed: POST "/v2/system/feeds/{feed}", InSystem(Permission::UpdateFeeds),
+        path(feed: String), query: UploadFeedQuery, raw_body(Body::Upload),
+        .status(202).timeout(Timeout::Transfer).repeat(Repeat::Never);
+}
 
 /// Dataset names that the contract defines.
 pub const DATASETS: &[&str] =
     &["vulnerability_db", "kev_db", "clamav_db", "epss_db", "vulnerability_match_exclusions_db"];
 
 /// A feed with its groups.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct FeedMetadata {
     pub name: String,
     /// Version of the data format.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: Option<String>,
     /// Time of the last sync attempt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub updated_at: Option<String>,
     /// When the data was built, RFC 3339.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub data_service_built_at: Option<String>,
     /// Time at which kedge received the data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub enterprise_received_at: Option<String>,
     /// Feed groups. Always present, even if empty.
     pub groups: Vec<FeedGroupMetadata>,
     /// Time of the last complete sync. Clients wait for this field to appear.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_full_sync: Option<String>,
     /// Whether syncing is enabled.
     pub enabled: bool,
@@ -84,24 +83,25 @@ pub struct FeedMetadata {
 }
 
 /// A part of a feed, such as one distribution release.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct FeedGroupMetadata {
     /// Group name, such as `debian:12`.
     pub name: String,
     /// When the data was built, RFC 3339.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub data_service_built_at: Option<String>,
     /// Time at which kedge received the data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub enterprise_received_at: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: Option<String>,
     /// Time of the last sync. Always ends in `Z`, because clients otherwise append a `Z`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_sync: Option<String>,
     pub record_count: u64,
     /// Whether syncing is enabled.
@@ -109,8 +109,8 @@ pub struct FeedGroupMetadata {
 }
 
 /// Query of `POST /v2/system/feeds`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct SyncFeedsQuery {
     /// Download feeds even if they have not changed.
     #[serde(default, deserialize_with = "flag")]
@@ -118,7 +118,8 @@ pub struct SyncFeedsQuery {
 }
 
 /// Response of `POST /v2/system/feeds`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct SyncFeedsResponse {
     pub message: String,
     /// Drivers that failed to download. Their previous data remains in use.
@@ -130,45 +131,47 @@ pub struct SyncFeedsResponse {
 }
 
 /// A driver that failed to download.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct FailedDriver {
     pub name: String,
     pub reason: String,
 }
 
 /// Query of `PUT /v2/system/feeds/{feed}`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct ToggleFeedQuery {
     /// Whether to enable syncing.
     #[serde(default, deserialize_with = "flag")]
-    #[param(required)]
+    #[cfg_attr(test, param(required))]
     pub enabled: Option<bool>,
 }
 
 /// Query of `GET /v2/system/feeds/{feed}`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct FeedVersionQuery {
     /// Version of the data format.
     pub version: String,
 }
 
 /// Query of `POST /v2/system/feeds/{feed}`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct UploadFeedQuery {
     /// Version of the data format.
     pub version: String,
     /// When the data was built, RFC 3339.
-    #[param(format = DateTime)]
+    #[cfg_attr(test, param(format = DateTime))]
     pub built: String,
     /// Digest of the upload.
     pub checksum: String,
 }
 
 /// Metadata of a dataset.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct FeedDataRecord {
     pub id: String,
     pub name: String,
@@ -179,9 +182,9 @@ pub struct FeedDataRecord {
     /// Version of the format.
     pub version: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub data_service_built_at: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub enterprise_received_at: Option<String>,
 }

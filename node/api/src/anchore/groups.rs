@@ -2,107 +2,103 @@
 
 use crate::query::list;
 use crate::routes::Access::{AnyUser, InSystem};
-use crate::routes::{ApiFamily, Body, Route, query, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Anchore,
-    list_my_user_groups = Route::get("/v2/my-user-groups", AnyUser)
-        .gives(Body::List(schema::<UserGroup>))
-        .about("List the current user's groups"),
-    list_user_groups = Route::get("/v2/system/user-groups", InSystem(Permission::ListUserGroups))
-        .params(query::<UserGroupsQuery>)
-        .gives(Body::List(schema::<UserGroup>))
-        .about("List user groups"),
-    create_user_group =
-        Route::post("/v2/system/user-groups", InSystem(Permission::CreateUserGroup))
-            .takes(Body::Json(schema::<UserGroupPost>))
-            .gives(Body::Json(schema::<UserGroup>))
-            .status(201)
-            .about("Create a user group"),
-    get_user_group =
-        Route::get("/v2/system/user-groups/{group_uuid}", InSystem(Permission::GetUserGroup))
-            .gives(Body::Json(schema::<UserGroup>))
-            .about("Get a user group by ID or name"),
-    update_user_group =
-        Route::patch("/v2/system/user-groups/{group_uuid}", InSystem(Permission::UpdateUserGroup))
-            .takes(Body::Json(schema::<UserGroupPatch>))
-            .gives(Body::Json(schema::<UserGroup>))
-            .about("Update a user group's description"),
-    delete_user_group =
-        Route::delete("/v2/system/user-groups/{group_uuid}", InSystem(Permission::DeleteUserGroup))
-            .status(204)
-            .about("Delete a user group; its members lose the group's roles"),
-    list_user_group_roles = Route::get(
-        "/v2/system/user-groups/{group_uuid}/roles",
-        InSystem(Permission::GetUserGroupRoles)
-    )
-    .gives(Body::Json(schema::<UserGroupRoles>))
-    .about("List a user group's roles"),
-    add_user_group_roles = Route::post(
-        "/v2/system/user-groups/{group_uuid}/roles",
-        InSystem(Permission::AddUserGroupRole)
-    )
-    .takes(Body::Json(schema::<UserGroupRolePost>))
-    .gives(Body::Json(schema::<UserGroupRoles>))
-    .status(201)
-    .about("Grant a user group roles in an account"),
-    delete_user_group_role = Route::delete(
-        "/v2/system/user-groups/{group_uuid}/roles",
-        InSystem(Permission::DeleteUserGroupRole)
-    )
-    .params(query::<UserGroupRolesQuery>)
-    .status(204)
-    .about("Revoke roles from a user group"),
-    list_user_group_users = Route::get(
-        "/v2/system/user-groups/{group_uuid}/users",
-        InSystem(Permission::GetUserGroupUsers)
-    )
-    .gives(Body::Json(schema::<UserGroupUsers>))
-    .about("List a user group's members"),
-    add_user_group_users = Route::post(
-        "/v2/system/user-groups/{group_uuid}/users",
-        InSystem(Permission::AddUserGroupUser)
-    )
-    .takes(Body::Json(schema::<UserGroupUsersPost>))
-    .gives(Body::Json(schema::<UserGroupUsers>))
-    .status(201)
-    .about("Add users to a user group"),
-    delete_user_group_users = Route::delete(
-        "/v2/system/user-groups/{group_uuid}/users",
-        InSystem(Permission::DeleteUserGroupUser)
-    )
-    .params(query::<UserGroupUsersQuery>)
-    .status(204)
-    .about("Remove users from a user group"),
-);
+operations! {
+    ApiFamily::Anchore;
+
+    /// List the current user's groups
+    ListMyUserGroups: GET "/v2/my-user-groups", AnyUser => Vec<UserGroup>;
+
+    /// List user groups
+    ListUserGroups: GET "/v2/system/user-groups", InSystem(Permission::ListUserGroups),
+        query: UserGroupsQuery => Vec<UserGroup>;
+
+    /// Create a user group
+    CreateUserGroup: POST "/v2/system/user-groups", InSystem(Permission::CreateUserGroup),
+        body: UserGroupPost => UserGroup,
+        .status(201);
+
+    /// Get a user group by ID or name
+    GetUserGroup: GET "/v2/system/user-groups/{group_uuid}", InSystem(Permission::GetUserGroup),
+        path(group_uuid: String) => UserGroup;
+
+    /// Update a user group's description
+    UpdateUserGroup: PATCH "/v2/system/user-groups/{group_uuid}",
+        InSystem(Permission::UpdateUserGroup),
+        path(group_uuid: String), body: UserGroupPatch => UserGroup;
+
+    /// Delete a user group; its members lose the group's roles
+    DeleteUserGroup: DELETE "/v2/system/user-groups/{group_uuid}",
+        InSystem(Permission::DeleteUserGroup),
+        path(group_uuid: String),
+        .status(204);
+
+    /// List a user group's roles
+    ListUserGroupRoles: GET "/v2/system/user-groups/{group_uuid}/roles",
+        InSystem(Permission::GetUserGroupRoles),
+        path(group_uuid: String) => UserGroupRoles;
+
+    /// Grant a user group roles in an account
+    AddUserGroupRoles: POST "/v2/system/user-groups/{group_uuid}/roles",
+        InSystem(Permission::AddUserGroupRole),
+        path(group_uuid: String), body: UserGroupRolePost => UserGroupRoles,
+        .status(201);
+
+    /// Revoke roles from a user group
+    DeleteUserGroupRole: DELETE "/v2/system/user-groups/{group_uuid}/roles",
+        InSystem(Permission::DeleteUserGroupRole),
+        path(group_uuid: String), query: UserGroupRolesQuery,
+        .status(204);
+
+    /// List a user group's members
+    ListUserGroupUsers: GET "/v2/system/user-groups/{group_uuid}/users",
+        InSystem(Permission::GetUserGroupUsers),
+        path(group_uuid: String) => UserGroupUsers;
+
+    /// Add users to a user group
+    AddUserGroupUsers: POST "/v2/system/user-groups/{group_uuid}/users",
+        InSystem(Permission::AddUserGroupUser),
+        path(group_uuid: String), body: UserGroupUsersPost => UserGroupUsers,
+        .status(201);
+
+    /// Remove users from a user group
+    DeleteUserGroupUsers: DELETE "/v2/system/user-groups/{group_uuid}/users",
+        InSystem(Permission::DeleteUserGroupUser),
+        path(group_uuid: String), query: UserGroupUsersQuery,
+        .status(204);
+}
 
 /// A user group.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct UserGroup {
     pub name: String,
     pub description: String,
     pub group_uuid: String,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: String,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_updated: String,
     /// The group's roles, by account.
     pub account_roles: UserGroupRoles,
 }
 
 /// Roles of a user group.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct UserGroupRoles {
     /// One item per account.
     pub items: Vec<UserGroupRole>,
 }
 
 /// Roles of a user group in an account.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct UserGroupRole {
     /// Same as `domain_name`.
     pub for_account: String,
@@ -112,20 +108,21 @@ pub struct UserGroupRole {
 }
 
 /// A role of a user group.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = UserGroupRoleMembership)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema), schema(as = UserGroupRoleMembership))]
 pub struct GroupRole {
     /// Role name.
     pub role: String,
     /// Time at which the role was granted.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: String,
     /// ID used to revoke the role.
     pub membership_id: String,
 }
 
 /// Body of `POST /v2/system/user-groups`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct UserGroupPost {
     /// Group name. Must be unique.
     pub name: String,
@@ -134,13 +131,15 @@ pub struct UserGroupPost {
 }
 
 /// Body of `PATCH /v2/system/user-groups/{group_uuid}`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct UserGroupPatch {
     pub description: String,
 }
 
 /// Roles to grant. Either `domain_name` or `for_account` is required.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct UserGroupRolePost {
     /// Same as `domain_name`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -152,46 +151,49 @@ pub struct UserGroupRolePost {
 }
 
 /// The name of a role.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = UserGroupRoleName)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema), schema(as = UserGroupRoleName))]
 pub struct RoleName {
     /// Role name, such as `read-only`.
     pub role: String,
 }
 
 /// Members of a user group.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct UserGroupUsers {
     /// Members, sorted by name.
     pub items: Vec<UserGroupUser>,
 }
 
 /// A member of a user group.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct UserGroupUser {
     pub username: String,
     /// Time at which the user was added.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub added_on: String,
 }
 
 /// Body of `POST /v2/system/user-groups/{group_uuid}/users`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct UserGroupUsersPost {
     /// Users to add.
     pub usernames: Vec<MemberName>,
 }
 
 /// The name of a user.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = UserGroupMemberName)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema), schema(as = UserGroupMemberName))]
 pub struct MemberName {
     pub username: String,
 }
 
 /// Query of `GET /v2/system/user-groups`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct UserGroupsQuery {
     /// Return only groups that contain this user.
     pub contains_user: Option<String>,
@@ -203,8 +205,8 @@ pub struct UserGroupsQuery {
 
 /// Query of `DELETE /v2/system/user-groups/{group_uuid}/roles`. One of the two parameters is
 /// required.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct UserGroupRolesQuery {
     /// Membership IDs of the roles to revoke.
     #[serde(default, deserialize_with = "list")]
@@ -215,8 +217,8 @@ pub struct UserGroupRolesQuery {
 }
 
 /// Query of `DELETE /v2/system/user-groups/{group_uuid}/users`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct UserGroupUsersQuery {
     /// Users to remove.
     #[serde(deserialize_with = "list")]

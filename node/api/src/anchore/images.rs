@@ -5,50 +5,52 @@ use crate::anchore::imports::ImageImportManifest;
 use crate::kedge::findings::NotChecked;
 use crate::query::{flag, list};
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Route, query, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Anchore,
-    list_images = Route::get("/v2/images", InAccount(Permission::ListImages))
-        .params(query::<ListImagesQuery>)
-        .gives(Body::Json(schema::<AnchoreImageList>))
-        .about("List images"),
-    add_image = Route::post("/v2/images", InAccount(Permission::CreateImage))
-        .params(query::<AddImageQuery>)
-        .takes(Body::Json(schema::<ImageAnalysisRequest>))
-        .gives(Body::Json(schema::<AnchoreImage>))
-        .about("Submit an image for analysis"),
-    delete_images_async = Route::delete("/v2/images", InAccount(Permission::DeleteImage))
-        .params(query::<DeleteImagesQuery>)
-        .gives(Body::List(schema::<DeleteImageResponse>))
-        .about("Delete multiple images"),
-    get_image = Route::get("/v2/images/{image_digest}", InAccount(Permission::GetImage))
-        .gives(Body::Json(schema::<AnchoreImage>))
-        .about("Get an image"),
-    delete_image = Route::delete("/v2/images/{image_digest}", InAccount(Permission::DeleteImage))
-        .params(query::<DeleteImageQuery>)
-        .gives(Body::Json(schema::<DeleteImageResponse>))
-        .about("Delete an image"),
-    get_image_ancestors =
-        Route::get("/v2/images/{image_digest}/ancestors", InAccount(Permission::GetImage))
-            .gives(Body::List(schema::<ImageAncestor>))
-            .about("List the images that an image was built on"),
-);
+operations! {
+    ApiFamily::Anchore;
+
+    /// List images
+    ListImages: GET "/v2/images", InAccount(Permission::ListImages),
+        query: ListImagesQuery => AnchoreImageList;
+
+    /// Submit an image for analysis
+    AddImage: POST "/v2/images", InAccount(Permission::CreateImage),
+        query: AddImageQuery, body: ImageAnalysisRequest => AnchoreImage;
+
+    /// Delete multiple images
+    DeleteImagesAsync: DELETE "/v2/images", InAccount(Permission::DeleteImage),
+        query: DeleteImagesQuery => Vec<DeleteImageResponse>;
+
+    /// Get an image
+    GetImage: GET "/v2/images/{image_digest}", InAccount(Permission::GetImage),
+        path(image_digest: String) => AnchoreImage;
+
+    /// Delete an image
+    DeleteImage: DELETE "/v2/images/{image_digest}", InAccount(Permission::DeleteImage),
+        path(image_digest: String), query: DeleteImageQuery => DeleteImageResponse;
+
+    /// List the images that an image was built on
+    GetImageAncestors: GET "/v2/images/{image_digest}/ancestors", InAccount(Permission::GetImage),
+        path(image_digest: String) => Vec<ImageAncestor>;
+}
 
 /// Response of `GET /v2/images`.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct AnchoreImageList {
     pub items: Vec<AnchoreImage>,
 }
 
 /// Lifecycle status of an image.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ImageStatus {
     Active,
@@ -59,7 +61,8 @@ pub enum ImageStatus {
 }
 
 /// Progress of an analysis.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum AnalysisStatus {
     /// Waiting for analysis.
@@ -84,7 +87,8 @@ impl AnalysisStatus {
 }
 
 /// Filter by [`ImageStatus`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ImageStatusFilter {
     /// All images.
@@ -96,7 +100,8 @@ pub enum ImageStatusFilter {
 }
 
 /// An image: one manifest and all tags that point or have pointed to it.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct AnchoreImage {
     /// Digest of the manifest.
     pub image_digest: String,
@@ -145,14 +150,15 @@ pub struct AnchoreImage {
     /// User-defined key-value pairs.
     #[serde(default)]
     pub annotations: BTreeMap<String, String>,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: String,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_updated: String,
 }
 
 /// Completeness of an analysis.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum AnalysisCompleteness {
     /// All content was read.
@@ -173,7 +179,8 @@ impl AnalysisCompleteness {
 }
 
 /// Verdict of a policy.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum VerdictAction {
     /// Allowed.
@@ -185,18 +192,20 @@ pub enum VerdictAction {
 }
 
 /// A change of the analysis status.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct AnalysisStatusDetail {
     pub from_status: String,
     pub to_status: String,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub timestamp: String,
     /// The service that made the change.
     pub source: ServiceAnalysisReference,
 }
 
 /// A service that processed an image.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ServiceAnalysisReference {
     /// Node ID.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -213,13 +222,15 @@ pub struct ServiceAnalysisReference {
 }
 
 /// Results of an image analysis.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ImageContent {
     pub metadata: ImageContentMetadata,
 }
 
 /// Whether the Dockerfile was provided or derived from the image history.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub enum DockerfileMode {
     /// Derived from the image history.
     Guessed,
@@ -228,7 +239,8 @@ pub enum DockerfileMode {
 }
 
 /// Metadata of an analyzed image.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ImageContentMetadata {
     /// CPU architecture.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -252,7 +264,8 @@ pub struct ImageContentMetadata {
 }
 
 /// One tag of an image.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ImageDetail {
     /// Tag, as `registry/repo:tag`.
     pub full_tag: String,
@@ -271,17 +284,17 @@ pub struct ImageDetail {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dockerfile: Option<String>,
     /// Time at which the tag was first seen pointing to this digest.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub tag_detected_at: String,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: String,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_updated: String,
 }
 
 /// Query of `GET /v2/images`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct ListImagesQuery {
     /// Filter by image ID (the configuration digest).
     pub image_id: Option<String>,
@@ -291,19 +304,19 @@ pub struct ListImagesQuery {
     /// Filter by tag (`registry/repo:tag`).
     pub full_tag: Option<String>,
     /// Filter by image status (default: `active`).
-    #[param(inline)]
+    #[cfg_attr(test, param(inline))]
     pub image_status: Option<ImageStatusFilter>,
     /// Filter by analysis status.
-    #[param(inline)]
+    #[cfg_attr(test, param(inline))]
     pub analysis_status: Option<AnalysisStatus>,
     /// Return only images analyzed at or after this RFC 3339 time.
-    #[param(format = DateTime)]
+    #[cfg_attr(test, param(format = DateTime))]
     pub analyzed_since: Option<String>,
 }
 
 /// Query of `POST /v2/images`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct AddImageQuery {
     /// Analyze the image again, even if it is already analyzed.
     #[serde(default, deserialize_with = "flag")]
@@ -315,17 +328,17 @@ pub struct AddImageQuery {
     /// `os/architecture[/variant]`, or `all`. The response is the image that the tag resolves to.
     /// All added images share its `parent_digest`.
     #[serde(default, deserialize_with = "list", skip_serializing_if = "Vec::is_empty")]
-    #[param(style = Form, explode = false)]
+    #[cfg_attr(test, param(style = Form, explode = false))]
     pub kedge_platforms: Vec<String>,
 }
 
 /// Query of `DELETE /v2/images`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct DeleteImagesQuery {
     /// Comma-separated image digests.
     #[serde(deserialize_with = "list")]
-    #[param(style = Form, explode = false)]
+    #[cfg_attr(test, param(style = Form, explode = false))]
     pub image_digests: Vec<String>,
     /// Delete the images even if tags or subscriptions still reference them.
     #[serde(default, deserialize_with = "flag")]
@@ -333,8 +346,8 @@ pub struct DeleteImagesQuery {
 }
 
 /// Query of `DELETE /v2/images/{image_digest}`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct DeleteImageQuery {
     /// Delete the image even if tags or subscriptions still reference it.
     #[serde(default, deserialize_with = "flag")]
@@ -342,7 +355,8 @@ pub struct DeleteImageQuery {
 }
 
 /// Body of `POST /v2/images`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ImageAnalysisRequest {
     /// Image type. Only `docker` is supported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -350,7 +364,7 @@ pub struct ImageAnalysisRequest {
     /// Key-value pairs to set. The value `null`, or the string `"null"`, removes a key. Other
     /// values are converted to strings.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "annotations")]
-    #[schema(value_type = Option<Object>)]
+    #[cfg_attr(test, schema(value_type = Option<Object>))]
     pub annotations: Option<BTreeMap<String, Option<String>>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<ImageSource>,
@@ -372,7 +386,8 @@ fn annotations<'de, D: Deserializer<'de>>(
 }
 
 /// Location of an image. Exactly one field must be set.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ImageSource {
     /// A tag in a registry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -389,18 +404,20 @@ pub struct ImageSource {
 }
 
 /// An image referenced by tag.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct RegistryTagSource {
     /// Image reference, such as `docker.io/library/nginx:latest`.
     pub pull_string: String,
     /// Base64-encoded Dockerfile.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(pattern = "^[a-zA-Z0-9+/=]+$")]
+    #[cfg_attr(test, schema(pattern = "^[a-zA-Z0-9+/=]+$"))]
     pub dockerfile: Option<String>,
 }
 
 /// An image referenced by digest.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct RegistryDigestSource {
     /// Image reference, such as `docker.io/library/nginx@sha256:…`.
     pub pull_string: String,
@@ -408,23 +425,25 @@ pub struct RegistryDigestSource {
     pub tag: String,
     /// Time from which the tag is considered to point to this image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub creation_timestamp_override: Option<String>,
     /// Base64-encoded Dockerfile.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(pattern = "^[a-zA-Z0-9+/=]+$")]
+    #[cfg_attr(test, schema(pattern = "^[a-zA-Z0-9+/=]+$"))]
     pub dockerfile: Option<String>,
 }
 
 /// An image in the analysis archive.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct AnalysisArchiveSource {
     /// Digest of the image.
     pub digest: String,
 }
 
 /// Outcome of a deletion request.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum DeleteStatus {
     /// The image does not exist.
@@ -436,7 +455,8 @@ pub enum DeleteStatus {
 }
 
 /// Result of deleting an image.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct DeleteImageResponse {
     pub image_digest: String,
     pub status: DeleteStatus,

@@ -2,59 +2,52 @@
 
 use crate::query::flag;
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Repeat, Route, query, schema};
-use crate::table::routes;
+use crate::routes::{ApiFamily, Repeat};
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Anchore,
-    register_integration = Route::post(
-        "/v2/system/integrations/registration",
-        InAccount(Permission::RegisterIntegration)
-    )
-    .takes(Body::Json(schema::<IntegrationRegister>))
-    .gives(Body::Json(schema::<Integration>))
-    .or_status(201, "the agent was newly registered")
-    .repeat(Repeat::Idempotent)
-    .about("Register an agent"),
-    handle_health_report = Route::post(
-        "/v2/system/integrations/{integration_uuid}/health-report",
-        InAccount(Permission::ReportHealth)
-    )
-    .takes(Body::Json(schema::<HealthReport>))
-    .status(201)
-    .repeat(Repeat::Idempotent)
-    // Every agent calls this route once a minute.
-    .unaudited()
-    .about("Submit an agent's health report"),
-    list_integrations =
-        Route::get("/v2/system/integrations", InAccount(Permission::ListIntegrations))
-            .params(query::<IntegrationsQuery>)
-            .gives(Body::Json(schema::<IntegrationList>))
-            .about("List agents"),
-    get_integration_by_id = Route::get(
-        "/v2/system/integrations/{integration_uuid}",
-        InAccount(Permission::GetIntegration)
-    )
-    .gives(Body::Json(schema::<Integration>))
-    .about("Get an agent"),
-    delete_integration = Route::delete(
-        "/v2/system/integrations/{integration_uuid}",
-        InAccount(Permission::DeleteIntegration)
-    )
-    .params(query::<DeleteIntegrationQuery>)
-    .status(204)
-    .about("Delete an agent"),
-);
+operations! {
+    ApiFamily::Anchore;
+
+    /// Register an agent
+    RegisterIntegration: POST "/v2/system/integrations/registration",
+        InAccount(Permission::RegisterIntegration),
+        body: IntegrationRegister => Integration,
+        .or_status(201, "the agent was newly registered").repeat(Repeat::Idempotent);
+
+    /// Submit an agent's health report
+    HandleHealthReport: POST "/v2/system/integrations/{integration_uuid}/health-report",
+        InAccount(Permission::ReportHealth),
+        path(integration_uuid: String), body: HealthReport,
+        .status(201)
+        .repeat(Repeat::Idempotent)
+        // Every agent calls this route once a minute.
+        .unaudited();
+
+    /// List agents
+    ListIntegrations: GET "/v2/system/integrations", InAccount(Permission::ListIntegrations),
+        query: IntegrationsQuery => IntegrationList;
+
+    /// Get an agent
+    GetIntegrationById: GET "/v2/system/integrations/{integration_uuid}",
+        InAccount(Permission::GetIntegration),
+        path(integration_uuid: String) => Integration;
+
+    /// Delete an agent
+    DeleteIntegration: DELETE "/v2/system/integrations/{integration_uuid}",
+        InAccount(Permission::DeleteIntegration),
+        path(integration_uuid: String), query: DeleteIntegrationQuery,
+        .status(204);
+}
 
 /// Query of `GET /v2/system/integrations`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(default)]
-#[into_params(parameter_in = Query)]
 pub struct IntegrationsQuery {
     /// Return only agents that are unhealthy or have stopped reporting.
     #[serde(deserialize_with = "flag")]
@@ -62,9 +55,9 @@ pub struct IntegrationsQuery {
 }
 
 /// Query of `DELETE /v2/system/integrations/{integration_uuid}`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(default)]
-#[into_params(parameter_in = Query)]
 pub struct DeleteIntegrationQuery {
     /// Delete the agent even if it is still reporting.
     #[serde(deserialize_with = "flag")]
@@ -75,7 +68,8 @@ pub struct DeleteIntegrationQuery {
 pub const INTEGRATION_TYPES: &[&str] = &["k8s_inventory_agent", "ecs_inventory_agent"];
 
 /// An agent registration. Additional fields from newer agents are ignored.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct IntegrationRegister {
     /// ID of the agent deployment.
     pub registration_id: String,
@@ -106,7 +100,7 @@ pub struct IntegrationRegister {
     #[serde(default)]
     pub namespaces: Option<Vec<String>>,
     #[serde(default)]
-    #[schema(value_type = Option<Object>)]
+    #[cfg_attr(test, schema(value_type = Option<Object>))]
     pub configuration: Option<Map<String, Value>>,
     /// Cluster in which the agent runs.
     #[serde(default)]
@@ -119,7 +113,8 @@ pub struct IntegrationRegister {
 }
 
 /// An agent's status, as reported by the agent or determined by the server.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct IntegrationState {
     /// `healthy` or `unhealthy` (reported by the agent); `registered`, `active` or `inactive`
     /// (determined by the server).
@@ -127,12 +122,13 @@ pub struct IntegrationState {
     #[serde(default)]
     pub reason: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub updated_at: Option<String>,
 }
 
 /// A registered agent.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct Integration {
     /// Agent ID.
     pub uuid: String,
@@ -148,10 +144,10 @@ pub struct Integration {
     /// Status determined by the server: `registered`, `active` or `inactive`.
     pub integration_status: IntegrationState,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub started_at: Option<String>,
     /// Time of the last registration or report.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_seen: String,
     /// Uptime in seconds.
     pub uptime: f64,
@@ -166,7 +162,7 @@ pub struct Integration {
     /// Namespaces in the agent's configuration.
     pub namespaces: Vec<String>,
     /// The agent's configuration, without secrets.
-    #[schema(value_type = Object)]
+    #[cfg_attr(test, schema(value_type = Object))]
     pub configuration: Value,
     /// Cluster in which the agent runs.
     pub cluster_name: String,
@@ -181,19 +177,21 @@ pub struct Integration {
 }
 
 /// Response of `GET /v2/system/integrations`.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct IntegrationList {
     pub items: Vec<Integration>,
 }
 
 /// An agent's health report.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct HealthReport {
     /// Report ID.
     pub uuid: String,
     pub protocol_version: u32,
     /// Time at which the report was created.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub timestamp: String,
     /// Uptime in seconds.
     pub uptime: f64,
@@ -203,7 +201,8 @@ pub struct HealthReport {
 }
 
 /// The content of a [`HealthReport`].
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct HealthData {
     /// Agent type, such as `k8s_inventory_agent`.
     #[serde(rename = "type")]
@@ -218,7 +217,8 @@ pub struct HealthData {
 }
 
 /// Result of uploading an account's inventory.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct SentInventory {
     /// Whether any batch failed.
     #[serde(default)]
@@ -228,7 +228,8 @@ pub struct SentInventory {
 }
 
 /// Result of uploading one inventory batch.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct SentBatch {
     /// Error message. Empty on success.
     #[serde(default)]

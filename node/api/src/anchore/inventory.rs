@@ -2,103 +2,99 @@
 
 use crate::query::{limit, page_number};
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Repeat, Route, query, schema};
-use crate::table::routes;
+use crate::routes::{ApiFamily, Body, Repeat};
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Anchore,
-    post_kubernetes_inventory =
-        Route::post("/v2/kubernetes-inventory", InAccount(Permission::SyncInventory))
-            .takes(Body::Json(schema::<KubernetesInventory>))
-            .status(201)
-            // Agents resend the inventory every few minutes.
-            .repeat(Repeat::Never)
-            .unaudited()
-            .about("Report the inventory of Kubernetes namespaces"),
-    post_ecs_inventory = Route::post("/v2/ecs-inventory", InAccount(Permission::SyncInventory))
-        .takes(Body::Json(schema::<EcsInventory>))
-        .status(204)
+operations! {
+    ApiFamily::Anchore;
+
+    /// Report the inventory of Kubernetes namespaces
+    PostKubernetesInventory: POST "/v2/kubernetes-inventory", InAccount(Permission::SyncInventory),
+        raw_body(Body::Json, KubernetesInventory),
+        .status(201)
+        // Agents resend the inventory every few minutes.
         .repeat(Repeat::Never)
-        .unaudited()
-        .about("Report the inventory of an ECS cluster"),
-    get_image_inventory =
-        Route::get("/v2/inventories", InAccount(Permission::ListRuntimeInventories))
-            .params(query::<InventoriesQuery>)
-            .gives(Body::Json(schema::<InventoryItems>))
-            .about("List running images by context"),
-    delete_inventory = Route::delete("/v2/inventories", InAccount(Permission::DeleteInventory))
-        .params(query::<DeleteInventoryQuery>)
-        .status(204)
-        .about("Delete a context's inventory"),
-    get_kubernetes_namespaces =
-        Route::get("/v2/kubernetes-namespaces", InAccount(Permission::GetKubernetesNamespaces))
-            .params(query::<InventoryPageQuery>)
-            .gives(Body::Json(schema::<KubernetesNamespaces>))
-            .about("List Kubernetes namespaces"),
-    delete_kubernetes_namespaces = Route::delete(
-        "/v2/kubernetes-namespaces",
-        InAccount(Permission::DeleteKubernetesNamespaces)
-    )
-    .params(query::<DeleteNamespacesQuery>)
-    .status(204)
-    .about("Delete the namespace inventory of one cluster or all clusters"),
-    get_kubernetes_namespace = Route::get(
-        "/v2/kubernetes-namespaces/{namespace_id}",
-        InAccount(Permission::GetKubernetesNamespaces)
-    )
-    .gives(Body::Json(schema::<KubernetesNamespace>))
-    .about("Get a Kubernetes namespace"),
-    get_kubernetes_nodes =
-        Route::get("/v2/kubernetes-nodes", InAccount(Permission::GetKubernetesNodes))
-            .params(query::<InventoryPageQuery>)
-            .gives(Body::Json(schema::<KubernetesNodes>))
-            .about("List Kubernetes nodes"),
-    get_kubernetes_node =
-        Route::get("/v2/kubernetes-nodes/{node_id}", InAccount(Permission::GetKubernetesNodes))
-            .gives(Body::Json(schema::<KubernetesNode>))
-            .about("Get a Kubernetes node"),
-    get_kubernetes_pods =
-        Route::get("/v2/kubernetes-pods", InAccount(Permission::GetKubernetesPods))
-            .params(query::<InventoryPageQuery>)
-            .gives(Body::Json(schema::<KubernetesPods>))
-            .about("List Kubernetes pods"),
-    get_kubernetes_pod =
-        Route::get("/v2/kubernetes-pods/{pod_id}", InAccount(Permission::GetKubernetesPods))
-            .gives(Body::Json(schema::<KubernetesPod>))
-            .about("Get a Kubernetes pod"),
-    get_kubernetes_containers =
-        Route::get("/v2/kubernetes-containers", InAccount(Permission::GetKubernetesContainers))
-            .params(query::<InventoryPageQuery>)
-            .gives(Body::Json(schema::<KubernetesContainers>))
-            .about("List Kubernetes containers"),
-    get_ecs_containers = Route::get("/v2/ecs-containers", InAccount(Permission::GetEcsContainers))
-        .params(query::<InventoryPageQuery>)
-        .gives(Body::Json(schema::<EcsContainers>))
-        .about("List ECS containers"),
-    get_ecs_services = Route::get("/v2/ecs-services", InAccount(Permission::GetEcsServices))
-        .params(query::<InventoryPageQuery>)
-        .gives(Body::Json(schema::<EcsServices>))
-        .about("List ECS services"),
-    get_ecs_tasks = Route::get("/v2/ecs-tasks", InAccount(Permission::GetEcsTasks))
-        .params(query::<InventoryPageQuery>)
-        .gives(Body::Json(schema::<EcsTasks>))
-        .about("List ECS tasks"),
-);
+        .unaudited();
+
+    /// Report the inventory of an ECS cluster
+    PostEcsInventory: POST "/v2/ecs-inventory", InAccount(Permission::SyncInventory),
+        raw_body(Body::Json, EcsInventory),
+        .status(204).repeat(Repeat::Never).unaudited();
+
+    /// List running images by context
+    GetImageInventory: GET "/v2/inventories", InAccount(Permission::ListRuntimeInventories),
+        query: InventoriesQuery => InventoryItems;
+
+    /// Delete a context's inventory
+    DeleteInventory: DELETE "/v2/inventories", InAccount(Permission::DeleteInventory),
+        query: DeleteInventoryQuery,
+        .status(204);
+
+    /// List Kubernetes namespaces
+    GetKubernetesNamespaces: GET "/v2/kubernetes-namespaces",
+        InAccount(Permission::GetKubernetesNamespaces),
+        query: InventoryPageQuery => KubernetesNamespaces;
+
+    /// Delete the namespace inventory of one cluster or all clusters
+    DeleteKubernetesNamespaces: DELETE "/v2/kubernetes-namespaces",
+        InAccount(Permission::DeleteKubernetesNamespaces),
+        query: DeleteNamespacesQuery,
+        .status(204);
+
+    /// Get a Kubernetes namespace
+    GetKubernetesNamespace: GET "/v2/kubernetes-namespaces/{namespace_id}",
+        InAccount(Permission::GetKubernetesNamespaces),
+        path(namespace_id: String) => KubernetesNamespace;
+
+    /// List Kubernetes nodes
+    GetKubernetesNodes: GET "/v2/kubernetes-nodes", InAccount(Permission::GetKubernetesNodes),
+        query: InventoryPageQuery => KubernetesNodes;
+
+    /// Get a Kubernetes node
+    GetKubernetesNode: GET "/v2/kubernetes-nodes/{node_id}",
+        InAccount(Permission::GetKubernetesNodes),
+        path(node_id: String) => KubernetesNode;
+
+    /// List Kubernetes pods
+    GetKubernetesPods: GET "/v2/kubernetes-pods", InAccount(Permission::GetKubernetesPods),
+        query: InventoryPageQuery => KubernetesPods;
+
+    /// Get a Kubernetes pod
+    GetKubernetesPod: GET "/v2/kubernetes-pods/{pod_id}", InAccount(Permission::GetKubernetesPods),
+        path(pod_id: String) => KubernetesPod;
+
+    /// List Kubernetes containers
+    GetKubernetesContainers: GET "/v2/kubernetes-containers",
+        InAccount(Permission::GetKubernetesContainers),
+        query: InventoryPageQuery => KubernetesContainers;
+
+    /// List ECS containers
+    GetEcsContainers: GET "/v2/ecs-containers", InAccount(Permission::GetEcsContainers),
+        query: InventoryPageQuery => EcsContainers;
+
+    /// List ECS services
+    GetEcsServices: GET "/v2/ecs-services", InAccount(Permission::GetEcsServices),
+        query: InventoryPageQuery => EcsServices;
+
+    /// List ECS tasks
+    GetEcsTasks: GET "/v2/ecs-tasks", InAccount(Permission::GetEcsTasks),
+        query: InventoryPageQuery => EcsTasks;
+}
 
 /// Labels, annotations or tags.
 pub type Labels = BTreeMap<String, String>;
 
 /// Pagination of the inventory lists.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct InventoryPageQuery {
     /// Page number, starting at 1.
     #[serde(deserialize_with = "page_number")]
-    #[param(minimum = 1)]
+    #[cfg_attr(test, param(minimum = 1))]
     pub page: u32,
     /// Page size (default and maximum: 1,000). 0 selects the default.
     #[serde(default, deserialize_with = "limit")]
@@ -106,9 +102,9 @@ pub struct InventoryPageQuery {
 }
 
 /// Query of `GET /v2/inventories`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(default)]
-#[into_params(parameter_in = Query)]
 pub struct InventoriesQuery {
     /// `ecs` or `kubernetes`.
     pub inventory_type: Option<String>,
@@ -119,8 +115,8 @@ pub struct InventoriesQuery {
 }
 
 /// Query of `DELETE /v2/inventories`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct DeleteInventoryQuery {
     /// `ecs` or `kubernetes`.
     pub inventory_type: String,
@@ -131,20 +127,21 @@ pub struct DeleteInventoryQuery {
 }
 
 /// Query of `DELETE /v2/kubernetes-namespaces`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(default)]
-#[into_params(parameter_in = Query)]
 pub struct DeleteNamespacesQuery {
     /// Delete only this cluster's namespaces.
     pub cluster_name: Option<String>,
 }
 
 /// A Kubernetes agent's inventory report. Additional fields from newer agents are ignored.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct KubernetesInventory {
     pub cluster_name: String,
     /// Time at which the inventory was collected.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub timestamp: String,
     /// Namespaces whose complete inventory is in this report.
     #[serde(default)]
@@ -160,7 +157,8 @@ pub struct KubernetesInventory {
 }
 
 /// A namespace in a report.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct KubernetesInventoryNamespace {
     pub uid: String,
     pub name: String,
@@ -171,7 +169,8 @@ pub struct KubernetesInventoryNamespace {
 }
 
 /// A node in a report.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(default)]
 pub struct KubernetesInventoryNode {
     pub uid: String,
@@ -188,7 +187,8 @@ pub struct KubernetesInventoryNode {
 }
 
 /// A pod in a report.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct KubernetesInventoryPod {
     pub uid: String,
     pub name: String,
@@ -202,7 +202,8 @@ pub struct KubernetesInventoryPod {
 }
 
 /// A container in a report.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct KubernetesInventoryContainer {
     /// `containerID` from the container status.
     pub id: String,
@@ -216,11 +217,12 @@ pub struct KubernetesInventoryContainer {
 }
 
 /// An ECS agent's inventory report.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct EcsInventory {
     pub cluster_arn: String,
     /// Time at which the inventory was collected.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub timestamp: String,
     #[serde(default)]
     pub tasks: Option<Vec<EcsInventoryTask>>,
@@ -231,7 +233,8 @@ pub struct EcsInventory {
 }
 
 /// A task in a report.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct EcsInventoryTask {
     pub arn: String,
     #[serde(default)]
@@ -243,7 +246,8 @@ pub struct EcsInventoryTask {
 }
 
 /// A container in a report.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct EcsInventoryContainer {
     pub arn: String,
     #[serde(default)]
@@ -255,7 +259,8 @@ pub struct EcsInventoryContainer {
 }
 
 /// A service in a report.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct EcsInventoryService {
     pub arn: String,
     #[serde(default)]
@@ -263,14 +268,16 @@ pub struct EcsInventoryService {
 }
 
 /// Response of `GET /v2/inventories`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct InventoryItems {
     /// One item per image and context.
     pub items: Vec<InventoryItem>,
 }
 
 /// A running image.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct InventoryItem {
     /// `ecs` or `kubernetes`.
     pub inventory_type: String,
@@ -280,24 +287,26 @@ pub struct InventoryItem {
     pub image_tag: String,
     pub image_digest: String,
     /// Time of the context's first report.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: String,
     /// Time of the last report.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_updated: String,
     /// Time of the last report.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_seen: String,
 }
 
 /// Response of `GET /v2/kubernetes-namespaces`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct KubernetesNamespaces {
     pub namespaces: Vec<KubernetesNamespace>,
 }
 
 /// A Kubernetes namespace.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct KubernetesNamespace {
     pub uid: String,
     pub name: String,
@@ -308,7 +317,8 @@ pub struct KubernetesNamespace {
 }
 
 /// Response of `GET /v2/kubernetes-nodes`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct KubernetesNodes {
     /// The nodes, under the field name that the Anchore API uses.
     pub namespaces: Vec<KubernetesNode>,
@@ -317,7 +327,8 @@ pub struct KubernetesNodes {
 }
 
 /// A Kubernetes node.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct KubernetesNode {
     pub uid: String,
     pub name: String,
@@ -328,7 +339,8 @@ pub struct KubernetesNode {
 }
 
 /// Response of `GET /v2/kubernetes-pods`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct KubernetesPods {
     /// The pods, under the field name that the Anchore API uses.
     pub namespaces: Vec<KubernetesPod>,
@@ -337,7 +349,8 @@ pub struct KubernetesPods {
 }
 
 /// A Kubernetes pod.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct KubernetesPod {
     /// Pod UID.
     pub id: String,
@@ -354,13 +367,15 @@ pub struct KubernetesPod {
 }
 
 /// Response of `GET /v2/kubernetes-containers`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct KubernetesContainers {
     pub containers: Vec<KubernetesContainer>,
 }
 
 /// A Kubernetes container.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct KubernetesContainer {
     /// `containerID` from the container status.
     pub id: String,
@@ -376,13 +391,15 @@ pub struct KubernetesContainer {
 }
 
 /// Response of `GET /v2/ecs-containers`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct EcsContainers {
     pub containers: Vec<EcsContainer>,
 }
 
 /// An ECS container.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct EcsContainer {
     pub arn: String,
     pub task_arn: String,
@@ -395,13 +412,15 @@ pub struct EcsContainer {
 }
 
 /// Response of `GET /v2/ecs-services`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct EcsServices {
     pub services: Vec<EcsService>,
 }
 
 /// An ECS service.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct EcsService {
     pub arn: String,
     pub cluster_arn: String,
@@ -410,13 +429,15 @@ pub struct EcsService {
 }
 
 /// Response of `GET /v2/ecs-tasks`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct EcsTasks {
     pub tasks: Vec<EcsTask>,
 }
 
 /// An ECS task.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct EcsTask {
     pub arn: String,
     pub cluster_arn: String,

@@ -2,59 +2,67 @@
 
 use crate::anchore::users::Secret;
 use crate::routes::Access::{AnyUser, InPathAccount};
-use crate::routes::{ApiFamily, Body, Route, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::ToSchema;
 
-const OWN: &str = "/v2/user/api-keys";
-const OWN_ONE: &str = "/v2/user/api-keys/{key_name}";
-const OF_USER: &str = "/v2/accounts/{account_name}/users/{username}/api-keys";
-const OF_USER_ONE: &str = "/v2/accounts/{account_name}/users/{username}/api-keys/{key_name}";
+operations! {
+    ApiFamily::Anchore;
 
-routes!(
-    ApiFamily::Anchore,
-    list_api_keys = Route::get(OWN, AnyUser)
-        .gives(Body::Json(schema::<ApiKeyList>))
-        .about("List the current user's API keys"),
-    create_api_key = Route::post(OWN, AnyUser)
-        .takes(Body::Json(schema::<ApiKey>))
-        .gives(Body::Json(schema::<ApiKey>))
-        .status(201)
-        .about("Create an API key; its value is returned only in this response"),
-    get_api_key = Route::get(OWN_ONE, AnyUser)
-        .gives(Body::Json(schema::<ApiKey>))
-        .about("Get one of the current user's API keys"),
-    patch_api_key = Route::patch(OWN_ONE, AnyUser)
-        .takes(Body::Json(schema::<ApiKeyPatch>))
-        .gives(Body::Json(schema::<ApiKey>))
-        .about("Update or revoke an API key"),
-    delete_api_key = Route::delete(OWN_ONE, AnyUser)
-        .status(204)
-        .about("Delete an API key, effective immediately"),
-    list_user_api_keys = Route::get(OF_USER, InPathAccount(Permission::ListApiKeys))
-        .gives(Body::Json(schema::<ApiKeyList>))
-        .about("List a user's API keys"),
-    create_user_api_key = Route::post(OF_USER, InPathAccount(Permission::CreateApiKey))
-        .takes(Body::Json(schema::<ApiKey>))
-        .gives(Body::Json(schema::<ApiKey>))
-        .status(201)
-        .about("Create an API key for a user; its value is returned only in this response"),
-    get_user_api_key = Route::get(OF_USER_ONE, InPathAccount(Permission::GetApiKey))
-        .gives(Body::Json(schema::<ApiKey>))
-        .about("Get a user's API key"),
-    patch_user_api_key = Route::patch(OF_USER_ONE, InPathAccount(Permission::UpdateApiKey))
-        .takes(Body::Json(schema::<ApiKeyPatch>))
-        .gives(Body::Json(schema::<ApiKey>))
-        .about("Update or revoke a user's API key"),
-    delete_user_api_key = Route::delete(OF_USER_ONE, InPathAccount(Permission::DeleteApiKey))
-        .status(204)
-        .about("Delete a user's API key, effective immediately"),
-);
+    /// List the current user's API keys
+    ListApiKeys: GET "/v2/user/api-keys", AnyUser => ApiKeyList;
+
+    /// Create an API key; its value is returned only in this response
+    CreateApiKey: POST "/v2/user/api-keys", AnyUser,
+        body: ApiKey => ApiKey,
+        .status(201);
+
+    /// Get one of the current user's API keys
+    GetApiKey: GET "/v2/user/api-keys/{key_name}", AnyUser,
+        path(key_name: String) => ApiKey;
+
+    /// Update or revoke an API key
+    PatchApiKey: PATCH "/v2/user/api-keys/{key_name}", AnyUser,
+        path(key_name: String), body: ApiKeyPatch => ApiKey;
+
+    /// Delete an API key, effective immediately
+    DeleteApiKey: DELETE "/v2/user/api-keys/{key_name}", AnyUser,
+        path(key_name: String),
+        .status(204);
+
+    /// List a user's API keys
+    ListUserApiKeys: GET "/v2/accounts/{account_name}/users/{username}/api-keys",
+        InPathAccount(Permission::ListApiKeys),
+        path(account_name: String, username: String) => ApiKeyList;
+
+    /// Create an API key for a user; its value is returned only in this response
+    CreateUserApiKey: POST "/v2/accounts/{account_name}/users/{username}/api-keys",
+        InPathAccount(Permission::CreateApiKey),
+        path(account_name: String, username: String), body: ApiKey => ApiKey,
+        .status(201);
+
+    /// Get a user's API key
+    GetUserApiKey: GET "/v2/accounts/{account_name}/users/{username}/api-keys/{key_name}",
+        InPathAccount(Permission::GetApiKey),
+        path(account_name: String, username: String, key_name: String) => ApiKey;
+
+    /// Update or revoke a user's API key
+    PatchUserApiKey: PATCH "/v2/accounts/{account_name}/users/{username}/api-keys/{key_name}",
+        InPathAccount(Permission::UpdateApiKey),
+        path(account_name: String, username: String, key_name: String), body: ApiKeyPatch => ApiKey;
+
+    /// Delete a user's API key, effective immediately
+    DeleteUserApiKey: DELETE "/v2/accounts/{account_name}/users/{username}/api-keys/{key_name}",
+        InPathAccount(Permission::DeleteApiKey),
+        path(account_name: String, username: String, key_name: String),
+        .status(204);
+}
 
 /// Status of an API key.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum ApiKeyStatus {
     Active,
@@ -63,41 +71,42 @@ pub enum ApiKeyStatus {
 }
 
 /// An API key. Requests require `name` and `expires_at`; server-managed fields are ignored.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = UserApiKey)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema), schema(as = UserApiKey))]
 pub struct ApiKey {
     pub name: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
     /// Expiration time.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub expires_at: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub updated_at: Option<String>,
     /// Version of the key format.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
     /// The secret value. Returned only when the key is created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>)]
+    #[cfg_attr(test, schema(value_type = Option<String>))]
     pub value: Option<Secret>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<ApiKeyStatus>,
 }
 
 /// A list of API keys.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ApiKeyList {
     pub items: Vec<ApiKey>,
 }
 
 /// Body of `PATCH …/api-keys/{key_name}`. Exactly one field must be set.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = UserApiKeyPatch)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema), schema(as = UserApiKeyPatch))]
 pub struct ApiKeyPatch {
     /// A new name.
     #[serde(default, skip_serializing_if = "Option::is_none")]

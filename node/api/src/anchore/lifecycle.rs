@@ -2,58 +2,51 @@
 
 use crate::query::flag;
 use crate::routes::Access::InSystem;
-use crate::routes::{ApiFamily, Body, Route, query, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Anchore,
-    list_artifact_lifecycle_policies = Route::get(
-        "/v2/system/artifact-lifecycle-policies",
-        InSystem(Permission::GetLifecyclePolicy)
-    )
-    .gives(Body::Json(schema::<ArtifactLifecyclePolicyList>))
-    .about("List lifecycle policies, which delete old images in all accounts"),
-    create_artifact_lifecycle_policy = Route::post(
-        "/v2/system/artifact-lifecycle-policies",
-        InSystem(Permission::CreateLifecyclePolicy)
-    )
-    .takes(Body::Json(schema::<ArtifactLifecyclePolicy>))
-    .gives(Body::Json(schema::<ArtifactLifecyclePolicyResponse>))
-    .status(201)
-    .about("Create a lifecycle policy"),
-    get_artifact_lifecycle_policy = Route::get(
-        "/v2/system/artifact-lifecycle-policies/{policy_uuid}",
-        InSystem(Permission::GetLifecyclePolicy)
-    )
-    .gives(Body::Json(schema::<ArtifactLifecyclePolicyResponse>))
-    .about("Get a lifecycle policy"),
-    get_artifact_lifecycle_policy_by_version = Route::get(
-        "/v2/system/artifact-lifecycle-policies/{policy_uuid}/versions",
-        InSystem(Permission::GetLifecyclePolicy)
-    )
-    .params(query::<LifecycleVersionQuery>)
-    .gives(Body::Json(schema::<ArtifactLifecyclePolicyResponse>))
-    .about("Get a lifecycle policy with one or all versions of its conditions"),
-    update_artifact_lifecycle_policy = Route::put(
-        "/v2/system/artifact-lifecycle-policies/{policy_uuid}",
-        InSystem(Permission::UpdateLifecyclePolicy)
-    )
-    .takes(Body::Json(schema::<ArtifactLifecyclePolicy>))
-    .gives(Body::Json(schema::<ArtifactLifecyclePolicyResponse>))
-    .about("Update a lifecycle policy, creating a new version of its conditions"),
-    delete_artifact_lifecycle_policy = Route::delete(
-        "/v2/system/artifact-lifecycle-policies/{policy_uuid}",
-        InSystem(Permission::DeleteLifecyclePolicy)
-    )
-    .status(204)
-    .about("Delete a lifecycle policy"),
-);
+operations! {
+    ApiFamily::Anchore;
+
+    /// List lifecycle policies, which delete old images in all accounts
+    ListArtifactLifecyclePolicies: GET "/v2/system/artifact-lifecycle-policies",
+        InSystem(Permission::GetLifecyclePolicy) => ArtifactLifecyclePolicyList;
+
+    /// Create a lifecycle policy
+    CreateArtifactLifecyclePolicy: POST "/v2/system/artifact-lifecycle-policies",
+        InSystem(Permission::CreateLifecyclePolicy),
+        body: ArtifactLifecyclePolicy => ArtifactLifecyclePolicyResponse,
+        .status(201);
+
+    /// Get a lifecycle policy
+    GetArtifactLifecyclePolicy: GET "/v2/system/artifact-lifecycle-policies/{policy_uuid}",
+        InSystem(Permission::GetLifecyclePolicy),
+        path(policy_uuid: String) => ArtifactLifecyclePolicyResponse;
+
+    /// Get a lifecycle policy with one or all versions of its conditions
+    GetArtifactLifecyclePolicyByVersion:
+        GET "/v2/system/artifact-lifecycle-policies/{policy_uuid}/versions",
+        InSystem(Permission::GetLifecyclePolicy),
+        path(policy_uuid: String), query: LifecycleVersionQuery => ArtifactLifecyclePolicyResponse;
+
+    /// Update a lifecycle policy, creating a new version of its conditions
+    UpdateArtifactLifecyclePolicy: PUT "/v2/system/artifact-lifecycle-policies/{policy_uuid}",
+        InSystem(Permission::UpdateLifecyclePolicy),
+        path(policy_uuid: String), body: ArtifactLifecyclePolicy => ArtifactLifecyclePolicyResponse;
+
+    /// Delete a lifecycle policy
+    DeleteArtifactLifecyclePolicy: DELETE "/v2/system/artifact-lifecycle-policies/{policy_uuid}",
+        InSystem(Permission::DeleteLifecyclePolicy),
+        path(policy_uuid: String),
+        .status(204);
+}
 
 /// The action of a lifecycle policy.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum LifecycleAction {
     /// Delete matching images.
@@ -62,7 +55,8 @@ pub enum LifecycleAction {
 }
 
 /// The artifact type that a lifecycle policy applies to.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum LifecycleArtifactType {
     #[default]
@@ -70,7 +64,8 @@ pub enum LifecycleArtifactType {
 }
 
 /// Conditions that select the images to delete.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ArtifactLifecyclePolicyConditions {
     /// Set by the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -90,7 +85,8 @@ pub struct ArtifactLifecyclePolicyConditions {
 }
 
 /// Request to create or update a lifecycle policy. Server-managed fields are ignored.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ArtifactLifecyclePolicy {
     /// Always `delete`.
     pub action: LifecycleAction,
@@ -105,7 +101,8 @@ pub struct ArtifactLifecyclePolicy {
 }
 
 /// A lifecycle policy.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ArtifactLifecyclePolicyResponse {
     /// Policy ID.
     pub uuid: String,
@@ -118,21 +115,22 @@ pub struct ArtifactLifecyclePolicyResponse {
     pub policy_conditions: Vec<ArtifactLifecyclePolicyConditions>,
     /// Whether the policy is applied.
     pub enabled: bool,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub updated_at: String,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: String,
 }
 
 /// A list of lifecycle policies.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ArtifactLifecyclePolicyList {
     pub items: Vec<ArtifactLifecyclePolicyResponse>,
 }
 
 /// Selects a version of a policy's conditions.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct LifecycleVersionQuery {
     /// Return only this version.
     pub version: Option<i64>,

@@ -41,7 +41,7 @@ pub mod usage;
 pub mod users;
 pub mod vulnerabilities;
 
-crate::table::join_routes!(
+join_operations!(
     system,
     accounts,
     users,

@@ -2,134 +2,129 @@
 
 use super::users::Secret;
 use crate::routes::Access::{InAccount, InSystem};
-use crate::routes::{ApiFamily, Body, Route, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::permission::Permission as P;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::ToSchema;
 
-routes!(
-    ApiFamily::Anchore,
-    list_endpoints =
-        Route::get("/v2/notifications/endpoints", InAccount(P::ListNotificationEndpoints))
-            .gives(Body::List(schema::<NotificationEndpoint>))
-            .about("List notification endpoint types and whether each is enabled"),
-    update_endpoint_status =
-        Route::put("/v2/notifications/endpoints/{kind}", InSystem(P::UpdateNotificationEndpoint))
-            .takes(Body::Json(schema::<NotificationEndpointEnabledStatus>))
-            .gives(Body::Json(schema::<NotificationEndpointEnabledStatus>))
-            .about("Enable or disable a notification endpoint type system-wide"),
-    list_notification_configurations = Route::get(
-        "/v2/notifications/endpoints/{kind}/configurations",
-        InAccount(P::ListNotificationEndpointConfigurations)
-    )
-    .gives(Body::List(schema::<NotificationConfiguration>))
-    .about("List notification endpoints of one type, without secrets"),
-    add_notification_configuration = Route::post(
-        "/v2/notifications/endpoints/{kind}/configurations",
-        InAccount(P::CreateNotificationEndpointConfiguration)
-    )
-    .takes(Body::Json(schema::<NotificationConfiguration>))
-    .gives(Body::Json(schema::<NotificationConfiguration>))
-    .about("Create a notification endpoint"),
-    get_notification_configuration = Route::get(
-        "/v2/notifications/endpoints/{kind}/configurations/{uuid}",
-        InAccount(P::GetNotificationEndpointConfiguration)
-    )
-    .gives(Body::Json(schema::<NotificationConfiguration>))
-    .about("Get a notification endpoint, without secrets"),
-    update_notification_configuration = Route::put(
-        "/v2/notifications/endpoints/{kind}/configurations/{uuid}",
-        InAccount(P::UpdateNotificationEndpointConfiguration)
-    )
-    .takes(Body::Json(schema::<NotificationConfiguration>))
-    .gives(Body::Json(schema::<NotificationConfiguration>))
-    .about("Update a notification endpoint; omitted secrets are unchanged"),
-    delete_notification_configuration = Route::delete(
-        "/v2/notifications/endpoints/{kind}/configurations/{uuid}",
-        InAccount(P::DeleteNotificationEndpointConfiguration)
-    )
-    .about("Delete a notification endpoint and its pending messages"),
-    get_notification_status = Route::get(
-        "/v2/notifications/endpoints/{kind}/configurations/{uuid}/status",
-        InAccount(P::GetNotificationEndpointConfiguration)
-    )
-    .gives(Body::Json(schema::<NotificationOperationalStatus>))
-    .about("Get a notification endpoint's health"),
-    test_stored_notification_configuration = Route::get(
-        "/v2/notifications/endpoints/{kind}/configurations/{uuid}/test",
-        InAccount(P::CreateNotificationEndpointConfiguration)
-    )
-    .gives(Body::Json(schema::<NotificationTestResult>))
-    .about("Send a test message to a notification endpoint"),
-    test_notification_configuration = Route::post(
-        "/v2/notifications/endpoints/{kind}/test",
-        InAccount(P::CreateNotificationEndpointConfiguration)
-    )
-    .takes(Body::Json(schema::<NotificationConfiguration>))
-    .gives(Body::Json(schema::<NotificationTestResult>))
-    .about("Send a test message using an unsaved endpoint configuration"),
-    list_configuration_selectors = Route::get(
-        "/v2/notifications/endpoints/{kind}/configurations/{uuid}/selectors",
-        InAccount(P::ListNotificationEndpointConfigurations)
-    )
-    .gives(Body::List(schema::<NotificationSelector>))
-    .about("List a notification endpoint's event selectors"),
-    add_notification_selector = Route::post(
-        "/v2/notifications/endpoints/{kind}/configurations/{uuid}/selectors",
-        InAccount(P::CreateNotificationEndpointConfiguration)
-    )
-    .takes(Body::Json(schema::<NotificationSelector>))
-    .gives(Body::Json(schema::<NotificationSelector>))
-    .about("Add an event selector to a notification endpoint"),
-    get_notification_selector = Route::get(
-        "/v2/notifications/endpoints/{kind}/configurations/{uuid}/selectors/{selector_uuid}",
-        InAccount(P::GetNotificationEndpointConfiguration)
-    )
-    .gives(Body::Json(schema::<NotificationSelector>))
-    .about("Get an event selector"),
-    update_notification_selector = Route::put(
-        "/v2/notifications/endpoints/{kind}/configurations/{uuid}/selectors/{selector_uuid}",
-        InAccount(P::UpdateNotificationEndpointConfiguration)
-    )
-    .takes(Body::Json(schema::<NotificationSelector>))
-    .gives(Body::Json(schema::<NotificationSelector>))
-    .about("Update an event selector"),
-    delete_notification_selector = Route::delete(
-        "/v2/notifications/endpoints/{kind}/configurations/{uuid}/selectors/{selector_uuid}",
-        InAccount(P::DeleteNotificationEndpointConfiguration)
-    )
-    .about("Delete an event selector"),
-    list_selectors = Route::get(
-        "/v2/notifications/selectors",
-        InAccount(P::ListNotificationEndpointConfigurations)
-    )
-    .gives(Body::List(schema::<NotificationSelector>))
-    .about("List the event selectors of all notification endpoints in the account"),
-);
+operations! {
+    ApiFamily::Anchore;
+
+    /// List notification endpoint types and whether each is enabled
+    ListEndpoints: GET "/v2/notifications/endpoints", InAccount(P::ListNotificationEndpoints)
+        => Vec<NotificationEndpoint>;
+
+    /// Enable or disable a notification endpoint type system-wide
+    UpdateEndpointStatus: PUT "/v2/notifications/endpoints/{kind}",
+        InSystem(P::UpdateNotificationEndpoint),
+        path(kind: String), body: NotificationEndpointEnabledStatus
+        => NotificationEndpointEnabledStatus;
+
+    /// List notification endpoints of one type, without secrets
+    ListNotificationConfigurations: GET "/v2/notifications/endpoints/{kind}/configurations",
+        InAccount(P::ListNotificationEndpointConfigurations),
+        path(kind: String) => Vec<NotificationConfiguration>;
+
+    /// Create a notification endpoint
+    AddNotificationConfiguration: POST "/v2/notifications/endpoints/{kind}/configurations",
+        InAccount(P::CreateNotificationEndpointConfiguration),
+        path(kind: String), body: NotificationConfiguration => NotificationConfiguration;
+
+    /// Get a notification endpoint, without secrets
+    GetNotificationConfiguration: GET "/v2/notifications/endpoints/{kind}/configurations/{uuid}",
+        InAccount(P::GetNotificationEndpointConfiguration),
+        path(kind: String, uuid: String) => NotificationConfiguration;
+
+    /// Update a notification endpoint; omitted secrets are unchanged
+    UpdateNotificationConfiguration: PUT "/v2/notifications/endpoints/{kind}/configurations/{uuid}",
+        InAccount(P::UpdateNotificationEndpointConfiguration),
+        path(kind: String, uuid: String), body: NotificationConfiguration
+        => NotificationConfiguration;
+
+    /// Delete a notification endpoint and its pending messages
+    DeleteNotificationConfiguration:
+        DELETE "/v2/notifications/endpoints/{kind}/configurations/{uuid}",
+        InAccount(P::DeleteNotificationEndpointConfiguration),
+        path(kind: String, uuid: String);
+
+    /// Get a notification endpoint's health
+    GetNotificationStatus: GET "/v2/notifications/endpoints/{kind}/configurations/{uuid}/status",
+        InAccount(P::GetNotificationEndpointConfiguration),
+        path(kind: String, uuid: String) => NotificationOperationalStatus;
+
+    /// Send a test message to a notification endpoint
+    TestStoredNotificationConfiguration:
+        GET "/v2/notifications/endpoints/{kind}/configurations/{uuid}/test",
+        InAccount(P::CreateNotificationEndpointConfiguration),
+        path(kind: String, uuid: String) => NotificationTestResult;
+
+    /// Send a test message using an unsaved endpoint configuration
+    TestNotificationConfiguration: POST "/v2/notifications/endpoints/{kind}/test",
+        InAccount(P::CreateNotificationEndpointConfiguration),
+        path(kind: String), body: NotificationConfiguration => NotificationTestResult;
+
+    /// List a notification endpoint's event selectors
+    ListConfigurationSelectors:
+        GET "/v2/notifications/endpoints/{kind}/configurations/{uuid}/selectors",
+        InAccount(P::ListNotificationEndpointConfigurations),
+        path(kind: String, uuid: String) => Vec<NotificationSelector>;
+
+    /// Add an event selector to a notification endpoint
+    AddNotificationSelector:
+        POST "/v2/notifications/endpoints/{kind}/configurations/{uuid}/selectors",
+        InAccount(P::CreateNotificationEndpointConfiguration),
+        path(kind: String, uuid: String), body: NotificationSelector => NotificationSelector;
+
+    /// Get an event selector
+    GetNotificationSelector:
+        GET "/v2/notifications/endpoints/{kind}/configurations/{uuid}/selectors/{selector_uuid}",
+        InAccount(P::GetNotificationEndpointConfiguration),
+        path(kind: String, uuid: String, selector_uuid: String) => NotificationSelector;
+
+    /// Update an event selector
+    UpdateNotificationSelector:
+        PUT "/v2/notifications/endpoints/{kind}/configurations/{uuid}/selectors/{selector_uuid}",
+        InAccount(P::UpdateNotificationEndpointConfiguration),
+        path(kind: String, uuid: String, selector_uuid: String), body: NotificationSelector
+        => NotificationSelector;
+
+    /// Delete an event selector
+    DeleteNotificationSelector:
+        DELETE "/v2/notifications/endpoints/{kind}/configurations/{uuid}/selectors/{selector_uuid}",
+        InAccount(P::DeleteNotificationEndpointConfiguration),
+        path(kind: String, uuid: String, selector_uuid: String);
+
+    /// List the event selectors of all notification endpoints in the account
+    ListSelectors: GET "/v2/notifications/selectors",
+        InAccount(P::ListNotificationEndpointConfigurations) => Vec<NotificationSelector>;
+}
 
 /// A notification endpoint type.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct NotificationEndpoint {
     /// `slack`, `jira`, `smtp`, `github`, `teams` or `webhook`.
     pub name: String,
     /// Whether endpoints of this type receive notifications.
     pub enabled: bool,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_updated: String,
 }
 
 /// Whether an endpoint type is enabled.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct NotificationEndpointEnabledStatus {
     pub enabled: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_updated: Option<String>,
 }
 
 /// Settings of an endpoint. Each endpoint type uses a subset of the fields. Secrets are write-only.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(default)]
 pub struct NotificationConfiguration {
     /// Endpoint ID.
@@ -145,10 +140,10 @@ pub struct NotificationConfiguration {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub verify_ssl: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_updated: Option<String>,
     /// Webhook, Slack, Teams, Jira or GitHub URL. In responses, secrets in the URL are replaced
     /// with `…`. Sending the redacted URL back leaves the stored secrets unchanged.
@@ -158,11 +153,11 @@ pub struct NotificationConfiguration {
     pub username: Option<String>,
     /// Password, Jira token or service key.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>, format = Password)]
+    #[cfg_attr(test, schema(value_type = Option<String>, format = Password))]
     pub password: Option<Secret>,
     /// GitHub token.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>, format = Password)]
+    #[cfg_attr(test, schema(value_type = Option<String>, format = Password))]
     pub access_token: Option<Secret>,
     /// SMTP server host.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -209,14 +204,16 @@ pub struct NotificationConfiguration {
 }
 
 /// Health of a notification endpoint.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct NotificationOperationalStatus {
     /// `unknown`, `healthy` or `unhealthy`.
     pub status: String,
 }
 
 /// Result of sending a test message.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct NotificationTestResult {
     /// `success` or `failure`.
     pub status: String,
@@ -225,7 +222,8 @@ pub struct NotificationTestResult {
 }
 
 /// Selects the events that are sent to an endpoint.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct NotificationSelector {
     /// Selector ID.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -240,7 +238,8 @@ pub struct NotificationSelector {
 }
 
 /// Event properties to match.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct NotificationEventSelector {
     /// `info`, `error`, or `*` for both.
     pub level: String,
@@ -248,6 +247,6 @@ pub struct NotificationEventSelector {
     pub resource_type: String,
     /// Event type, as listed by `GET /v2/event-types`. `*` matches any text.
     #[serde(rename = "type")]
-    #[schema(pattern = "^[a-z0-9-_.*]+$")]
+    #[cfg_attr(test, schema(pattern = "^[a-z0-9-_.*]+$"))]
     pub event_type: String,
 }

@@ -7,40 +7,42 @@
 use crate::anchore::system::ArtifactType;
 use crate::query::flag;
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Route, query, schema};
-use crate::table::routes;
+use crate::routes::{ApiFamily, Body};
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Anchore,
-    list_policies = Route::get("/v2/policies", InAccount(Permission::ListPolicies))
-        .params(query::<PolicyDetailQuery>)
-        .gives(Body::List(schema::<PolicyRecord>))
-        .about("List policies"),
-    add_policy = Route::post("/v2/policies", InAccount(Permission::CreatePolicy))
-        .takes(Body::Json(schema::<Policy>))
-        .gives(Body::Json(schema::<PolicyRecord>))
-        .about("Create a policy without activating it"),
-    get_policy = Route::get("/v2/policies/{policy_id}", InAccount(Permission::GetPolicy))
-        .params(query::<PolicyDetailQuery>)
-        .gives(Body::Json(schema::<PolicyRecord>))
-        .about("Get a policy"),
-    update_policy = Route::put("/v2/policies/{policy_id}", InAccount(Permission::UpdatePolicy))
-        .params(query::<UpdatePolicyQuery>)
-        .takes(Body::Json(schema::<PolicyUpdateRequest>))
-        .gives(Body::Json(schema::<PolicyRecord>))
-        .about("Update or activate a policy"),
-    delete_policy = Route::delete("/v2/policies/{policy_id}", InAccount(Permission::DeletePolicy))
-        .status(204)
-        .about("Delete an inactive policy"),
-);
+operations! {
+    ApiFamily::Anchore;
+
+    /// List policies
+    ListPolicies: GET "/v2/policies", InAccount(Permission::ListPolicies),
+        query: PolicyDetailQuery => Vec<PolicyRecord>;
+
+    /// Create a policy without activating it
+    AddPolicy: POST "/v2/policies", InAccount(Permission::CreatePolicy),
+        raw_body(Body::Json, Policy) => PolicyRecord;
+
+    /// Get a policy
+    GetPolicy: GET "/v2/policies/{policy_id}", InAccount(Permission::GetPolicy),
+        path(policy_id: String), query: PolicyDetailQuery => PolicyRecord;
+
+    /// Update or activate a policy
+    UpdatePolicy: PUT "/v2/policies/{policy_id}", InAccount(Permission::UpdatePolicy),
+        path(policy_id: String), query: UpdatePolicyQuery, raw_body(Body::Json, PolicyUpdateRequest)
+        => PolicyRecord;
+
+    /// Delete an inactive policy
+    DeletePolicy: DELETE "/v2/policies/{policy_id}", InAccount(Permission::DeletePolicy),
+        path(policy_id: String),
+        .status(204);
+}
 
 /// Query for listing and getting policies.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct PolicyDetailQuery {
     /// Include the policy document (default: false for lists, true for a single policy).
     #[serde(default, deserialize_with = "flag")]
@@ -48,8 +50,8 @@ pub struct PolicyDetailQuery {
 }
 
 /// Query for updating a policy.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct UpdatePolicyQuery {
     /// Make this the active policy.
     #[serde(default, deserialize_with = "flag")]
@@ -57,7 +59,8 @@ pub struct UpdatePolicyQuery {
 }
 
 /// A policy and its metadata.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct PolicyRecord {
     /// ID of both the record and the document.
     pub policy_id: String,
@@ -74,14 +77,15 @@ pub struct PolicyRecord {
     /// The policy document, if requested.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policy: Option<Policy>,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: String,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_updated: String,
 }
 
 /// Request to update a policy: a previously retrieved [`PolicyRecord`] with the desired changes.
-#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct PolicyUpdateRequest {
     /// Must equal the ID in the path.
     pub policy_id: String,
@@ -101,7 +105,7 @@ pub struct PolicyUpdateRequest {
     pub description: Option<String>,
     /// New policy document. Unchanged if omitted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<Policy>)]
+    #[cfg_attr(test, schema(value_type = Option<Policy>))]
     pub policy: Option<Box<RawValue>>,
     /// Ignored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -112,11 +116,12 @@ pub struct PolicyUpdateRequest {
 }
 
 /// A policy document, version 2.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Policy {
     pub id: String,
-    #[schema(min_length = 1)]
+    #[cfg_attr(test, schema(min_length = 1))]
     pub name: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
@@ -133,7 +138,7 @@ pub struct Policy {
     pub source_mappings: Option<Vec<SourceMappingRule>>,
     /// Mappings for standalone SBOMs, matched by `sbom_name` and `sbom_version`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<Vec<Object>>)]
+    #[cfg_attr(test, schema(value_type = Option<Vec<Object>>))]
     pub sbom_mappings: Option<Vec<serde_json::Value>>,
     /// Images that always pass.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -147,7 +152,8 @@ pub struct Policy {
 }
 
 /// A list of waived policy findings.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Allowlist {
     pub id: String,
@@ -160,7 +166,8 @@ pub struct Allowlist {
 }
 
 /// A waiver for a policy finding.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct AllowlistItem {
     pub id: String,
@@ -170,14 +177,15 @@ pub struct AllowlistItem {
     pub trigger_id: String,
     /// Expiration time of the waiver.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub expires_on: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
 }
 
 /// A collection of rules.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RuleSet {
     pub id: String,
@@ -193,7 +201,8 @@ pub struct RuleSet {
 }
 
 /// The action of a rule, as written in policy documents.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "UPPERCASE")]
 pub enum RuleAction {
     /// Pass.
@@ -208,7 +217,8 @@ pub enum RuleAction {
 }
 
 /// A trigger with parameters and an action.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PolicyRule {
     pub id: String,
@@ -225,7 +235,8 @@ pub struct PolicyRule {
 }
 
 /// A parameter of a rule.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PolicyRuleParam {
     pub name: String,
@@ -234,7 +245,8 @@ pub struct PolicyRuleParam {
 }
 
 /// Selects the rule sets and allowlists that apply to matching images.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct MappingRule {
     pub id: String,
@@ -252,7 +264,8 @@ pub struct MappingRule {
 }
 
 /// Selects the rule sets and allowlists that apply to matching source repositories.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SourceMappingRule {
     pub id: String,
@@ -269,7 +282,8 @@ pub struct SourceMappingRule {
 }
 
 /// How an [`ImageRef`] identifies an image.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum ImageRefKind {
     /// Tag pattern.
@@ -281,7 +295,8 @@ pub enum ImageRefKind {
 }
 
 /// Matches images by tag, digest or ID.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ImageRef {
     #[serde(rename = "type")]
@@ -291,7 +306,8 @@ pub struct ImageRef {
 }
 
 /// Selects images that always pass or always fail.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ImageSelectionRule {
     pub id: String,

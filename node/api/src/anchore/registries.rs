@@ -3,43 +3,44 @@
 use crate::anchore::users::Secret;
 use crate::query::flag;
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Route, query, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
 // `{registry}` may contain slashes and an asterisk.
-routes!(
-    ApiFamily::Anchore,
-    list_registries = Route::get("/v2/registries", InAccount(Permission::ListRegistries))
-        .gives(Body::List(schema::<RegistryConfiguration>))
-        .about("List registries"),
-    create_registry = Route::post("/v2/registries", InAccount(Permission::CreateRegistry))
-        .params(query::<ValidateQuery>)
-        .takes(Body::Json(schema::<RegistryConfigurationRequest>))
-        .gives(Body::List(schema::<RegistryConfiguration>))
-        .about("Add a registry"),
-    get_registry = Route::get("/v2/registries/{registry}", InAccount(Permission::GetRegistry))
-        .gives(Body::List(schema::<RegistryConfiguration>))
-        .tail()
-        .about("Get a registry"),
-    update_registry =
-        Route::put("/v2/registries/{registry}", InAccount(Permission::UpdateRegistry))
-            .params(query::<ValidateQuery>)
-            .takes(Body::Json(schema::<RegistryConfigurationRequest>))
-            .gives(Body::List(schema::<RegistryConfiguration>))
-            .tail()
-            .about("Replace a registry's configuration"),
-    delete_registry =
-        Route::delete("/v2/registries/{registry}", InAccount(Permission::DeleteRegistry))
-            .status(204)
-            .tail()
-            .about("Delete a registry, but not its images"),
-);
+operations! {
+    ApiFamily::Anchore;
+
+    /// List registries
+    ListRegistries: GET "/v2/registries", InAccount(Permission::ListRegistries)
+        => Vec<RegistryConfiguration>;
+
+    /// Add a registry
+    CreateRegistry: POST "/v2/registries", InAccount(Permission::CreateRegistry),
+        query: ValidateQuery, body: RegistryConfigurationRequest => Vec<RegistryConfiguration>;
+
+    /// Get a registry
+    GetRegistry: GET "/v2/registries/{registry}", InAccount(Permission::GetRegistry),
+        path(registry: String) => Vec<RegistryConfiguration>,
+        .tail();
+
+    /// Replace a registry's configuration
+    UpdateRegistry: PUT "/v2/registries/{registry}", InAccount(Permission::UpdateRegistry),
+        path(registry: String), query: ValidateQuery, body: RegistryConfigurationRequest
+        => Vec<RegistryConfiguration>,
+        .tail();
+
+    /// Delete a registry, but not its images
+    DeleteRegistry: DELETE "/v2/registries/{registry}", InAccount(Permission::DeleteRegistry),
+        path(registry: String),
+        .status(204).tail();
+}
 
 /// A registry configuration, without the password.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct RegistryConfiguration {
     /// Host and port, optionally with a repository or a repository prefix followed by `*`.
     pub registry: String,
@@ -52,9 +53,9 @@ pub struct RegistryConfiguration {
     /// Whether TLS certificates are verified.
     pub registry_verify: bool,
     pub account_name: String,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: String,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_updated: String,
     /// Additional trusted CA certificates (PEM).
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -78,7 +79,8 @@ pub struct RegistryConfiguration {
 }
 
 /// A registry's pull rate limit for a set of credentials.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct RegistryPullBudget {
     /// Number of pulls allowed per window.
     pub limit: u32,
@@ -89,18 +91,20 @@ pub struct RegistryPullBudget {
 }
 
 /// A problem with a registry's credentials.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct RegistryProblem {
     /// Stable error code.
     pub code: String,
     pub message: String,
     /// Time at which the problem began.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub since: String,
 }
 
 /// Request to add or replace a registry.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct RegistryConfigurationRequest {
     /// Host and port, optionally with a repository or a repository prefix followed by `*`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -112,7 +116,7 @@ pub struct RegistryConfigurationRequest {
     pub registry_user: Option<String>,
     /// Password. Never returned in responses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>, format = Password)]
+    #[cfg_attr(test, schema(value_type = Option<String>, format = Password))]
     pub registry_pass: Option<Secret>,
     /// `docker_v2`, `awsecr`, `acr` or `gcr`. Inferred from the address if omitted or `auto`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -137,8 +141,8 @@ pub struct RegistryConfigurationRequest {
 }
 
 /// Query for adding or replacing a registry.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct ValidateQuery {
     /// Test the credentials before storing them (default: true).
     #[serde(default, deserialize_with = "flag")]

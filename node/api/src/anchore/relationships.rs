@@ -2,71 +2,66 @@
 
 use crate::query::list;
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Route, query, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Anchore,
-    list_artifact_relationships =
-        Route::get("/v2/artifact-relationships", InAccount(Permission::ListArtifactRelationships))
-            .params(query::<ListRelationshipsQuery>)
-            .gives(Body::List(schema::<ArtifactRelationship>))
-            .about("List relationships between images and source repositories"),
-    add_artifact_relationship = Route::post(
-        "/v2/artifact-relationships",
-        InAccount(Permission::CreateArtifactRelationship)
-    )
-    .takes(Body::Json(schema::<ArtifactRelationship>))
-    .gives(Body::Json(schema::<ArtifactRelationship>))
-    .about("Create a relationship"),
-    delete_artifact_relationships = Route::delete(
-        "/v2/artifact-relationships",
-        InAccount(Permission::DeleteArtifactRelationships)
-    )
-    .params(query::<DeleteRelationshipsQuery>)
-    .gives(Body::JsonObject)
-    .about("Delete relationships atomically"),
-    get_artifact_relationship = Route::get(
-        "/v2/artifact-relationships/{relationship_id}",
-        InAccount(Permission::GetArtifactRelationship)
-    )
-    .gives(Body::Json(schema::<ArtifactRelationship>))
-    .about("Get a relationship"),
-    get_relationship_sbom_diff = Route::get(
-        "/v2/artifact-relationships/{relationship_id}/diffs/sbom",
-        InAccount(Permission::GetArtifactRelationshipDiff)
-    )
-    .gives(Body::Json(schema::<RelationshipSbomDiff>))
-    .about("Compare the packages of two related artifacts"),
-);
+operations! {
+    ApiFamily::Anchore;
+
+    /// List relationships between images and source repositories
+    ListArtifactRelationships: GET "/v2/artifact-relationships",
+        InAccount(Permission::ListArtifactRelationships),
+        query: ListRelationshipsQuery => Vec<ArtifactRelationship>;
+
+    /// Create a relationship
+    AddArtifactRelationship: POST "/v2/artifact-relationships",
+        InAccount(Permission::CreateArtifactRelationship),
+        body: ArtifactRelationship => ArtifactRelationship;
+
+    /// Delete relationships atomically
+    DeleteArtifactRelationships: DELETE "/v2/artifact-relationships",
+        InAccount(Permission::DeleteArtifactRelationships),
+        query: DeleteRelationshipsQuery => Value;
+
+    /// Get a relationship
+    GetArtifactRelationship: GET "/v2/artifact-relationships/{relationship_id}",
+        InAccount(Permission::GetArtifactRelationship),
+        path(relationship_id: String) => ArtifactRelationship;
+
+    /// Compare the packages of two related artifacts
+    GetRelationshipSbomDiff: GET "/v2/artifact-relationships/{relationship_id}/diffs/sbom",
+        InAccount(Permission::GetArtifactRelationshipDiff),
+        path(relationship_id: String) => RelationshipSbomDiff;
+}
 
 /// Query of `GET /v2/artifact-relationships`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct ListRelationshipsQuery {
     /// Return only relationships with an artifact of this type.
-    #[param(inline)]
+    #[cfg_attr(test, param(inline))]
     pub artifact_type: Option<RelatedType>,
     /// Filter by image digest or source ID.
     pub artifact_id: Option<String>,
 }
 
 /// Query of `DELETE /v2/artifact-relationships`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct DeleteRelationshipsQuery {
     /// Comma-separated relationship IDs.
     #[serde(deserialize_with = "list")]
-    #[param(style = Form, explode = false)]
+    #[cfg_attr(test, param(style = Form, explode = false))]
     pub relationship_ids: Vec<String>,
 }
 
 /// Type of a related artifact.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum RelatedType {
     /// A source repository.
@@ -76,7 +71,8 @@ pub enum RelatedType {
 }
 
 /// How the source relates to the target.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum RelationshipType {
     /// The source contains the target.
@@ -86,7 +82,8 @@ pub enum RelationshipType {
 }
 
 /// A reference to an image or source repository.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ArtifactReference {
     /// Image digest or source ID.
     pub artifact_id: String,
@@ -94,14 +91,15 @@ pub struct ArtifactReference {
 }
 
 /// A relationship between two artifacts.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ArtifactRelationship {
     /// Relationship ID. Ignored in requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub relationship_id: Option<String>,
     /// Creation time. Ignored in requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: Option<String>,
     pub source: ArtifactReference,
     pub target: ArtifactReference,
@@ -110,12 +108,13 @@ pub struct ArtifactRelationship {
     pub comment: Option<String>,
     /// User-defined data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<Object>)]
+    #[cfg_attr(test, schema(value_type = Option<Object>))]
     pub user_metadata: Option<Value>,
 }
 
 /// Differences between the packages of two related artifacts.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct RelationshipSbomDiff {
     /// Packages found only in the source.
     pub source_only: Vec<RelatedPackage>,
@@ -128,7 +127,8 @@ pub struct RelationshipSbomDiff {
 }
 
 /// A package.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct RelatedPackage {
     pub name: String,
     pub version: String,
@@ -142,7 +142,8 @@ pub struct RelatedPackage {
 }
 
 /// A package whose version differs between the source and the target.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ModifiedPackage {
     pub source: RelatedPackage,
     pub target: RelatedPackage,

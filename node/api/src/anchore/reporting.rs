@@ -1,33 +1,30 @@
 //! Results of scheduled reports, in the contract's format.
 
 use crate::routes::Access::{InAccount, InSystem};
-use crate::routes::{ApiFamily, Body, Route, query};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
+#[cfg(test)]
 use utoipa::IntoParams;
 
-routes!(
-    ApiFamily::Anchore,
-    get_global_query_result = Route::get(
-        "/v2/reporting/reports/global/scheduled-query-results/{result_uuid}",
-        InSystem(Permission::ViewReports)
-    )
-    .params(query::<QueryResultQuery>)
-    .gives(Body::JsonObject)
-    .about("Get a page of a stored report result from any account"),
-    get_query_result = Route::get(
-        "/v2/reporting/scheduled-query-results/{result_uuid}",
-        InAccount(Permission::ViewReports)
-    )
-    .params(query::<QueryResultQuery>)
-    .gives(Body::JsonObject)
-    .about("Get a page of a stored report result"),
-);
+operations! {
+    ApiFamily::Anchore;
+
+    /// Get a page of a stored report result from any account
+    GetGlobalQueryResult: GET "/v2/reporting/reports/global/scheduled-query-results/{result_uuid}",
+        InSystem(Permission::ViewReports),
+        path(result_uuid: String), query: QueryResultQuery => Value;
+
+    /// Get a page of a stored report result
+    GetQueryResult: GET "/v2/reporting/scheduled-query-results/{result_uuid}",
+        InAccount(Permission::ViewReports),
+        path(result_uuid: String), query: QueryResultQuery => Value;
+}
 
 /// Pagination of a report result.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct QueryResultQuery {
     /// Page number, starting at 1 (default: 1).
     pub page: Option<u64>,

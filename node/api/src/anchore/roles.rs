@@ -2,53 +2,49 @@
 
 use crate::anchore::accounts::Account;
 use crate::routes::Access::{AnyUser, InAccount, InNamedAccount};
-use crate::routes::{ApiFamily, Body, Route, query, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Anchore,
-    my_roles = Route::get("/v2/rbac-manager/my-roles", AnyUser)
-        .gives(Body::List(schema::<AccountRole>))
-        .about("List the current user's roles"),
-    list_roles = Route::get("/v2/rbac-manager/roles", InAccount(Permission::ListRoles))
-        .gives(Body::List(schema::<RoleSummary>))
-        .about("List roles"),
-    get_role = Route::get("/v2/rbac-manager/roles/{role_name}", InAccount(Permission::GetRole))
-        .gives(Body::Json(schema::<Role>))
-        .about("Get a role and its permissions"),
-    list_role_members = Route::get(
-        "/v2/rbac-manager/roles/{role_name}/members",
-        InNamedAccount(Permission::ListRoleMembers)
-    )
-    .params(query::<DomainQuery>)
-    .gives(Body::List(schema::<RoleMember>))
-    .about("List a role's members in all accounts visible to the caller"),
-    add_role_user = Route::post(
-        "/v2/rbac-manager/roles/{role_name}/members",
-        InNamedAccount(Permission::CreateRoleMember)
-    )
-    .takes(Body::Json(schema::<RoleMember>))
-    .gives(Body::Json(schema::<RoleMember>))
-    .about("Grant a user a role in an account"),
-    delete_role_user = Route::delete(
-        "/v2/rbac-manager/roles/{role_name}/members",
-        InNamedAccount(Permission::DeleteRoleMember)
-    )
-    .params(query::<DeleteMemberQuery>)
-    .status(204)
-    .about("Revoke a role from a user"),
-    list_user_roles = Route::get("/v2/rbac-manager/users/{username}/roles", AnyUser)
-        .params(query::<UserRolesQuery>)
-        .gives(Body::List(schema::<RoleMembership>))
-        .about("List a user's roles in all accounts visible to the caller"),
-);
+operations! {
+    ApiFamily::Anchore;
+
+    /// List the current user's roles
+    MyRoles: GET "/v2/rbac-manager/my-roles", AnyUser => Vec<AccountRole>;
+
+    /// List roles
+    ListRoles: GET "/v2/rbac-manager/roles", InAccount(Permission::ListRoles) => Vec<RoleSummary>;
+
+    /// Get a role and its permissions
+    GetRole: GET "/v2/rbac-manager/roles/{role_name}", InAccount(Permission::GetRole),
+        path(role_name: String) => Role;
+
+    /// List a role's members in all accounts visible to the caller
+    ListRoleMembers: GET "/v2/rbac-manager/roles/{role_name}/members",
+        InNamedAccount(Permission::ListRoleMembers),
+        path(role_name: String), query: DomainQuery => Vec<RoleMember>;
+
+    /// Grant a user a role in an account
+    AddRoleUser: POST "/v2/rbac-manager/roles/{role_name}/members",
+        InNamedAccount(Permission::CreateRoleMember),
+        path(role_name: String), body: RoleMember => RoleMember;
+
+    /// Revoke a role from a user
+    DeleteRoleUser: DELETE "/v2/rbac-manager/roles/{role_name}/members",
+        InNamedAccount(Permission::DeleteRoleMember),
+        path(role_name: String), query: DeleteMemberQuery,
+        .status(204);
+
+    /// List a user's roles in all accounts visible to the caller
+    ListUserRoles: GET "/v2/rbac-manager/users/{username}/roles", AnyUser,
+        path(username: String), query: UserRolesQuery => Vec<RoleMembership>;
+}
 
 /// A permission granted by a role.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = RbacManagerPermission)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema), schema(as = RbacManagerPermission))]
 pub struct RolePermission {
     /// Permission name, such as `getImage`.
     pub action: String,
@@ -57,8 +53,8 @@ pub struct RolePermission {
 }
 
 /// A role with its permissions.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = RbacManagerRole)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema), schema(as = RbacManagerRole))]
 pub struct Role {
     pub name: String,
     pub description: String,
@@ -68,16 +64,16 @@ pub struct Role {
 }
 
 /// Summary of a role.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = RbacManagerRoleSummary)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema), schema(as = RbacManagerRoleSummary))]
 pub struct RoleSummary {
     pub name: String,
     pub description: String,
 }
 
 /// One of the caller's roles.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = RbacManagerAccountRole)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema), schema(as = RbacManagerAccountRole))]
 pub struct AccountRole {
     /// Same as `domain_name`.
     pub for_account: String,
@@ -89,8 +85,8 @@ pub struct AccountRole {
 }
 
 /// A user with a role in an account. Either `domain_name` or `for_account` is required.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = RbacManagerRoleMember)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema), schema(as = RbacManagerRoleMember))]
 pub struct RoleMember {
     pub username: String,
     /// Same as `domain_name`.
@@ -101,13 +97,13 @@ pub struct RoleMember {
     pub domain_name: Option<String>,
     /// Time at which the role was granted. Ignored in requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: Option<String>,
 }
 
 /// One of a user's roles.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = RbacManagerRoleMembership)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema), schema(as = RbacManagerRoleMembership))]
 pub struct RoleMembership {
     /// Name of the role.
     pub role: String,
@@ -116,13 +112,13 @@ pub struct RoleMembership {
     /// Account in which the role applies.
     pub domain_name: String,
     /// Time at which the role was granted.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: String,
 }
 
 /// Query of `GET /v2/rbac-manager/roles/{role_name}/members`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct DomainQuery {
     /// Same as `domain_name`.
     pub for_account: Option<String>,
@@ -131,8 +127,8 @@ pub struct DomainQuery {
 }
 
 /// Query of `DELETE /v2/rbac-manager/roles/{role_name}/members`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct DeleteMemberQuery {
     /// User to revoke the role from.
     pub username: String,
@@ -143,8 +139,8 @@ pub struct DeleteMemberQuery {
 }
 
 /// Query of `GET /v2/rbac-manager/users/{username}/roles`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct UserRolesQuery {
     /// Same as `domain_name`.
     pub for_account: Option<String>,

@@ -2,63 +2,65 @@
 
 use crate::query::list;
 use crate::routes::Access::{InSystem, Open};
-use crate::routes::{ApiFamily, Body, ConcurrencyLimit, Repeat, Route, query, schema};
-use crate::table::routes;
+use crate::routes::{ApiFamily, ConcurrencyLimit, Repeat};
 use kedge_model::permission::Permission::{GetSystemConfig, UpdateSystemConfig};
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Anchore,
-    list_idps = Route::get("/v2/rbac-manager/saml/idps", InSystem(GetSystemConfig))
-        .gives(Body::StringList)
-        .about("List the names of SAML identity providers"),
-    add_idp = Route::post("/v2/rbac-manager/saml/idps", InSystem(UpdateSystemConfig))
-        .takes(Body::Json(schema::<SamlConfiguration>))
-        .gives(Body::Json(schema::<SamlConfiguration>))
-        .about("Create a SAML identity provider"),
-    get_idp = Route::get("/v2/rbac-manager/saml/idps/{name}", InSystem(GetSystemConfig))
-        .gives(Body::Json(schema::<SamlConfiguration>))
-        .about("Get a SAML identity provider"),
-    update_idp = Route::put("/v2/rbac-manager/saml/idps/{name}", InSystem(UpdateSystemConfig))
-        .takes(Body::Json(schema::<SamlConfiguration>))
-        .gives(Body::Json(schema::<SamlConfiguration>))
-        .about("Update a SAML identity provider"),
-    delete_idp = Route::delete("/v2/rbac-manager/saml/idps/{name}", InSystem(UpdateSystemConfig))
-        .status(204)
-        .about("Delete a SAML identity provider and all its users"),
-    get_idp_user_groups = Route::get(
-        "/v2/rbac-manager/saml/idps/{name}/user-group-mappings",
-        InSystem(GetSystemConfig)
-    )
-    .gives(Body::List(schema::<IdpUserGroup>))
-    .about("List the user groups mapped to a SAML identity provider"),
-    add_idp_user_groups = Route::post(
-        "/v2/rbac-manager/saml/idps/{name}/user-group-mappings",
-        InSystem(UpdateSystemConfig)
-    )
-    .takes(Body::Json(schema::<IdpUserGroupPost>))
-    .gives(Body::List(schema::<IdpUserGroup>))
-    .about("Map user groups to a SAML identity provider's groups of the same name"),
-    delete_idp_user_group = Route::delete(
-        "/v2/rbac-manager/saml/idps/{name}/user-group-mappings",
-        InSystem(UpdateSystemConfig)
-    )
-    .params(query::<IdpUserGroupsQuery>)
-    .status(204)
-    .about("Remove user group mappings from a SAML identity provider"),
-    saml_login = Route::get("/v2/rbac-manager/saml/login/{idp_name}", Open)
-        .status(303)
-        .about("Start a browser login through a SAML identity provider"),
-    saml_sso = Route::post("/v2/rbac-manager/saml/sso/{idp_name}", Open)
-        .limit(ConcurrencyLimit::Logins)
-        .repeat(Repeat::Idempotent)
-        .unaudited()
-        .about("Not implemented: the console receives SAML responses"),
-);
+operations! {
+    ApiFamily::Anchore;
+
+    /// List the names of SAML identity providers
+    ListIdps: GET "/v2/rbac-manager/saml/idps", InSystem(GetSystemConfig) => Vec<String>;
+
+    /// Create a SAML identity provider
+    AddIdp: POST "/v2/rbac-manager/saml/idps", InSystem(UpdateSystemConfig),
+        body: SamlConfiguration => SamlConfiguration;
+
+    /// Get a SAML identity provider
+    GetIdp: GET "/v2/rbac-manager/saml/idps/{name}", InSystem(GetSystemConfig),
+        path(name: String) => SamlConfiguration;
+
+    /// Update a SAML identity provider
+    UpdateIdp: PUT "/v2/rbac-manager/saml/idps/{name}", InSystem(UpdateSystemConfig),
+        path(name: String), body: SamlConfiguration => SamlConfiguration;
+
+    /// Delete a SAML identity provider and all its users
+    DeleteIdp: DELETE "/v2/rbac-manager/saml/idps/{name}", InSystem(UpdateSystemConfig),
+        path(name: String),
+        .status(204);
+
+    /// List the user groups mapped to a SAML identity provider
+    GetIdpUserGroups: GET "/v2/rbac-manager/saml/idps/{name}/user-group-mappings",
+        InSystem(GetSystemConfig),
+        path(name: String) => Vec<IdpUserGroup>;
+
+    /// Map user groups to a SAML identity provider's groups of the same name
+    AddIdpUserGroups: POST "/v2/rbac-manager/saml/idps/{name}/user-group-mappings",
+        InSystem(UpdateSystemConfig),
+        path(name: String), body: IdpUserGroupPost => Vec<IdpUserGroup>;
+
+    /// Remove user group mappings from a SAML identity provider
+    DeleteIdpUserGroup: DELETE "/v2/rbac-manager/saml/idps/{name}/user-group-mappings",
+        InSystem(UpdateSystemConfig),
+        path(name: String), query: IdpUserGroupsQuery,
+        .status(204);
+
+    /// Start a browser login through a SAML identity provider
+    SamlLogin: GET "/v2/rbac-manager/saml/login/{idp_name}", Open,
+        path(idp_name: String),
+        .status(303);
+
+    /// Not implemented: the console receives SAML responses
+    SamlSso: POST "/v2/rbac-manager/saml/sso/{idp_name}", Open,
+        path(idp_name: String),
+        .limit(ConcurrencyLimit::Logins).repeat(Repeat::Idempotent).unaudited();
+}
 
 /// A SAML identity provider.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct SamlConfiguration {
     /// Provider name. Used in URLs.
     pub name: String,
@@ -105,10 +107,10 @@ pub struct SamlConfiguration {
     #[serde(default)]
     pub require_existing_users: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>, format = DateTime)]
+    #[cfg_attr(test, schema(value_type = Option<String>, format = DateTime))]
     pub created_at: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>, format = DateTime)]
+    #[cfg_attr(test, schema(value_type = Option<String>, format = DateTime))]
     pub last_updated: Option<String>,
     /// User groups whose membership the provider controls.
     #[serde(default)]
@@ -116,27 +118,30 @@ pub struct SamlConfiguration {
 }
 
 /// A user group mapped to a SAML identity provider.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct SamlUserGroup {
     /// Group name.
     pub user_group: String,
     /// Time at which the provider was last updated.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub added_on: String,
 }
 
 /// A user group whose membership an identity provider controls.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct IdpUserGroup {
     pub user_group_uuid: String,
     pub user_group_name: String,
     /// Time at which the provider was last updated.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub mapped_on: String,
 }
 
 /// Body of `POST /v2/rbac-manager/saml/idps/{name}/user-group-mappings`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct IdpUserGroupPost {
     /// IDs or names of user groups.
     #[serde(default)]
@@ -144,8 +149,8 @@ pub struct IdpUserGroupPost {
 }
 
 /// Query of `DELETE /v2/rbac-manager/saml/idps/{name}/user-group-mappings`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct IdpUserGroupsQuery {
     /// IDs or names of user groups.
     #[serde(deserialize_with = "list")]

@@ -5,36 +5,29 @@ use crate::anchore::vulnerabilities::ImagePackageVulnerability;
 use crate::kedge::findings::NotChecked;
 use crate::query::flag;
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Repeat, Route, Timeout, query, schema};
-use crate::table::routes;
+use crate::routes::{ApiFamily, Body, Repeat, Timeout};
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Anchore,
-    stateless_scan = Route::post("/v2/scan", InAccount(Permission::GetImageEvaluation))
-        .params(query::<ScanQuery>)
-        .takes(Body::JsonObject)
-        .gives(Body::Json(schema::<ScanResponse>))
-        .timeout(Timeout::Transfer)
-        .repeat(Repeat::Never)
-        .unaudited()
-        .about("Scan an SBOM and evaluate it against a policy without storing it"),
-    vulnerability_scan_sbom =
-        Route::post("/v2/vulnerability-scan", InAccount(Permission::GetImage))
-            .params(query::<VulnerabilityScanQuery>)
-            .takes(Body::JsonObject)
-            .gives(Body::Json(schema::<SbomVulnerabilitiesResponse>))
-            .timeout(Timeout::Transfer)
-            .repeat(Repeat::Never)
-            .unaudited()
-            .about("Scan an SBOM for vulnerabilities without storing it"),
-);
+operations! {
+    ApiFamily::Anchore;
+
+    /// Scan an SBOM and evaluate it against a policy without storing it
+    StatelessScan: POST "/v2/scan", InAccount(Permission::GetImageEvaluation),
+        query: ScanQuery, raw_body(Body::JsonObject) => ScanResponse,
+        .timeout(Timeout::Transfer).repeat(Repeat::Never).unaudited();
+
+    /// Scan an SBOM for vulnerabilities without storing it
+    VulnerabilityScanSbom: POST "/v2/vulnerability-scan", InAccount(Permission::GetImage),
+        query: VulnerabilityScanQuery, raw_body(Body::JsonObject) => SbomVulnerabilitiesResponse,
+        .timeout(Timeout::Transfer).repeat(Repeat::Never).unaudited();
+}
 
 /// Query of `POST /v2/scan`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct ScanQuery {
     /// Policy to evaluate (default: the active policy).
     pub policy_id: Option<String>,
@@ -47,8 +40,8 @@ pub struct ScanQuery {
 }
 
 /// Query of `POST /v2/vulnerability-scan`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct VulnerabilityScanQuery {
     /// Include `description` in the response.
     #[serde(default, deserialize_with = "flag")]
@@ -60,8 +53,8 @@ pub struct VulnerabilityScanQuery {
 }
 
 /// Vulnerabilities found in an SBOM.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
-#[schema(as = SBOMVulnerabilitiesResponse)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema), schema(as = SBOMVulnerabilitiesResponse))]
 pub struct SbomVulnerabilitiesResponse {
     /// Digest of the SBOM.
     pub sbom_id: String,
@@ -72,7 +65,8 @@ pub struct SbomVulnerabilitiesResponse {
 }
 
 /// Response of `POST /v2/scan`.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ScanResponse {
     pub vuln_scan: SbomVulnerabilitiesResponse,
     pub policy_scan: PolicyEvaluation,

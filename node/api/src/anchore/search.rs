@@ -4,24 +4,23 @@ use crate::anchore::vulnerabilities::{NvdDataObject, VendorDataObject};
 use crate::kedge::findings::NotChecked;
 use crate::query::{limit, list, page};
 use crate::routes::Access::{AnyUser, InAccount};
-use crate::routes::{ApiFamily, Body, Route, query, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Anchore,
-    query_vulnerabilities = Route::get("/v2/query/vulnerabilities", AnyUser)
-        .params(query::<QueryVulnerabilitiesQuery>)
-        .gives(Body::Json(schema::<PaginatedVulnerabilityList>))
-        .about("Look up advisories by vulnerability ID"),
-    query_images_by_package =
-        Route::get("/v2/query/images/by-package", InAccount(Permission::ListImages))
-            .params(query::<QueryByPackageQuery>)
-            .gives(Body::Json(schema::<PaginatedImageList>))
-            .about("Find images that contain a package"),
-);
+operations! {
+    ApiFamily::Anchore;
+
+    /// Look up advisories by vulnerability ID
+    QueryVulnerabilities: GET "/v2/query/vulnerabilities", AnyUser,
+        query: QueryVulnerabilitiesQuery => PaginatedVulnerabilityList;
+
+    /// Find images that contain a package
+    QueryImagesByPackage: GET "/v2/query/images/by-package", InAccount(Permission::ListImages),
+        query: QueryByPackageQuery => PaginatedImageList;
+}
 
 /// Default and maximum page size. Larger requested sizes are capped.
 pub const SEARCH_PAGE_MAX: usize = 1000;
@@ -30,12 +29,12 @@ pub const SEARCH_PAGE_MAX: usize = 1000;
 pub const SEARCH_IDS_MAX: usize = 200;
 
 /// Query of `GET /v2/query/vulnerabilities`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct QueryVulnerabilitiesQuery {
     /// Comma-separated vulnerability IDs.
     #[serde(deserialize_with = "list")]
-    #[param(value_type = String)]
+    #[cfg_attr(test, param(value_type = String))]
     pub id: Vec<String>,
     /// Filter by affected package name.
     pub affected_package: Option<String>,
@@ -43,19 +42,20 @@ pub struct QueryVulnerabilitiesQuery {
     pub affected_package_version: Option<String>,
     /// Page number, starting at 1.
     #[serde(default, deserialize_with = "page")]
-    #[param(minimum = 1)]
+    #[cfg_attr(test, param(minimum = 1))]
     pub page: Option<u32>,
     /// Page size. 0 or omitted selects the maximum.
     #[serde(default, deserialize_with = "limit")]
     pub limit: Option<u32>,
     /// Filter by comma-separated scopes, such as `debian:12` or `npm`.
     #[serde(default, deserialize_with = "list")]
-    #[param(value_type = Option<String>)]
+    #[cfg_attr(test, param(value_type = Option<String>))]
     pub namespace: Vec<String>,
 }
 
 /// Response of `GET /v2/query/vulnerabilities`.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct PaginatedVulnerabilityList {
     /// The requested page number.
     pub page: String,
@@ -71,7 +71,8 @@ pub struct PaginatedVulnerabilityList {
 }
 
 /// An advisory for one vulnerability in one scope.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct StandaloneVulnerability {
     /// Advisory ID.
     pub id: String,
@@ -92,7 +93,8 @@ pub struct StandaloneVulnerability {
 }
 
 /// A link in an advisory.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct VulnerabilityReference {
     /// Provider of the link.
     pub source: String,
@@ -102,7 +104,8 @@ pub struct VulnerabilityReference {
 }
 
 /// A package in search results.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct PackageReference {
     pub name: String,
     /// Version, or `*` for all versions.
@@ -117,8 +120,8 @@ pub struct PackageReference {
 }
 
 /// Query of `GET /v2/query/images/by-package`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct QueryByPackageQuery {
     /// Name of the package.
     pub name: String,
@@ -128,7 +131,7 @@ pub struct QueryByPackageQuery {
     pub version: Option<String>,
     /// Page number, starting at 1.
     #[serde(default, deserialize_with = "page")]
-    #[param(minimum = 1)]
+    #[cfg_attr(test, param(minimum = 1))]
     pub page: Option<u32>,
     /// Page size. 0 or omitted selects the maximum.
     #[serde(default, deserialize_with = "limit")]
@@ -136,7 +139,8 @@ pub struct QueryByPackageQuery {
 }
 
 /// Response of `GET /v2/query/images/by-package`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct PaginatedImageList {
     /// The requested page number.
     pub page: String,
@@ -151,7 +155,8 @@ pub struct PaginatedImageList {
 }
 
 /// Coverage of a search. Not all images are searched while the node rebuilds its index.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct LookedAt {
     /// Number of images searched.
     pub indexed: u64,
@@ -160,14 +165,16 @@ pub struct LookedAt {
 }
 
 /// An image and its matching packages.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ImageWithPackages {
     pub image: ImageReference,
     pub packages: Vec<PackageReference>,
 }
 
 /// An image in search results.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ImageReference {
     /// Manifest digest.
     pub image_digest: String,
@@ -186,7 +193,8 @@ pub struct ImageReference {
 }
 
 /// A tag of an image.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct TagEntry {
     /// Tag, as `registry/repository:tag`.
     pub full_tag: String,
@@ -194,6 +202,6 @@ pub struct TagEntry {
     pub registry: String,
     pub repo: String,
     pub tag: String,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub tag_detected_at: String,
 }

@@ -1,63 +1,63 @@
 //! Settings and log levels of the responding node.
 
 use crate::routes::Access::InSystem;
-use crate::routes::{ApiFamily, Body, Reads, Route, schema};
-use crate::table::routes;
+use crate::routes::{ApiFamily, Reads};
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+#[cfg(test)]
 use utoipa::ToSchema;
 
-routes!(
-    ApiFamily::Anchore,
-    list_configurations =
-        Route::get("/v2/system/configurations", InSystem(Permission::GetSystemConfig))
-            .reads(Reads::Node)
-            .gives(Body::Json(schema::<SystemConfigurationList>))
-            .about("List this node's settings"),
-    patch_configuration =
-        Route::patch("/v2/system/configurations", InSystem(Permission::UpdateSystemConfig))
-            .takes(Body::List(schema::<SystemConfigurationPut>))
-            .gives(Body::Json(schema::<SystemConfigurationList>))
-            .about("Update multiple settings atomically"),
-    get_configuration_schema =
-        Route::get("/v2/system/configurations/schema", InSystem(Permission::GetSystemConfig))
-            .reads(Reads::Node)
-            .gives(Body::JsonObject)
-            .about("Get the JSON schema of the settings"),
-    get_configuration =
-        Route::get("/v2/system/configurations/{config_key}", InSystem(Permission::GetSystemConfig))
-            .reads(Reads::Node)
-            .gives(Body::Json(schema::<SystemConfiguration>))
-            .about("Get a setting"),
-    put_configuration = Route::put(
-        "/v2/system/configurations/{config_key}",
-        InSystem(Permission::UpdateSystemConfig)
-    )
-    .takes(Body::Json(schema::<SystemConfigurationPut>))
-    .gives(Body::Json(schema::<SystemConfiguration>))
-    .about("Update a setting"),
-    delete_configuration = Route::delete(
-        "/v2/system/configurations/{config_key}",
-        InSystem(Permission::UpdateSystemConfig)
-    )
-    .status(204)
-    .about("Reset a setting to its value in the configuration file"),
-    set_new_log_level = Route::post("/v2/system/logging", InSystem(Permission::UpdateLoggingLevel))
-        .takes(Body::Json(schema::<LoggingLevel>))
-        .gives(Body::List(schema::<LoggingLevel>))
-        .about("Set the log level on all nodes until they restart"),
-);
+operations! {
+    ApiFamily::Anchore;
+
+    /// List this node's settings
+    ListConfigurations: GET "/v2/system/configurations", InSystem(Permission::GetSystemConfig)
+        => SystemConfigurationList,
+        .reads(Reads::Node);
+
+    /// Update multiple settings atomically
+    PatchConfiguration: PATCH "/v2/system/configurations", InSystem(Permission::UpdateSystemConfig),
+        body: Vec<SystemConfigurationPut> => SystemConfigurationList;
+
+    /// Get the JSON schema of the settings
+    GetConfigurationSchema: GET "/v2/system/configurations/schema",
+        InSystem(Permission::GetSystemConfig) => Value,
+        .reads(Reads::Node);
+
+    /// Get a setting
+    GetConfiguration: GET "/v2/system/configurations/{config_key}",
+        InSystem(Permission::GetSystemConfig),
+        path(config_key: String) => SystemConfiguration,
+        .reads(Reads::Node);
+
+    /// Update a setting
+    PutConfiguration: PUT "/v2/system/configurations/{config_key}",
+        InSystem(Permission::UpdateSystemConfig),
+        path(config_key: String), body: SystemConfigurationPut => SystemConfiguration;
+
+    /// Reset a setting to its value in the configuration file
+    DeleteConfiguration: DELETE "/v2/system/configurations/{config_key}",
+        InSystem(Permission::UpdateSystemConfig),
+        path(config_key: String),
+        .status(204);
+
+    /// Set the log level on all nodes until they restart
+    SetNewLogLevel: POST "/v2/system/logging", InSystem(Permission::UpdateLoggingLevel),
+        body: LoggingLevel => Vec<LoggingLevel>;
+}
 
 /// All settings.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct SystemConfigurationList {
     /// Settings, sorted by key.
     pub items: Vec<SystemConfiguration>,
 }
 
 /// Source of a setting's value.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ConfigurationSource {
     /// Set through the API. Lasts until the node restarts.
@@ -67,11 +67,12 @@ pub enum ConfigurationSource {
 }
 
 /// A setting.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct SystemConfiguration {
     /// Dotted key in the configuration file, such as `work.feeds.mirror`.
     pub key: String,
-    #[schema(value_type = ConfigurationValue)]
+    #[cfg_attr(test, schema(value_type = ConfigurationValue))]
     pub value: Value,
     /// Configuration section.
     pub category: String,
@@ -88,7 +89,8 @@ pub struct SystemConfiguration {
 }
 
 /// A string, number, boolean or list of strings.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(untagged)]
 pub enum ConfigurationValue {
     Text(String),
@@ -98,15 +100,17 @@ pub enum ConfigurationValue {
 }
 
 /// A setting and its new value.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct SystemConfigurationPut {
     pub key: String,
-    #[schema(value_type = ConfigurationValue)]
+    #[cfg_attr(test, schema(value_type = ConfigurationValue))]
     pub value: Value,
 }
 
 /// The log level of a service.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct LoggingLevel {
     /// `all`, `analyzer`, `api`, `catalog`, `notifications`, `reports`, `reports_worker`, `simplequeue` or
     /// `policy_engine`.

@@ -10,68 +10,85 @@ use crate::anchore::vulnerabilities::ImagePackageVulnerability;
 use crate::kedge::findings::NotChecked;
 use crate::query::flag;
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Reads, Route, query, schema};
-use crate::table::routes;
+use crate::routes::{ApiFamily, Reads};
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-const GET: crate::routes::Access = InAccount(Permission::GetSource);
+operations! {
+    ApiFamily::Anchore;
 
-routes!(
-    ApiFamily::Anchore,
-    list_sources = Route::get("/v2/sources", InAccount(Permission::ListSources))
-        .gives(Body::Json(schema::<SourcesList>))
-        .about("List source repositories"),
-    get_source = Route::get("/v2/sources/{source_id}", GET)
-        .gives(Body::Json(schema::<SourceManifest>))
-        .about("Get a source repository"),
-    delete_source = Route::delete("/v2/sources/{source_id}", InAccount(Permission::DeleteSource))
-        .reads(Reads::Nothing)
-        .params(query::<DeleteSourceQuery>)
-        .status(204)
-        .about("Delete a source repository"),
-    get_source_policy_check =
-        Route::get("/v2/sources/{source_id}/check", InAccount(Permission::GetSourceEvaluation))
-            .params(query::<CheckSourceQuery>)
-            .gives(Body::Json(schema::<SourcePolicyEvaluation>))
-            .about("Evaluate a source repository against a policy"),
-    get_source_content_types = Route::get("/v2/sources/{source_id}/content", GET)
-        .gives(Body::StringList)
-        .about("List a source repository's content types"),
-    get_source_content_summary = Route::get("/v2/sources/{source_id}/content-summary", GET)
-        .gives(Body::Json(schema::<ImageContentSummary>))
-        .about("Count a source repository's packages by content type"),
-    get_source_content_by_type = Route::get("/v2/sources/{source_id}/content/{content_type}", GET)
-        .gives(Body::Json(schema::<SourceContentPackageResponse>))
-        .about("List a source repository's packages of one type"),
-    get_source_sbom_native_json = Route::get("/v2/sources/{source_id}/sbom/native-json", GET)
-        .gives(Body::JsonObject)
-        .about("Get a source repository's SBOM in kedge's native format"),
-    get_source_sbom_cyclonedx_json = Route::get("/v2/sources/{source_id}/sbom/cyclonedx-json", GET)
-        .gives(Body::JsonObject)
-        .about("Get a source repository's SBOM as CycloneDX"),
-    get_source_sbom_spdx_json = Route::get("/v2/sources/{source_id}/sbom/spdx-json", GET)
-        .gives(Body::JsonObject)
-        .about("Get a source repository's SBOM as SPDX"),
-    get_source_vulnerability_types = Route::get("/v2/sources/{source_id}/vuln", GET)
-        .gives(Body::StringList)
-        .about("List a source repository's vulnerability types"),
-    get_source_vulnerabilities = Route::get("/v2/sources/{source_id}/vuln/{vuln_type}", GET)
-        .params(query::<SourceVulnerabilitiesQuery>)
-        .gives(Body::Json(schema::<SourcePackageVulnerabilityResponse>))
-        .about("List a source repository's vulnerabilities"),
-);
+    /// List source repositories
+    ListSources: GET "/v2/sources", InAccount(Permission::ListSources) => SourcesList;
+
+    /// Get a source repository
+    GetSource: GET "/v2/sources/{source_id}", InAccount(Permission::GetSource),
+        path(source_id: String) => SourceManifest;
+
+    /// Delete a source repository
+    DeleteSource: DELETE "/v2/sources/{source_id}", InAccount(Permission::DeleteSource),
+        path(source_id: String), query: DeleteSourceQuery,
+        .reads(Reads::Nothing).status(204);
+
+    /// Evaluate a source repository against a policy
+    GetSourcePolicyCheck: GET "/v2/sources/{source_id}/check",
+        InAccount(Permission::GetSourceEvaluation),
+        path(source_id: String), query: CheckSourceQuery => SourcePolicyEvaluation;
+
+    /// List a source repository's content types
+    GetSourceContentTypes: GET "/v2/sources/{source_id}/content", InAccount(Permission::GetSource),
+        path(source_id: String) => Vec<String>;
+
+    /// Count a source repository's packages by content type
+    GetSourceContentSummary: GET "/v2/sources/{source_id}/content-summary",
+        InAccount(Permission::GetSource),
+        path(source_id: String) => ImageContentSummary;
+
+    /// List a source repository's packages of one type
+    GetSourceContentByType: GET "/v2/sources/{source_id}/content/{content_type}",
+        InAccount(Permission::GetSource),
+        path(source_id: String, content_type: String) => SourceContentPackageResponse;
+
+    /// Get a source repository's SBOM in kedge's native format
+    GetSourceSbomNativeJson: GET "/v2/sources/{source_id}/sbom/native-json",
+        InAccount(Permission::GetSource),
+        path(source_id: String) => Value;
+
+    /// Get a source repository's SBOM as CycloneDX
+    GetSourceSbomCyclonedxJson: GET "/v2/sources/{source_id}/sbom/cyclonedx-json",
+        InAccount(Permission::GetSource),
+        path(source_id: String) => Value;
+
+    /// Get a source repository's SBOM as SPDX
+    GetSourceSbomSpdxJson: GET "/v2/sources/{source_id}/sbom/spdx-json",
+        InAccount(Permission::GetSource),
+        path(source_id: String) => Value;
+
+    /// List a source repository's vulnerability types
+    GetSourceVulnerabilityTypes: GET "/v2/sources/{source_id}/vuln",
+        InAccount(Permission::GetSource),
+        path(source_id: String) => Vec<String>;
+
+    /// List a source repository's vulnerabilities
+    GetSourceVulnerabilities: GET "/v2/sources/{source_id}/vuln/{vuln_type}",
+        InAccount(Permission::GetSource),
+        path(source_id: String, vuln_type: String), query: SourceVulnerabilitiesQuery
+        => SourcePackageVulnerabilityResponse;
+}
 
 /// Response of `GET /v2/sources`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct SourcesList {
     /// Source repositories, sorted by name.
     pub items: Vec<Source>,
 }
 
 /// Lifecycle status of a source repository.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum SourceStatus {
     #[default]
@@ -82,7 +99,8 @@ pub enum SourceStatus {
 }
 
 /// A source repository at one commit.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct Source {
     /// Source ID.
     pub uuid: String,
@@ -95,14 +113,15 @@ pub struct Source {
     pub revision: String,
     pub analysis_status: AnalysisStatus,
     pub source_status: SourceStatus,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: String,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_updated: String,
 }
 
 /// A source repository and the builds that uploaded its SBOM.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct SourceManifest {
     #[serde(flatten)]
     pub source: Source,
@@ -116,13 +135,14 @@ pub struct SourceManifest {
 }
 
 /// A build that uploaded an SBOM.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct SourceManifestMetadataRecord {
     pub uuid: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ci_workflow_name: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub ci_workflow_execution_time: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub branch_name: Option<String>,
@@ -131,8 +151,8 @@ pub struct SourceManifestMetadataRecord {
 }
 
 /// Query of `DELETE /v2/sources/{source_id}`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct DeleteSourceQuery {
     /// Has no effect, because a source repository can always be deleted.
     #[serde(default, deserialize_with = "flag")]
@@ -140,8 +160,8 @@ pub struct DeleteSourceQuery {
 }
 
 /// Query of `GET /v2/sources/{source_id}/check`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct CheckSourceQuery {
     /// Policy to evaluate (default: the active policy).
     pub policy_id: Option<String>,
@@ -152,8 +172,8 @@ pub struct CheckSourceQuery {
 }
 
 /// Query of `GET /v2/sources/{source_id}/vuln/{vuln_type}`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct SourceVulnerabilitiesQuery {
     /// Has no effect, because results always reflect the current feed data.
     #[serde(default, deserialize_with = "flag")]
@@ -168,7 +188,8 @@ pub struct SourceVulnerabilitiesQuery {
 }
 
 /// Packages of a source repository.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct SourceContentPackageResponse {
     pub source_id: String,
     /// The requested content type.
@@ -177,7 +198,8 @@ pub struct SourceContentPackageResponse {
 }
 
 /// Vulnerabilities of a source repository.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct SourcePackageVulnerabilityResponse {
     pub source_id: String,
     /// The requested vulnerability type.
@@ -189,7 +211,8 @@ pub struct SourcePackageVulnerabilityResponse {
 }
 
 /// The policy evaluation of a source repository.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct SourcePolicyEvaluation {
     pub account_name: String,
     pub evaluation_id: String,
@@ -206,7 +229,7 @@ pub struct SourcePolicyEvaluation {
     pub findings: Vec<PolicyEvaluationFinding>,
     /// Total number of findings, including any omitted from a truncated list.
     pub number_of_findings: u64,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub evaluation_time: String,
     pub final_action: PolicyAction,
     pub final_action_reason: FinalActionReason,

@@ -2,61 +2,58 @@
 //! require them.
 
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Repeat, Route, schema};
-use crate::table::routes;
+use crate::routes::{ApiFamily, Body, Repeat};
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
+#[cfg(test)]
 use utoipa::ToSchema;
 
-routes!(
-    ApiFamily::Anchore,
-    list_image_stig = Route::get("/v2/images/{image_digest}/stig", InAccount(Permission::GetImage))
-        .gives(Body::Json(schema::<StigMetadataResponseList>))
-        .about("List an image's STIG evaluations, newest first"),
-    post_image_stig =
-        Route::post("/v2/images/{image_digest}/stig", InAccount(Permission::CreateImage))
-            .takes(Body::Upload)
-            .gives(Body::Json(schema::<StigMetadataResponse>))
-            .status(201)
-            .repeat(Repeat::Never)
-            .about("Add a STIG evaluation (HDF JSON)"),
-    put_image_stig = Route::put(
-        "/v2/images/{image_digest}/stig/{evaluation_uuid}",
-        InAccount(Permission::CreateImage)
-    )
-    .takes(Body::Upload)
-    .gives(Body::Json(schema::<StigMetadataResponse>))
-    .status(201)
-    .repeat(Repeat::Never)
-    .about("Replace a STIG evaluation"),
-    delete_image_stig = Route::delete(
-        "/v2/images/{image_digest}/stig/{evaluation_uuid}",
-        InAccount(Permission::DeleteImage)
-    )
-    .status(204)
-    .about("Delete a STIG evaluation"),
-    get_image_stig = Route::get(
-        "/v2/images/{image_digest}/stig/{evaluation_uuid}/file",
-        InAccount(Permission::GetImage)
-    )
-    .gives(Body::JsonObject)
-    .about("Download a STIG evaluation as it was uploaded"),
-);
+operations! {
+    ApiFamily::Anchore;
+
+    /// List an image's STIG evaluations, newest first
+    ListImageStig: GET "/v2/images/{image_digest}/stig", InAccount(Permission::GetImage),
+        path(image_digest: String) => StigMetadataResponseList;
+
+    /// Add a STIG evaluation (HDF JSON)
+    PostImageStig: POST "/v2/images/{image_digest}/stig", InAccount(Permission::CreateImage),
+        path(image_digest: String), raw_body(Body::Upload) => StigMetadataResponse,
+        .status(201).repeat(Repeat::Never);
+
+    /// Replace a STIG evaluation
+    PutImageStig: PUT "/v2/images/{image_digest}/stig/{evaluation_uuid}",
+        InAccount(Permission::CreateImage),
+        path(image_digest: String, evaluation_uuid: String), raw_body(Body::Upload)
+        => StigMetadataResponse,
+        .status(201).repeat(Repeat::Never);
+
+    /// Delete a STIG evaluation
+    DeleteImageStig: DELETE "/v2/images/{image_digest}/stig/{evaluation_uuid}",
+        InAccount(Permission::DeleteImage),
+        path(image_digest: String, evaluation_uuid: String),
+        .status(204);
+
+    /// Download a STIG evaluation as it was uploaded
+    GetImageStig: GET "/v2/images/{image_digest}/stig/{evaluation_uuid}/file",
+        InAccount(Permission::GetImage),
+        path(image_digest: String, evaluation_uuid: String) => Value;
+}
 
 /// The STIG evaluations of an image.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = STIGMetadataResponseList)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema), schema(as = STIGMetadataResponseList))]
 pub struct StigMetadataResponseList {
     /// Evaluations, newest first.
     pub items: Vec<StigMetadataResponse>,
 }
 
 /// A STIG evaluation.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = STIGMetadataResponse)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema), schema(as = STIGMetadataResponse))]
 pub struct StigMetadataResponse {
     pub evaluation_uuid: String,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub uploaded_at: String,
     /// The profile that was evaluated.
     pub stig_profile: String,

@@ -2,47 +2,47 @@
 
 use crate::query::flag;
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Route, query, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Anchore,
-    list_subscriptions = Route::get("/v2/subscriptions", InAccount(Permission::ListSubscriptions))
-        .params(query::<ListSubscriptionsQuery>)
-        .gives(Body::List(schema::<Subscription>))
-        .about("List subscriptions to tags and repositories"),
-    add_subscription = Route::post("/v2/subscriptions", InAccount(Permission::CreateSubscription))
-        .takes(Body::Json(schema::<SubscriptionRequest>))
-        .gives(Body::List(schema::<Subscription>))
-        .about("Create a subscription"),
-    get_subscription =
-        Route::get("/v2/subscriptions/{subscription_id}", InAccount(Permission::GetSubscription))
-            .gives(Body::List(schema::<Subscription>))
-            .about("Get a subscription; returns an empty list if it does not exist"),
-    update_subscription = Route::put(
-        "/v2/subscriptions/{subscription_id}",
-        InAccount(Permission::UpdateSubscription)
-    )
-    .takes(Body::Json(schema::<SubscriptionUpdate>))
-    .gives(Body::List(schema::<Subscription>))
-    .about("Activate or deactivate a subscription"),
-    delete_subscription = Route::delete(
-        "/v2/subscriptions/{subscription_id}",
-        InAccount(Permission::DeleteSubscription)
-    )
-    .status(204)
-    .about("Delete a subscription, but not its images"),
-    add_repository = Route::post("/v2/repositories", InAccount(Permission::CreateRepository))
-        .params(query::<AddRepositoryQuery>)
-        .gives(Body::List(schema::<Subscription>))
-        .about("Watch a repository and analyze its existing and new tags"),
-);
+operations! {
+    ApiFamily::Anchore;
+
+    /// List subscriptions to tags and repositories
+    ListSubscriptions: GET "/v2/subscriptions", InAccount(Permission::ListSubscriptions),
+        query: ListSubscriptionsQuery => Vec<Subscription>;
+
+    /// Create a subscription
+    AddSubscription: POST "/v2/subscriptions", InAccount(Permission::CreateSubscription),
+        body: SubscriptionRequest => Vec<Subscription>;
+
+    /// Get a subscription; returns an empty list if it does not exist
+    GetSubscription: GET "/v2/subscriptions/{subscription_id}",
+        InAccount(Permission::GetSubscription),
+        path(subscription_id: String) => Vec<Subscription>;
+
+    /// Activate or deactivate a subscription
+    UpdateSubscription: PUT "/v2/subscriptions/{subscription_id}",
+        InAccount(Permission::UpdateSubscription),
+        path(subscription_id: String), body: SubscriptionUpdate => Vec<Subscription>;
+
+    /// Delete a subscription, but not its images
+    DeleteSubscription: DELETE "/v2/subscriptions/{subscription_id}",
+        InAccount(Permission::DeleteSubscription),
+        path(subscription_id: String),
+        .status(204);
+
+    /// Watch a repository and analyze its existing and new tags
+    AddRepository: POST "/v2/repositories", InAccount(Permission::CreateRepository),
+        query: AddRepositoryQuery => Vec<Subscription>;
+}
 
 /// A subscription to events about a tag or repository.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct Subscription {
     /// A tag, or a repository for `repo_update`.
     pub subscription_key: String,
@@ -53,14 +53,15 @@ pub struct Subscription {
     pub account_name: String,
     pub active: bool,
     pub subscription_id: String,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: String,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_updated: String,
 }
 
 /// Request to create a subscription.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct SubscriptionRequest {
     /// A tag, or a repository for `repo_update`.
     pub subscription_key: String,
@@ -73,7 +74,8 @@ pub struct SubscriptionRequest {
 }
 
 /// Request to update a subscription. Clients may send the whole subscription.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct SubscriptionUpdate {
     /// As in [`SubscriptionRequest`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -84,8 +86,8 @@ pub struct SubscriptionUpdate {
 }
 
 /// Query of `GET /v2/subscriptions`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct ListSubscriptionsQuery {
     /// Filter by tag or repository.
     pub subscription_key: Option<String>,
@@ -94,8 +96,8 @@ pub struct ListSubscriptionsQuery {
 }
 
 /// Query of `POST /v2/repositories`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct AddRepositoryQuery {
     /// Repository, including the registry, such as `docker.io/library/alpine`.
     pub repository: String,

@@ -3,42 +3,41 @@
 use crate::anchore::images::{AnalysisStatus, ImageStatus};
 use crate::query::{flag, limit, list, page};
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Route, query, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Anchore,
-    summary_image_tags = Route::get("/v2/summaries/image-tags", InAccount(Permission::ListImages))
-        .params(query::<ImageTagsQuery>)
-        .gives(Body::Json(schema::<AnchoreImageTagSummaryList>))
-        .about("List all tags of all images"),
-    summary_image_counts =
-        Route::get("/v2/summaries/image-counts", InAccount(Permission::ListImages))
-            .params(query::<ImageCountsQuery>)
-            .gives(Body::Json(schema::<AnchoreImageSummaryCounts>))
-            .about("Count tags and images by analysis status"),
-);
+operations! {
+    ApiFamily::Anchore;
+
+    /// List all tags of all images
+    SummaryImageTags: GET "/v2/summaries/image-tags", InAccount(Permission::ListImages),
+        query: ImageTagsQuery => AnchoreImageTagSummaryList;
+
+    /// Count tags and images by analysis status
+    SummaryImageCounts: GET "/v2/summaries/image-counts", InAccount(Permission::ListImages),
+        query: ImageCountsQuery => AnchoreImageSummaryCounts;
+}
 
 /// Default and maximum page size for tags.
 pub const IMAGE_TAGS_PAGE_MAX: u32 = 10_000;
 
 /// Query of `GET /v2/summaries/image-tags`. Lists are comma-separated.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct ImageTagsQuery {
     /// `all`, `active` or `deleting` (default: `active`).
     #[serde(default, deserialize_with = "list")]
-    #[param(style = Form, explode = false)]
+    #[cfg_attr(test, param(style = Form, explode = false))]
     pub image_status: Vec<String>,
     /// `all`, `analyzed`, `not_analyzed`, `analyzing` or `analysis_failed` (default: `all`).
     #[serde(default, deserialize_with = "list")]
-    #[param(style = Form, explode = false)]
+    #[cfg_attr(test, param(style = Form, explode = false))]
     pub analysis_status: Vec<String>,
     /// Return only images analyzed at or after this RFC 3339 time.
-    #[param(format = DateTime)]
+    #[cfg_attr(test, param(format = DateTime))]
     pub analyzed_since: Option<String>,
     /// Filter by registry.
     pub registry: Option<String>,
@@ -51,11 +50,11 @@ pub struct ImageTagsQuery {
     pub runtime: Option<bool>,
     /// Fields to sort by, in order of precedence.
     #[serde(default, deserialize_with = "list")]
-    #[param(style = Form, explode = false)]
+    #[cfg_attr(test, param(style = Form, explode = false))]
     pub order_by: Vec<String>,
     /// For each `order_by` field, whether to sort in descending order (default: false).
     #[serde(default, deserialize_with = "list")]
-    #[param(style = Form, explode = false)]
+    #[cfg_attr(test, param(style = Form, explode = false))]
     pub order_by_descending: Vec<String>,
     /// Return only tags whose digest or full name contains this text.
     pub filter: Option<String>,
@@ -64,12 +63,13 @@ pub struct ImageTagsQuery {
     pub limit: Option<u32>,
     /// Page number, starting at 1.
     #[serde(default, deserialize_with = "page")]
-    #[param(minimum = 1)]
+    #[cfg_attr(test, param(minimum = 1))]
     pub page: Option<u32>,
 }
 
 /// A page of tags.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct AnchoreImageTagSummaryList {
     pub items: Vec<AnchoreImageTagSummary>,
     /// Total number of rows on all pages.
@@ -77,7 +77,8 @@ pub struct AnchoreImageTagSummaryList {
 }
 
 /// One tag of an image. Times are Unix timestamps in seconds.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct AnchoreImageTagSummary {
     /// Digest of the manifest.
     pub image_digest: String,
@@ -100,12 +101,12 @@ pub struct AnchoreImageTagSummary {
 }
 
 /// Query of `GET /v2/summaries/image-counts`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct ImageCountsQuery {
     /// Comma-separated list of `all`, `active` or `deleting` (default: `active`).
     #[serde(default, deserialize_with = "list")]
-    #[param(style = Form, explode = false)]
+    #[cfg_attr(test, param(style = Form, explode = false))]
     pub image_status: Vec<String>,
     /// Filter by registry.
     pub registry: Option<String>,
@@ -114,7 +115,8 @@ pub struct ImageCountsQuery {
 }
 
 /// Tag and image counts.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct AnchoreImageSummaryCounts {
     /// Number of tags, regardless of which image they currently point to.
     pub tags: u64,

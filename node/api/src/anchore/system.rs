@@ -1,12 +1,13 @@
 //! Version, health, status, services, policy language.
 
 use crate::error::AnchoreErrorCode;
+use crate::operation::Raw;
 use crate::routes::Access::{AnyUser, InAccount, InSystem, Open};
-use crate::routes::{ApiFamily, Body, ConcurrencyLimit, Probe, Reads, Route, schema};
-use crate::table::routes;
+use crate::routes::{ApiFamily, ConcurrencyLimit, Probe, Reads};
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+#[cfg(test)]
 use utoipa::ToSchema;
 
 /// Value of `api.version`. Agents fall back to version 1 unless they receive exactly this string.
@@ -16,91 +17,95 @@ pub const API_VERSION: &str = "2";
 /// API kedge serves. kedge's own version is not used, because agents reject versions below 5.11.0.
 pub const CONTRACT_RELEASE: &str = "5.21.0";
 
-routes!(
-    ApiFamily::Anchore,
-    ping_root = Route::get("/", Open).gives(Body::JsonString).about("Get the API version"),
-    ping = Route::get("/v2", Open).gives(Body::JsonString).about("Get the API version"),
-    health_check_root = Route::get("/health", Open).about("Check that the server responds"),
-    health_ready = Route::get("/health/ready", Open)
-        .gives(Body::Bytes("text/plain"))
-        .probe(Probe::Readiness)
-        .limit(ConcurrencyLimit::Monitoring)
-        .about("Check readiness (same as /readyz)"),
-    health_check = Route::get("/v2/health", Open).about("Check that the server responds"),
-    version_check_root = Route::get("/version", Open)
-        .gives(Body::Json(schema::<ServiceVersion>))
-        .about("Get the service, API and database versions"),
-    version_check = Route::get("/v2/version", Open)
-        .gives(Body::Json(schema::<ServiceVersion>))
-        .about("Get the service, API and database versions"),
-    get_swagger = Route::get("/swagger.json", Open)
-        .gives(Body::JsonObject)
-        .about("Get the OpenAPI document at the path that older clients use"),
-    get_openapi = Route::get("/v2/openapi.json", Open)
-        .gives(Body::JsonObject)
-        .alias("/openapi.json")
-        .about("Get the OpenAPI document"),
-    livez = Route::get("/livez", Open)
-        .gives(Body::Bytes("text/plain"))
-        .probe(Probe::Liveness)
-        .alias("/healthz")
-        .about("Check liveness"),
-    readyz = Route::get("/readyz", Open)
-        .gives(Body::Bytes("text/plain"))
-        .probe(Probe::Readiness)
-        .limit(ConcurrencyLimit::Monitoring)
-        .about("Check readiness; add ?verbose for details"),
-    readyz_write = Route::get("/readyz/write", Open)
-        .gives(Body::Bytes("text/plain"))
-        .probe(Probe::Readiness)
-        .limit(ConcurrencyLimit::Monitoring)
-        .about("Check readiness for writes; add ?verbose for details"),
-    metrics = Route::get("/metrics", Open)
-        .gives(Body::Bytes("text/plain"))
-        .limit(ConcurrencyLimit::Monitoring)
-        .about("Get Prometheus metrics"),
-    get_status = Route::get("/v2/status", AnyUser)
-        .reads(Reads::Node)
-        .gives(Body::Json(schema::<StatusResponse>))
-        .about("Get the status of the API service"),
-    get_service_detail = Route::get("/v2/system", AnyUser)
-        .reads(Reads::Node)
-        .gives(Body::Json(schema::<SystemStatusResponse>))
-        .about("Get the status of all services"),
-    describe_error_codes = Route::get("/v2/system/error-codes", AnyUser)
-        .reads(Reads::Node)
-        .gives(Body::List(schema::<AnchoreErrorCode>))
-        .about("List error codes"),
-    describe_policy = Route::get("/v2/system/policy-spec", AnyUser)
-        .reads(Reads::Node)
-        .gives(Body::List(schema::<GateSpec>))
-        .about("Describe the policy language's gates, triggers and parameters"),
-    list_services = Route::get("/v2/system/services", InAccount(Permission::ListServices))
-        .reads(Reads::Node)
-        .gives(Body::List(schema::<Service>))
-        .about("List the services of all nodes"),
-    get_services_by_name =
-        Route::get("/v2/system/services/{service_name}", InAccount(Permission::GetService))
-            .reads(Reads::Node)
-            .gives(Body::List(schema::<Service>))
-            .about("List a service's instances on all nodes"),
-    get_services_by_name_and_host = Route::get(
-        "/v2/system/services/{service_name}/{host_id}",
-        InAccount(Permission::GetService)
-    )
-    .reads(Reads::Node)
-    .gives(Body::List(schema::<Service>))
-    .about("Get a service on one node"),
-    delete_service = Route::delete(
-        "/v2/system/services/{service_name}/{host_id}",
-        InSystem(Permission::DeleteService)
-    )
-    .reads(Reads::Node)
-    .about("Delete a service that is down"),
-);
+operations! {
+    ApiFamily::Anchore;
+
+    /// Get the API version
+    PingRoot: GET "/", Open => String;
+
+    /// Get the API version
+    Ping: GET "/v2", Open => String;
+
+    /// Check that the server responds
+    HealthCheckRoot: GET "/health", Open;
+
+    /// Check readiness (same as /readyz)
+    HealthReady: GET "/health/ready", Open => Raw,
+        .produces("text/plain").probe(Probe::Readiness).limit(ConcurrencyLimit::Monitoring);
+
+    /// Check that the server responds
+    HealthCheck: GET "/v2/health", Open;
+
+    /// Get the service, API and database versions
+    VersionCheckRoot: GET "/version", Open => ServiceVersion;
+
+    /// Get the service, API and database versions
+    VersionCheck: GET "/v2/version", Open => ServiceVersion;
+
+    /// Get the OpenAPI document at the path that older clients use
+    GetSwagger: GET "/swagger.json", Open => Value;
+
+    /// Get the OpenAPI document
+    GetOpenapi: GET "/v2/openapi.json", Open => Value,
+        .alias("/openapi.json");
+
+    /// Check liveness
+    Livez: GET "/livez", Open => Raw,
+        .produces("text/plain").probe(Probe::Liveness).alias("/healthz");
+
+    /// Check readiness; add ?verbose for details
+    Readyz: GET "/readyz", Open => Raw,
+        .produces("text/plain").probe(Probe::Readiness).limit(ConcurrencyLimit::Monitoring);
+
+    /// Check readiness for writes; add ?verbose for details
+    ReadyzWrite: GET "/readyz/write", Open => Raw,
+        .produces("text/plain").probe(Probe::Readiness).limit(ConcurrencyLimit::Monitoring);
+
+    /// Get Prometheus metrics
+    Metrics: GET "/metrics", Open => Raw,
+        .produces("text/plain").limit(ConcurrencyLimit::Monitoring);
+
+    /// Get the status of the API service
+    GetStatus: GET "/v2/status", AnyUser => StatusResponse,
+        .reads(Reads::Node);
+
+    /// Get the status of all services
+    GetServiceDetail: GET "/v2/system", AnyUser => SystemStatusResponse,
+        .reads(Reads::Node);
+
+    /// List error codes
+    DescribeErrorCodes: GET "/v2/system/error-codes", AnyUser => Vec<AnchoreErrorCode>,
+        .reads(Reads::Node);
+
+    /// Describe the policy language's gates, triggers and parameters
+    DescribePolicy: GET "/v2/system/policy-spec", AnyUser => Vec<GateSpec>,
+        .reads(Reads::Node);
+
+    /// List the services of all nodes
+    ListServices: GET "/v2/system/services", InAccount(Permission::ListServices) => Vec<Service>,
+        .reads(Reads::Node);
+
+    /// List a service's instances on all nodes
+    GetServicesByName: GET "/v2/system/services/{service_name}", InAccount(Permission::GetService),
+        path(service_name: String) => Vec<Service>,
+        .reads(Reads::Node);
+
+    /// Get a service on one node
+    GetServicesByNameAndHost: GET "/v2/system/services/{service_name}/{host_id}",
+        InAccount(Permission::GetService),
+        path(service_name: String, host_id: String) => Vec<Service>,
+        .reads(Reads::Node);
+
+    /// Delete a service that is down
+    DeleteService: DELETE "/v2/system/services/{service_name}/{host_id}",
+        InSystem(Permission::DeleteService),
+        path(service_name: String, host_id: String),
+        .reads(Reads::Node);
+}
 
 /// Response of `GET /version`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ServiceVersion {
     pub service: ServiceRelease,
     pub api: ApiRelease,
@@ -108,28 +113,32 @@ pub struct ServiceVersion {
 }
 
 /// Version of the service.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ServiceRelease {
     /// Semantic version.
     pub version: String,
 }
 
 /// Version of the API.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ApiRelease {
     /// Always [`API_VERSION`].
     pub version: String,
 }
 
 /// Version of the database.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct DbRelease {
     /// Schema version, as a string of digits.
     pub schema_version: String,
 }
 
 /// Status of one service.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct StatusResponse {
     /// Whether the service accepts work.
     pub available: bool,
@@ -143,12 +152,13 @@ pub struct StatusResponse {
     /// Version of the database.
     pub db_version: String,
     /// Free-form details reported by the service.
-    #[schema(value_type = Object)]
+    #[cfg_attr(test, schema(value_type = Object))]
     pub detail: Value,
 }
 
 /// Response of `GET /v2/system`.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct SystemStatusResponse {
     /// All services of all nodes.
     pub service_states: Vec<Service>,
@@ -160,7 +170,8 @@ pub const SERVICE_NAMES: &[&str] =
     &["apiext", "catalog", "policy_engine", "simplequeue", "analyzer"];
 
 /// One service of one node.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct Service {
     /// Node ID.
     pub host_id: String,
@@ -177,7 +188,8 @@ pub struct Service {
 }
 
 /// Support status of a gate, trigger or parameter.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum SpecState {
     /// Supported.
@@ -189,9 +201,10 @@ pub enum SpecState {
 }
 
 /// The artifact type that a gate evaluates.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "lowercase")]
-#[schema(as = GateArtifactType)]
+#[cfg_attr(test, schema(as = GateArtifactType))]
 pub enum ArtifactType {
     /// A container image.
     Image,
@@ -202,7 +215,8 @@ pub enum ArtifactType {
 }
 
 /// A gate of the policy language.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct GateSpec {
     /// Name used in policy documents.
     pub name: String,
@@ -215,7 +229,8 @@ pub struct GateSpec {
 }
 
 /// A trigger of a gate.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct TriggerSpec {
     /// Name used in policy documents.
     pub name: String,
@@ -227,7 +242,8 @@ pub struct TriggerSpec {
 }
 
 /// A parameter of a trigger.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct TriggerParamSpec {
     /// Name used in policy documents.
     pub name: String,
@@ -240,6 +256,6 @@ pub struct TriggerParamSpec {
     /// Whether a rule must set it.
     pub required: bool,
     /// Describes the accepted values.
-    #[schema(value_type = Object)]
+    #[cfg_attr(test, schema(value_type = Object))]
     pub validator: Value,
 }

@@ -2,37 +2,36 @@
 
 use crate::anchore::users::Secret;
 use crate::routes::Access::Open;
-use crate::routes::{ApiFamily, Body, ConcurrencyLimit, Repeat, Route, schema};
-use crate::table::routes;
+use crate::routes::{ApiFamily, Body, ConcurrencyLimit, Repeat};
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::ToSchema;
 
-routes!(
-    ApiFamily::Anchore,
-    get_oauth_token = Route::post("/v2/oauth/token", Open)
-        .takes(Body::Form(schema::<TokenRequest>))
-        .gives(Body::Json(schema::<TokenResponse>))
-        .limit(ConcurrencyLimit::Logins)
-        .repeat(Repeat::Idempotent)
-        .about("Exchange a password, API key or refresh token for an access token"),
-    get_oauth_token_v1 = Route::post("/v1/oauth/token", Open)
-        .takes(Body::Form(schema::<TokenRequest>))
-        .gives(Body::Json(schema::<TokenResponseV1>))
-        .limit(ConcurrencyLimit::Logins)
-        .repeat(Repeat::Idempotent)
-        .about("Get an access token (v1 API)"),
-    revoke_oauth_token = Route::post("/v2/oauth/revoke", Open)
-        .takes(Body::Form(schema::<RevokeTokenRequest>))
-        .limit(ConcurrencyLimit::Logins)
-        .repeat(Repeat::Idempotent)
-        .about("Revoke a refresh token"),
-);
+operations! {
+    ApiFamily::Anchore;
+
+    /// Exchange a password, API key or refresh token for an access token
+    GetOauthToken: POST "/v2/oauth/token", Open,
+        raw_body(Body::Form, TokenRequest) => TokenResponse,
+        .limit(ConcurrencyLimit::Logins).repeat(Repeat::Idempotent);
+
+    /// Get an access token (v1 API)
+    GetOauthTokenV1: POST "/v1/oauth/token", Open,
+        raw_body(Body::Form, TokenRequest) => TokenResponseV1,
+        .limit(ConcurrencyLimit::Logins).repeat(Repeat::Idempotent);
+
+    /// Revoke a refresh token
+    RevokeOauthToken: POST "/v2/oauth/revoke", Open,
+        raw_body(Body::Form, RevokeTokenRequest),
+        .limit(ConcurrencyLimit::Logins).repeat(Repeat::Idempotent);
+}
 
 /// Form body of `POST /v2/oauth/revoke` (RFC 7009).
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct RevokeTokenRequest {
     /// The refresh token to revoke.
-    #[schema(value_type = String)]
+    #[cfg_attr(test, schema(value_type = String))]
     pub token: Secret,
     /// Ignored. The type is determined from the token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -41,8 +40,8 @@ pub struct RevokeTokenRequest {
 
 /// Form body of `POST /v2/oauth/token`. The username and password may instead be sent with HTTP
 /// Basic authentication.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = OauthTokenRequest)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema), schema(as = OauthTokenRequest))]
 pub struct TokenRequest {
     /// `password` (default) or `refresh_token`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -52,37 +51,38 @@ pub struct TokenRequest {
     pub username: Option<String>,
     /// Password or API key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>, format = Password)]
+    #[cfg_attr(test, schema(value_type = Option<String>, format = Password))]
     pub password: Option<Secret>,
     /// Ignored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_id: Option<String>,
     /// The `refresh_token` from an earlier response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>)]
+    #[cfg_attr(test, schema(value_type = Option<String>))]
     pub refresh_token: Option<Secret>,
 }
 
 /// Response of `POST /v2/oauth/token`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct TokenResponse {
     /// Send as `Authorization: Bearer …`.
-    #[schema(value_type = String)]
+    #[cfg_attr(test, schema(value_type = String))]
     pub access_token: Secret,
     /// Lifetime of the access token, in seconds.
     pub expires_in: u64,
     /// Always `Bearer`.
     pub token_type: String,
     /// Token to exchange for the next access token.
-    #[schema(value_type = String)]
+    #[cfg_attr(test, schema(value_type = String))]
     pub refresh_token: Secret,
 }
 
 /// Response of `POST /v1/oauth/token`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = TokenResponseV1)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema), schema(as = TokenResponseV1))]
 pub struct TokenResponseV1 {
     /// Send as `Authorization: Bearer …`.
-    #[schema(value_type = String)]
+    #[cfg_attr(test, schema(value_type = String))]
     pub token: Secret,
 }

@@ -1,79 +1,73 @@
 //! Users and their passwords. Passwords are write-only: no response type contains one.
 
 use crate::routes::Access::{AnyUser, InPathAccount, InSystem};
-use crate::routes::{ApiFamily, Body, Route, query, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 use std::fmt;
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Anchore,
-    get_user = Route::get("/v2/user", AnyUser)
-        .gives(Body::Json(schema::<User>))
-        .about("Get the current user"),
-    get_credentials = Route::get("/v2/user/credentials", AnyUser)
-        .gives(Body::List(schema::<AccessCredential>))
-        .about("List the current user's credentials, masked"),
-    add_credential = Route::post("/v2/user/credentials", AnyUser)
-        .takes(Body::Json(schema::<CredentialRequest>))
-        .gives(Body::Json(schema::<CredentialResponse>))
-        .about("Change the current user's password"),
-    list_all_system_users = Route::get("/v2/accounts/users", InSystem(Permission::ListAllUsers))
-        .gives(Body::Json(schema::<Users>))
-        .about("List the users of all accounts"),
-    list_users =
-        Route::get("/v2/accounts/{account_name}/users", InPathAccount(Permission::ListUsers))
-            .gives(Body::List(schema::<User>))
-            .about("List an account's users"),
-    create_user =
-        Route::post("/v2/accounts/{account_name}/users", InPathAccount(Permission::CreateUser))
-            .takes(Body::Json(schema::<UserCreationRequest>))
-            .gives(Body::Json(schema::<User>))
-            .about("Create a user"),
-    list_users_with_roles = Route::get(
-        "/v2/accounts/{account_name}/users-with-roles",
-        InPathAccount(Permission::ListAccountUsersWithRoles)
-    )
-    .gives(Body::Json(schema::<Users>))
-    .about("List the users who have roles in an account"),
-    get_account_user = Route::get(
-        "/v2/accounts/{account_name}/users/{username}",
-        InPathAccount(Permission::GetUser)
-    )
-    .gives(Body::Json(schema::<User>))
-    .about("Get a user"),
-    delete_user = Route::delete(
-        "/v2/accounts/{account_name}/users/{username}",
-        InPathAccount(Permission::DeleteUser)
-    )
-    .status(204)
-    .about("Delete a user"),
-    list_user_credentials = Route::get(
-        "/v2/accounts/{account_name}/users/{username}/credentials",
-        InPathAccount(Permission::GetUser)
-    )
-    .gives(Body::List(schema::<AccessCredential>))
-    .about("List a user's credentials, masked"),
-    create_user_credential = Route::post(
-        "/v2/accounts/{account_name}/users/{username}/credentials",
-        InPathAccount(Permission::UpdateUser)
-    )
-    .takes(Body::Json(schema::<CredentialRequest>))
-    .gives(Body::Json(schema::<CredentialResponse>))
-    .about("Set a user's password"),
-    delete_user_credential = Route::delete(
-        "/v2/accounts/{account_name}/users/{username}/credentials",
-        InPathAccount(Permission::UpdateUser)
-    )
-    .params(query::<DeleteCredentialQuery>)
-    .status(204)
-    .about("Remove a user's password"),
-);
+operations! {
+    ApiFamily::Anchore;
+
+    /// Get the current user
+    GetUser: GET "/v2/user", AnyUser => User;
+
+    /// List the current user's credentials, masked
+    GetCredentials: GET "/v2/user/credentials", AnyUser => Vec<AccessCredential>;
+
+    /// Change the current user's password
+    AddCredential: POST "/v2/user/credentials", AnyUser,
+        body: CredentialRequest => CredentialResponse;
+
+    /// List the users of all accounts
+    ListAllSystemUsers: GET "/v2/accounts/users", InSystem(Permission::ListAllUsers) => Users;
+
+    /// List an account's users
+    ListUsers: GET "/v2/accounts/{account_name}/users", InPathAccount(Permission::ListUsers),
+        path(account_name: String) => Vec<User>;
+
+    /// Create a user
+    CreateUser: POST "/v2/accounts/{account_name}/users", InPathAccount(Permission::CreateUser),
+        path(account_name: String), body: UserCreationRequest => User;
+
+    /// List the users who have roles in an account
+    ListUsersWithRoles: GET "/v2/accounts/{account_name}/users-with-roles",
+        InPathAccount(Permission::ListAccountUsersWithRoles),
+        path(account_name: String) => Users;
+
+    /// Get a user
+    GetAccountUser: GET "/v2/accounts/{account_name}/users/{username}",
+        InPathAccount(Permission::GetUser),
+        path(account_name: String, username: String) => User;
+
+    /// Delete a user
+    DeleteUser: DELETE "/v2/accounts/{account_name}/users/{username}",
+        InPathAccount(Permission::DeleteUser),
+        path(account_name: String, username: String),
+        .status(204);
+
+    /// List a user's credentials, masked
+    ListUserCredentials: GET "/v2/accounts/{account_name}/users/{username}/credentials",
+        InPathAccount(Permission::GetUser),
+        path(account_name: String, username: String) => Vec<AccessCredential>;
+
+    /// Set a user's password
+    CreateUserCredential: POST "/v2/accounts/{account_name}/users/{username}/credentials",
+        InPathAccount(Permission::UpdateUser),
+        path(account_name: String, username: String), body: CredentialRequest => CredentialResponse;
+
+    /// Remove a user's password
+    DeleteUserCredential: DELETE "/v2/accounts/{account_name}/users/{username}/credentials",
+        InPathAccount(Permission::UpdateUser),
+        path(account_name: String, username: String), query: DeleteCredentialQuery,
+        .status(204);
+}
 
 /// A secret value. Redacted in debug output.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(transparent)]
 pub struct Secret(String);
 
@@ -102,7 +96,8 @@ impl fmt::Debug for Secret {
 }
 
 /// Source of a user's identity.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum UserKind {
     /// A username and password stored in kedge.
@@ -113,7 +108,8 @@ pub enum UserKind {
 }
 
 /// A user.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct User {
     /// Username, unique across all accounts.
     pub username: String,
@@ -125,23 +121,23 @@ pub struct User {
     /// Entity ID of the identity provider.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: String,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_updated: String,
     /// Name of the identity provider.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub idp_name: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub password_last_updated: Option<String>,
     #[serde(default)]
     pub unified_roles: Vec<UnifiedRole>,
 }
 
 /// A role that a user holds.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = UnifiedRoles)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema), schema(as = UnifiedRoles))]
 pub struct UnifiedRole {
     /// Role name, such as `full-control`.
     pub role_name: String,
@@ -151,12 +147,13 @@ pub struct UnifiedRole {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub granter: Option<String>,
     pub grant_type: GrantType,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub granted_at: String,
 }
 
 /// How a role was granted.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum GrantType {
     /// Granted directly to the user.
@@ -168,7 +165,8 @@ pub enum GrantType {
 }
 
 /// A list of users.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct Users {
     pub items: Vec<User>,
     /// Total number of users.
@@ -176,13 +174,17 @@ pub struct Users {
 }
 
 /// Body of `POST /v2/accounts/{account_name}/users`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct UserCreationRequest {
-    #[schema(pattern = r"^[a-zA-Z0-9][ a-zA-Z0-9@.!#$+=^_`~;:-]{1,126}[a-zA-Z0-9_]$")]
+    #[cfg_attr(
+        test,
+        schema(pattern = r"^[a-zA-Z0-9][ a-zA-Z0-9@.!#$+=^_`~;:-]{1,126}[a-zA-Z0-9_]$")
+    )]
     pub username: String,
     /// Password of 6 to 128 characters. Required for native users.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>, format = Password, min_length = 6, max_length = 128)]
+    #[cfg_attr(test, schema(value_type = Option<String>, format = Password, min_length = 6, max_length = 128))]
     pub password: Option<Secret>,
     /// Source of the user's identity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -193,14 +195,16 @@ pub struct UserCreationRequest {
 }
 
 /// Credential type.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum CredentialKind {
     Password,
 }
 
 /// A credential in a response. `value` is always [`MASKED`].
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct AccessCredential {
     #[serde(rename = "type")]
     pub kind: CredentialKind,
@@ -212,7 +216,8 @@ pub struct AccessCredential {
 
 /// Response of `POST …/credentials`. It has the credential, as the contract specifies. It also has
 /// the fields of the credential's user, because the first kedge release returned them.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct CredentialResponse {
     /// Type of the credential, not of the user.
     #[serde(rename = "type")]
@@ -220,16 +225,16 @@ pub struct CredentialResponse {
     /// Always masked.
     pub value: String,
     /// Time at which the password was set.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: String,
     pub username: String,
     /// The account that the user belongs to.
     pub account_name: String,
     /// Time at which the user was last updated.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_updated: String,
     /// Time at which the password was set.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub password_last_updated: String,
     pub unified_roles: Vec<UnifiedRole>,
 }
@@ -238,12 +243,13 @@ pub struct CredentialResponse {
 pub const MASKED: &str = "********";
 
 /// Body of `POST …/credentials`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct CredentialRequest {
     #[serde(rename = "type")]
     pub kind: CredentialKind,
     /// The new password.
-    #[schema(value_type = String, format = Password, min_length = 6, max_length = 128)]
+    #[cfg_attr(test, schema(value_type = String, format = Password, min_length = 6, max_length = 128))]
     pub value: Secret,
     /// Ignored. Accepted because clients send back the object that they retrieved.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -251,11 +257,11 @@ pub struct CredentialRequest {
 }
 
 /// Query of `DELETE …/credentials`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct DeleteCredentialQuery {
     /// Type of the credential to delete.
-    #[param(inline)]
+    #[cfg_attr(test, param(inline))]
     pub credential_type: CredentialKind,
 }
 

@@ -3,40 +3,43 @@
 
 use crate::kedge::findings::NotChecked;
 use crate::kedge::generations::FeedAge;
+use crate::operation::Raw;
 use crate::query::flag;
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Route, query, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Anchore,
-    get_image_vulnerability_types =
-        Route::get("/v2/images/{image_digest}/vuln", InAccount(Permission::GetImage))
-            .gives(Body::StringList)
-            .about("List an image's vulnerability types"),
-    get_image_vulnerabilities_by_digest =
-        Route::get("/v2/images/{image_digest}/vuln/{vuln_type}", InAccount(Permission::GetImage))
-            .params(query::<VulnerabilitiesQuery>)
-            .gives(Body::Json(schema::<ImagePackageVulnerabilityResponse>))
-            .about("List an image's vulnerabilities"),
-    get_image_vulnerabilities_by_digest_cyclonedx_json = Route::get(
-        "/v2/images/{image_digest}/vuln/{vuln_type}/cyclonedx-json",
-        InAccount(Permission::GetImage)
-    )
-    .params(query::<VulnerabilityDocumentQuery>)
-    .gives(Body::JsonObject)
-    .about("Get an image's SBOM and vulnerabilities as CycloneDX JSON"),
-    get_image_vulnerabilities_by_digest_cyclonedx_xml = Route::get(
-        "/v2/images/{image_digest}/vuln/{vuln_type}/cyclonedx-xml",
-        InAccount(Permission::GetImage)
-    )
-    .params(query::<VulnerabilityDocumentQuery>)
-    .gives(Body::Bytes("application/xml"))
-    .about("Get an image's SBOM and vulnerabilities as CycloneDX XML"),
-);
+operations! {
+    ApiFamily::Anchore;
+
+    /// List an image's vulnerability types
+    GetImageVulnerabilityTypes: GET "/v2/images/{image_digest}/vuln",
+        InAccount(Permission::GetImage),
+        path(image_digest: String) => Vec<String>;
+
+    /// List an image's vulnerabilities
+    GetImageVulnerabilitiesByDigest: GET "/v2/images/{image_digest}/vuln/{vuln_type}",
+        InAccount(Permission::GetImage),
+        path(image_digest: String, vuln_type: String), query: VulnerabilitiesQuery
+        => ImagePackageVulnerabilityResponse;
+
+    /// Get an image's SBOM and vulnerabilities as CycloneDX JSON
+    GetImageVulnerabilitiesByDigestCyclonedxJson:
+        GET "/v2/images/{image_digest}/vuln/{vuln_type}/cyclonedx-json",
+        InAccount(Permission::GetImage),
+        path(image_digest: String, vuln_type: String), query: VulnerabilityDocumentQuery => Value;
+
+    /// Get an image's SBOM and vulnerabilities as CycloneDX XML
+    GetImageVulnerabilitiesByDigestCyclonedxXml:
+        GET "/v2/images/{image_digest}/vuln/{vuln_type}/cyclonedx-xml",
+        InAccount(Permission::GetImage),
+        path(image_digest: String, vuln_type: String), query: VulnerabilityDocumentQuery => Raw,
+        .produces("application/xml");
+}
 
 /// Values of `{vuln_type}`.
 pub const VULNERABILITY_TYPES: &[&str] = &["os", "non-os", "all"];
@@ -45,8 +48,8 @@ pub const VULNERABILITY_TYPES: &[&str] = &["os", "non-os", "all"];
 pub const NO_SCORE: f64 = -1.0;
 
 /// Query of `GET /v2/images/{image_digest}/vuln/{vuln_type}`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct VulnerabilitiesQuery {
     /// Run matching again instead of using a stored result.
     #[serde(default, deserialize_with = "flag")]
@@ -62,8 +65,8 @@ pub struct VulnerabilitiesQuery {
 }
 
 /// Query of `GET /v2/images/{image_digest}/vuln/{vuln_type}/cyclonedx-json`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct VulnerabilityDocumentQuery {
     /// Has no effect, because results always reflect the current feed data.
     #[serde(default, deserialize_with = "flag")]
@@ -80,7 +83,8 @@ pub struct VulnerabilityDocumentQuery {
 }
 
 /// Vulnerabilities of an image.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ImagePackageVulnerabilityResponse {
     pub image_digest: String,
     /// The requested base image.
@@ -116,14 +120,16 @@ pub struct ImagePackageVulnerabilityResponse {
 pub const NOT_CHECKED: &str = "NOT-CHECKED";
 
 /// A problem that prevented the comparison with a base image.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct BaseImageProblem {
     pub problem_type: String,
     pub details: String,
 }
 
 /// A vulnerability in a package.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ImagePackageVulnerability {
     /// Vulnerability ID.
     pub vuln: String,
@@ -158,11 +164,11 @@ pub struct ImagePackageVulnerability {
     /// Scores from other sources.
     pub vendor_data: Vec<VendorDataObject>,
     /// Time at which kedge first detected the vulnerability.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub detected_at: String,
     /// Time at which the fix was first seen.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub fix_observed_at: Option<String>,
     /// The version to upgrade to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -188,7 +194,8 @@ pub struct ImagePackageVulnerability {
 }
 
 /// Whether a score comes from the primary source.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub enum CvssKind {
     /// From the authority for the record.
     Primary,
@@ -197,7 +204,8 @@ pub enum CvssKind {
 }
 
 /// Scores from NVD.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct NvdDataObject {
     /// CVE ID.
     pub id: String,
@@ -218,7 +226,8 @@ pub struct NvdDataObject {
 }
 
 /// Scores from a vendor.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct VendorDataObject {
     /// ID of the vendor's advisory.
     pub id: String,
@@ -232,7 +241,8 @@ pub struct VendorDataObject {
 }
 
 /// CVSS scores. A missing score is -1.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct CvssScores {
     pub base_score: f64,
     pub exploitability_score: f64,
@@ -246,8 +256,8 @@ impl Default for CvssScores {
 }
 
 /// An EPSS (Exploit Prediction Scoring System) score.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, ToSchema)]
-#[schema(as = PackageEPSS)]
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema), schema(as = PackageEPSS))]
 pub struct PackageEpss {
     /// Probability of exploitation within 30 days, from 0 to 1.
     pub epss: f64,

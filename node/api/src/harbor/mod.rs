@@ -3,4 +3,4 @@
 
 pub mod scans;
 
-crate::table::join_routes!(scans);
+join_operations!(scans);

@@ -1,50 +1,45 @@
 //! Scans requested by Harbor. Names, media types and status codes follow the specification.
 
 use crate::routes::Access::InAccount;
-use crate::routes::{
-    ApiFamily, Body, ConcurrencyLimit, Reads, Repeat, Route, Timeout, query, schema,
-};
-use crate::table::routes;
+use crate::routes::{ApiFamily, Body, ConcurrencyLimit, Reads, Repeat, Timeout};
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Harbor,
-    get_scanner_metadata = Route::get("/api/v1/metadata", InAccount(Permission::CreateRegistry))
+operations! {
+    ApiFamily::Harbor;
+
+    /// Get the scanner's capabilities
+    GetScannerMetadata: GET "/api/v1/metadata", InAccount(Permission::CreateRegistry)
+        => ScannerMetadata,
         // If this request fails, Harbor silently skips scanning.
         .reads(Reads::Node)
         .limit(ConcurrencyLimit::Verdicts)
         .key_header(KEY_HEADER)
-        .allow_anonymous()
-        .gives(Body::Json(schema::<ScannerMetadata>))
-        .about("Get the scanner's capabilities"),
-    accept_scan_request = Route::post("/api/v1/scan", InAccount(Permission::CreateRegistry))
+        .allow_anonymous();
+
+    /// Scan an image with the registry credentials in the request
+    AcceptScanRequest: POST "/api/v1/scan", InAccount(Permission::CreateRegistry),
+        raw_body(Body::Bytes(SCAN_REQUEST)) => ScanResponse,
         // Harbor abandons a scan after one rejection, and limits its own concurrent scans.
         .limit(ConcurrencyLimit::Verdicts)
         .key_header(KEY_HEADER)
         .allow_anonymous()
-        .takes(Body::Bytes(SCAN_REQUEST))
-        .gives(Body::Json(schema::<ScanResponse>))
         .status(202)
         // The same image always maps to the same scan.
-        .repeat(Repeat::Idempotent)
-        .about("Scan an image with the registry credentials in the request"),
-    get_scan_report =
-        Route::get("/api/v1/scan/{scan_request_id}/report", InAccount(Permission::GetImage))
-            .timeout(Timeout::ScanReport)
-            .limit(ConcurrencyLimit::Verdicts)
-            .key_header(KEY_HEADER)
-            .allow_anonymous()
-            .params(query::<ScanReportQuery>)
-            .gives(Body::Json(schema::<VulnerabilityReport>))
-            .or_status(
-                302,
-                "the report is not ready; retry after the number of seconds in Refresh-After"
-            )
-            .about("Get a scan report in the media type given in Accept"),
-);
+        .repeat(Repeat::Idempotent);
+
+    /// Get a scan report in the media type given in Accept
+    GetScanReport: GET "/api/v1/scan/{scan_request_id}/report", InAccount(Permission::GetImage),
+        path(scan_request_id: String), query: ScanReportQuery => VulnerabilityReport,
+        .timeout(Timeout::ScanReport)
+        .limit(ConcurrencyLimit::Verdicts)
+        .key_header(KEY_HEADER)
+        .allow_anonymous()
+        .or_status(302, "the report is not ready; retry after the number of seconds in Refresh-After");
+}
 
 /// Header in which Harbor sends an API key.
 pub const KEY_HEADER: &str = "x-scanneradapter-api-key";
@@ -72,7 +67,8 @@ pub const SBOM: &str = "application/vnd.security.sbom.report+json; version=1.0";
 pub const SBOM_DOCUMENTS: [&str; 2] = ["application/spdx+json", "application/vnd.cyclonedx+json"];
 
 /// Identity of a scanner.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct Scanner {
     pub name: String,
     pub vendor: String,
@@ -80,7 +76,8 @@ pub struct Scanner {
 }
 
 /// Response of `GET /api/v1/metadata`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ScannerMetadata {
     pub scanner: Scanner,
     pub capabilities: Vec<ScannerCapability>,
@@ -89,7 +86,8 @@ pub struct ScannerMetadata {
 }
 
 /// The image types that a scanner accepts and the report types that it produces.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ScannerCapability {
     /// `vulnerability` or `sbom`.
     #[serde(rename = "type")]
@@ -104,21 +102,24 @@ pub struct ScannerCapability {
 }
 
 /// Media types of SBOM documents.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct SbomMediaTypes {
     /// Supported types: `application/spdx+json` and `application/vnd.cyclonedx+json`.
     pub sbom_media_types: Vec<String>,
 }
 
 /// Body of `POST /api/v1/scan`. Additional fields from newer Harbor versions are ignored.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ScanRequest {
     pub registry: ScanRegistry,
     pub artifact: ScanArtifact,
 }
 
 /// A registry and its credentials.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ScanRegistry {
     /// Base URL of the registry.
     pub url: String,
@@ -128,7 +129,8 @@ pub struct ScanRegistry {
 }
 
 /// An image in a registry.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ScanArtifact {
     /// Repository, including the Harbor project.
     pub repository: String,
@@ -143,26 +145,27 @@ pub struct ScanArtifact {
 }
 
 /// Response of `POST /api/v1/scan`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = AcceptedScan)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema), schema(as = AcceptedScan))]
 pub struct ScanResponse {
     /// Scan ID.
     pub id: String,
 }
 
 /// Query of `GET /api/v1/scan/{scan_request_id}/report`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(default)]
-#[into_params(parameter_in = Query)]
 pub struct ScanReportQuery {
     /// SBOM media type, if an SBOM report is requested.
     pub sbom_media_type: Option<String>,
 }
 
 /// A vulnerability report.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct VulnerabilityReport {
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub generated_at: String,
     pub artifact: ScanArtifact,
     pub scanner: Scanner,
@@ -172,7 +175,8 @@ pub struct VulnerabilityReport {
 }
 
 /// A vulnerability in a package.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct VulnerabilityItem {
     /// Vulnerability ID.
     pub id: String,
@@ -195,7 +199,8 @@ pub struct VulnerabilityItem {
 }
 
 /// CVSS scores and vectors.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ScannerCvss {
     /// CVSS 3 base score.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -210,9 +215,10 @@ pub struct ScannerCvss {
 }
 
 /// An SBOM report.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct SbomReport {
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub generated_at: String,
     pub artifact: ScanArtifact,
     pub scanner: Scanner,
@@ -224,13 +230,15 @@ pub struct SbomReport {
 }
 
 /// An error response.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ScannerError {
     pub error: ScannerErrorMessage,
 }
 
 /// The message of an error response.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ScannerErrorMessage {
     pub message: String,
 }

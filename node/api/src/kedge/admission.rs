@@ -11,55 +11,54 @@ pub use review::{ParsedReview, REVIEW_TREE_BYTES_MAX, parse_review};
 
 use crate::anchore::users::Secret;
 use crate::routes::Access::{InAccount, Open};
-use crate::routes::{ApiFamily, Body, ConcurrencyLimit, Repeat, Route, query, schema};
-use crate::table::routes;
+use crate::routes::{ApiFamily, Body, ConcurrencyLimit, Repeat};
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Kedge,
-    list_admission_webhooks =
-        Route::get("/kedge/v1/admission", InAccount(Permission::ListPolicies))
-            .gives(Body::Json(schema::<AdmissionWebhookList>))
-            .about("List admission webhooks, sorted by name"),
-    get_admission_webhook =
-        Route::get("/kedge/v1/admission/{webhook}", InAccount(Permission::GetPolicy))
-            .gives(Body::Json(schema::<AdmissionWebhook>))
-            .about("Get an admission webhook and its rules"),
-    put_admission_webhook =
-        Route::put("/kedge/v1/admission/{webhook}", InAccount(Permission::UpdatePolicy))
-            .params(query::<PutWebhookQuery>)
-            .takes(Body::Json(schema::<AdmissionRules>))
-            .gives(Body::Json(schema::<AdmissionWebhook>))
-            .about("Create an admission webhook or replace its rules"),
-    delete_admission_webhook =
-        Route::delete("/kedge/v1/admission/{webhook}", InAccount(Permission::UpdatePolicy))
-            .status(204)
-            .about("Delete an admission webhook and invalidate its URL"),
-    review_admission = Route::post("/kedge/v1/admission/{account}/{webhook}/{key}", Open)
+operations! {
+    ApiFamily::Kedge;
+
+    /// List admission webhooks, sorted by name
+    ListAdmissionWebhooks: GET "/kedge/v1/admission", InAccount(Permission::ListPolicies)
+        => AdmissionWebhookList;
+
+    /// Get an admission webhook and its rules
+    GetAdmissionWebhook: GET "/kedge/v1/admission/{webhook}", InAccount(Permission::GetPolicy),
+        path(webhook: String) => AdmissionWebhook;
+
+    /// Create an admission webhook or replace its rules
+    PutAdmissionWebhook: PUT "/kedge/v1/admission/{webhook}", InAccount(Permission::UpdatePolicy),
+        path(webhook: String), query: PutWebhookQuery, body: AdmissionRules => AdmissionWebhook;
+
+    /// Delete an admission webhook and invalidate its URL
+    DeleteAdmissionWebhook: DELETE "/kedge/v1/admission/{webhook}",
+        InAccount(Permission::UpdatePolicy),
+        path(webhook: String),
+        .status(204);
+
+    /// Evaluate a Kubernetes AdmissionReview or ImageReview
+    ReviewAdmission: POST "/kedge/v1/admission/{account}/{webhook}/{key}", Open,
+        path(account: String, webhook: String, key: String), query: ReviewQuery,
+        raw_body(Body::JsonObject) => Value,
         .limit(ConcurrencyLimit::Verdicts)
-        .params(query::<ReviewQuery>)
-        .takes(Body::JsonObject)
-        .gives(Body::JsonObject)
         .repeat(Repeat::Never)
         // Decisions are recorded as events.
-        .unaudited()
-        .about("Evaluate a Kubernetes AdmissionReview or ImageReview"),
-    pin_admission = Route::post("/kedge/v1/admission/{account}/{webhook}/{key}/pin", Open)
-        .limit(ConcurrencyLimit::Verdicts)
-        .params(query::<ReviewQuery>)
-        .takes(Body::JsonObject)
-        .gives(Body::JsonObject)
-        .repeat(Repeat::Never)
-        .unaudited()
-        .about("Handle a mutating webhook request by pinning tags to digests"),
-);
+        .unaudited();
+
+    /// Handle a mutating webhook request by pinning tags to digests
+    PinAdmission: POST "/kedge/v1/admission/{account}/{webhook}/{key}/pin", Open,
+        path(account: String, webhook: String, key: String), query: ReviewQuery,
+        raw_body(Body::JsonObject) => Value,
+        .limit(ConcurrencyLimit::Verdicts).repeat(Repeat::Never).unaudited();
+}
 
 /// Query of `PUT /kedge/v1/admission/{webhook}`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(default, deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 pub struct PutWebhookQuery {
     /// Rotate the webhook's key. The previous URL stops working.
     #[serde(deserialize_with = "crate::query::flag")]
@@ -67,16 +66,17 @@ pub struct PutWebhookQuery {
 }
 
 /// Query of an admission request from Kubernetes.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(default)]
-#[into_params(parameter_in = Query)]
 pub struct ReviewQuery {
     /// Request timeout set by Kubernetes, such as `10s`.
     pub timeout: Option<String>,
 }
 
 /// The rules of a webhook. The first rule that matches an image applies.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct AdmissionRules {
     /// Rules, in evaluation order.
@@ -87,7 +87,8 @@ pub struct AdmissionRules {
 
 /// An admission rule. Selectors are patterns in which `*` matches any text. An empty list matches
 /// everything.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct AdmissionRule {
     /// Rule name, unique within the webhook.
@@ -125,7 +126,8 @@ pub struct AdmissionRule {
 }
 
 /// An admission webhook.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct AdmissionWebhook {
     pub name: String,
     pub account_name: String,
@@ -137,14 +139,15 @@ pub struct AdmissionWebhook {
     pub rules: Vec<AdmissionRule>,
     /// Action for images that match no rule.
     pub unmatched: String,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: String,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_updated: String,
 }
 
 /// Response of `GET /kedge/v1/admission`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct AdmissionWebhookList {
     pub webhooks: Vec<AdmissionWebhook>,
 }

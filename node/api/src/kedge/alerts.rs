@@ -1,35 +1,36 @@
 //! Listing, assigning, snoozing and closing alerts.
 
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Repeat, Route, query, schema};
-use crate::table::routes;
+use crate::routes::{ApiFamily, Repeat};
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Kedge,
-    list_alerts = Route::get("/kedge/v1/alerts", InAccount(Permission::ListAlerts))
-        .params(query::<ListAlertsQuery>)
-        .gives(Body::Json(schema::<AlertList>))
-        .about("List alerts for tags that fail the active policy, newest first"),
-    get_alert = Route::get("/kedge/v1/alerts/{id}", InAccount(Permission::GetAlert))
-        .gives(Body::Json(schema::<Alert>))
-        .about("Get an alert"),
-    update_alert = Route::patch("/kedge/v1/alerts/{id}", InAccount(Permission::UpdateAlert))
-        .takes(Body::Json(schema::<AlertUpdate>))
-        .gives(Body::Json(schema::<Alert>))
-        .repeat(Repeat::Idempotent)
-        .about("Assign, snooze, close or reopen an alert"),
-);
+operations! {
+    ApiFamily::Kedge;
+
+    /// List alerts for tags that fail the active policy, newest first
+    ListAlerts: GET "/kedge/v1/alerts", InAccount(Permission::ListAlerts),
+        query: ListAlertsQuery => AlertList;
+
+    /// Get an alert
+    GetAlert: GET "/kedge/v1/alerts/{id}", InAccount(Permission::GetAlert),
+        path(id: String) => Alert;
+
+    /// Assign, snooze, close or reopen an alert
+    UpdateAlert: PATCH "/kedge/v1/alerts/{id}", InAccount(Permission::UpdateAlert),
+        path(id: String), body: AlertUpdate => Alert,
+        .repeat(Repeat::Idempotent);
+}
 
 /// Values of `state`.
 pub const ALERT_STATES: &[&str] = &["due", "open", "snoozed", "closed", "all"];
 
 /// Query of `GET /kedge/v1/alerts`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 pub struct ListAlertsQuery {
     /// `due` (open and not snoozed; the default), `open`, `snoozed`, `closed` or `all`.
     pub state: Option<String>,
@@ -46,7 +47,8 @@ pub struct ListAlertsQuery {
 }
 
 /// A page of alerts.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct AlertList {
     pub alerts: Vec<Alert>,
     /// Whether another page follows.
@@ -54,8 +56,8 @@ pub struct AlertList {
 }
 
 /// An alert for a tag that fails, or previously failed, the active policy.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = TagAlert)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema), schema(as = TagAlert))]
 pub struct Alert {
     /// Alert ID.
     pub id: String,
@@ -70,18 +72,18 @@ pub struct Alert {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub violation_count: Option<u64>,
     /// Time of the latest evaluation.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub evaluated_at: String,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: String,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_updated: String,
     /// Assigned person or team. Omitted if unassigned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub assignee: Option<String>,
     /// Time until which the alert is snoozed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub snoozed_until: Option<String>,
     /// User who closed the alert, or `system` if it was closed automatically.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -91,7 +93,8 @@ pub struct Alert {
 }
 
 /// Body of `PATCH /kedge/v1/alerts/{id}`. Omitted fields are unchanged.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct AlertUpdate {
     /// `open` or `closed`.

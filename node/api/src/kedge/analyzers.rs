@@ -1,22 +1,24 @@
 //! Status and results of an image's analyzers.
 
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Route, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::ToSchema;
 
-routes!(
-    ApiFamily::Kedge,
-    get_image_analyzers =
-        Route::get("/kedge/v1/images/{image_digest}/analyzers", InAccount(Permission::GetImage))
-            .gives(Body::Json(schema::<ImageAnalyzers>))
-            .about("Get the status and results of an image's analyzers"),
-);
+operations! {
+    ApiFamily::Kedge;
+
+    /// Get the status and results of an image's analyzers
+    GetImageAnalyzers: GET "/kedge/v1/images/{image_digest}/analyzers",
+        InAccount(Permission::GetImage),
+        path(image_digest: String) => ImageAnalyzers;
+}
 
 /// Status and results of an image's analyzers.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ImageAnalyzers {
     pub image_digest: String,
     /// Status of every available analyzer.
@@ -28,7 +30,8 @@ pub struct ImageAnalyzers {
 }
 
 /// Status of one analyzer.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct AnalyzerReport {
     pub name: String,
     /// `off`, `not_run`, `partial` or `done`.
@@ -38,7 +41,8 @@ pub struct AnalyzerReport {
 }
 
 /// A suspected secret.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct SecretReport {
     /// Absolute path.
     pub path: String,
@@ -59,7 +63,8 @@ pub struct SecretReport {
 }
 
 /// One line of `/etc/passwd`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct AccountReport {
     /// Login name.
     pub name: String,

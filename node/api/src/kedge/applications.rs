@@ -3,73 +3,70 @@
 //! the newest version.
 
 use crate::kedge::findings::NotChecked;
+use crate::operation::Raw;
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Route, query, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-const GET: crate::routes::Access = InAccount(Permission::GetApplication);
+operations! {
+    ApiFamily::Kedge;
 
-routes!(
-    ApiFamily::Kedge,
-    get_version_findings =
-        Route::get("/kedge/v1/applications/{application}/versions/{version}/findings", GET)
-            .gives(Body::Json(schema::<VersionFindings>))
-            .about("List a version's distinct findings and the images and sources that have them"),
-    get_version_packages =
-        Route::get("/kedge/v1/applications/{application}/versions/{version}/packages", GET)
-            .gives(Body::Json(schema::<VersionPackages>))
-            .about(
-                "List a version's distinct packages and the images and sources that contain them"
-            ),
-    get_version_verdict = Route::get(
-        "/kedge/v1/applications/{application}/versions/{version}/verdict",
-        // Also requires `getImageEvaluation`, which every role with this permission has.
-        GET
-    )
-    .params(query::<VersionVerdictQuery>)
-    .gives(Body::Json(schema::<VersionVerdict>))
-    .about("Get a version's overall verdict and the verdict of each member"),
-    get_version_sbom =
-        Route::get("/kedge/v1/applications/{application}/versions/{version}/sbom", GET)
-            .params(query::<VersionSbomQuery>)
-            .gives(Body::Bytes("application/octet-stream"))
-            .about("Get a version's merged SBOM"),
-    get_version_vex = Route::get(
-        "/kedge/v1/applications/{application}/versions/{version}/vex",
-        // Also requires `listVulnAnnotations`, because the statements come from annotations.
-        GET
-    )
-    .gives(Body::JsonObject)
-    .about("Export a version's VEX statements as OpenVEX"),
-    compose_version = Route::post(
-        "/kedge/v1/applications/{application}/versions/{version}/artifacts",
-        InAccount(Permission::UpdateApplication)
-    )
-    .takes(Body::Json(schema::<CompositionRequest>))
-    .gives(Body::Json(schema::<VersionComposition>))
-    .about("Add and remove a version's members atomically"),
-    get_version_composition =
-        Route::get("/kedge/v1/applications/{application}/versions/{version}/artifacts", GET)
-            .gives(Body::Json(schema::<VersionComposition>))
-            .about("List a version's current members"),
-);
+    /// List a version's distinct findings and the images and sources that have them
+    GetVersionFindings: GET "/kedge/v1/applications/{application}/versions/{version}/findings",
+        InAccount(Permission::GetApplication),
+        path(application: String, version: String) => VersionFindings;
+
+    /// List a version's distinct packages and the images and sources that contain them
+    GetVersionPackages: GET "/kedge/v1/applications/{application}/versions/{version}/packages",
+        InAccount(Permission::GetApplication),
+        path(application: String, version: String) => VersionPackages;
+
+    // Also requires `getImageEvaluation`, which every role with this permission has.
+    /// Get a version's overall verdict and the verdict of each member
+    GetVersionVerdict: GET "/kedge/v1/applications/{application}/versions/{version}/verdict",
+        InAccount(Permission::GetApplication),
+        path(application: String, version: String), query: VersionVerdictQuery => VersionVerdict;
+
+    /// Get a version's merged SBOM
+    GetVersionSbom: GET "/kedge/v1/applications/{application}/versions/{version}/sbom",
+        InAccount(Permission::GetApplication),
+        path(application: String, version: String), query: VersionSbomQuery => Raw,
+        .produces("application/octet-stream");
+
+    // Also requires `listVulnAnnotations`, because the statements come from annotations.
+    /// Export a version's VEX statements as OpenVEX
+    GetVersionVex: GET "/kedge/v1/applications/{application}/versions/{version}/vex",
+        InAccount(Permission::GetApplication),
+        path(application: String, version: String) => Value;
+
+    /// Add and remove a version's members atomically
+    ComposeVersion: POST "/kedge/v1/applications/{application}/versions/{version}/artifacts",
+        InAccount(Permission::UpdateApplication),
+        path(application: String, version: String), body: CompositionRequest => VersionComposition;
+
+    /// List a version's current members
+    GetVersionComposition: GET "/kedge/v1/applications/{application}/versions/{version}/artifacts",
+        InAccount(Permission::GetApplication),
+        path(application: String, version: String) => VersionComposition;
+}
 
 /// Query for the verdict on a version.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 pub struct VersionVerdictQuery {
     /// Policy to evaluate (default: the active policy).
     pub policy_id: Option<String>,
 }
 
 /// Query for the SBOM of a version.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 pub struct VersionSbomQuery {
     /// `kedge-json` (default), `cyclonedx-json`, `cyclonedx-xml`, `spdx-json`, `spdx-tag-value` or
     /// `syft-json`. The first four accept an optional
@@ -78,7 +75,8 @@ pub struct VersionSbomQuery {
 }
 
 /// An image, tag or source that belongs to a version.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct VersionMember {
     /// ID of the member's association with the version.
     pub association_id: String,
@@ -94,7 +92,8 @@ pub struct VersionMember {
 }
 
 /// A version and its members.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct VersionComposition {
     /// Name of the application.
     pub application: String,
@@ -107,7 +106,8 @@ pub struct VersionComposition {
 }
 
 /// Changes to a version's members.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct CompositionRequest {
     /// Digests of the images to add.
@@ -125,7 +125,8 @@ pub struct CompositionRequest {
 }
 
 /// The findings of a version.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct VersionFindings {
     #[serde(flatten)]
     pub composition: VersionComposition,
@@ -136,7 +137,8 @@ pub struct VersionFindings {
 }
 
 /// A vulnerability in a package.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct VersionFinding {
     /// Vulnerability ID.
     pub vulnerability: String,
@@ -160,7 +162,8 @@ pub struct VersionFinding {
 }
 
 /// The gaps of one member.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct MemberGap {
     /// Index into `members`.
     pub member: u32,
@@ -169,7 +172,8 @@ pub struct MemberGap {
 }
 
 /// Packages of a version.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct VersionPackages {
     #[serde(flatten)]
     pub composition: VersionComposition,
@@ -177,7 +181,8 @@ pub struct VersionPackages {
 }
 
 /// A package of a version.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct VersionPackage {
     pub name: String,
     pub version: String,
@@ -192,7 +197,8 @@ pub struct VersionPackage {
 }
 
 /// The policy evaluation of a version.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct VersionVerdict {
     #[serde(flatten)]
     pub composition: VersionComposition,
@@ -207,7 +213,8 @@ pub struct VersionVerdict {
 }
 
 /// The verdict of one member.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct MemberVerdict {
     /// Index into `members`.
     pub member: u32,
@@ -216,7 +223,7 @@ pub struct MemberVerdict {
     pub action: Option<String>,
     /// Time of the evaluation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub at: Option<String>,
     /// Gaps: checks that were skipped or could not be evaluated, one entry per kind.
     #[serde(default)]

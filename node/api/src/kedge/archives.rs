@@ -3,31 +3,30 @@
 use crate::anchore::archives::{AnalysisArchiveTransitionRule, ArchiveTransition};
 use crate::anchore::lifecycle::ArtifactLifecyclePolicyConditions;
 use crate::routes::Access::{InAccount, InSystem};
-use crate::routes::{ApiFamily, Body, Route, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::ToSchema;
 
-routes!(
-    ApiFamily::Kedge,
-    preview_archive =
-        Route::post("/kedge/v1/archives/preview", InAccount(Permission::ListArchiveRules))
-            .takes(Body::Json(schema::<ArchivePreviewRequest>))
-            .gives(Body::Json(schema::<ArchivePreview>))
-            .about("Preview the effect of archive rules without changing anything"),
-    preview_lifecycle =
-        Route::post("/kedge/v1/lifecycle/preview", InSystem(Permission::GetLifecyclePolicy))
-            .takes(Body::Json(schema::<ArtifactLifecyclePolicyConditions>))
-            .gives(Body::Json(schema::<LifecyclePreview>))
-            .about("Preview the images that a lifecycle policy would delete in all accounts"),
-);
+operations! {
+    ApiFamily::Kedge;
+
+    /// Preview the effect of archive rules without changing anything
+    PreviewArchive: POST "/kedge/v1/archives/preview", InAccount(Permission::ListArchiveRules),
+        body: ArchivePreviewRequest => ArchivePreview;
+
+    /// Preview the images that a lifecycle policy would delete in all accounts
+    PreviewLifecycle: POST "/kedge/v1/lifecycle/preview", InSystem(Permission::GetLifecyclePolicy),
+        body: ArtifactLifecyclePolicyConditions => LifecyclePreview;
+}
 
 /// Maximum number of images listed in a preview. The counts include all images.
 pub const PREVIEW_IMAGES_MAX: usize = 1_000;
 
 /// Request to preview archive rules.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ArchivePreviewRequest {
     /// A single rule to preview. If omitted, the current rules are previewed.
@@ -36,7 +35,8 @@ pub struct ArchivePreviewRequest {
 }
 
 /// The effect that archive rules would have now.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ArchivePreview {
     /// Number of images that would be archived.
     pub archive_count: u64,
@@ -47,7 +47,8 @@ pub struct ArchivePreview {
 }
 
 /// An image that would be archived or deleted.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct PlannedTransition {
     pub image_digest: String,
     pub tags: Vec<String>,
@@ -55,12 +56,13 @@ pub struct PlannedTransition {
     /// IDs of the matching rules. Empty when previewing an unsaved rule.
     pub rule_ids: Vec<String>,
     /// Time at which the image was analyzed or, for a deletion, archived.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub since: String,
 }
 
 /// The effect that a lifecycle policy would have now.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct LifecyclePreview {
     /// Number of images that would be deleted.
     pub delete_count: u64,
@@ -69,13 +71,14 @@ pub struct LifecyclePreview {
 }
 
 /// An image that would be deleted.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ExpiredImage {
     pub account_name: String,
     pub image_digest: String,
     pub tags: Vec<String>,
     /// Time of the analysis. Omitted if the analysis failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub analyzed_at: Option<String>,
 }

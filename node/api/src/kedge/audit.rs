@@ -1,44 +1,41 @@
 //! The audit log.
 
 use crate::routes::Access::InSystem;
-use crate::routes::{ApiFamily, Body, Route, query, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::audit::{Checkpoint, hash};
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Kedge,
-    list_audit_records = Route::get("/kedge/v1/audit", InSystem(Permission::ListAuditRecords))
-        .params(query::<AuditQuery>)
-        .gives(Body::Json(schema::<AuditPage>))
-        .about(
-            "List the audit records of changes and denied requests: either the newest records, \
-             or the records after a record number"
-        ),
-    export_audit_records =
-        Route::get("/kedge/v1/audit/export", InSystem(Permission::ListAuditRecords))
-            .params(query::<AuditExportQuery>)
-            .gives(Body::Json(schema::<AuditExportPage>))
-            .about("Export a page of all retained audit records with a signed checkpoint"),
-    get_audit_key = Route::get("/kedge/v1/audit/key", InSystem(Permission::ListAuditRecords))
-        .gives(Body::Json(schema::<AuditKey>))
-        .about("Get the public key that verifies audit checkpoints"),
-    get_retention = Route::get("/kedge/v1/audit/retention", InSystem(Permission::GetSystemConfig))
-        .gives(Body::Json(schema::<Retention>))
-        .about("Get the retention settings of audit records, events and admission decisions"),
-    update_retention =
-        Route::put("/kedge/v1/audit/retention", InSystem(Permission::UpdateSystemConfig))
-            .takes(Body::Json(schema::<RetentionUpdate>))
-            .gives(Body::Json(schema::<Retention>))
-            .about("Change retention settings; omitted settings keep their values"),
-);
+operations! {
+    ApiFamily::Kedge;
+
+    /// List the audit records of changes and denied requests: either the newest records, or the
+    /// records after a record number
+    ListAuditRecords: GET "/kedge/v1/audit", InSystem(Permission::ListAuditRecords),
+        query: AuditQuery => AuditPage;
+
+    /// Export a page of all retained audit records with a signed checkpoint
+    ExportAuditRecords: GET "/kedge/v1/audit/export", InSystem(Permission::ListAuditRecords),
+        query: AuditExportQuery => AuditExportPage;
+
+    /// Get the public key that verifies audit checkpoints
+    GetAuditKey: GET "/kedge/v1/audit/key", InSystem(Permission::ListAuditRecords) => AuditKey;
+
+    /// Get the retention settings of audit records, events and admission decisions
+    GetRetention: GET "/kedge/v1/audit/retention", InSystem(Permission::GetSystemConfig)
+        => Retention;
+
+    /// Change retention settings; omitted settings keep their values
+    UpdateRetention: PUT "/kedge/v1/audit/retention", InSystem(Permission::UpdateSystemConfig),
+        body: RetentionUpdate => Retention;
+}
 
 /// Query of `GET /kedge/v1/audit`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 pub struct AuditQuery {
     /// Return only records after this record number. Use 0 to start at the beginning.
     pub after: Option<u64>,
@@ -47,13 +44,14 @@ pub struct AuditQuery {
 }
 
 /// A record of the audit log.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct AuditRecord {
     /// Record number. Numbers are skipped only in exports, at places where retention has dropped
     /// records.
     pub number: u64,
     /// Time of the request.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub at: String,
     /// The user, or the username of a failed login. May be empty.
     pub user: String,
@@ -107,23 +105,25 @@ impl AuditRecord {
 }
 
 /// Response of `GET /kedge/v1/audit`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct AuditPage {
     /// Records, oldest first.
     pub records: Vec<AuditRecord>,
 }
 
 /// Query of `GET /kedge/v1/audit/export`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 pub struct AuditExportQuery {
     /// `last` of the previous page's checkpoint (default: 0, the first page).
     pub after: Option<u64>,
 }
 
 /// Response of `GET /kedge/v1/audit/export`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct AuditExportPage {
     /// Up to 1000 records, oldest first.
     pub records: Vec<AuditRecord>,
@@ -132,12 +132,13 @@ pub struct AuditExportPage {
 }
 
 /// A node's signed statement of exactly which records a range of the audit log contained.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct AuditCheckpoint {
     /// Cluster ID.
     pub cluster: String,
     /// Time of signing, RFC 3339.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub at: String,
     /// The range starts after this record number.
     pub after: u64,
@@ -172,7 +173,8 @@ impl AuditCheckpoint {
 }
 
 /// Response of `GET /kedge/v1/audit/key`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct AuditKey {
     /// The first 16 hexadecimal digits of the key's SHA-256.
     pub id: String,
@@ -181,7 +183,8 @@ pub struct AuditKey {
 }
 
 /// Numbers of audit records and events to retain.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct Retention {
     /// The newest audit records of any kind.
     pub audit_records: u64,
@@ -197,7 +200,8 @@ pub struct Retention {
 }
 
 /// Body of `PUT /kedge/v1/audit/retention`.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RetentionUpdate {
     /// 1,000 to 1,000,000.

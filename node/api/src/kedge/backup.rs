@@ -1,43 +1,44 @@
 //! Cluster backups.
 
 use crate::anchore::users::Secret;
+use crate::operation::Raw;
 use crate::routes::Access::InSystem;
-use crate::routes::{ApiFamily, Body, Reads, Repeat, Route, Timeout, schema};
-use crate::table::routes;
+use crate::routes::{ApiFamily, Body, Reads, Repeat, Timeout};
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::ToSchema;
 
-routes!(
-    ApiFamily::Kedge,
-    create_backup = Route::post("/kedge/v1/backup", InSystem(Permission::ManageCluster))
+operations! {
+    ApiFamily::Kedge;
+
+    /// Stream an encrypted backup, consistent at one log index; the stream is aborted on failure
+    CreateBackup: POST "/kedge/v1/backup", InSystem(Permission::ManageCluster),
+        raw_body(Body::Json, BackupRequest) => Raw,
+        .produces("application/octet-stream")
         .reads(Reads::Node)
-        .takes(Body::Json(schema::<BackupRequest>))
-        .gives(Body::Bytes("application/octet-stream"))
         .timeout(Timeout::Transfer)
-        .repeat(Repeat::Never)
-        .about(
-            "Stream an encrypted backup, consistent at one log index; the stream is aborted on \
-             failure"
-        ),
-    list_backups = Route::get("/kedge/v1/system/backups", InSystem(Permission::ManageCluster))
-        .reads(Reads::Node)
-        .gives(Body::Json(schema::<ScheduledBackups>))
-        .about("List scheduled backups"),
-    run_backup = Route::post("/kedge/v1/system/backups", InSystem(Permission::ManageCluster))
-        .reads(Reads::Node)
-        .gives(Body::Json(schema::<ScheduledBackups>))
-        .timeout(Timeout::Transfer)
-        .about("Run a scheduled backup now"),
-    test_backup = Route::post("/kedge/v1/system/backups/test", InSystem(Permission::ManageCluster))
-        .reads(Reads::Node)
-        .gives(Body::Json(schema::<ScheduledBackups>))
-        .timeout(Timeout::Transfer)
-        .about("Verify the newest scheduled backup with a test restore"),
-);
+        .repeat(Repeat::Never);
+
+    /// List scheduled backups
+    ListBackups: GET "/kedge/v1/system/backups", InSystem(Permission::ManageCluster)
+        => ScheduledBackups,
+        .reads(Reads::Node);
+
+    /// Run a scheduled backup now
+    RunBackup: POST "/kedge/v1/system/backups", InSystem(Permission::ManageCluster)
+        => ScheduledBackups,
+        .reads(Reads::Node).timeout(Timeout::Transfer);
+
+    /// Verify the newest scheduled backup with a test restore
+    TestBackup: POST "/kedge/v1/system/backups/test", InSystem(Permission::ManageCluster)
+        => ScheduledBackups,
+        .reads(Reads::Node).timeout(Timeout::Transfer);
+}
 
 /// A scheduled backup.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ScheduledBackup {
     /// Filename.
     pub name: String,
@@ -51,7 +52,8 @@ pub struct ScheduledBackup {
 }
 
 /// Response of `/kedge/v1/system/backups`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ScheduledBackups {
     /// Backup destination. Omitted if no backups are scheduled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -70,7 +72,8 @@ pub struct ScheduledBackups {
 pub const BACKUP_BODY_BYTES_MAX: usize = 64 << 20;
 
 /// Body of `POST /kedge/v1/backup`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct BackupRequest {
     /// Passphrase that encrypts the backup. It is not stored.
@@ -81,7 +84,8 @@ pub struct BackupRequest {
 }
 
 /// An earlier backup.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct BackupBase {
     /// Backup ID: 32 hexadecimal digits.

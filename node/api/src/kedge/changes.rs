@@ -1,32 +1,32 @@
 //! Differences between two images.
 
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Route, query, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Kedge,
-    get_image_changes =
-        Route::get("/kedge/v1/images/{image_digest}/changes", InAccount(Permission::GetImage))
-            .params(query::<ImageChangesQuery>)
-            .gives(Body::Json(schema::<ImageChanges>))
-            .about("Compare an image's packages and findings with another image"),
-);
+operations! {
+    ApiFamily::Kedge;
+
+    /// Compare an image's packages and findings with another image
+    GetImageChanges: GET "/kedge/v1/images/{image_digest}/changes", InAccount(Permission::GetImage),
+        path(image_digest: String), query: ImageChangesQuery => ImageChanges;
+}
 
 /// Query of `GET /kedge/v1/images/{image_digest}/changes`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 pub struct ImageChangesQuery {
     /// Digest of the image to compare with.
     pub from: String,
 }
 
 /// Response of `GET /kedge/v1/images/{image_digest}/changes`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ImageChanges {
     pub image_digest: String,
     /// Digest of the image used for comparison.
@@ -40,7 +40,8 @@ pub struct ImageChanges {
 }
 
 /// A package that differs between the two images.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct PackageChange {
     /// `added`, `removed` or `changed`.
     pub change: String,
@@ -55,7 +56,8 @@ pub struct PackageChange {
 }
 
 /// A finding that is in only one of the images.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct FindingChange {
     /// Vulnerability ID.
     pub vulnerability: String,

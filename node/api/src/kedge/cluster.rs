@@ -2,101 +2,94 @@
 
 use crate::query::flag;
 use crate::routes::Access::InSystem;
-use crate::routes::{ApiFamily, Body, ConcurrencyLimit, Reads, Route, query, schema};
-use crate::table::routes;
+use crate::routes::{ApiFamily, ConcurrencyLimit, Reads};
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Kedge,
-    get_cluster_status =
-        Route::get("/kedge/v1/cluster/status", InSystem(Permission::GetClusterStatus))
-            .reads(Reads::Node)
-            .gives(Body::Json(schema::<ClusterStatus>))
-            .limit(ConcurrencyLimit::Cluster)
-            .about("Get this node's view of the cluster; does not require a quorum"),
-    list_members = Route::get("/kedge/v1/cluster/members", InSystem(Permission::GetClusterStatus))
-        .gives(Body::Json(schema::<MemberList>))
-        .limit(ConcurrencyLimit::Cluster)
-        .about("List the cluster's configured members"),
-    get_member =
-        Route::get("/kedge/v1/cluster/members/{node}", InSystem(Permission::GetClusterStatus))
-            .gives(Body::Json(schema::<Member>))
-            .limit(ConcurrencyLimit::Cluster)
-            .about("Get a member by number or name"),
-    set_member_role =
-        Route::put("/kedge/v1/cluster/members/{node}/role", InSystem(Permission::ManageCluster))
-            .takes(Body::Json(schema::<RoleRequest>))
-            .gives(Body::Json(schema::<Member>))
-            .limit(ConcurrencyLimit::Cluster)
-            .about("Promote a node to voter or demote it to learner"),
-    drain_member =
-        Route::post("/kedge/v1/cluster/members/{node}/drain", InSystem(Permission::ManageCluster))
-            .gives(Body::Json(schema::<Member>))
-            .limit(ConcurrencyLimit::Cluster)
-            .about("Drain a node, so that it gets no new jobs and is not the leader"),
-    undrain_member = Route::post(
-        "/kedge/v1/cluster/members/{node}/undrain",
-        InSystem(Permission::ManageCluster)
-    )
-    .gives(Body::Json(schema::<Member>))
-    .limit(ConcurrencyLimit::Cluster)
-    .about("Return a drained node to service"),
-    remove_member =
-        Route::delete("/kedge/v1/cluster/members/{node}", InSystem(Permission::ManageCluster))
-            .params(query::<RemoveMemberQuery>)
-            .gives(Body::Json(schema::<Member>))
-            .limit(ConcurrencyLimit::Cluster)
-            .about("Permanently remove a node"),
-    list_join_tokens = Route::get("/kedge/v1/cluster/tokens", InSystem(Permission::ManageCluster))
-        .gives(Body::Json(schema::<JoinTokenList>))
-        .limit(ConcurrencyLimit::Cluster)
-        .about("List join tokens, without secrets"),
-    create_join_token =
-        Route::post("/kedge/v1/cluster/tokens", InSystem(Permission::ManageCluster))
-            .takes(Body::Json(schema::<JoinTokenRequest>))
-            .status(201)
-            .gives(Body::Json(schema::<NewJoinToken>))
-            .limit(ConcurrencyLimit::Cluster)
-            .about("Create a single-use join token; it is returned only in this response"),
-    revoke_join_token =
-        Route::delete("/kedge/v1/cluster/tokens/{token_id}", InSystem(Permission::ManageCluster))
-            .status(204)
-            .limit(ConcurrencyLimit::Cluster)
-            .about("Revoke a join token"),
-    transfer_leadership =
-        Route::post("/kedge/v1/cluster/transfer", InSystem(Permission::ManageCluster))
-            .reads(Reads::Node)
-            .takes(Body::Json(schema::<TransferRequest>))
-            .gives(Body::Json(schema::<Leader>))
-            .limit(ConcurrencyLimit::Cluster)
-            .about("Transfer leadership"),
-    finalize_upgrade =
-        Route::post("/kedge/v1/cluster/finalize", InSystem(Permission::ManageCluster))
-            .gives(Body::Json(schema::<ClusterLevel>))
-            .limit(ConcurrencyLimit::Cluster)
-            .about(
-                "Raise the cluster version to the highest that all nodes support; this cannot \
-                 be undone"
-            ),
-    rotate_authority =
-        Route::post("/kedge/v1/cluster/rotate-authority", InSystem(Permission::ManageCluster))
-            .gives(Body::Json(schema::<Accepted>))
-            .limit(ConcurrencyLimit::Cluster)
-            .about("Rotate the cluster CA"),
-    make_snapshot = Route::post("/kedge/v1/cluster/snapshot", InSystem(Permission::ManageCluster))
-        .reads(Reads::Node)
-        .gives(Body::Json(schema::<Snapshot>))
-        .limit(ConcurrencyLimit::Cluster)
-        .about("Take a snapshot of this node's state"),
-);
+operations! {
+    ApiFamily::Kedge;
+
+    /// Get this node's view of the cluster; does not require a quorum
+    GetClusterStatus: GET "/kedge/v1/cluster/status", InSystem(Permission::GetClusterStatus)
+        => ClusterStatus,
+        .reads(Reads::Node).limit(ConcurrencyLimit::Cluster);
+
+    /// List the cluster's configured members
+    ListMembers: GET "/kedge/v1/cluster/members", InSystem(Permission::GetClusterStatus)
+        => MemberList,
+        .limit(ConcurrencyLimit::Cluster);
+
+    /// Get a member by number or name
+    GetMember: GET "/kedge/v1/cluster/members/{node}", InSystem(Permission::GetClusterStatus),
+        path(node: String) => Member,
+        .limit(ConcurrencyLimit::Cluster);
+
+    /// Promote a node to voter or demote it to learner
+    SetMemberRole: PUT "/kedge/v1/cluster/members/{node}/role", InSystem(Permission::ManageCluster),
+        path(node: String), body: RoleRequest => Member,
+        .limit(ConcurrencyLimit::Cluster);
+
+    /// Drain a node, so that it gets no new jobs and is not the leader
+    DrainMember: POST "/kedge/v1/cluster/members/{node}/drain", InSystem(Permission::ManageCluster),
+        path(node: String) => Member,
+        .limit(ConcurrencyLimit::Cluster);
+
+    /// Return a drained node to service
+    UndrainMember: POST "/kedge/v1/cluster/members/{node}/undrain",
+        InSystem(Permission::ManageCluster),
+        path(node: String) => Member,
+        .limit(ConcurrencyLimit::Cluster);
+
+    /// Permanently remove a node
+    RemoveMember: DELETE "/kedge/v1/cluster/members/{node}", InSystem(Permission::ManageCluster),
+        path(node: String), query: RemoveMemberQuery => Member,
+        .limit(ConcurrencyLimit::Cluster);
+
+    /// List join tokens, without secrets
+    ListJoinTokens: GET "/kedge/v1/cluster/tokens", InSystem(Permission::ManageCluster)
+        => JoinTokenList,
+        .limit(ConcurrencyLimit::Cluster);
+
+    /// Create a single-use join token; it is returned only in this response
+    CreateJoinToken: POST "/kedge/v1/cluster/tokens", InSystem(Permission::ManageCluster),
+        body: JoinTokenRequest => NewJoinToken,
+        .status(201).limit(ConcurrencyLimit::Cluster);
+
+    /// Revoke a join token
+    RevokeJoinToken: DELETE "/kedge/v1/cluster/tokens/{token_id}",
+        InSystem(Permission::ManageCluster),
+        path(token_id: String),
+        .status(204).limit(ConcurrencyLimit::Cluster);
+
+    /// Transfer leadership
+    TransferLeadership: POST "/kedge/v1/cluster/transfer", InSystem(Permission::ManageCluster),
+        body: TransferRequest => Leader,
+        .reads(Reads::Node).limit(ConcurrencyLimit::Cluster);
+
+    /// Raise the cluster version to the highest that all nodes support; this cannot be undone
+    FinalizeUpgrade: POST "/kedge/v1/cluster/finalize", InSystem(Permission::ManageCluster)
+        => ClusterLevel,
+        .limit(ConcurrencyLimit::Cluster);
+
+    /// Rotate the cluster CA
+    RotateAuthority: POST "/kedge/v1/cluster/rotate-authority", InSystem(Permission::ManageCluster)
+        => Accepted,
+        .limit(ConcurrencyLimit::Cluster);
+
+    /// Take a snapshot of this node's state
+    MakeSnapshot: POST "/kedge/v1/cluster/snapshot", InSystem(Permission::ManageCluster)
+        => Snapshot,
+        .reads(Reads::Node).limit(ConcurrencyLimit::Cluster);
+}
 
 /// Default lifetime of a join token, in minutes.
 pub const TOKEN_MINUTES_DEFAULT: u32 = 15;
 
 /// Role of a node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum NodeRole {
     /// Votes, replicates all data and runs jobs.
@@ -108,7 +101,8 @@ pub enum NodeRole {
 }
 
 /// Membership state of a node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum NodeState {
     /// A full member.
@@ -120,7 +114,8 @@ pub enum NodeState {
 }
 
 /// One node's view of the cluster.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ClusterStatus {
     /// Cluster ID: 32 hexadecimal digits.
     pub cluster_id: String,
@@ -152,7 +147,8 @@ pub struct ClusterStatus {
 }
 
 /// Status of one node.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct NodeStatus {
     /// Node ID, as `node-N`.
     pub id: String,
@@ -192,14 +188,15 @@ pub struct NodeStatus {
     pub clock_skew_ms: i64,
     /// Expiration time of the node's certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub certificate_expires_at: Option<String>,
     /// Detected node problems.
     pub problems: Vec<String>,
 }
 
 /// A node's entry in the cluster membership.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct Member {
     /// Node ID, as `node-N`.
     pub id: String,
@@ -218,41 +215,44 @@ pub struct Member {
     /// The old node that is replaced once this node becomes a voter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaces: Option<String>,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub added_at: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub removed_at: Option<String>,
 }
 
 /// Cluster members, with removed nodes last.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct MemberList {
     pub members: Vec<Member>,
 }
 
 /// Body of `PUT …/role`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
-#[schema(as = MemberRoleRequest)]
+#[cfg_attr(test, schema(as = MemberRoleRequest))]
 pub struct RoleRequest {
     /// New role.
     pub role: NodeRole,
 }
 
 /// Query of `DELETE …/members/{node}`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 pub struct RemoveMemberQuery {
     /// Remove the node even if the remaining voters could not form a quorum.
     #[serde(default, deserialize_with = "flag")]
-    #[param(inline)]
+    #[cfg_attr(test, param(inline))]
     pub force: Option<bool>,
 }
 
 /// Body of `POST …/tokens`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct JoinTokenRequest {
     /// Role of the joining node (default: voter).
@@ -267,7 +267,8 @@ pub struct JoinTokenRequest {
 }
 
 /// A newly created join token.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct NewJoinToken {
     /// The secret token, which lets one node join. Returned only once.
     pub token: String,
@@ -276,7 +277,8 @@ pub struct NewJoinToken {
 }
 
 /// A join token without its secret.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct JoinToken {
     /// Token ID, used for revocation: the first digits of the secret's hash.
     pub id: String,
@@ -285,9 +287,9 @@ pub struct JoinToken {
     /// Node to replace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaces: Option<String>,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub expires_at: String,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: String,
     pub created_by: String,
     /// Node that joined with this token.
@@ -296,13 +298,15 @@ pub struct JoinToken {
 }
 
 /// Join tokens.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct JoinTokenList {
     pub tokens: Vec<JoinToken>,
 }
 
 /// Body of `POST …/transfer`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct TransferRequest {
     /// New leader, by number or name. If omitted, the current leader chooses.
@@ -311,7 +315,8 @@ pub struct TransferRequest {
 }
 
 /// The cluster's leader.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct Leader {
     /// The leader, if already known to this node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -321,21 +326,24 @@ pub struct Leader {
 }
 
 /// The cluster version.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ClusterLevel {
     /// Commands up to this version are accepted.
     pub level: u32,
 }
 
 /// Confirms that an operation has started.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct Accepted {
     /// Human-readable description of what happens next.
     pub message: String,
 }
 
 /// A snapshot of a node's state.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct Snapshot {
     /// Node that took the snapshot.
     pub node: String,

@@ -3,41 +3,40 @@
 use crate::anchore::search::LookedAt;
 use crate::kedge::search::VulnerableImage;
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Reads, Repeat, Route, schema};
-use crate::table::routes;
+use crate::routes::{ApiFamily, Reads, Repeat};
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::ToSchema;
 
-routes!(
-    ApiFamily::Kedge,
-    list_exceptions =
-        Route::get("/kedge/v1/exceptions", InAccount(Permission::ListVulnAnnotations))
-            .gives(Body::Json(schema::<ExceptionList>))
-            .about("List exceptions, earliest expiry first"),
-    put_exception =
-        Route::post("/kedge/v1/exceptions", InAccount(Permission::CreateVulnAnnotation))
-            .takes(Body::Json(schema::<ExceptionRequest>))
-            .gives(Body::Json(schema::<Exception>))
-            .repeat(Repeat::Idempotent)
-            .about("Create an exception, replacing any exception with the same subject"),
-    preview_exception =
-        Route::post("/kedge/v1/exceptions/preview", InAccount(Permission::ListImages))
-            .takes(Body::Json(schema::<ExceptionSubject>))
-            .gives(Body::Json(schema::<ExceptionPreview>))
-            .repeat(Repeat::Idempotent)
-            .unaudited()
-            .about("Preview the findings that an exception would suppress"),
-    delete_exception =
-        Route::delete("/kedge/v1/exceptions/{id}", InAccount(Permission::DeleteVulnAnnotation))
-            .reads(Reads::Nothing)
-            .status(204)
-            .about("Delete an exception and restore the findings that it suppressed"),
-);
+operations! {
+    ApiFamily::Kedge;
+
+    /// List exceptions, earliest expiry first
+    ListExceptions: GET "/kedge/v1/exceptions", InAccount(Permission::ListVulnAnnotations)
+        => ExceptionList;
+
+    /// Create an exception, replacing any exception with the same subject
+    PutException: POST "/kedge/v1/exceptions", InAccount(Permission::CreateVulnAnnotation),
+        body: ExceptionRequest => Exception,
+        .repeat(Repeat::Idempotent);
+
+    /// Preview the findings that an exception would suppress
+    PreviewException: POST "/kedge/v1/exceptions/preview", InAccount(Permission::ListImages),
+        body: ExceptionSubject => ExceptionPreview,
+        .repeat(Repeat::Idempotent).unaudited();
+
+    /// Delete an exception and restore the findings that it suppressed
+    DeleteException: DELETE "/kedge/v1/exceptions/{id}",
+        InAccount(Permission::DeleteVulnAnnotation),
+        path(id: String),
+        .reads(Reads::Nothing).status(204);
+}
 
 /// The findings that an exception applies to. Without `image` and `repository`, it applies to all
 /// images in the account.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ExceptionSubject {
     /// Vulnerability ID or alias.
@@ -55,7 +54,8 @@ pub struct ExceptionSubject {
 }
 
 /// Body of `POST /kedge/v1/exceptions`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ExceptionRequest {
     pub subject: ExceptionSubject,
@@ -66,12 +66,13 @@ pub struct ExceptionRequest {
     pub owner: Option<String>,
     /// Expiration time. If omitted, the exception never expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub expires_at: Option<String>,
 }
 
 /// An accepted risk.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct Exception {
     /// Exception ID.
     pub id: String,
@@ -82,25 +83,27 @@ pub struct Exception {
     pub owner: String,
     /// Expiration time. Omitted if the exception never expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub expires_at: Option<String>,
     /// Whether the exception is currently in effect.
     pub active: bool,
     /// Time at which the exception was created or replaced.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: String,
     /// User who created or replaced the exception.
     pub created_by: String,
 }
 
 /// Response of `GET /kedge/v1/exceptions`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ExceptionList {
     pub exceptions: Vec<Exception>,
 }
 
 /// The findings that an exception would suppress.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ExceptionPreview {
     /// Affected images and their findings.
     pub images: Vec<VulnerableImage>,

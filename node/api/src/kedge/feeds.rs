@@ -2,62 +2,65 @@
 
 use crate::anchore::feeds::SyncFeedsResponse;
 use crate::anchore::users::Secret;
+use crate::operation::Raw;
 use crate::query::{flag, list};
 use crate::routes::Access::{AnyUser, InSystem};
-use crate::routes::{ApiFamily, Body, Repeat, Route, Timeout, query, schema};
-use crate::table::routes;
+use crate::routes::{ApiFamily, Body, Repeat, Timeout};
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Kedge,
-    list_feed_drivers = Route::get("/kedge/v1/feeds/drivers", AnyUser)
-        .gives(Body::Json(schema::<FeedDriverList>))
-        .about("List feed drivers and their sync status"),
-    get_feed_driver = Route::get("/kedge/v1/feeds/drivers/{driver}", AnyUser)
-        .gives(Body::Json(schema::<FeedDriver>))
-        .about("Get a feed driver and its sync status"),
-    put_feed_driver =
-        Route::put("/kedge/v1/feeds/drivers/{driver}", InSystem(Permission::UpdateFeeds))
-            .takes(Body::Json(schema::<SetFeedDriverRequest>))
-            .gives(Body::Json(schema::<FeedDriver>))
-            .about("Update a feed driver's settings on all nodes"),
-    sync_feed_drivers = Route::post("/kedge/v1/feeds/sync", InSystem(Permission::UpdateFeeds))
-        .params(query::<SyncDriversQuery>)
-        .gives(Body::Json(schema::<SyncFeedsResponse>))
-        .timeout(Timeout::FeedSync)
-        .about("Sync feed drivers and wait for the result"),
-    get_feed_generation = Route::get("/kedge/v1/feeds/generation", AnyUser)
-        .gives(Body::Json(schema::<FeedGeneration>))
-        .about("Get the active generation"),
-    export_feeds = Route::get("/kedge/v1/feeds/bundle", AnyUser)
-        .gives(Body::Bytes("application/octet-stream"))
-        .about("Export the active generation as a bundle"),
-    get_feed_manifest = Route::get("/kedge/v1/feeds/manifest", AnyUser)
-        .gives(Body::Bytes("application/octet-stream"))
-        .about("Get the manifest of the active generation, which lists its segments"),
-    read_feed_segment = Route::get("/kedge/v1/feeds/segments/{digest}", AnyUser)
-        .params(query::<ReadSegmentQuery>)
-        .gives(Body::Bytes("application/octet-stream"))
-        .about("Read part of a segment"),
-    import_feeds = Route::post("/kedge/v1/feeds/bundle", InSystem(Permission::UpdateFeeds))
-        .params(query::<ImportFeedsQuery>)
-        .takes(Body::Bytes("application/octet-stream"))
-        .gives(Body::Json(schema::<FeedGeneration>))
-        .timeout(Timeout::Transfer)
-        .repeat(Repeat::Never)
-        .about("Import a generation from a bundle"),
-);
+operations! {
+    ApiFamily::Kedge;
+
+    /// List feed drivers and their sync status
+    ListFeedDrivers: GET "/kedge/v1/feeds/drivers", AnyUser => FeedDriverList;
+
+    /// Get a feed driver and its sync status
+    GetFeedDriver: GET "/kedge/v1/feeds/drivers/{driver}", AnyUser,
+        path(driver: String) => FeedDriver;
+
+    /// Update a feed driver's settings on all nodes
+    PutFeedDriver: PUT "/kedge/v1/feeds/drivers/{driver}", InSystem(Permission::UpdateFeeds),
+        path(driver: String), body: SetFeedDriverRequest => FeedDriver;
+
+    /// Sync feed drivers and wait for the result
+    SyncFeedDrivers: POST "/kedge/v1/feeds/sync", InSystem(Permission::UpdateFeeds),
+        query: SyncDriversQuery => SyncFeedsResponse,
+        .timeout(Timeout::FeedSync);
+
+    /// Get the active generation
+    GetFeedGeneration: GET "/kedge/v1/feeds/generation", AnyUser => FeedGeneration;
+
+    /// Export the active generation as a bundle
+    ExportFeeds: GET "/kedge/v1/feeds/bundle", AnyUser => Raw,
+        .produces("application/octet-stream");
+
+    /// Get the manifest of the active generation, which lists its segments
+    GetFeedManifest: GET "/kedge/v1/feeds/manifest", AnyUser => Raw,
+        .produces("application/octet-stream");
+
+    /// Read part of a segment
+    ReadFeedSegment: GET "/kedge/v1/feeds/segments/{digest}", AnyUser,
+        path(digest: String), query: ReadSegmentQuery => Raw,
+        .produces("application/octet-stream");
+
+    /// Import a generation from a bundle
+    ImportFeeds: POST "/kedge/v1/feeds/bundle", InSystem(Permission::UpdateFeeds),
+        query: ImportFeedsQuery, raw_body(Body::Bytes("application/octet-stream"))
+        => FeedGeneration,
+        .timeout(Timeout::Transfer).repeat(Repeat::Never);
+}
 
 /// Query of `POST /kedge/v1/feeds/sync`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 pub struct SyncDriversQuery {
     /// Comma-separated driver names (default: all enabled drivers).
     #[serde(default, deserialize_with = "list")]
-    #[param(value_type = Option<String>)]
+    #[cfg_attr(test, param(value_type = Option<String>))]
     pub driver: Vec<String>,
     /// Download unchanged data too, and accept feeds that have far fewer records than before.
     #[serde(default, deserialize_with = "flag")]
@@ -65,9 +68,9 @@ pub struct SyncDriversQuery {
 }
 
 /// Query of `POST /kedge/v1/feeds/bundle`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 pub struct ImportFeedsQuery {
     /// Import the generation even if it is older than the active generation.
     #[serde(default, deserialize_with = "flag")]
@@ -75,14 +78,16 @@ pub struct ImportFeedsQuery {
 }
 
 /// Response of `GET /kedge/v1/feeds/drivers`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct FeedDriverList {
     /// One entry per driver.
     pub drivers: Vec<FeedDriver>,
 }
 
 /// A feed driver's settings and sync status.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct FeedDriver {
     /// Driver name, such as `debian`.
     pub name: String,
@@ -111,11 +116,11 @@ pub struct FeedDriver {
     pub version: u64,
     /// Time of the last sync attempt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_attempt: Option<String>,
     /// Time of the last successful sync, which determines the age of the data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_success: Option<String>,
     /// Seconds since the last successful sync.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -137,7 +142,8 @@ pub struct FeedDriver {
 
 /// Body of `PUT /kedge/v1/feeds/drivers/{driver}`. Omitted fields are unchanged. An empty string or
 /// 0 restores the value from the configuration file.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SetFeedDriverRequest {
     /// Clear all overrides before applying the other fields.
@@ -163,7 +169,7 @@ pub struct SetFeedDriverRequest {
     pub bytes_per_second: Option<u64>,
     /// Token for the upstream source.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>, format = Password)]
+    #[cfg_attr(test, schema(value_type = Option<String>, format = Password))]
     pub token: Option<Secret>,
     /// Apply the update only if the driver's `version` equals this value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -171,11 +177,12 @@ pub struct SetFeedDriverRequest {
 }
 
 /// An immutable set of advisory data.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct FeedGeneration {
     /// Digest of the generation's content.
     pub id: String,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub built_at: String,
     pub record_count: u64,
     /// Size in bytes.
@@ -186,9 +193,9 @@ pub struct FeedGeneration {
 }
 
 /// Query of `GET /kedge/v1/feeds/segments/{digest}`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 pub struct ReadSegmentQuery {
     /// Offset of the first byte.
     pub offset: u64,

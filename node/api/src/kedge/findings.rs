@@ -2,31 +2,30 @@
 //! suppressed findings, gaps and the reason for each match.
 
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Route, query, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Kedge,
-    get_image_findings =
-        Route::get("/kedge/v1/images/{image_digest}/findings", InAccount(Permission::GetImage))
-            .params(query::<FindingsQuery>)
-            .gives(Body::Json(schema::<ImageFindings>))
-            .about("List an image's findings and the reason for each match"),
-    explain_vulnerability = Route::get(
-        "/kedge/v1/images/{image_digest}/explain/{vulnerability}",
-        InAccount(Permission::GetImage)
-    )
-    .gives(Body::Json(schema::<Explanation>))
-    .about("Explain why a vulnerability is or is not reported for an image"),
-);
+operations! {
+    ApiFamily::Kedge;
+
+    /// List an image's findings and the reason for each match
+    GetImageFindings: GET "/kedge/v1/images/{image_digest}/findings",
+        InAccount(Permission::GetImage),
+        path(image_digest: String), query: FindingsQuery => ImageFindings;
+
+    /// Explain why a vulnerability is or is not reported for an image
+    ExplainVulnerability: GET "/kedge/v1/images/{image_digest}/explain/{vulnerability}",
+        InAccount(Permission::GetImage),
+        path(image_digest: String, vulnerability: String) => Explanation;
+}
 
 /// Query of `GET /kedge/v1/images/{image_digest}/findings`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 pub struct FindingsQuery {
     /// Filter by vulnerability ID or alias.
     pub vulnerability: Option<String>,
@@ -37,7 +36,8 @@ pub struct FindingsQuery {
 }
 
 /// Why a vulnerability is or is not reported for an image.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct Explanation {
     pub image_digest: String,
     /// The requested vulnerability.
@@ -54,7 +54,8 @@ pub struct Explanation {
 }
 
 /// A reason why a vulnerability is not reported.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct Absence {
     /// Stable reason code: `not_affected`, `vex`, `fixed`, `suppressed`, `owned_by_os_package`,
     /// `development`, `under_investigation`, `outside_ranges`, `other_module`,
@@ -70,7 +71,8 @@ pub struct Absence {
 }
 
 /// The complete matching result for an image.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ImageFindings {
     pub image_digest: String,
     /// Generation of the advisory data.
@@ -94,7 +96,8 @@ pub struct ImageFindings {
 }
 
 /// A kind of gap: content that could not be read, parsed or matched against advisory data.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct NotChecked {
     /// Stable gap code.
     pub code: String,
@@ -107,7 +110,8 @@ pub struct NotChecked {
 }
 
 /// A vulnerability in a package.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct Finding {
     /// Preferred vulnerability ID.
     pub vulnerability: String,
@@ -130,7 +134,7 @@ pub struct Finding {
     pub references: Vec<String>,
     /// Publication time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub published: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub epss: Option<Epss>,
@@ -142,7 +146,8 @@ pub struct Finding {
 }
 
 /// A severity rating.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct SeverityStatement {
     /// `word`, `cvss2`, `cvss30`, `cvss31` or `cvss40`.
     pub scheme: String,
@@ -156,7 +161,8 @@ pub struct SeverityStatement {
 }
 
 /// The package of a finding.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct FindingPackage {
     /// Package ID in the SBOM.
     pub id: String,
@@ -170,7 +176,8 @@ pub struct FindingPackage {
 }
 
 /// Fix information for a finding.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct FindingFix {
     /// `fixed`, `not_fixed`, `wont_fix`, `deferred` or `unknown`.
     pub state: String,
@@ -180,12 +187,13 @@ pub struct FindingFix {
     pub advisory: String,
     /// Time at which the fix became available.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub available: Option<String>,
 }
 
 /// A FIRST EPSS (Exploit Prediction Scoring System) score.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct Epss {
     /// Probability of exploitation within 30 days, from 0 to 1.
     pub score: f64,
@@ -196,7 +204,8 @@ pub struct Epss {
 }
 
 /// An entry in CISA's catalog of known exploited vulnerabilities (KEV).
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct Kev {
     /// Date added to the catalog (RFC 3339).
     pub added: String,
@@ -210,7 +219,8 @@ pub struct Kev {
 }
 
 /// The reason for a match.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct Why {
     /// Matching rule: `distro`, `distro_source` or `ecosystem`.
     pub rule: String,
@@ -237,7 +247,8 @@ pub struct Why {
 }
 
 /// A match that was suppressed.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct SuppressedFinding {
     pub finding: Finding,
     /// Stable code of the suppression rule.
@@ -247,7 +258,8 @@ pub struct SuppressedFinding {
 }
 
 /// Availability of advisory data for one scope of the SBOM.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct Coverage {
     /// Scope, or empty if it could not be determined.
     pub scope: String,
@@ -255,12 +267,13 @@ pub struct Coverage {
     pub package_count: u32,
     /// Time at which the scope's data was downloaded. Omitted if the scope was not checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub fetched: Option<String>,
 }
 
 /// A problem with one part of an otherwise usable input.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct Problem {
     /// Stable problem code.
     pub code: String,

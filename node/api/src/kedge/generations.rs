@@ -2,32 +2,33 @@
 
 use crate::kedge::feeds::FeedGeneration;
 use crate::routes::Access::{AnyUser, InSystem};
-use crate::routes::{ApiFamily, Body, Route, query, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Kedge,
-    get_feed_status = Route::get("/kedge/v1/feeds/status", AnyUser)
-        .gives(Body::Json(schema::<FeedStatus>))
-        .about("Get the active and pending generations"),
-    roll_back_feeds = Route::post("/kedge/v1/feeds/rollback", InSystem(Permission::UpdateFeeds))
-        .takes(Body::Json(schema::<RollBackRequest>))
-        .gives(Body::Json(schema::<FeedStatus>))
-        .about("Roll back to the previous generation and hold newer generations"),
-    release_feeds = Route::post("/kedge/v1/feeds/release", InSystem(Permission::UpdateFeeds))
-        .gives(Body::Json(schema::<FeedStatus>))
-        .about("Activate the newest generation and resume automatic activation"),
-    diff_generations = Route::get("/kedge/v1/feeds/diff", AnyUser)
-        .params(query::<DiffGenerationsQuery>)
-        .gives(Body::Json(schema::<GenerationDifference>))
-        .about("Compare two generations"),
-);
+operations! {
+    ApiFamily::Kedge;
+
+    /// Get the active and pending generations
+    GetFeedStatus: GET "/kedge/v1/feeds/status", AnyUser => FeedStatus;
+
+    /// Roll back to the previous generation and hold newer generations
+    RollBackFeeds: POST "/kedge/v1/feeds/rollback", InSystem(Permission::UpdateFeeds),
+        body: RollBackRequest => FeedStatus;
+
+    /// Activate the newest generation and resume automatic activation
+    ReleaseFeeds: POST "/kedge/v1/feeds/release", InSystem(Permission::UpdateFeeds) => FeedStatus;
+
+    /// Compare two generations
+    DiffGenerations: GET "/kedge/v1/feeds/diff", AnyUser,
+        query: DiffGenerationsQuery => GenerationDifference;
+}
 
 /// The active and pending generations, and the sync status.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct FeedStatus {
     /// The active generation. Omitted before the first sync or import.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -40,7 +41,7 @@ pub struct FeedStatus {
     pub hold: Option<FeedHold>,
     /// Time at which the last sync finished.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_sync: Option<String>,
     /// Whether a sync is queued or running.
     pub is_syncing: bool,
@@ -59,7 +60,8 @@ pub struct FeedStatus {
 }
 
 /// Sync progress of one feed.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct FeedProgress {
     /// Name of the feed.
     pub feed: String,
@@ -76,35 +78,38 @@ pub struct FeedProgress {
 }
 
 /// The age of a feed's data.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct FeedAge {
     /// Name of the driver.
     pub feed: String,
     /// `debian:12`, `npm`, or the driver's name for data without a scope.
     pub scope: String,
     /// Time at which the data was last known to be current.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub fetched: String,
     /// Whether the data is more than three days old.
     pub is_stale: bool,
 }
 
 /// A hold that prevents newer generations from being activated after a rollback.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct FeedHold {
     /// ID of the generation that was rolled back.
     pub refused: String,
     /// The newest generation. Initially the generation that was rolled back.
     pub waiting: FeedGeneration,
     /// Time of the rollback.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub since: String,
     /// User who rolled back.
     pub by: String,
 }
 
 /// Body of `POST /kedge/v1/feeds/rollback`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RollBackRequest {
     /// ID of the generation to roll back from. Naming the generation makes the request safe to
@@ -114,9 +119,9 @@ pub struct RollBackRequest {
 
 /// Query of `GET /kedge/v1/feeds/diff`. Specify a generation by its ID, an ID prefix, `active`,
 /// `previous` or `waiting`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 pub struct DiffGenerationsQuery {
     /// The older generation (default: `previous`).
     pub from: Option<String>,
@@ -125,7 +130,8 @@ pub struct DiffGenerationsQuery {
 }
 
 /// Differences between two generations.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct GenerationDifference {
     /// ID of the older generation.
     pub from: String,
@@ -136,7 +142,8 @@ pub struct GenerationDifference {
 }
 
 /// Differences in one driver's data.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct DriverDifference {
     pub driver: String,
     /// Number of records in the older generation.

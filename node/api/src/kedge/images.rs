@@ -4,22 +4,23 @@ use crate::anchore::images::{AnalysisStatus, AnchoreImage, VerdictAction};
 use crate::anchore::search::LookedAt;
 use crate::query::flag;
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Route, query, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Kedge,
-    search_images = Route::get("/kedge/v1/images", InAccount(Permission::ListImages))
-        .params(query::<SearchImagesQuery>)
-        .gives(Body::Json(schema::<ImagePage>))
-        .about("Search images with filtering, sorting and pagination"),
-);
+operations! {
+    ApiFamily::Kedge;
+
+    /// Search images with filtering, sorting and pagination
+    SearchImages: GET "/kedge/v1/images", InAccount(Permission::ListImages),
+        query: SearchImagesQuery => ImagePage;
+}
 
 /// Sort order of images.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ImageOrder {
     /// Most recently added first.
@@ -32,9 +33,9 @@ pub enum ImageOrder {
 }
 
 /// Query of `GET /kedge/v1/images`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 pub struct SearchImagesQuery {
     /// Filter by registry host and port.
     pub registry: Option<String>,
@@ -43,10 +44,10 @@ pub struct SearchImagesQuery {
     /// Return only images whose `registry/repository:tag` contains this text (case-insensitive).
     pub text: Option<String>,
     /// Filter by analysis status.
-    #[param(inline)]
+    #[cfg_attr(test, param(inline))]
     pub analysis_status: Option<AnalysisStatus>,
     /// Filter by the active policy's latest verdict.
-    #[param(inline)]
+    #[cfg_attr(test, param(inline))]
     pub verdict: Option<VerdictAction>,
     /// Filter by distribution: `debian:12`, or `debian` for all releases.
     pub distro: Option<String>,
@@ -65,7 +66,7 @@ pub struct SearchImagesQuery {
     #[serde(default, deserialize_with = "flag")]
     pub history: Option<bool>,
     /// Sort order (default: `newest`).
-    #[param(inline)]
+    #[cfg_attr(test, param(inline))]
     pub sort: Option<ImageOrder>,
     /// Page size (default: 100, maximum: 1,000).
     pub limit: Option<usize>,
@@ -74,7 +75,8 @@ pub struct SearchImagesQuery {
 }
 
 /// A page of images.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ImagePage {
     pub images: Vec<AnchoreImage>,
     /// Total number of images on all pages.

@@ -4,59 +4,59 @@ use crate::anchore::images::AnchoreImage;
 use crate::anchore::imports::SourceImportMetadata;
 use crate::anchore::sources::SourceManifest;
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Repeat, Route, Timeout, schema};
-use crate::table::routes;
+use crate::routes::{ApiFamily, Body, Repeat, Timeout};
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+#[cfg(test)]
 use utoipa::ToSchema;
 
-routes!(
-    ApiFamily::Kedge,
-    import_image = Route::post("/kedge/v1/imports/images", InAccount(Permission::ImportImage))
-        .takes(Body::Parts(schema::<ImageImportParts>))
-        .gives(Body::Json(schema::<AnchoreImage>))
-        .repeat(Repeat::Idempotent)
-        .timeout(Timeout::Transfer)
-        .about("Import an externally analyzed image with its SBOM, VEX document and Dockerfile"),
-    import_source = Route::post("/kedge/v1/imports/sources", InAccount(Permission::ImportSource))
-        .takes(Body::Parts(schema::<SourceImportParts>))
-        .gives(Body::Json(schema::<SourceManifest>))
-        .repeat(Repeat::Idempotent)
-        .timeout(Timeout::Transfer)
-        .about("Import a source repository with its SBOM and VEX document"),
-);
+operations! {
+    ApiFamily::Kedge;
+
+    /// Import an externally analyzed image with its SBOM, VEX document and Dockerfile
+    ImportImage: POST "/kedge/v1/imports/images", InAccount(Permission::ImportImage),
+        raw_body(Body::Parts, ImageImportParts) => AnchoreImage,
+        .repeat(Repeat::Idempotent).timeout(Timeout::Transfer);
+
+    /// Import a source repository with its SBOM and VEX document
+    ImportSource: POST "/kedge/v1/imports/sources", InAccount(Permission::ImportSource),
+        raw_body(Body::Parts, SourceImportParts) => SourceManifest,
+        .repeat(Repeat::Idempotent).timeout(Timeout::Transfer);
+}
 
 /// Multipart body of `POST /kedge/v1/imports/images`. `request` must be the first part.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ImageImportParts {
     pub request: ImageImportRequest,
     /// SBOM in Syft, CycloneDX, SPDX or kedge format.
-    #[schema(format = Binary)]
+    #[cfg_attr(test, schema(format = Binary))]
     pub sbom: String,
     /// Manifest of the image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = Binary)]
+    #[cfg_attr(test, schema(format = Binary))]
     pub manifest: Option<String>,
     /// Configuration of the image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = Binary)]
+    #[cfg_attr(test, schema(format = Binary))]
     pub config: Option<String>,
     /// File list and analyzer results, as sent by `kedgectl`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = Binary)]
+    #[cfg_attr(test, schema(format = Binary))]
     pub contents: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = Binary)]
+    #[cfg_attr(test, schema(format = Binary))]
     pub dockerfile: Option<String>,
     /// VEX document in OpenVEX, CSAF or CycloneDX JSON format.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = Binary)]
+    #[cfg_attr(test, schema(format = Binary))]
     pub vex: Option<String>,
 }
 
 /// Identifies the image that an SBOM describes.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ImageImportRequest {
     /// Image tags, as `registry/repository:tag`.
@@ -73,7 +73,7 @@ pub struct ImageImportRequest {
     pub platform: Option<String>,
     /// Key-value pairs to set. The value `null` removes a key.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schema(value_type = Object)]
+    #[cfg_attr(test, schema(value_type = Object))]
     pub annotations: BTreeMap<String, Option<String>>,
     /// Replace an existing analysis result.
     #[serde(default)]
@@ -84,16 +84,17 @@ pub struct ImageImportRequest {
 }
 
 /// Multipart body of `POST /kedge/v1/imports/sources`. `request` must be the first part.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct SourceImportParts {
     /// Identifies the source repository. `contents` may be omitted. Without a `host`, the source is
     /// not a repository: it is the product that the SBOM describes, and `revision` is its version.
     pub request: SourceImportMetadata,
     /// SBOM in Syft, CycloneDX, SPDX or kedge format.
-    #[schema(format = Binary)]
+    #[cfg_attr(test, schema(format = Binary))]
     pub sbom: String,
     /// VEX document in OpenVEX, CSAF or CycloneDX JSON format.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = Binary)]
+    #[cfg_attr(test, schema(format = Binary))]
     pub vex: Option<String>,
 }

@@ -2,28 +2,31 @@
 
 use crate::kedge::findings::Problem;
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Route, query, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Kedge,
-    list_jobs = Route::get("/kedge/v1/jobs", InAccount(Permission::ListJobs))
-        .params(query::<ListJobsQuery>)
-        .gives(Body::Json(schema::<JobList>))
-        .about("List jobs, newest first"),
-    get_job = Route::get("/kedge/v1/jobs/{job_id}", InAccount(Permission::GetJob))
-        .gives(Body::Json(schema::<Job>))
-        .about("Get a job"),
-    retry_job = Route::post("/kedge/v1/jobs/{job_id}/retry", InAccount(Permission::UpdateJob))
-        .gives(Body::Json(schema::<Job>))
-        .about("Requeue a parked or canceled job"),
-    cancel_job = Route::post("/kedge/v1/jobs/{job_id}/cancel", InAccount(Permission::UpdateJob))
-        .gives(Body::Json(schema::<Job>))
-        .about("Cancel a job"),
-);
+operations! {
+    ApiFamily::Kedge;
+
+    /// List jobs, newest first
+    ListJobs: GET "/kedge/v1/jobs", InAccount(Permission::ListJobs),
+        query: ListJobsQuery => JobList;
+
+    /// Get a job
+    GetJob: GET "/kedge/v1/jobs/{job_id}", InAccount(Permission::GetJob),
+        path(job_id: String) => Job;
+
+    /// Requeue a parked or canceled job
+    RetryJob: POST "/kedge/v1/jobs/{job_id}/retry", InAccount(Permission::UpdateJob),
+        path(job_id: String) => Job;
+
+    /// Cancel a job
+    CancelJob: POST "/kedge/v1/jobs/{job_id}/cancel", InAccount(Permission::UpdateJob),
+        path(job_id: String) => Job;
+}
 
 /// Default page size for jobs.
 pub const JOBS_PAGE_DEFAULT: u32 = 100;
@@ -32,7 +35,8 @@ pub const JOBS_PAGE_DEFAULT: u32 = 100;
 pub const JOBS_PAGE_MAX: u32 = 1000;
 
 /// Lifecycle state of a job.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum JobState {
     /// Waiting for a worker, possibly after a failed attempt.
@@ -48,12 +52,12 @@ pub enum JobState {
 }
 
 /// Query of `GET /kedge/v1/jobs`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 pub struct ListJobsQuery {
     /// Filter by state.
-    #[param(inline)]
+    #[cfg_attr(test, param(inline))]
     pub state: Option<JobState>,
     /// Filter by job type.
     pub kind: Option<String>,
@@ -66,7 +70,8 @@ pub struct ListJobsQuery {
 }
 
 /// A page of jobs.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct JobList {
     pub jobs: Vec<Job>,
     /// Cursor to pass as `after` for the next page. Omitted on the last page.
@@ -75,7 +80,8 @@ pub struct JobList {
 }
 
 /// A unit of background work.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct Job {
     /// Job ID.
     pub id: String,
@@ -101,11 +107,11 @@ pub struct Job {
     pub epoch: Option<u64>,
     /// Expiration time of the lease.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub lease_until: Option<String>,
     /// Earliest time of the next attempt after a failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub not_before: Option<String>,
     /// Error of the last attempt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -113,8 +119,8 @@ pub struct Job {
     /// Problems with parts of the input.
     #[serde(default)]
     pub problems: Vec<Problem>,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: String,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub updated_at: String,
 }

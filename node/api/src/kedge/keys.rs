@@ -3,33 +3,30 @@
 use crate::anchore::keys::ApiKeyStatus;
 use crate::anchore::users::Secret;
 use crate::routes::Access::AnyUser;
-use crate::routes::{ApiFamily, Body, Route, query, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
 // Managing another user's keys requires `listApiKeys` or `createApiKey` in that user's account. The
 // use case checks this.
-routes!(
-    ApiFamily::Kedge,
-    list_keys = Route::get("/kedge/v1/api-keys", AnyUser)
-        .params(query::<KeysQuery>)
-        .gives(Body::Json(schema::<KeyList>))
-        .about("List a user's API keys with their scope and last use"),
-    create_key = Route::post("/kedge/v1/api-keys", AnyUser)
-        .takes(Body::Json(schema::<KeyRequest>))
-        .gives(Body::Json(schema::<Key>))
-        .status(201)
-        .about(
-            "Create an API key with an optional scope; its value is returned only in this \
-             response"
-        ),
-);
+operations! {
+    ApiFamily::Kedge;
+
+    /// List a user's API keys with their scope and last use
+    ListKeys: GET "/kedge/v1/api-keys", AnyUser,
+        query: KeysQuery => KeyList;
+
+    /// Create an API key with an optional scope; its value is returned only in this response
+    CreateKey: POST "/kedge/v1/api-keys", AnyUser,
+        body: KeyRequest => Key,
+        .status(201);
+}
 
 /// Query of `GET /kedge/v1/api-keys`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 pub struct KeysQuery {
     /// Key owner (default: the caller).
     pub username: Option<String>,
@@ -38,8 +35,8 @@ pub struct KeysQuery {
 }
 
 /// An API key.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = ApiKeyReport)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema), schema(as = ApiKeyReport))]
 pub struct Key {
     pub name: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -53,37 +50,38 @@ pub struct Key {
     /// Whether the key is valid only in its user's own account.
     #[serde(default)]
     pub account_only: bool,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: String,
     /// Expiration time.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub expires_at: String,
     /// Time of last use, accurate to a few minutes. Omitted if the key was never used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_used_at: Option<String>,
     /// The secret value. Returned only when the key is created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>)]
+    #[cfg_attr(test, schema(value_type = Option<String>))]
     pub value: Option<Secret>,
 }
 
 /// Response of `GET /kedge/v1/api-keys`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = ApiKeyReportList)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema), schema(as = ApiKeyReportList))]
 pub struct KeyList {
     /// Keys, sorted by name.
     pub keys: Vec<Key>,
 }
 
 /// Body of `POST /kedge/v1/api-keys`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
-#[schema(as = ApiKeyRequest)]
+#[cfg_attr(test, schema(as = ApiKeyRequest))]
 pub struct KeyRequest {
     pub name: String,
     /// Expiration time.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub expires_at: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,

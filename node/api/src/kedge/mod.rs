@@ -36,7 +36,7 @@ pub mod support;
 pub mod users;
 pub mod vex;
 
-crate::table::join_routes!(
+join_operations!(
     analyzers,
     findings,
     feeds,

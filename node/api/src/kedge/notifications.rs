@@ -3,105 +3,87 @@
 use crate::anchore::notifications::{NotificationConfiguration, NotificationTestResult};
 use crate::anchore::users::Secret;
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Repeat, Route, query, schema};
-use crate::table::routes;
+use crate::routes::{ApiFamily, Repeat};
 use kedge_model::permission::Permission as P;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Kedge,
-    list_notification_targets = Route::get(
-        "/kedge/v1/notifications/endpoints",
-        InAccount(P::ListNotificationEndpointConfigurations)
-    )
-    .gives(Body::Json(schema::<TargetList>))
-    .about("List notification endpoints and their health"),
-    add_notification_target = Route::post(
-        "/kedge/v1/notifications/endpoints",
-        InAccount(P::CreateNotificationEndpointConfiguration)
-    )
-    .takes(Body::Json(schema::<TargetRequest>))
-    .gives(Body::Json(schema::<Target>))
-    .about(
-        "Create a notification endpoint; a webhook's signing secret is returned only in this \
-         response"
-    ),
-    get_notification_target = Route::get(
-        "/kedge/v1/notifications/endpoints/{id}",
-        InAccount(P::GetNotificationEndpointConfiguration)
-    )
-    .gives(Body::Json(schema::<Target>))
-    .about("Get a notification endpoint and its health"),
-    update_notification_target = Route::patch(
-        "/kedge/v1/notifications/endpoints/{id}",
-        InAccount(P::UpdateNotificationEndpointConfiguration)
-    )
-    .takes(Body::Json(schema::<TargetRequest>))
-    .gives(Body::Json(schema::<Target>))
-    .repeat(Repeat::Idempotent)
-    .about("Update a notification endpoint"),
-    delete_notification_target = Route::delete(
-        "/kedge/v1/notifications/endpoints/{id}",
-        InAccount(P::DeleteNotificationEndpointConfiguration)
-    )
-    .status(204)
-    .about("Delete a notification endpoint and its pending messages"),
-    test_notification_target = Route::post(
-        "/kedge/v1/notifications/endpoints/{id}/test",
-        InAccount(P::CreateNotificationEndpointConfiguration)
-    )
-    .gives(Body::Json(schema::<NotificationTestResult>))
-    .about("Send a test message to a notification endpoint"),
-    renew_notification_secret = Route::post(
-        "/kedge/v1/notifications/endpoints/{id}/signing-secret",
-        InAccount(P::UpdateNotificationEndpointConfiguration)
-    )
-    .gives(Body::Json(schema::<SigningSecret>))
-    .about("Rotate a webhook's signing secret; messages are also signed with the previous secret"),
-    preview_notification = Route::post(
-        "/kedge/v1/notifications/preview",
-        InAccount(P::CreateNotificationEndpointConfiguration)
-    )
-    .takes(Body::Json(schema::<TargetRequest>))
-    .gives(Body::Json(schema::<Preview>))
-    .repeat(Repeat::Idempotent)
-    .about("Preview a message with the given settings and templates"),
-    list_notifications = Route::get(
-        "/kedge/v1/notifications/messages",
-        InAccount(P::ListNotificationEndpointConfigurations)
-    )
-    .params(query::<ListMessagesQuery>)
-    .gives(Body::Json(schema::<MessageList>))
-    .about("List delivered, pending and failed messages, newest first"),
-    get_notification = Route::get(
-        "/kedge/v1/notifications/messages/{id}",
-        InAccount(P::ListNotificationEndpointConfigurations)
-    )
-    .gives(Body::Json(schema::<NotificationMessage>))
-    .about("Get a message and its full content"),
-    send_notifications_again = Route::post(
-        "/kedge/v1/notifications/messages/send",
-        InAccount(P::UpdateNotificationEndpointConfiguration)
-    )
-    .takes(Body::Json(schema::<SendAgainRequest>))
-    .gives(Body::Json(schema::<SentAgain>))
-    .about("Resend failed messages"),
-);
+operations! {
+    ApiFamily::Kedge;
+
+    /// List notification endpoints and their health
+    ListNotificationTargets: GET "/kedge/v1/notifications/endpoints",
+        InAccount(P::ListNotificationEndpointConfigurations) => TargetList;
+
+    /// Create a notification endpoint; a webhook's signing secret is returned only in this response
+    AddNotificationTarget: POST "/kedge/v1/notifications/endpoints",
+        InAccount(P::CreateNotificationEndpointConfiguration),
+        body: TargetRequest => Target;
+
+    /// Get a notification endpoint and its health
+    GetNotificationTarget: GET "/kedge/v1/notifications/endpoints/{id}",
+        InAccount(P::GetNotificationEndpointConfiguration),
+        path(id: String) => Target;
+
+    /// Update a notification endpoint
+    UpdateNotificationTarget: PATCH "/kedge/v1/notifications/endpoints/{id}",
+        InAccount(P::UpdateNotificationEndpointConfiguration),
+        path(id: String), body: TargetRequest => Target,
+        .repeat(Repeat::Idempotent);
+
+    /// Delete a notification endpoint and its pending messages
+    DeleteNotificationTarget: DELETE "/kedge/v1/notifications/endpoints/{id}",
+        InAccount(P::DeleteNotificationEndpointConfiguration),
+        path(id: String),
+        .status(204);
+
+    /// Send a test message to a notification endpoint
+    TestNotificationTarget: POST "/kedge/v1/notifications/endpoints/{id}/test",
+        InAccount(P::CreateNotificationEndpointConfiguration),
+        path(id: String) => NotificationTestResult;
+
+    /// Rotate a webhook's signing secret; messages are also signed with the previous secret
+    RenewNotificationSecret: POST "/kedge/v1/notifications/endpoints/{id}/signing-secret",
+        InAccount(P::UpdateNotificationEndpointConfiguration),
+        path(id: String) => SigningSecret;
+
+    /// Preview a message with the given settings and templates
+    PreviewNotification: POST "/kedge/v1/notifications/preview",
+        InAccount(P::CreateNotificationEndpointConfiguration),
+        body: TargetRequest => Preview,
+        .repeat(Repeat::Idempotent);
+
+    /// List delivered, pending and failed messages, newest first
+    ListNotifications: GET "/kedge/v1/notifications/messages",
+        InAccount(P::ListNotificationEndpointConfigurations),
+        query: ListMessagesQuery => MessageList;
+
+    /// Get a message and its full content
+    GetNotification: GET "/kedge/v1/notifications/messages/{id}",
+        InAccount(P::ListNotificationEndpointConfigurations),
+        path(id: String) => NotificationMessage;
+
+    /// Resend failed messages
+    SendNotificationsAgain: POST "/kedge/v1/notifications/messages/send",
+        InAccount(P::UpdateNotificationEndpointConfiguration),
+        body: SendAgainRequest => SentAgain;
+}
 
 /// The account's notification endpoints.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = NotificationTargetList)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema), schema(as = NotificationTargetList))]
 pub struct TargetList {
     pub endpoints: Vec<Target>,
 }
 
 /// Request to create, update or preview an endpoint. Omitted fields are unchanged, or take their
 /// defaults for a new endpoint.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(default, deny_unknown_fields)]
-#[schema(as = NotificationTargetRequest)]
+#[cfg_attr(test, schema(as = NotificationTargetRequest))]
 pub struct TargetRequest {
     /// For previews only: ID of a stored endpoint that supplies the omitted fields.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -116,7 +98,7 @@ pub struct TargetRequest {
     pub preset: Option<String>,
     /// Webhook signing secret (`whsec_…`). Generated if omitted.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>, format = Password)]
+    #[cfg_attr(test, schema(value_type = Option<String>, format = Password))]
     pub signing_secret: Option<Secret>,
     /// Whether the endpoint receives notifications.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -139,8 +121,8 @@ pub struct TargetRequest {
 }
 
 /// A notification endpoint.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = NotificationTarget)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema), schema(as = NotificationTarget))]
 pub struct Target {
     /// Endpoint ID.
     pub id: String,
@@ -153,7 +135,7 @@ pub struct Target {
     pub preset: Option<String>,
     /// Signing secret of a new webhook. Returned only once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>, format = Password)]
+    #[cfg_attr(test, schema(value_type = Option<String>, format = Password))]
     pub signing_secret: Option<Secret>,
     /// Whether the endpoint receives notifications.
     pub enabled: bool,
@@ -174,16 +156,17 @@ pub struct Target {
     pub last_answer: Option<String>,
     /// Time of the endpoint's last response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub answered_at: Option<String>,
     /// Number of pending messages.
     pub waiting: u32,
 }
 
 /// Selects the events that are sent to an endpoint.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(default, deny_unknown_fields)]
-#[schema(as = NotificationChoice)]
+#[cfg_attr(test, schema(as = NotificationChoice))]
 pub struct Selector {
     /// Selector ID. Omit for a new selector.
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -213,9 +196,10 @@ pub struct Selector {
 }
 
 /// Batching, quiet hours and rate limit of an endpoint.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(default, deny_unknown_fields)]
-#[schema(as = NotificationPace)]
+#[cfg_attr(test, schema(as = NotificationPace))]
 pub struct Pace {
     /// How events are batched: one message per `cause` (default), `event`, `hour`, `day` or `week`.
     /// `cause` groups events with the same cause, such as one new vulnerability in many images.
@@ -234,30 +218,30 @@ pub struct Pace {
 }
 
 /// A new webhook signing secret.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = NotificationSigningSecret)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema), schema(as = NotificationSigningSecret))]
 pub struct SigningSecret {
     /// Returned only once.
-    #[schema(value_type = String, format = Password)]
+    #[cfg_attr(test, schema(value_type = String, format = Password))]
     pub signing_secret: Secret,
 }
 
 /// A rendered preview of a message.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = NotificationPreview)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema), schema(as = NotificationPreview))]
 pub struct Preview {
     pub title: String,
     /// Message text, or a webhook's body.
     pub text: String,
     /// Variables available to templates.
-    #[schema(value_type = Object)]
+    #[cfg_attr(test, schema(value_type = Object))]
     pub fields: Value,
 }
 
 /// Query of `GET /kedge/v1/notifications/messages`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 pub struct ListMessagesQuery {
     /// `open`, `sending`, `waiting`, `delivered`, `dead` or `held`.
     pub state: Option<String>,
@@ -270,8 +254,8 @@ pub struct ListMessagesQuery {
 }
 
 /// A page of messages.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = NotificationMessageList)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema), schema(as = NotificationMessageList))]
 pub struct MessageList {
     pub messages: Vec<NotificationMessage>,
     /// Cursor to pass as `after` for the next page.
@@ -280,7 +264,8 @@ pub struct MessageList {
 }
 
 /// A notification message.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct NotificationMessage {
     /// Message ID. Receivers can use it to discard duplicates.
     pub id: String,
@@ -301,24 +286,25 @@ pub struct NotificationMessage {
     pub answer: Option<String>,
     /// Time of the last response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub answered_at: Option<String>,
     /// Time of the message's first event.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: String,
     /// Time of the next delivery attempt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub due_at: Option<String>,
     /// Events grouped by type, as passed to templates and webhooks.
-    #[schema(value_type = Vec<Object>)]
+    #[cfg_attr(test, schema(value_type = Vec<Object>))]
     pub topics: Value,
 }
 
 /// Body of `POST /kedge/v1/notifications/messages/send`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(default, deny_unknown_fields)]
-#[schema(as = NotificationSendAgainRequest)]
+#[cfg_attr(test, schema(as = NotificationSendAgainRequest))]
 pub struct SendAgainRequest {
     /// IDs of the messages to resend.
     pub ids: Vec<String>,
@@ -328,8 +314,8 @@ pub struct SendAgainRequest {
 }
 
 /// Result of resending messages.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = NotificationsSentAgain)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema), schema(as = NotificationsSentAgain))]
 pub struct SentAgain {
     /// Number of messages that will be resent.
     pub count: u64,

@@ -2,31 +2,31 @@
 
 use crate::anchore::search::LookedAt;
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Route, query, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Kedge,
-    search_packages = Route::get("/kedge/v1/packages", InAccount(Permission::ListImages))
-        .params(query::<SearchPackagesQuery>)
-        .gives(Body::Json(schema::<PackageList>))
-        .about("Search packages across all images and count the images that contain each"),
-);
+operations! {
+    ApiFamily::Kedge;
+
+    /// Search packages across all images and count the images that contain each
+    SearchPackages: GET "/kedge/v1/packages", InAccount(Permission::ListImages),
+        query: SearchPackagesQuery => PackageList;
+}
 
 /// Query of `GET /kedge/v1/packages`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 pub struct SearchPackagesQuery {
     /// Package name, optionally with a version range (`log4j-core@<2.17.1`). `*` in the name
     /// matches any text.
     pub package: Option<String>,
     /// Filter by package type, such as `npm`.
     #[serde(rename = "type")]
-    #[param(rename = "type")]
+    #[cfg_attr(test, param(rename = "type"))]
     pub kind: Option<String>,
     /// Filter by license, on its own or within a license expression.
     pub license: Option<String>,
@@ -37,7 +37,8 @@ pub struct SearchPackagesQuery {
 }
 
 /// A page of packages.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct PackageList {
     /// Packages, sorted by name, type and version.
     pub packages: Vec<PackageInImages>,
@@ -49,7 +50,8 @@ pub struct PackageList {
 }
 
 /// A package and its use across images.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct PackageInImages {
     pub name: String,
     pub version: String,

@@ -1,44 +1,41 @@
 //! Parameters: small, system-wide named values that support conditional writes.
 
+use crate::operation::Raw;
 use crate::routes::Access::InSystem;
-use crate::routes::{ApiFamily, Body, Header, Reads, Route, query, schema};
-use crate::table::routes;
+use crate::routes::{ApiFamily, Body, Header, Reads};
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
 // A name may contain slashes.
-routes!(
-    ApiFamily::Kedge,
-    list_parameters = Route::get("/kedge/v1/parameters", InSystem(Permission::GetSystemConfig))
-        .params(query::<ListParametersQuery>)
-        .gives(Body::Json(schema::<ParameterList>))
-        .about("List parameters by name, without their values"),
-    get_parameter =
-        Route::get("/kedge/v1/parameters/{name}", InSystem(Permission::GetSystemConfig))
-            .tail()
-            .gives(Body::Bytes("application/octet-stream"))
-            .about("Get a parameter's value, with its version as the ETag"),
-    put_parameter =
-        Route::put("/kedge/v1/parameters/{name}", InSystem(Permission::UpdateSystemConfig))
-            .tail()
-            // The command compares versions itself, so no prior read is needed.
-            .reads(Reads::Nothing)
-            .unaudited()
-            .takes(Body::Bytes("application/octet-stream"))
-            .gives(Body::Json(schema::<Parameter>))
-            .headers(&[IF_MATCH, IF_NONE_MATCH, PREFER])
-            .or_status(204, "success, if the request has Prefer: return=minimal")
-            .about("Set a parameter, optionally conditional on If-Match or If-None-Match"),
-    delete_parameter =
-        Route::delete("/kedge/v1/parameters/{name}", InSystem(Permission::UpdateSystemConfig))
-            .tail()
-            .reads(Reads::Nothing)
-            .unaudited()
-            .status(204)
-            .headers(&[IF_MATCH])
-            .about("Delete a parameter, optionally conditional on If-Match"),
-);
+operations! {
+    ApiFamily::Kedge;
+
+    /// List parameters by name, without their values
+    ListParameters: GET "/kedge/v1/parameters", InSystem(Permission::GetSystemConfig),
+        query: ListParametersQuery => ParameterList;
+
+    /// Get a parameter's value, with its version as the ETag
+    GetParameter: GET "/kedge/v1/parameters/{name}", InSystem(Permission::GetSystemConfig),
+        path(name: String) => Raw,
+        .produces("application/octet-stream").tail();
+
+    /// Set a parameter, optionally conditional on If-Match or If-None-Match
+    PutParameter: PUT "/kedge/v1/parameters/{name}", InSystem(Permission::UpdateSystemConfig),
+        path(name: String), raw_body(Body::Bytes("application/octet-stream")) => Parameter,
+        .tail()
+        // The command compares versions itself, so no prior read is needed.
+        .reads(Reads::Nothing)
+        .unaudited()
+        .headers(&[IF_MATCH, IF_NONE_MATCH, PREFER])
+        .or_status(204, "success, if the request has Prefer: return=minimal");
+
+    /// Delete a parameter, optionally conditional on If-Match
+    DeleteParameter: DELETE "/kedge/v1/parameters/{name}", InSystem(Permission::UpdateSystemConfig),
+        path(name: String),
+        .tail().reads(Reads::Nothing).unaudited().status(204).headers(&[IF_MATCH]);
+}
 
 const IF_MATCH: Header = Header {
     name: "If-Match",
@@ -60,9 +57,9 @@ pub const PARAMETER_BYTES_MAX: usize = 16 << 10;
 pub const PARAMETERS_PAGE_MAX: u32 = 1000;
 
 /// Query of `GET /kedge/v1/parameters`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 pub struct ListParametersQuery {
     /// Filter by name prefix.
     pub prefix: Option<String>,
@@ -73,19 +70,21 @@ pub struct ListParametersQuery {
 }
 
 /// A parameter without its value.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct Parameter {
     pub name: String,
     /// Increases with every write. `If-Match` is compared with this value.
     pub version: u64,
     /// Size of the value, in bytes.
     pub bytes: u64,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_updated: String,
 }
 
 /// A page of parameters.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ParameterList {
     pub parameters: Vec<Parameter>,
     /// Cursor to pass as `after` for the next page. Omitted on the last page.

@@ -3,68 +3,64 @@
 use crate::anchore::images::VerdictAction;
 use crate::anchore::policies::{Policy, PolicyRecord};
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Repeat, Route, query, schema};
-use crate::table::routes;
+use crate::routes::{ApiFamily, Body, Repeat};
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Kedge,
-    preview_policy =
-        Route::post("/kedge/v1/policies/preview", InAccount(Permission::GetImageEvaluation))
-            .takes(Body::Json(schema::<PreviewRequest>))
-            .gives(Body::Json(schema::<PolicyPreview>))
-            .repeat(Repeat::Idempotent)
-            .unaudited()
-            .about(
-                "Preview how a policy would change the verdicts of all images, without storing it"
-            ),
-    list_policy_packs = Route::get("/kedge/v1/policies/packs", InAccount(Permission::ListPolicies))
-        .gives(Body::Json(schema::<PolicyPackList>))
-        .about("List built-in policy packs, which can be added like any other policy"),
-    list_policy_versions =
-        Route::get("/kedge/v1/policies/{policy_id}/versions", InAccount(Permission::GetPolicy))
-            .gives(Body::Json(schema::<PolicyVersionList>))
-            .about("List a policy's versions, newest first"),
-    get_policy_version = Route::get(
-        "/kedge/v1/policies/{policy_id}/versions/{version}",
-        InAccount(Permission::GetPolicy)
-    )
-    .gives(Body::Json(schema::<PolicyVersionDocument>))
-    .about("Get a policy version and its document"),
-    compare_policy_versions = Route::get(
-        "/kedge/v1/policies/{policy_id}/versions/{version}/changes",
-        InAccount(Permission::GetPolicy)
-    )
-    .params(query::<PolicyChangesQuery>)
-    .gives(Body::Json(schema::<PolicyChanges>))
-    .about("Compare a policy version with another version"),
-    restore_policy_version = Route::post(
-        "/kedge/v1/policies/{policy_id}/versions/{version}/restore",
-        InAccount(Permission::UpdatePolicy)
-    )
-    .gives(Body::Json(schema::<PolicyRecord>))
-    .repeat(Repeat::Idempotent)
-    .about("Restore a policy to an earlier version"),
-);
+operations! {
+    ApiFamily::Kedge;
+
+    /// Preview how a policy would change the verdicts of all images, without storing it
+    PreviewPolicy: POST "/kedge/v1/policies/preview", InAccount(Permission::GetImageEvaluation),
+        raw_body(Body::Json, PreviewRequest) => PolicyPreview,
+        .repeat(Repeat::Idempotent).unaudited();
+
+    /// List built-in policy packs, which can be added like any other policy
+    ListPolicyPacks: GET "/kedge/v1/policies/packs", InAccount(Permission::ListPolicies)
+        => PolicyPackList;
+
+    /// List a policy's versions, newest first
+    ListPolicyVersions: GET "/kedge/v1/policies/{policy_id}/versions",
+        InAccount(Permission::GetPolicy),
+        path(policy_id: String) => PolicyVersionList;
+
+    /// Get a policy version and its document
+    GetPolicyVersion: GET "/kedge/v1/policies/{policy_id}/versions/{version}",
+        InAccount(Permission::GetPolicy),
+        path(policy_id: String, version: u64) => PolicyVersionDocument;
+
+    /// Compare a policy version with another version
+    ComparePolicyVersions: GET "/kedge/v1/policies/{policy_id}/versions/{version}/changes",
+        InAccount(Permission::GetPolicy),
+        path(policy_id: String, version: u64), query: PolicyChangesQuery => PolicyChanges;
+
+    /// Restore a policy to an earlier version
+    RestorePolicyVersion: POST "/kedge/v1/policies/{policy_id}/versions/{version}/restore",
+        InAccount(Permission::UpdatePolicy),
+        path(policy_id: String, version: u64) => PolicyRecord,
+        .repeat(Repeat::Idempotent);
+}
 
 /// The version history of a policy.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct PolicyVersionList {
     /// Versions, newest (current) first. The last 100 are retained.
     pub versions: Vec<PolicyVersion>,
 }
 
 /// One version of a policy.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct PolicyVersion {
     /// Version number, starting at 1.
     pub version: u64,
     /// Name in the policy document.
     pub name: String,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub changed_at: String,
     /// User who made the change. Omitted if unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -72,18 +68,19 @@ pub struct PolicyVersion {
 }
 
 /// A version of a policy with its document.
-#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct PolicyVersionDocument {
     pub version: PolicyVersion,
     /// The policy document, usable as the body of `POST /v2/policies`.
-    #[schema(value_type = Policy)]
+    #[cfg_attr(test, schema(value_type = Policy))]
     pub policy: Box<RawValue>,
 }
 
 /// Query of `GET /kedge/v1/policies/{policy_id}/versions/{version}/changes`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 pub struct PolicyChangesQuery {
     /// Version to compare with (default: the newest).
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -91,7 +88,8 @@ pub struct PolicyChangesQuery {
 }
 
 /// Differences between two versions of a policy.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct PolicyChanges {
     /// Version that the comparison starts from.
     pub from: u64,
@@ -102,7 +100,8 @@ pub struct PolicyChanges {
 }
 
 /// A changed part of a policy.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct PolicyChange {
     /// `added`, `removed` or `changed`.
     pub change: String,
@@ -116,14 +115,16 @@ pub struct PolicyChange {
 }
 
 /// Built-in policy packs.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct PolicyPackList {
     /// Packs, starting with the default policy.
     pub packs: Vec<PolicyPack>,
 }
 
 /// A built-in policy.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct PolicyPack {
     /// Policy ID.
     pub id: String,
@@ -139,12 +140,13 @@ pub const PREVIEW_PAGE: usize = 100;
 pub const PREVIEW_PAGE_MAX: usize = 1_000;
 
 /// Body of `POST /kedge/v1/policies/preview`. Specify either `policy` or `policy_id`.
-#[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PreviewRequest {
     /// A policy document.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<Policy>)]
+    #[cfg_attr(test, schema(value_type = Option<Policy>))]
     pub policy: Option<Box<RawValue>>,
     /// ID of a stored policy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -164,7 +166,8 @@ pub struct PreviewRequest {
 }
 
 /// The verdict changes that a policy would cause. Images that no tag points to are excluded.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct PolicyPreview {
     pub policy_id: String,
     /// ID of the policy used for comparison.
@@ -187,7 +190,8 @@ pub struct PolicyPreview {
 }
 
 /// Coverage of a policy preview.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct PreviewedImages {
     /// Number of images that a tag points to.
     pub images: u64,
@@ -202,7 +206,8 @@ pub struct PreviewedImages {
 }
 
 /// Images excluded from a preview for one reason.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct NotLookedAt {
     /// `not_analyzed`, `out_of_time` (repeat the request; progress is cached) or `unreadable` (see
     /// the node's log).
@@ -214,7 +219,8 @@ pub struct NotLookedAt {
 }
 
 /// Image counts by new verdict.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct NewVerdicts {
     /// Newly blocked.
     pub stop: u64,
@@ -227,7 +233,8 @@ pub struct NewVerdicts {
 }
 
 /// A rule that changes verdicts.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct PreviewRule {
     /// Rule set ID. Empty if the cause is not a rule.
     pub rule_set_id: String,
@@ -243,7 +250,8 @@ pub struct PreviewRule {
 }
 
 /// An image whose verdict changes.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct VerdictChange {
     pub image_digest: String,
     /// The image's tag. If there are several, the tag with the strictest new verdict.
@@ -258,7 +266,8 @@ pub struct VerdictChange {
 }
 
 /// A rule that determines a verdict.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct VerdictCause {
     /// As in [`PreviewRule`].
     pub rule_set_id: String,

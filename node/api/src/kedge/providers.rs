@@ -1,64 +1,62 @@
 //! Identity providers and single sign-on (SSO).
 
 use crate::anchore::users::Secret;
+use crate::operation::Raw;
 use crate::query::flag;
 use crate::routes::Access::{InSystem, Open};
-use crate::routes::{ApiFamily, Body, ConcurrencyLimit, Repeat, Route, query, schema};
-use crate::table::routes;
+use crate::routes::{ApiFamily, ConcurrencyLimit, Repeat};
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Kedge,
-    list_identity_providers =
-        Route::get("/kedge/v1/identity-providers", InSystem(Permission::GetSystemConfig))
-            .gives(Body::Json(schema::<IdentityProviderList>))
-            .about("List identity providers, without secrets"),
-    get_identity_provider = Route::get(
-        "/kedge/v1/identity-providers/{provider}",
-        InSystem(Permission::GetSystemConfig)
-    )
-    .gives(Body::Json(schema::<IdentityProvider>))
-    .about("Get an identity provider, without its secret"),
-    put_identity_provider = Route::put(
-        "/kedge/v1/identity-providers/{provider}",
-        InSystem(Permission::UpdateSystemConfig)
-    )
-    .params(query::<ValidateQuery>)
-    .takes(Body::Json(schema::<IdentityProviderRequest>))
-    .gives(Body::Json(schema::<IdentityProvider>))
-    .about("Create or update an identity provider"),
-    delete_identity_provider = Route::delete(
-        "/kedge/v1/identity-providers/{provider}",
-        InSystem(Permission::UpdateSystemConfig)
-    )
-    .status(204)
-    .about("Delete an identity provider and all its users"),
-    get_identity_provider_metadata = Route::get("/kedge/v1/sign-on/{provider}/metadata", Open)
-        .gives(Body::Bytes("application/samlmetadata+xml"))
-        .about("Get kedge's SAML service provider metadata (XML)"),
-    list_sign_on = Route::get("/kedge/v1/sign-on", Open)
-        .gives(Body::Json(schema::<SignOnList>))
-        .about("List the identity providers available for browser login"),
-    begin_sign_on = Route::post("/kedge/v1/sign-on/{provider}", Open)
-        .gives(Body::Json(schema::<SignOnBegun>))
-        .limit(ConcurrencyLimit::Logins)
-        .repeat(Repeat::Idempotent)
-        .unaudited()
-        .about("Start a login through an identity provider"),
-    finish_sign_on = Route::post("/kedge/v1/sign-on/{provider}/session", Open)
-        .takes(Body::Json(schema::<SignOnReturned>))
-        .gives(Body::Json(schema::<super::sessions::Session>))
-        .limit(ConcurrencyLimit::Logins)
-        .repeat(Repeat::Idempotent)
-        .about("Complete a login with the identity provider's response and set a session cookie"),
-);
+operations! {
+    ApiFamily::Kedge;
+
+    /// List identity providers, without secrets
+    ListIdentityProviders: GET "/kedge/v1/identity-providers", InSystem(Permission::GetSystemConfig)
+        => IdentityProviderList;
+
+    /// Get an identity provider, without its secret
+    GetIdentityProvider: GET "/kedge/v1/identity-providers/{provider}",
+        InSystem(Permission::GetSystemConfig),
+        path(provider: String) => IdentityProvider;
+
+    /// Create or update an identity provider
+    PutIdentityProvider: PUT "/kedge/v1/identity-providers/{provider}",
+        InSystem(Permission::UpdateSystemConfig),
+        path(provider: String), query: ValidateQuery, body: IdentityProviderRequest
+        => IdentityProvider;
+
+    /// Delete an identity provider and all its users
+    DeleteIdentityProvider: DELETE "/kedge/v1/identity-providers/{provider}",
+        InSystem(Permission::UpdateSystemConfig),
+        path(provider: String),
+        .status(204);
+
+    /// Get kedge's SAML service provider metadata (XML)
+    GetIdentityProviderMetadata: GET "/kedge/v1/sign-on/{provider}/metadata", Open,
+        path(provider: String) => Raw,
+        .produces("application/samlmetadata+xml");
+
+    /// List the identity providers available for browser login
+    ListSignOn: GET "/kedge/v1/sign-on", Open => SignOnList;
+
+    /// Start a login through an identity provider
+    BeginSignOn: POST "/kedge/v1/sign-on/{provider}", Open,
+        path(provider: String) => SignOnBegun,
+        .limit(ConcurrencyLimit::Logins).repeat(Repeat::Idempotent).unaudited();
+
+    /// Complete a login with the identity provider's response and set a session cookie
+    FinishSignOn: POST "/kedge/v1/sign-on/{provider}/session", Open,
+        path(provider: String), body: SignOnReturned => super::sessions::Session,
+        .limit(ConcurrencyLimit::Logins).repeat(Repeat::Idempotent);
+}
 
 /// Query of `PUT /kedge/v1/identity-providers/{provider}`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 pub struct ValidateQuery {
     /// Test the connection to the provider before saving (default: `true`).
     #[serde(default, deserialize_with = "flag")]
@@ -66,7 +64,8 @@ pub struct ValidateQuery {
 }
 
 /// Settings of an OpenID Connect provider.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct OpenIdSettings {
     /// Issuer URL, exactly as the provider reports it.
@@ -99,7 +98,8 @@ fn groups_claim() -> String {
 }
 
 /// Settings of an LDAP server.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct LdapSettings {
     /// `ldaps://host[:port]`, or `ldap://host[:port]` with StartTLS.
@@ -136,7 +136,8 @@ fn groups_attribute() -> String {
 }
 
 /// Settings of a SAML 2.0 provider. Either `metadata` or `metadata_url` is required.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SamlSettings {
     /// URL of the provider's metadata. Refreshed periodically to pick up key changes.
@@ -159,7 +160,8 @@ pub struct SamlSettings {
 }
 
 /// Maps a provider's group to a user group.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ProviderGroup {
     /// Name or ID of the user group.
@@ -169,7 +171,8 @@ pub struct ProviderGroup {
 }
 
 /// Body of `PUT /kedge/v1/identity-providers/{provider}`. Exactly one protocol is required.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct IdentityProviderRequest {
     /// Label of the login button (default: the provider name).
@@ -186,7 +189,7 @@ pub struct IdentityProviderRequest {
     pub saml: Option<SamlSettings>,
     /// Client secret or LDAP bind password. Unchanged if omitted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>, format = Password)]
+    #[cfg_attr(test, schema(value_type = Option<String>, format = Password))]
     pub secret: Option<Secret>,
     /// Additional trusted CA certificates (PEM).
     #[serde(default)]
@@ -200,7 +203,8 @@ pub struct IdentityProviderRequest {
 }
 
 /// An identity provider.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct IdentityProvider {
     pub name: String,
     /// Label of the login button.
@@ -227,21 +231,23 @@ pub struct IdentityProvider {
     pub new_users: Option<String>,
     /// Mappings from provider groups to user groups.
     pub groups: Vec<ProviderGroup>,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: String,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_updated: String,
 }
 
 /// Response of `GET /kedge/v1/identity-providers`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct IdentityProviderList {
     /// Providers, sorted by name.
     pub providers: Vec<IdentityProvider>,
 }
 
 /// An identity provider available for login.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct SignOn {
     pub name: String,
     /// Label of the login button.
@@ -251,21 +257,23 @@ pub struct SignOn {
 }
 
 /// Response of `GET /kedge/v1/sign-on`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct SignOnList {
     /// Providers, sorted by name.
     pub providers: Vec<SignOn>,
 }
 
 /// Response of `POST /kedge/v1/sign-on/{provider}`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct SignOnBegun {
     /// URL to redirect the browser to.
     pub url: String,
     /// Console URL that the provider redirects back to.
     pub console_url: String,
     /// Login state that the browser must present on return. Valid for ten minutes.
-    #[schema(value_type = String)]
+    #[cfg_attr(test, schema(value_type = String))]
     pub pending: Secret,
     /// Whether the browser returns with a form POST (SAML). Browsers send only `SameSite=None`
     /// cookies with such a request.
@@ -274,18 +282,19 @@ pub struct SignOnBegun {
 }
 
 /// Body of `POST /kedge/v1/sign-on/{provider}/session`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SignOnReturned {
     /// `pending` from the response that started the login.
-    #[schema(value_type = String)]
+    #[cfg_attr(test, schema(value_type = String))]
     pub pending: Secret,
     /// `state` parameter of the callback URL.
     #[serde(default)]
     pub state: String,
     /// `code` parameter of the callback URL.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>)]
+    #[cfg_attr(test, schema(value_type = Option<String>))]
     pub code: Option<Secret>,
     /// `iss` parameter of the callback URL.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -296,6 +305,6 @@ pub struct SignOnReturned {
     /// `SAMLResponse` field of the form posted by a SAML provider. If present, the callback
     /// parameters are ignored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>)]
+    #[cfg_attr(test, schema(value_type = Option<String>))]
     pub saml_response: Option<Secret>,
 }

@@ -1,26 +1,27 @@
 //! Setup help for each registry type, and step-by-step connection tests.
 
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Route, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::ToSchema;
 
-routes!(
-    ApiFamily::Kedge,
-    list_registry_types =
-        Route::get("/kedge/v1/registries/types", InAccount(Permission::ListRegistries))
-            .gives(Body::List(schema::<RegistryTypeHelp>))
-            .about("List registry types and the settings that each requires"),
-    test_registry = Route::post("/kedge/v1/registries/test", InAccount(Permission::GetRegistry))
-        .takes(Body::Json(schema::<RegistryTestRequest>))
-        .gives(Body::List(schema::<RegistryStep>))
-        .about("Test a registry's name resolution, connection, certificate, login and scope"),
-);
+operations! {
+    ApiFamily::Kedge;
+
+    /// List registry types and the settings that each requires
+    ListRegistryTypes: GET "/kedge/v1/registries/types", InAccount(Permission::ListRegistries)
+        => Vec<RegistryTypeHelp>;
+
+    /// Test a registry's name resolution, connection, certificate, login and scope
+    TestRegistry: POST "/kedge/v1/registries/test", InAccount(Permission::GetRegistry),
+        body: RegistryTestRequest => Vec<RegistryStep>;
+}
 
 /// Setup help for one registry type.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct RegistryTypeHelp {
     /// Display name.
     pub title: String,
@@ -35,7 +36,8 @@ pub struct RegistryTypeHelp {
 }
 
 /// Request to test a registry.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RegistryTestRequest {
     /// The registry, as it was added.
@@ -46,7 +48,8 @@ pub struct RegistryTestRequest {
 }
 
 /// The result of one test step.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct RegistryStep {
     /// `name`, `connection`, `certificate`, `login` or `scope`.
     pub step: String,

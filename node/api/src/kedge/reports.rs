@@ -1,55 +1,60 @@
 //! Reports across all images in an account.
 
+use crate::operation::Raw;
 use crate::query::{flag, list};
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Route, Timeout, query, schema};
-use crate::table::routes;
+use crate::routes::{ApiFamily, Timeout};
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-const VIEW: crate::routes::Access = InAccount(Permission::ViewReports);
-const UPDATE: crate::routes::Access = InAccount(Permission::UpdateReports);
+operations! {
+    ApiFamily::Kedge;
 
-routes!(
-    ApiFamily::Kedge,
-    list_report_templates = Route::get("/kedge/v1/report-templates", VIEW)
-        .gives(Body::Json(schema::<ReportTemplateList>))
-        .about("List report templates with their columns and filters"),
-    run_report = Route::get("/kedge/v1/report-templates/{template}/report", VIEW)
-        .params(query::<RunReportQuery>)
-        .gives(Body::Bytes("text/csv"))
-        .timeout(Timeout::Transfer)
-        .about("Run a report on live data; the stream is aborted on failure"),
-    list_reports = Route::get("/kedge/v1/reports", VIEW)
-        .gives(Body::Json(schema::<ReportList>))
-        .about("List saved reports and their runs"),
-    put_report = Route::post("/kedge/v1/reports", UPDATE)
-        .takes(Body::Json(schema::<ReportRequest>))
-        .gives(Body::Json(schema::<Report>))
-        .about("Save a report, replacing any report with the same name"),
-    delete_report = Route::delete("/kedge/v1/reports/{name}", UPDATE)
-        .status(204)
-        .about("Delete a saved report and its results"),
-    run_saved_report = Route::get("/kedge/v1/reports/{name}/report", VIEW)
-        .params(query::<SavedReportQuery>)
-        .gives(Body::Bytes("text/csv"))
-        .timeout(Timeout::Transfer)
-        .about("Run a saved report on live data without storing the result"),
-    keep_report = Route::post("/kedge/v1/reports/{name}/results", UPDATE)
-        .status(202)
-        .gives(Body::Json(schema::<ReportRun>))
-        .about("Start a saved report and store its result"),
-    get_report_result = Route::get("/kedge/v1/reports/{name}/results/{id}", VIEW)
-        .params(query::<SavedReportQuery>)
-        .gives(Body::Bytes("text/csv"))
-        .timeout(Timeout::Transfer)
-        .about("Download a stored report result"),
-);
+    /// List report templates with their columns and filters
+    ListReportTemplates: GET "/kedge/v1/report-templates", InAccount(Permission::ViewReports)
+        => ReportTemplateList;
+
+    /// Run a report on live data; the stream is aborted on failure
+    RunReport: GET "/kedge/v1/report-templates/{template}/report",
+        InAccount(Permission::ViewReports),
+        path(template: String), query: RunReportQuery => Raw,
+        .produces("text/csv").timeout(Timeout::Transfer);
+
+    /// List saved reports and their runs
+    ListReports: GET "/kedge/v1/reports", InAccount(Permission::ViewReports) => ReportList;
+
+    /// Save a report, replacing any report with the same name
+    PutReport: POST "/kedge/v1/reports", InAccount(Permission::UpdateReports),
+        body: ReportRequest => Report;
+
+    /// Delete a saved report and its results
+    DeleteReport: DELETE "/kedge/v1/reports/{name}", InAccount(Permission::UpdateReports),
+        path(name: String),
+        .status(204);
+
+    /// Run a saved report on live data without storing the result
+    RunSavedReport: GET "/kedge/v1/reports/{name}/report", InAccount(Permission::ViewReports),
+        path(name: String), query: SavedReportQuery => Raw,
+        .produces("text/csv").timeout(Timeout::Transfer);
+
+    /// Start a saved report and store its result
+    KeepReport: POST "/kedge/v1/reports/{name}/results", InAccount(Permission::UpdateReports),
+        path(name: String) => ReportRun,
+        .status(202);
+
+    /// Download a stored report result
+    GetReportResult: GET "/kedge/v1/reports/{name}/results/{id}",
+        InAccount(Permission::ViewReports),
+        path(name: String, id: String), query: SavedReportQuery => Raw,
+        .produces("text/csv").timeout(Timeout::Transfer);
+}
 
 /// Response of `GET /kedge/v1/report-templates`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ReportTemplateList {
     pub templates: Vec<ReportTemplate>,
     /// Output formats: `csv`, `json`, `ndjson`, `html` and `pdf`.
@@ -57,7 +62,8 @@ pub struct ReportTemplateList {
 }
 
 /// A built-in report template.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ReportTemplate {
     pub name: String,
     /// Display name.
@@ -75,16 +81,16 @@ pub struct ReportTemplate {
 
 /// Query of `GET /kedge/v1/report-templates/{template}/report`. Each template supports a subset of
 /// the filters, listed by `GET /kedge/v1/report-templates`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 pub struct RunReportQuery {
     /// Output format (default: `csv`).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub format: Option<String>,
     /// Comma-separated columns, in order.
     #[serde(default, deserialize_with = "list", skip_serializing_if = "Vec::is_empty")]
-    #[param(value_type = Option<String>)]
+    #[cfg_attr(test, param(value_type = Option<String>))]
     pub columns: Vec<String>,
     /// Maximum number of rows.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -131,16 +137,17 @@ pub struct RunReportQuery {
 }
 
 /// Query for running a saved report or downloading a result.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 pub struct SavedReportQuery {
     /// Output format (default: `csv`).
     pub format: Option<String>,
 }
 
 /// Body of `POST /kedge/v1/reports`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ReportRequest {
     /// Report name. An existing report with this name is replaced.
@@ -163,14 +170,16 @@ pub struct ReportRequest {
 }
 
 /// Response of `GET /kedge/v1/reports`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ReportList {
     /// Reports, sorted by name.
     pub reports: Vec<Report>,
 }
 
 /// A saved report.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct Report {
     pub name: String,
     /// Template name.
@@ -184,12 +193,12 @@ pub struct Report {
     pub schedule: Option<String>,
     /// Time of the next run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub next_at: Option<String>,
     /// Retention of results, in days.
     pub keep_days: u32,
     /// Time at which the report was saved.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub changed_at: String,
     /// User who saved the report.
     pub changed_by: String,
@@ -198,7 +207,8 @@ pub struct Report {
 }
 
 /// A run of a saved report.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ReportRun {
     /// Run ID.
     pub id: String,
@@ -209,15 +219,15 @@ pub struct ReportRun {
     pub problem: Option<String>,
     /// Whether the run was started by the schedule.
     pub scheduled: bool,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub started_at: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub ended_at: Option<String>,
     /// Number of rows in the result.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub row_count: Option<u64>,
     /// Time at which the run is deleted.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub kept_until: String,
 }

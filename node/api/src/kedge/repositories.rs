@@ -2,47 +2,41 @@
 
 use crate::anchore::users::Secret;
 use crate::routes::Access::{InAccount, Open};
-use crate::routes::{ApiFamily, Body, ConcurrencyLimit, Repeat, Route, query, schema};
-use crate::table::routes;
+use crate::routes::{ApiFamily, Body, ConcurrencyLimit, Repeat};
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Kedge,
-    list_repositories =
-        Route::get("/kedge/v1/repositories", InAccount(Permission::ListSubscriptions))
-            .gives(Body::Json(schema::<RepositoryList>))
-            .about("List watched repositories and the result of their last check"),
-    watch_repository =
-        Route::post("/kedge/v1/repositories", InAccount(Permission::CreateRepository))
-            .takes(Body::Json(schema::<WatchRequest>))
-            .gives(Body::Json(schema::<WatchAnswer>))
-            .repeat(Repeat::Idempotent)
-            .about("Create, update or preview a repository watch"),
-    create_registry_hook =
-        Route::post("/kedge/v1/registry-hook", InAccount(Permission::CreateRepository))
-            .gives(Body::Json(schema::<RegistryHook>))
-            .about(
-                "Create the webhook URL for registry push notifications, replacing any previous \
-                 URL"
-            ),
-    delete_registry_hook =
-        Route::delete("/kedge/v1/registry-hook", InAccount(Permission::CreateRepository))
-            .status(204)
-            .about("Delete the webhook URL and reject further registry push notifications"),
-    registry_notice = Route::post("/kedge/v1/registry-notices", Open)
-        .params(query::<NoticeQuery>)
-        .takes(Body::JsonObject)
-        .gives(Body::Json(schema::<NoticeAnswer>))
-        .limit(ConcurrencyLimit::Monitoring)
-        .repeat(Repeat::Idempotent)
-        .unaudited()
-        .about("Receive a registry push notification and check the watched tags immediately"),
-);
+operations! {
+    ApiFamily::Kedge;
+
+    /// List watched repositories and the result of their last check
+    ListRepositories: GET "/kedge/v1/repositories", InAccount(Permission::ListSubscriptions)
+        => RepositoryList;
+
+    /// Create, update or preview a repository watch
+    WatchRepository: POST "/kedge/v1/repositories", InAccount(Permission::CreateRepository),
+        body: WatchRequest => WatchAnswer,
+        .repeat(Repeat::Idempotent);
+
+    /// Create the webhook URL for registry push notifications, replacing any previous URL
+    CreateRegistryHook: POST "/kedge/v1/registry-hook", InAccount(Permission::CreateRepository)
+        => RegistryHook;
+
+    /// Delete the webhook URL and reject further registry push notifications
+    DeleteRegistryHook: DELETE "/kedge/v1/registry-hook", InAccount(Permission::CreateRepository),
+        .status(204);
+
+    /// Receive a registry push notification and check the watched tags immediately
+    RegistryNotice: POST "/kedge/v1/registry-notices", Open,
+        query: NoticeQuery, raw_body(Body::JsonObject) => NoticeAnswer,
+        .limit(ConcurrencyLimit::Monitoring).repeat(Repeat::Idempotent).unaudited();
+}
 
 /// Selects tags in a repository. An empty selection matches all tags.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct TagSelection {
     /// Patterns of which at least one must match. `*` matches any text.
@@ -56,7 +50,8 @@ pub struct TagSelection {
 }
 
 /// Body of `POST /kedge/v1/repositories`. Omitted fields are unchanged.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct WatchRequest {
     /// Repository, including the registry, such as `docker.io/library/alpine`.
@@ -79,7 +74,8 @@ pub struct WatchRequest {
 }
 
 /// A watched repository.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct Repository {
     /// Repository, including the registry.
     pub repository: String,
@@ -102,7 +98,7 @@ pub struct Repository {
     pub selected_count: u32,
     /// Time of the last check, accurate to a few minutes. Omitted before the first check.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub checked_at: Option<String>,
     /// Code of the error that prevents the watch from working.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -115,14 +111,16 @@ pub struct Repository {
 }
 
 /// Response of `GET /kedge/v1/repositories`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct RepositoryList {
     /// Repositories, sorted by name.
     pub repositories: Vec<Repository>,
 }
 
 /// Response of `POST /kedge/v1/repositories`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct WatchAnswer {
     /// Repository, including the registry.
     pub repository: String,
@@ -136,7 +134,8 @@ pub struct WatchAnswer {
 }
 
 /// Estimated tags and cost of a watch.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct WatchPreview {
     /// Number of tags in the repository.
     pub tag_count: u64,
@@ -153,27 +152,29 @@ pub struct WatchPreview {
 }
 
 /// Response of `POST /kedge/v1/registry-hook`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct RegistryHook {
     /// URL for registry push notifications, including the secret. Returned only once.
-    #[schema(value_type = String)]
+    #[cfg_attr(test, schema(value_type = String))]
     pub url: Secret,
     /// The secret, for registries that send it in the `Authorization` header. Returned only once.
-    #[schema(value_type = String)]
+    #[cfg_attr(test, schema(value_type = String))]
     pub secret: Secret,
 }
 
 /// Query of `POST /kedge/v1/registry-notices`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct NoticeQuery {
     /// The secret, if it is not sent in the `Authorization` header.
-    #[param(value_type = Option<String>)]
+    #[cfg_attr(test, param(value_type = Option<String>))]
     pub secret: Option<Secret>,
 }
 
 /// Response of `POST /kedge/v1/registry-notices`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct NoticeAnswer {
     /// Number of tags that are checked immediately.
     pub accepted: u64,

@@ -1,42 +1,40 @@
 //! Custom roles, role memberships with an optional expiry, and explanations of access decisions.
 
 use crate::routes::Access::{AnyUser, InNamedAccount, InSystem};
-use crate::routes::{ApiFamily, Body, Route, query, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Kedge,
-    list_accounts_members =
-        Route::get("/kedge/v1/role-members", InNamedAccount(Permission::ListRoleMembers))
-            .params(query::<MembersQuery>)
-            .gives(Body::Json(schema::<MemberList>))
-            .about("List role memberships in all accounts visible to the caller"),
-    grant_role =
-        Route::post("/kedge/v1/role-members", InNamedAccount(Permission::CreateRoleMember))
-            .takes(Body::Json(schema::<GrantRequest>))
-            .gives(Body::Json(schema::<Member>))
-            .about("Grant a user a role in an account, with an optional expiry"),
-    explain_access = Route::get("/kedge/v1/access", AnyUser)
-        .params(query::<AccessQuery>)
-        .gives(Body::Json(schema::<AccessReport>))
-        .about(
-            "Explain whether a user has a permission, which roles grant it and who has those \
-             roles"
-        ),
-    put_role = Route::put("/kedge/v1/roles/{role_name}", InSystem(Permission::ManageRoles))
-        .takes(Body::Json(schema::<RoleRequest>))
-        .gives(Body::Json(schema::<RoleReport>))
-        .about("Create or update a custom role"),
-    delete_role = Route::delete("/kedge/v1/roles/{role_name}", InSystem(Permission::ManageRoles))
-        .status(204)
-        .about("Delete a custom role and revoke it from all users"),
-);
+operations! {
+    ApiFamily::Kedge;
+
+    /// List role memberships in all accounts visible to the caller
+    ListAccountsMembers: GET "/kedge/v1/role-members", InNamedAccount(Permission::ListRoleMembers),
+        query: MembersQuery => MemberList;
+
+    /// Grant a user a role in an account, with an optional expiry
+    GrantRole: POST "/kedge/v1/role-members", InNamedAccount(Permission::CreateRoleMember),
+        body: GrantRequest => Member;
+
+    /// Explain whether a user has a permission, which roles grant it and who has those roles
+    ExplainAccess: GET "/kedge/v1/access", AnyUser,
+        query: AccessQuery => AccessReport;
+
+    /// Create or update a custom role
+    PutRole: PUT "/kedge/v1/roles/{role_name}", InSystem(Permission::ManageRoles),
+        path(role_name: String), body: RoleRequest => RoleReport;
+
+    /// Delete a custom role and revoke it from all users
+    DeleteRole: DELETE "/kedge/v1/roles/{role_name}", InSystem(Permission::ManageRoles),
+        path(role_name: String),
+        .status(204);
+}
 
 /// Body of `PUT /kedge/v1/roles/{role_name}`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RoleRequest {
     #[serde(default)]
@@ -46,8 +44,8 @@ pub struct RoleRequest {
 }
 
 /// A custom role.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = OwnRole)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema), schema(as = OwnRole))]
 pub struct RoleReport {
     pub name: String,
     pub description: String,
@@ -55,9 +53,9 @@ pub struct RoleReport {
 }
 
 /// Query of `GET /kedge/v1/role-members`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 pub struct MembersQuery {
     /// Filter by account.
     pub account: Option<String>,
@@ -68,14 +66,14 @@ pub struct MembersQuery {
 }
 
 /// A user who has a role in an account.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = AccountRoleMember)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema), schema(as = AccountRoleMember))]
 pub struct Member {
     pub username: String,
     pub role: String,
     /// Account in which the role applies.
     pub account: String,
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub granted_at: String,
     /// User who granted the role. Omitted for a user's initial role.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -85,21 +83,22 @@ pub struct Member {
     pub group: Option<String>,
     /// Expiration time of the grant.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub expires_at: Option<String>,
 }
 
 /// Response of `GET /kedge/v1/role-members`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = AccountRoleMemberList)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema), schema(as = AccountRoleMemberList))]
 pub struct MemberList {
     pub members: Vec<Member>,
 }
 
 /// Body of `POST /kedge/v1/role-members`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
-#[schema(as = RoleGrantRequest)]
+#[cfg_attr(test, schema(as = RoleGrantRequest))]
 pub struct GrantRequest {
     pub username: String,
     pub role: String,
@@ -108,14 +107,14 @@ pub struct GrantRequest {
     pub account: Option<String>,
     /// Expiration time. If omitted, the grant never expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub expires_at: Option<String>,
 }
 
 /// Query of `GET /kedge/v1/access`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 pub struct AccessQuery {
     /// Permission name as it appears in an authorization error, such as `createImage`.
     pub permission: String,
@@ -126,7 +125,8 @@ pub struct AccessQuery {
 }
 
 /// Response of `GET /kedge/v1/access`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct AccessReport {
     pub username: String,
     pub permission: String,

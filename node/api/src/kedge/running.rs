@@ -2,34 +2,33 @@
 
 use crate::query::flag;
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Route, query, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Kedge,
-    list_running_images =
-        Route::get("/kedge/v1/running-images", InAccount(Permission::ListRuntimeInventories))
-            .params(query::<RunningQuery>)
-            .gives(Body::Json(schema::<RunningImageList>))
-            .about("List the images that agents report as running"),
-    get_running_analysis = Route::get(
-        "/kedge/v1/running-images/analysis",
-        InAccount(Permission::ListRuntimeInventories)
-    )
-    .gives(Body::Json(schema::<RunningAnalysis>))
-    .about("Get the settings for automatic analysis of running images"),
-    set_running_analysis =
-        Route::put("/kedge/v1/running-images/analysis", InAccount(Permission::UpdateSubscription))
-            .takes(Body::Json(schema::<RunningAnalysis>))
-            .gives(Body::Json(schema::<RunningAnalysis>))
-            .about("Update the settings for automatic analysis of running images"),
-);
+operations! {
+    ApiFamily::Kedge;
+
+    /// List the images that agents report as running
+    ListRunningImages: GET "/kedge/v1/running-images",
+        InAccount(Permission::ListRuntimeInventories),
+        query: RunningQuery => RunningImageList;
+
+    /// Get the settings for automatic analysis of running images
+    GetRunningAnalysis: GET "/kedge/v1/running-images/analysis",
+        InAccount(Permission::ListRuntimeInventories) => RunningAnalysis;
+
+    /// Update the settings for automatic analysis of running images
+    SetRunningAnalysis: PUT "/kedge/v1/running-images/analysis",
+        InAccount(Permission::UpdateSubscription),
+        body: RunningAnalysis => RunningAnalysis;
+}
 
 /// Settings for automatic analysis of running images that have not been added to the account.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RunningAnalysis {
     /// Whether automatic analysis is enabled.
@@ -39,9 +38,9 @@ pub struct RunningAnalysis {
 }
 
 /// Query of `GET /kedge/v1/running-images`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(default, deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 pub struct RunningQuery {
     /// Filter by cluster.
     pub cluster: Option<String>,
@@ -55,14 +54,16 @@ pub struct RunningQuery {
 }
 
 /// Response of `GET /kedge/v1/running-images`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct RunningImageList {
     /// Images, sorted by container count in descending order.
     pub images: Vec<RunningImage>,
 }
 
 /// A running image.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct RunningImage {
     /// Image reference, as reported by the agent.
     pub image_tag: String,
@@ -80,14 +81,15 @@ pub struct RunningImage {
     /// Whether the image was reported in the last 30 minutes.
     pub is_running: bool,
     /// Time of the last report.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_seen: String,
     /// Locations where the image runs.
     pub places: Vec<RunningPlace>,
 }
 
 /// A cluster or namespace in which an image runs.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct RunningPlace {
     /// `kubernetes` or `ecs`.
     pub inventory_type: String,
@@ -96,6 +98,6 @@ pub struct RunningPlace {
     pub namespace: String,
     pub container_count: u64,
     /// Time of the last report.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_seen: String,
 }

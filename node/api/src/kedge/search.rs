@@ -5,30 +5,30 @@ use crate::anchore::search::{ImageReference, LookedAt};
 use crate::kedge::findings::{Epss, Kev, NotChecked};
 use crate::query::{flag, limit, list, page};
 use crate::routes::Access::{AnyUser, InAccount};
-use crate::routes::{ApiFamily, Body, Route, query, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
 // The contract has no `/v2` operation that finds images by vulnerability.
-routes!(
-    ApiFamily::Kedge,
-    query_images_by_vulnerability =
-        Route::get("/kedge/v1/query/images/by-vulnerability", InAccount(Permission::ListImages))
-            .params(query::<QueryByVulnerabilityQuery>)
-            .gives(Body::Json(schema::<PaginatedVulnerableImageList>))
-            .about("Find images affected by a vulnerability"),
-    search_vulnerabilities = Route::get("/kedge/v1/vulnerabilities", AnyUser)
-        .params(query::<SearchVulnerabilitiesQuery>)
-        .gives(Body::Json(schema::<VulnerabilityRecordList>))
-        .about("Search advisories"),
-);
+operations! {
+    ApiFamily::Kedge;
+
+    /// Find images affected by a vulnerability
+    QueryImagesByVulnerability: GET "/kedge/v1/query/images/by-vulnerability",
+        InAccount(Permission::ListImages),
+        query: QueryByVulnerabilityQuery => PaginatedVulnerableImageList;
+
+    /// Search advisories
+    SearchVulnerabilities: GET "/kedge/v1/vulnerabilities", AnyUser,
+        query: SearchVulnerabilitiesQuery => VulnerabilityRecordList;
+}
 
 /// Query of `GET /kedge/v1/query/images/by-vulnerability`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 pub struct QueryByVulnerabilityQuery {
     /// Vulnerability ID or alias. Optional with `known_exploited=true`.
     pub vulnerability_id: Option<String>,
@@ -46,7 +46,7 @@ pub struct QueryByVulnerabilityQuery {
     #[serde(default, deserialize_with = "flag")]
     pub vendor_only: Option<bool>,
     /// Filter by the active policy's latest verdict.
-    #[param(inline)]
+    #[cfg_attr(test, param(inline))]
     pub verdict: Option<VerdictAction>,
     /// Return only images that agents report as running.
     #[serde(default, deserialize_with = "flag")]
@@ -56,7 +56,7 @@ pub struct QueryByVulnerabilityQuery {
     pub include_suppressed: Option<bool>,
     /// Page number, starting at 1.
     #[serde(default, deserialize_with = "page")]
-    #[param(minimum = 1)]
+    #[cfg_attr(test, param(minimum = 1))]
     pub page: Option<u32>,
     /// Page size. 0 or omitted selects the maximum.
     #[serde(default, deserialize_with = "limit")]
@@ -64,7 +64,8 @@ pub struct QueryByVulnerabilityQuery {
 }
 
 /// Response of `GET /kedge/v1/query/images/by-vulnerability`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct PaginatedVulnerableImageList {
     /// The requested page number.
     pub page: String,
@@ -79,13 +80,14 @@ pub struct PaginatedVulnerableImageList {
 }
 
 /// An image and its affected packages.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct VulnerableImage {
     pub image: ImageReference,
     pub affected_packages: Vec<VulnerablePackage>,
     /// Latest verdict of the active policy. Omitted before the first evaluation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(inline)]
+    #[cfg_attr(test, schema(inline))]
     pub verdict: Option<VerdictAction>,
     /// Number of running containers, as reported by agents. Omitted if none is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -93,7 +95,8 @@ pub struct VulnerableImage {
 }
 
 /// A package affected by the vulnerability.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct VulnerablePackage {
     #[serde(default)]
     pub vulnerability_id: String,
@@ -118,13 +121,13 @@ pub struct VulnerablePackage {
 
 /// Query of `GET /kedge/v1/vulnerabilities`. One of `id`, `package`, `purl` or `kev` is required to
 /// look up advisories. The other parameters filter the results.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 pub struct SearchVulnerabilitiesQuery {
     /// Comma-separated vulnerability IDs or aliases.
     #[serde(default, deserialize_with = "list")]
-    #[param(value_type = Option<String>)]
+    #[cfg_attr(test, param(value_type = Option<String>))]
     pub id: Vec<String>,
     /// Package name, as spelled in the scope.
     pub package: Option<String>,
@@ -148,7 +151,8 @@ pub struct SearchVulnerabilitiesQuery {
 }
 
 /// A page of advisories.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct VulnerabilityRecordList {
     /// Generation of the advisory data.
     pub generation: String,
@@ -163,7 +167,8 @@ pub struct VulnerabilityRecordList {
 }
 
 /// An advisory: one feed's record of a vulnerability.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct VulnerabilityRecord {
     /// Advisory ID in the feed.
     pub id: String,
@@ -185,11 +190,11 @@ pub struct VulnerabilityRecord {
     pub references: Vec<String>,
     /// Publication time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub published: Option<String>,
     /// Time of the last modification.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub modified: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub epss: Option<Epss>,
@@ -201,7 +206,8 @@ pub struct VulnerabilityRecord {
 }
 
 /// An advisory's entry for one package.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct AffectedPackage {
     /// Scope, such as `debian:12`.
     pub scope: String,

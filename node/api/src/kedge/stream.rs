@@ -2,11 +2,12 @@
 
 use crate::anchore::images::AnalysisStatus;
 use crate::kedge::jobs::JobState;
+use crate::operation::Raw;
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Header, Route, query};
-use crate::table::routes;
+use crate::routes::{ApiFamily, Header};
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
 /// Browsers send this header automatically when they reconnect.
@@ -15,29 +16,28 @@ const LAST_EVENT: Header = Header {
     description: "ID of the last event received. Any node can resume the stream after that event.",
 };
 
-routes!(
-    ApiFamily::Kedge,
-    stream_events = Route::get("/kedge/v1/events/stream", InAccount(Permission::ListImages))
-        .headers(&[LAST_EVENT])
-        .params(query::<StreamQuery>)
-        .gives(Body::Bytes("text/event-stream"))
-        .about(
-            "Stream the server-sent events 'image', 'job', 'analysis' and 'data'; after a \
-             'missed' event, the client must reload everything"
-        ),
-);
+operations! {
+    ApiFamily::Kedge;
+
+    /// Stream the server-sent events 'image', 'job', 'analysis' and 'data'; after a 'missed' event,
+    /// the client must reload everything
+    StreamEvents: GET "/kedge/v1/events/stream", InAccount(Permission::ListImages),
+        query: StreamQuery => Raw,
+        .produces("text/event-stream").headers(&[LAST_EVENT]);
+}
 
 /// Query of `GET /kedge/v1/events/stream`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 pub struct StreamQuery {
     /// Same as the `Last-Event-ID` header, for clients that cannot set it.
     pub after: Option<u64>,
 }
 
 /// Payload of the `image` event.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct ImageNews {
     pub image_digest: String,
     /// Analysis status. Omitted if the image was deleted.
@@ -46,7 +46,8 @@ pub struct ImageNews {
 }
 
 /// Payload of the `job` event.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct JobNews {
     /// Job ID.
     pub id: String,
@@ -58,7 +59,8 @@ pub struct JobNews {
 }
 
 /// Payload of the `analysis` event: the progress of an image analysis.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct AnalysisNews {
     pub image_digest: String,
     /// Layers, starting with the base layer.
@@ -66,7 +68,8 @@ pub struct AnalysisNews {
 }
 
 /// Progress of one layer.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct LayerNews {
     /// Compressed size in bytes, or 0 if unknown.
     pub size: u64,

@@ -2,24 +2,25 @@
 
 use crate::anchore::search::LookedAt;
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Route, schema};
-use crate::table::routes;
+use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::ToSchema;
 
-routes!(
-    ApiFamily::Kedge,
-    get_summary = Route::get("/kedge/v1/summary", InAccount(Permission::ListImages))
-        .gives(Body::Json(schema::<Summary>))
-        .about("Count images by status and verdict, and findings by severity"),
-    list_days = Route::get("/kedge/v1/summary/days", InAccount(Permission::ListImages))
-        .gives(Body::Json(schema::<DayList>))
-        .about("Get daily image and finding counts"),
-);
+operations! {
+    ApiFamily::Kedge;
+
+    /// Count images by status and verdict, and findings by severity
+    GetSummary: GET "/kedge/v1/summary", InAccount(Permission::ListImages) => Summary;
+
+    /// Get daily image and finding counts
+    ListDays: GET "/kedge/v1/summary/days", InAccount(Permission::ListImages) => DayList;
+}
 
 /// Counts for the images that a tag currently points to.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct Summary {
     /// Image counts by analysis status.
     pub analysis: AnalysisCounts,
@@ -37,14 +38,16 @@ pub struct Summary {
 }
 
 /// Daily counts.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct DayList {
     /// Days, newest first. Days without counts are omitted.
     pub days: Vec<DaySummary>,
 }
 
 /// Counts for one day. The severity fields count findings.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct DaySummary {
     /// Date in UTC, such as `2030-01-31`.
     pub date: String,
@@ -65,7 +68,8 @@ pub struct DaySummary {
 }
 
 /// Image counts by analysis status.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct AnalysisCounts {
     pub not_analyzed: u64,
     pub analyzing: u64,
@@ -74,7 +78,8 @@ pub struct AnalysisCounts {
 }
 
 /// Images by verdict.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct VerdictCounts {
     /// Allowed.
     pub go: u64,
@@ -87,7 +92,8 @@ pub struct VerdictCounts {
 }
 
 /// Finding counts by severity, fix availability and known exploitation.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct FindingCounts {
     pub critical: u64,
     pub high: u64,

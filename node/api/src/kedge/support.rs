@@ -1,48 +1,44 @@
 //! Diagnostics, support bundles and log filters.
 
+use crate::operation::Raw;
 use crate::routes::Access::InSystem;
-use crate::routes::{ApiFamily, Body, ConcurrencyLimit, Reads, Route, Timeout, query, schema};
-use crate::table::routes;
+use crate::routes::{ApiFamily, ConcurrencyLimit, Reads, Timeout};
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-routes!(
-    ApiFamily::Kedge,
-    get_diagnosis = Route::get("/kedge/v1/system/doctor", InSystem(Permission::GetClusterStatus))
+operations! {
+    ApiFamily::Kedge;
+
+    /// Diagnose cluster problems and suggest fixes
+    GetDiagnosis: GET "/kedge/v1/system/doctor", InSystem(Permission::GetClusterStatus)
+        => Diagnosis,
+        .reads(Reads::Node).limit(ConcurrencyLimit::Cluster);
+
+    /// Download a support bundle with the settings, logs, metrics and state of all nodes, without
+    /// secrets
+    GetSupportBundle: GET "/kedge/v1/system/support-bundle", InSystem(Permission::ManageCluster),
+        query: SupportBundleQuery => Raw,
+        .produces("application/zip")
         .reads(Reads::Node)
-        .gives(Body::Json(schema::<Diagnosis>))
         .limit(ConcurrencyLimit::Cluster)
-        .about("Diagnose cluster problems and suggest fixes"),
-    get_support_bundle =
-        Route::get("/kedge/v1/system/support-bundle", InSystem(Permission::ManageCluster))
-            .reads(Reads::Node)
-            .params(query::<SupportBundleQuery>)
-            .gives(Body::Bytes("application/zip"))
-            .limit(ConcurrencyLimit::Cluster)
-            .timeout(Timeout::Transfer)
-            .about(
-                "Download a support bundle with the settings, logs, metrics and state of all \
-                 nodes, without secrets"
-            ),
-    get_log_filters =
-        Route::get("/kedge/v1/system/logging", InSystem(Permission::UpdateLoggingLevel))
-            .reads(Reads::Node)
-            .gives(Body::Json(schema::<LogFilterList>))
-            .limit(ConcurrencyLimit::Cluster)
-            .about("List each node's log filter"),
-    set_log_filter =
-        Route::put("/kedge/v1/system/logging", InSystem(Permission::UpdateLoggingLevel))
-            .reads(Reads::Node)
-            .takes(Body::Json(schema::<LogFilterRequest>))
-            .gives(Body::Json(schema::<LogFilterList>))
-            .limit(ConcurrencyLimit::Cluster)
-            .about("Set the log filter without a restart"),
-);
+        .timeout(Timeout::Transfer);
+
+    /// List each node's log filter
+    GetLogFilters: GET "/kedge/v1/system/logging", InSystem(Permission::UpdateLoggingLevel)
+        => LogFilterList,
+        .reads(Reads::Node).limit(ConcurrencyLimit::Cluster);
+
+    /// Set the log filter without a restart
+    SetLogFilter: PUT "/kedge/v1/system/logging", InSystem(Permission::UpdateLoggingLevel),
+        body: LogFilterRequest => LogFilterList,
+        .reads(Reads::Node).limit(ConcurrencyLimit::Cluster);
+}
 
 /// Query of `GET /kedge/v1/system/support-bundle`. At most one parameter may be set.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 pub struct SupportBundleQuery {
     /// Include the records and log lines of this scan, given as a Harbor scan ID or an image
     /// digest.
@@ -52,7 +48,8 @@ pub struct SupportBundleQuery {
 }
 
 /// Severity of a diagnostic finding.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum FindingLevel {
     /// Users are blocked, or data may be lost.
@@ -64,8 +61,8 @@ pub enum FindingLevel {
 }
 
 /// The result of one diagnostic check.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = DiagnosisFinding)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema), schema(as = DiagnosisFinding))]
 pub struct Finding {
     pub level: FindingLevel,
     /// Name of the check.
@@ -78,14 +75,16 @@ pub struct Finding {
 }
 
 /// Response of `GET /kedge/v1/system/doctor`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct Diagnosis {
     /// Findings, most severe first.
     pub findings: Vec<Finding>,
 }
 
 /// A node's log filter.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct NodeLogFilter {
     /// Node ID.
     pub node: String,
@@ -100,14 +99,16 @@ pub struct NodeLogFilter {
 }
 
 /// Response of `/kedge/v1/system/logging`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct LogFilterList {
     /// One entry per node.
     pub nodes: Vec<NodeLogFilter>,
 }
 
 /// Body of `PUT /kedge/v1/system/logging`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct LogFilterRequest {
     /// A log level, or directives such as `kedge_actors=debug,info`. If omitted, the configured

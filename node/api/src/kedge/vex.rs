@@ -1,50 +1,52 @@
 //! An account's VEX documents, whose statements apply to all its images.
 
 use crate::routes::Access::InAccount;
-use crate::routes::{ApiFamily, Body, Reads, Repeat, Route, query, schema};
-use crate::table::routes;
+use crate::routes::{ApiFamily, Body, Reads, Repeat};
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
+#[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
 // A name may contain slashes.
-routes!(
-    ApiFamily::Kedge,
-    list_vex_documents = Route::get("/kedge/v1/vex", InAccount(Permission::ListVulnAnnotations))
-        .gives(Body::Json(schema::<VexDocumentList>))
-        .about("List VEX documents, sorted by name"),
-    add_vex_document = Route::post("/kedge/v1/vex", InAccount(Permission::CreateVulnAnnotation))
-        .params(query::<AddVexQuery>)
-        .takes(Body::JsonObject)
-        .gives(Body::Json(schema::<VexDocument>))
-        .repeat(Repeat::Idempotent)
-        .about("Add or replace a VEX document in OpenVEX, CSAF or CycloneDX JSON format"),
-    get_vex_document = Route::get("/kedge/v1/vex/{name}", InAccount(Permission::GetVulnAnnotation))
-        .tail()
-        .gives(Body::JsonObject)
-        .about("Download a VEX document as it was uploaded"),
-    delete_vex_document =
-        Route::delete("/kedge/v1/vex/{name}", InAccount(Permission::DeleteVulnAnnotation))
-            .tail()
-            .reads(Reads::Nothing)
-            .status(204)
-            .about("Delete a VEX document; its statements no longer apply"),
-);
+operations! {
+    ApiFamily::Kedge;
+
+    /// List VEX documents, sorted by name
+    ListVexDocuments: GET "/kedge/v1/vex", InAccount(Permission::ListVulnAnnotations)
+        => VexDocumentList;
+
+    /// Add or replace a VEX document in OpenVEX, CSAF or CycloneDX JSON format
+    AddVexDocument: POST "/kedge/v1/vex", InAccount(Permission::CreateVulnAnnotation),
+        query: AddVexQuery, raw_body(Body::JsonObject) => VexDocument,
+        .repeat(Repeat::Idempotent);
+
+    /// Download a VEX document as it was uploaded
+    GetVexDocument: GET "/kedge/v1/vex/{name}", InAccount(Permission::GetVulnAnnotation),
+        path(name: String) => Value,
+        .tail();
+
+    /// Delete a VEX document; its statements no longer apply
+    DeleteVexDocument: DELETE "/kedge/v1/vex/{name}", InAccount(Permission::DeleteVulnAnnotation),
+        path(name: String),
+        .tail().reads(Reads::Nothing).status(204);
+}
 
 /// Maximum size of a document, in bytes. The largest published document is 108 MB and growing.
 pub const VEX_BODY_BYTES_MAX: usize = 256 << 20;
 
 /// Query of `POST /kedge/v1/vex`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
 #[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
 pub struct AddVexQuery {
     /// Document name. An existing document with this name is replaced.
     pub name: String,
 }
 
 /// Metadata of a VEX document.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct VexDocument {
     pub name: String,
     pub author: String,
@@ -58,14 +60,15 @@ pub struct VexDocument {
     /// SHA-256 of the document.
     pub digest: String,
     /// Time at which the document was added or replaced.
-    #[schema(format = DateTime)]
+    #[cfg_attr(test, schema(format = DateTime))]
     pub last_updated: String,
     /// User who added or replaced the document.
     pub added_by: String,
 }
 
 /// Statements that can never apply to a finding.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct UnusableStatements {
     /// `no_package_url` (the product has neither a package URL nor a SHA-256 digest),
     /// `malformed_package_url` or `version_range` (a package URL must specify one version or none).
@@ -77,7 +80,8 @@ pub struct UnusableStatements {
 }
 
 /// Response of `GET /kedge/v1/vex`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
 pub struct VexDocumentList {
     pub documents: Vec<VexDocument>,
 }

@@ -1,29 +1,24 @@
 //! Accounts.
 
-use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody, PathParams, QueryParams};
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::State;
-use axum::http::StatusCode;
 use kedge_api::anchore::accounts::{
-    Account, AccountCreationRequest, AccountInfo, AccountKind, AccountState, AccountStatus,
-    Handlers, ListAccountsQuery,
+    Account, AccountKind, AccountState, AccountStatus, CreateAccount, DeleteAccount, GetAccount,
+    GetUsersAccount, ListAccounts, Operations, UpdateAccount, UpdateAccountState,
 };
+use kedge_app::App;
+use kedge_app::identity::Identity;
 use kedge_model::account as model;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        get_users_account: handler(get_users_account),
-        list_accounts: handler(list_accounts),
-        create_account: handler(create_account),
-        get_account: handler(get_account),
-        update_account: handler(update_account),
-        delete_account: handler(delete_account),
-        update_account_state: handler(update_account_state),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(get_users_account)
+        .add(list_accounts)
+        .add(create_account)
+        .add(get_account)
+        .add(update_account)
+        .add(delete_account)
+        .add(update_account_state)
 }
 
 const fn state_word(state: model::AccountState) -> AccountState {
@@ -58,62 +53,61 @@ pub(super) fn account(row: model::Account) -> Account {
 }
 
 async fn get_users_account(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<Account> {
-    Ok(Json(account(server.app.own_account(&caller).await?)))
+    app: &App,
+    caller: &Identity,
+    _: GetUsersAccount,
+) -> Result<Account, Failure> {
+    Ok(account(app.own_account(caller).await?))
 }
 
 async fn list_accounts(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<ListAccountsQuery>,
-) -> Answer<Vec<Account>> {
-    let accounts = server.app.list_accounts(&caller, query.state.map(wanted_state)).await?;
-    Ok(Json(accounts.into_iter().map(account).collect()))
+    app: &App,
+    caller: &Identity,
+    ListAccounts { query }: ListAccounts,
+) -> Result<Vec<Account>, Failure> {
+    let accounts = app.list_accounts(caller, query.state.map(wanted_state)).await?;
+    Ok(accounts.into_iter().map(account).collect())
 }
 
 async fn create_account(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    JsonBody(body): JsonBody<AccountCreationRequest>,
-) -> Answer<Account> {
-    let made = server.app.create_account(&caller, &body.name, body.email.as_deref()).await?;
-    Ok(Json(account(made)))
+    app: &App,
+    caller: &Identity,
+    CreateAccount { body }: CreateAccount,
+) -> Result<Account, Failure> {
+    let made = app.create_account(caller, &body.name, body.email.as_deref()).await?;
+    Ok(account(made))
 }
 
 async fn get_account(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-) -> Answer<Account> {
-    Ok(Json(account(server.app.get_account(&caller, &name).await?)))
+    app: &App,
+    caller: &Identity,
+    GetAccount { account_name: name }: GetAccount,
+) -> Result<Account, Failure> {
+    Ok(account(app.get_account(caller, &name).await?))
 }
 
 async fn update_account(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-    JsonBody(body): JsonBody<AccountInfo>,
-) -> Answer<Account> {
-    Ok(Json(account(server.app.update_account(&caller, &name, body.email.as_deref()).await?)))
+    app: &App,
+    caller: &Identity,
+    UpdateAccount { account_name: name, body }: UpdateAccount,
+) -> Result<Account, Failure> {
+    Ok(account(app.update_account(caller, &name, body.email.as_deref()).await?))
 }
 
 async fn delete_account(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-) -> Result<StatusCode, Failure> {
-    server.app.delete_account(&caller, &name).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app: &App,
+    caller: &Identity,
+    DeleteAccount { account_name: name }: DeleteAccount,
+) -> Result<(), Failure> {
+    app.delete_account(caller, &name).await?;
+    Ok(())
 }
 
 async fn update_account_state(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-    JsonBody(body): JsonBody<AccountStatus>,
-) -> Answer<AccountStatus> {
-    let row = server.app.set_account_state(&caller, &name, wanted_state(body.state)).await?;
-    Ok(Json(AccountStatus { state: state_word(row.state) }))
+    app: &App,
+    caller: &Identity,
+    UpdateAccountState { account_name: name, body }: UpdateAccountState,
+) -> Result<AccountStatus, Failure> {
+    let row = app.set_account_state(caller, &name, wanted_state(body.state)).await?;
+    Ok(AccountStatus { state: state_word(row.state) })
 }

@@ -1,20 +1,17 @@
 //! Action plans.
 
-use crate::frame::Server;
-use crate::frame::answer::Answer;
-use crate::frame::extract::{Caller, JsonBody, QueryParams};
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::State;
-use kedge_api::anchore::actions::{ActionPlan, ActionPlanResolution, ActionPlansQuery, Handlers};
+use crate::frame::dispatch::Handlers;
+use crate::frame::errors::Failure;
+use kedge_api::anchore::actions::{
+    ActionPlan, ActionPlanResolution, ActionPlansQuery, AddActionPlan, GetActionPlans, Operations,
+};
+use kedge_app::App;
 use kedge_app::actions::PlanFilter;
+use kedge_app::identity::Identity;
 use kedge_model::action_plan::{self, Draft, Resolution};
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        get_action_plans: handler(get_action_plans),
-        add_action_plan: handler(add_action_plan),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new().add(get_action_plans).add(add_action_plan)
 }
 
 fn plan(plan: action_plan::ActionPlan) -> ActionPlan {
@@ -65,20 +62,20 @@ fn draft(plan: ActionPlan) -> Draft {
 }
 
 async fn get_action_plans(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<ActionPlansQuery>,
-) -> Answer<Vec<ActionPlan>> {
+    app: &App,
+    caller: &Identity,
+    GetActionPlans { query }: GetActionPlans,
+) -> Result<Vec<ActionPlan>, Failure> {
     let ActionPlansQuery { image_tag, image_digest, created_after: after } = query;
     let filter = PlanFilter { image_tag, image_digest, after };
-    let plans = server.app.list_action_plans(&caller, filter).await?;
-    Ok(Json(plans.into_iter().map(plan).collect()))
+    let plans = app.list_action_plans(caller, filter).await?;
+    Ok(plans.into_iter().map(plan).collect())
 }
 
 async fn add_action_plan(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    JsonBody(body): JsonBody<ActionPlan>,
-) -> Answer<ActionPlan> {
-    Ok(Json(plan(server.app.add_action_plan(&caller, draft(body)).await?)))
+    app: &App,
+    caller: &Identity,
+    AddActionPlan { body }: AddActionPlan,
+) -> Result<ActionPlan, Failure> {
+    Ok(plan(app.add_action_plan(caller, draft(body)).await?))
 }

@@ -1,26 +1,23 @@
 //! Alerts in the contract's shape.
 
-use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody, PathParams, QueryParams};
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::State;
 use kedge_api::anchore::alerts::{
-    ALERT_TYPE, AlertSummariesQuery, AlertSummary, AlertsQuery, ComplianceResource,
-    ComplianceViolationAlert, ComplianceViolationAlertState, Handlers, ResourceLabel,
+    ALERT_TYPE, AlertSummary, ComplianceResource, ComplianceViolationAlert, GetAlertSummaries,
+    GetComplianceViolationAlert, GetComplianceViolationAlerts, Operations, ResourceLabel,
+    UpdateComplianceViolationAlertState,
 };
+use kedge_app::App;
 use kedge_app::alerts::{AlertFilter, AlertState, AlertView, labels};
+use kedge_app::identity::Identity;
 use kedge_model::alert::{Alert, Edit};
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        get_compliance_violation_alerts: handler(get_compliance_violation_alerts),
-        get_compliance_violation_alert: handler(get_compliance_violation_alert),
-        update_compliance_violation_alert_state: handler(update_compliance_violation_alert_state),
-        get_alert_summaries: handler(get_alert_summaries),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(get_compliance_violation_alerts)
+        .add(get_compliance_violation_alert)
+        .add(update_compliance_violation_alert_state)
+        .add(get_alert_summaries)
 }
 
 /// Stands for the cluster itself where the contract names who closed an alert.
@@ -95,10 +92,10 @@ fn summary(alert: &Alert) -> AlertSummary {
 }
 
 async fn get_compliance_violation_alerts(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<AlertsQuery>,
-) -> Answer<Vec<ComplianceViolationAlert>> {
+    app: &App,
+    caller: &Identity,
+    GetComplianceViolationAlerts { query }: GetComplianceViolationAlerts,
+) -> Result<Vec<ComplianceViolationAlert>, Failure> {
     let labels = [
         ("image_digest", query.resource_image_digest),
         ("tag", query.resource_image_tag),
@@ -113,37 +110,36 @@ async fn get_compliance_violation_alerts(
         labels: labels.collect(),
         ..AlertFilter::default()
     };
-    let page = server.app.list_alerts(&caller, filter, (query.page, query.limit), true).await?;
-    Ok(Json(page.alerts.into_iter().map(violation).collect()))
+    let page = app.list_alerts(caller, filter, (query.page, query.limit), true).await?;
+    Ok(page.alerts.into_iter().map(violation).collect())
 }
 
 async fn get_compliance_violation_alert(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(uuid): PathParams<String>,
-) -> Answer<ComplianceViolationAlert> {
-    Ok(Json(violation(server.app.get_alert(&caller, &uuid).await?)))
+    app: &App,
+    caller: &Identity,
+    GetComplianceViolationAlert { uuid }: GetComplianceViolationAlert,
+) -> Result<ComplianceViolationAlert, Failure> {
+    Ok(violation(app.get_alert(caller, &uuid).await?))
 }
 
 async fn update_compliance_violation_alert_state(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(uuid): PathParams<String>,
-    JsonBody(body): JsonBody<ComplianceViolationAlertState>,
-) -> Answer<ComplianceViolationAlert> {
+    app: &App,
+    caller: &Identity,
+    UpdateComplianceViolationAlertState { uuid, body }: UpdateComplianceViolationAlertState,
+) -> Result<ComplianceViolationAlert, Failure> {
     let edit = match body.state.as_str() {
         "open" => Edit::Open,
         "closed" => Edit::Close("closed manually".to_owned()),
         _ => return Err(one_of("state", &STATES[1..])),
     };
-    Ok(Json(violation(server.app.update_alert(&caller, &uuid, vec![edit]).await?)))
+    Ok(violation(app.update_alert(caller, &uuid, vec![edit]).await?))
 }
 
 async fn get_alert_summaries(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<AlertSummariesQuery>,
-) -> Answer<Vec<AlertSummary>> {
+    app: &App,
+    caller: &Identity,
+    GetAlertSummaries { query }: GetAlertSummaries,
+) -> Result<Vec<AlertSummary>, Failure> {
     if query.kind.as_deref().is_some_and(|kind| !["all", ALERT_TYPE].contains(&kind)) {
         return Err(one_of("type", &["all", ALERT_TYPE]));
     }
@@ -161,6 +157,6 @@ async fn get_alert_summaries(
         labels: labels?,
         ..AlertFilter::default()
     };
-    let page = server.app.list_alerts(&caller, filter, (query.page, query.limit), false).await?;
-    Ok(Json(page.alerts.iter().map(|view| summary(&view.alert)).collect()))
+    let page = app.list_alerts(caller, filter, (query.page, query.limit), false).await?;
+    Ok(page.alerts.iter().map(|view| summary(&view.alert)).collect())
 }

@@ -2,34 +2,33 @@
 
 use crate::anchore::alerts::one_of;
 use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody, PathParams, QueryParams, time};
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::State;
-use axum::http::StatusCode;
+use crate::frame::extract::{Caller, time};
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use kedge_api::anchore::annotations::{
-    ANNOTATION_JUSTIFICATIONS, ANNOTATION_STATUSES, AnnotationsQuery, Handlers, PackageIdentifier,
+    ANNOTATION_JUSTIFICATIONS, ANNOTATION_STATUSES, AnnotationsQuery, CreateImageVulnAnnotation,
+    DeleteImageVulnAnnotation, GetImageCyclonedxJson, GetImageCyclonedxXml, GetImageOpenvex,
+    GetImageVulnAnnotation, ListImageVulnAnnotations, Operations, PackageIdentifier,
     PackageVulnerabilityAnnotation, PackageVulnerabilityAnnotationResponseList,
-    VulnerabilityAnnotation,
+    UpdateImageVulnAnnotation, VulnerabilityAnnotation,
 };
+use kedge_app::App;
 use kedge_app::annotations::{AnnotationFilter, Statement, VexFormat, status};
+use kedge_app::identity::Identity;
 use kedge_model::annotation::{Annotation, AnnotationStatement, Subject};
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        list_image_vuln_annotations: handler(list_image_vuln_annotations),
-        create_image_vuln_annotation: handler(create_image_vuln_annotation),
-        get_image_vuln_annotation: handler(get_image_vuln_annotation),
-        update_image_vuln_annotation: handler(update_image_vuln_annotation),
-        delete_image_vuln_annotation: handler(delete_image_vuln_annotation),
-        get_image_openvex: handler(get_image_openvex),
-        get_image_cyclonedx_json: handler(get_image_cyclonedx_json),
-        get_image_cyclonedx_xml: handler(get_image_cyclonedx_xml),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_image_vuln_annotations)
+        .add(create_image_vuln_annotation)
+        .add(get_image_vuln_annotation)
+        .add(update_image_vuln_annotation)
+        .add(delete_image_vuln_annotation)
+        .add(get_image_openvex)
+        .add(get_image_cyclonedx_json)
+        .add(get_image_cyclonedx_xml)
 }
 
 fn shown(annotation: Annotation) -> PackageVulnerabilityAnnotation {
@@ -84,57 +83,54 @@ fn statement(body: VulnerabilityAnnotation) -> Result<Statement, Failure> {
 }
 
 async fn list_image_vuln_annotations(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(digest): PathParams<String>,
-    QueryParams(query): QueryParams<AnnotationsQuery>,
-) -> Answer<PackageVulnerabilityAnnotationResponseList> {
+    app: &App,
+    caller: &Identity,
+    ListImageVulnAnnotations { image_digest: digest, query }: ListImageVulnAnnotations,
+) -> Result<PackageVulnerabilityAnnotationResponseList, Failure> {
     let AnnotationsQuery { vulnerability_id, package_name, package_version, package_type } = query;
     let vulnerability = vulnerability_id;
     let filter = AnnotationFilter { vulnerability, package_name, package_version, package_type };
-    let found = server.app.list_annotations(&caller, &digest, &filter).await?;
+    let found = app.list_annotations(caller, &digest, &filter).await?;
     let items = found.into_iter().map(shown).collect();
-    Ok(Json(PackageVulnerabilityAnnotationResponseList { items }))
+    Ok(PackageVulnerabilityAnnotationResponseList { items })
 }
 
 async fn create_image_vuln_annotation(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(digest): PathParams<String>,
-    JsonBody(body): JsonBody<PackageVulnerabilityAnnotation>,
-) -> Result<(StatusCode, Json<PackageVulnerabilityAnnotation>), Failure> {
+    app: &App,
+    caller: &Identity,
+    CreateImageVulnAnnotation { image_digest: digest, body }: CreateImageVulnAnnotation,
+) -> Result<PackageVulnerabilityAnnotation, Failure> {
     let package = body.package_identifier.map(|it| (it.name, it.version, it.kind));
     let statement = statement(body.annotation)?;
-    let made = server.app.add_annotation(&caller, &digest, package, statement).await?;
-    Ok((StatusCode::CREATED, Json(shown(made))))
+    let made = app.add_annotation(caller, &digest, package, statement).await?;
+    Ok(shown(made))
 }
 
 async fn get_image_vuln_annotation(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((digest, uuid)): PathParams<(String, String)>,
-) -> Answer<PackageVulnerabilityAnnotation> {
-    Ok(Json(shown(server.app.get_annotation(&caller, &digest, &uuid).await?)))
+    app: &App,
+    caller: &Identity,
+    GetImageVulnAnnotation { image_digest: digest, vuln_annotation_uuid: uuid }: GetImageVulnAnnotation,
+) -> Result<PackageVulnerabilityAnnotation, Failure> {
+    Ok(shown(app.get_annotation(caller, &digest, &uuid).await?))
 }
 
 async fn update_image_vuln_annotation(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((digest, uuid)): PathParams<(String, String)>,
-    JsonBody(body): JsonBody<VulnerabilityAnnotation>,
-) -> Answer<PackageVulnerabilityAnnotation> {
+    app: &App,
+    caller: &Identity,
+    UpdateImageVulnAnnotation { image_digest: digest, vuln_annotation_uuid: uuid, body }: UpdateImageVulnAnnotation,
+) -> Result<PackageVulnerabilityAnnotation, Failure> {
     let statement = statement(body)?;
-    let changed = server.app.update_annotation(&caller, (&digest, &uuid), statement).await?;
-    Ok(Json(shown(changed)))
+    let changed = app.update_annotation(caller, (&digest, &uuid), statement).await?;
+    Ok(shown(changed))
 }
 
 async fn delete_image_vuln_annotation(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((digest, uuid)): PathParams<(String, String)>,
-) -> Result<StatusCode, Failure> {
-    server.app.delete_annotation(&caller, &digest, &uuid).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app: &App,
+    caller: &Identity,
+    DeleteImageVulnAnnotation { image_digest: digest, vuln_annotation_uuid: uuid }: DeleteImageVulnAnnotation,
+) -> Result<(), Failure> {
+    app.delete_annotation(caller, &digest, &uuid).await?;
+    Ok(())
 }
 
 async fn vex(
@@ -143,32 +139,32 @@ async fn vex(
     digest: &str,
     (format, media): (VexFormat, &'static str),
 ) -> Result<Response, Failure> {
-    let bytes = server.app.vex_document(&caller, digest, format).await?;
+    let bytes = app.vex_document(caller, digest, format).await?;
     Ok(([(CONTENT_TYPE, media)], bytes).into_response())
 }
 
 async fn get_image_openvex(
-    State(server): State<Server>,
-    caller: Caller,
-    PathParams(digest): PathParams<String>,
+    app: &App,
+    caller: &Identity,
+    GetImageOpenvex { image_digest: digest }: GetImageOpenvex,
 ) -> Result<Response, Failure> {
-    vex(server, caller, &digest, (VexFormat::OpenVex, "application/json")).await
+    vex(app, caller, &digest, (VexFormat::OpenVex, "application/json")).await
 }
 
 async fn get_image_cyclonedx_json(
-    State(server): State<Server>,
-    caller: Caller,
-    PathParams(digest): PathParams<String>,
+    app: &App,
+    caller: &Identity,
+    GetImageCyclonedxJson { image_digest: digest }: GetImageCyclonedxJson,
 ) -> Result<Response, Failure> {
-    vex(server, caller, &digest, (VexFormat::CycloneDxJson, "application/json")).await
+    vex(app, caller, &digest, (VexFormat::CycloneDxJson, "application/json")).await
 }
 
 async fn get_image_cyclonedx_xml(
-    State(server): State<Server>,
-    caller: Caller,
-    PathParams(digest): PathParams<String>,
+    app: &App,
+    caller: &Identity,
+    GetImageCyclonedxXml { image_digest: digest }: GetImageCyclonedxXml,
 ) -> Result<Response, Failure> {
-    vex(server, caller, &digest, (VexFormat::CycloneDxXml, "application/xml")).await
+    vex(app, caller, &digest, (VexFormat::CycloneDxXml, "application/xml")).await
 }
 
 #[cfg(test)]

@@ -3,46 +3,46 @@
 use crate::anchore::images::analysis_status;
 use crate::anchore::sources;
 use crate::anchore::vulnerabilities::scores;
-use crate::frame::Server;
-use crate::frame::answer::{Answer, large};
+use crate::frame::answer::{Serialized, large};
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::{Failure, unknown};
-use crate::frame::extract::{Caller, JsonBody, PathParams, QueryParams};
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::State;
-use axum::http::StatusCode;
-use axum::response::Response;
 use kedge_api::anchore::applications as api;
-use kedge_api::anchore::applications::Handlers;
+use kedge_api::anchore::applications::{
+    AddApplication, AddApplicationVersion, AddArtifactToApplicationVersion, DeleteApplication,
+    DeleteApplicationVersion, GetApplication, GetApplicationVersion, GetApplicationVersionSbom,
+    GetApplicationVersionVulnerabilities, GetApplicationVersions, GetApplications, ListArtifacts,
+    Operations, RemoveArtifactFromApplicationVersion, UpdateApplication, UpdateApplicationVersion,
+};
 use kedge_api::text_or_none;
+use kedge_app::App;
 use kedge_app::applications::{
     ApplicationView, ArtifactName, ArtifactTarget, Composition, Member, VersionFindings,
 };
 use kedge_app::content::type_word;
+use kedge_app::identity::Identity;
 use kedge_app::vulnerabilities::{cvss2_scores, cvss3_scores, is_nvd};
 use kedge_artifact::advisory::{FixState, Severity};
 use kedge_model::application::{Application, Association, Version};
 use kedge_model::image::Image;
 use std::collections::HashMap;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        get_applications: handler(get_applications),
-        add_application: handler(add_application),
-        get_application: handler(get_application),
-        update_application: handler(update_application),
-        delete_application: handler(delete_application),
-        get_application_versions: handler(get_application_versions),
-        add_application_version: handler(add_application_version),
-        get_application_version: handler(get_application_version),
-        update_application_version: handler(update_application_version),
-        delete_application_version: handler(delete_application_version),
-        list_artifacts: handler(list_artifacts),
-        add_artifact_to_application_version: handler(add_artifact_to_application_version),
-        remove_artifact_from_application_version: handler(remove_artifact_from_application_version),
-        get_application_version_sbom: handler(get_application_version_sbom),
-        get_application_version_vulnerabilities: handler(get_application_version_vulnerabilities),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(get_applications)
+        .add(add_application)
+        .add(get_application)
+        .add(update_application)
+        .add(delete_application)
+        .add(get_application_versions)
+        .add(add_application_version)
+        .add(get_application_version)
+        .add(update_application_version)
+        .add(delete_application_version)
+        .add(list_artifacts)
+        .add(add_artifact_to_application_version)
+        .add(remove_artifact_from_application_version)
+        .add(get_application_version_sbom)
+        .add(get_application_version_vulnerabilities)
 }
 
 pub(crate) fn version(row: Version) -> api::ApplicationVersion {
@@ -71,105 +71,99 @@ fn view(view: ApplicationView) -> api::Application {
 }
 
 async fn get_applications(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<api::ApplicationsQuery>,
-) -> Answer<Vec<api::Application>> {
+    app: &App,
+    caller: &Identity,
+    GetApplications { query }: GetApplications,
+) -> Result<Vec<api::Application>, Failure> {
     let with_versions = query.include_versions.unwrap_or(false);
-    let all = server.app.list_applications(&caller, with_versions)?;
-    Ok(Json(all.into_iter().map(view).collect()))
+    let all = app.list_applications(caller, with_versions)?;
+    Ok(all.into_iter().map(view).collect())
 }
 
 async fn add_application(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    JsonBody(body): JsonBody<api::ApplicationRequest>,
-) -> Answer<api::Application> {
+    app: &App,
+    caller: &Identity,
+    AddApplication { body }: AddApplication,
+) -> Result<api::Application, Failure> {
     let name = body.name.ok_or_else(|| {
         // The contract's words for a missing property.
         Failure::Malformed("'name' is a required property".to_owned())
     })?;
     let description = body.description.unwrap_or_default();
-    let made = server.app.create_application(&caller, name, description).await?;
-    Ok(Json(application(made, None)))
+    let made = app.create_application(caller, name, description).await?;
+    Ok(application(made, None))
 }
 
 async fn get_application(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-    QueryParams(query): QueryParams<api::ApplicationsQuery>,
-) -> Answer<api::Application> {
+    app: &App,
+    caller: &Identity,
+    GetApplication { application_id: id, query }: GetApplication,
+) -> Result<api::Application, Failure> {
     let with_versions = query.include_versions.unwrap_or(false);
-    Ok(Json(view(server.app.get_application(&caller, &id, with_versions)?)))
+    Ok(view(app.get_application(caller, &id, with_versions)?))
 }
 
 async fn update_application(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-    JsonBody(body): JsonBody<api::ApplicationRequest>,
-) -> Answer<api::Application> {
+    app: &App,
+    caller: &Identity,
+    UpdateApplication { application_id: id, body }: UpdateApplication,
+) -> Result<api::Application, Failure> {
     let change = (body.name, body.description);
-    Ok(Json(application(server.app.update_application(&caller, &id, change).await?, None)))
+    Ok(application(app.update_application(caller, &id, change).await?, None))
 }
 
 async fn delete_application(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Result<StatusCode, Failure> {
-    server.app.delete_application(&caller, &id).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app: &App,
+    caller: &Identity,
+    DeleteApplication { application_id: id }: DeleteApplication,
+) -> Result<(), Failure> {
+    app.delete_application(caller, &id).await?;
+    Ok(())
 }
 
 async fn get_application_versions(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Answer<Vec<api::ApplicationVersion>> {
-    let found = server.app.get_application(&caller, &id, true)?;
-    Ok(Json(found.versions.unwrap_or_default().into_iter().map(version).collect()))
+    app: &App,
+    caller: &Identity,
+    GetApplicationVersions { application_id: id }: GetApplicationVersions,
+) -> Result<Vec<api::ApplicationVersion>, Failure> {
+    let found = app.get_application(caller, &id, true)?;
+    Ok(found.versions.unwrap_or_default().into_iter().map(version).collect())
 }
 
 async fn add_application_version(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-    JsonBody(body): JsonBody<api::ApplicationVersionRequest>,
-) -> Answer<api::ApplicationVersion> {
-    let made = server.app.create_application_version(&caller, &id, body.version_name).await?;
-    Ok(Json(version(made)))
+    app: &App,
+    caller: &Identity,
+    AddApplicationVersion { application_id: id, body }: AddApplicationVersion,
+) -> Result<api::ApplicationVersion, Failure> {
+    let made = app.create_application_version(caller, &id, body.version_name).await?;
+    Ok(version(made))
 }
 
-type Names = PathParams<(String, String)>;
-
 async fn get_application_version(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((id, name)): Names,
-) -> Answer<api::ApplicationVersion> {
-    Ok(Json(version(server.app.get_application_version(&caller, (&id, &name))?.1)))
+    app: &App,
+    caller: &Identity,
+    GetApplicationVersion { application_id: id, application_version_id: name }: GetApplicationVersion,
+) -> Result<api::ApplicationVersion, Failure> {
+    Ok(version(app.get_application_version(caller, (&id, &name))?.1))
 }
 
 async fn update_application_version(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((id, name)): Names,
-    JsonBody(body): JsonBody<api::ApplicationVersionRequest>,
-) -> Answer<api::ApplicationVersion> {
+    app: &App,
+    caller: &Identity,
+    UpdateApplicationVersion { application_id: id, application_version_id: name, body }: UpdateApplicationVersion,
+) -> Result<api::ApplicationVersion, Failure> {
     let names = (id.as_str(), name.as_str());
-    let renamed = server.app.rename_application_version(&caller, names, body.version_name).await?;
-    Ok(Json(version(renamed)))
+    let renamed = app.rename_application_version(caller, names, body.version_name).await?;
+    Ok(version(renamed))
 }
 
 async fn delete_application_version(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((id, name)): Names,
-) -> Result<StatusCode, Failure> {
-    server.app.delete_application_version(&caller, (&id, &name)).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app: &App,
+    caller: &Identity,
+    DeleteApplicationVersion { application_id: id, application_version_id: name }: DeleteApplicationVersion,
+) -> Result<(), Failure> {
+    app.delete_application_version(caller, (&id, &name)).await?;
+    Ok(())
 }
 
 fn association(row: &Association) -> api::ArtifactAssociationMetadata {
@@ -214,13 +208,12 @@ impl Kinds {
 }
 
 async fn list_artifacts(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((id, name)): Names,
-    QueryParams(query): QueryParams<api::ArtifactsQuery>,
-) -> Answer<api::ArtifactListResponse> {
+    app: &App,
+    caller: &Identity,
+    ListArtifacts { application_id: id, application_version_id: name, query }: ListArtifacts,
+) -> Result<api::ArtifactListResponse, Failure> {
     let kinds = Kinds::read(&query)?;
-    let composition = server.app.composition(&caller, (&id, &name))?;
+    let composition = app.composition(caller, (&id, &name))?;
     let mut answer = api::ArtifactListResponse::default();
     for member in &composition.members {
         let artifact_association_metadata = association(&member.association);
@@ -238,7 +231,7 @@ async fn list_artifacts(
             ArtifactTarget::Image(_) | ArtifactTarget::Source(_) | ArtifactTarget::Missing => {}
         }
     }
-    Ok(Json(answer))
+    Ok(answer)
 }
 
 /// What a request names.
@@ -257,14 +250,13 @@ fn artifact(body: &api::ArtifactAssociationRequest) -> Result<ArtifactName, Fail
 }
 
 async fn add_artifact_to_application_version(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((id, name)): Names,
-    JsonBody(body): JsonBody<api::ArtifactAssociationRequest>,
-) -> Answer<api::ArtifactAssociationResponse> {
+    app: &App,
+    caller: &Identity,
+    AddArtifactToApplicationVersion { application_id: id, application_version_id: name, body }: AddArtifactToApplicationVersion,
+) -> Result<api::ArtifactAssociationResponse, Failure> {
     let wanted = artifact(&body)?;
     let add = std::slice::from_ref(&wanted);
-    let composed = server.app.compose(&caller, (&id, &name), (add, Vec::new())).await?;
+    let composed = app.compose(caller, (&id, &name), (add, Vec::new())).await?;
     let is_it = |member: &&Member| match &wanted {
         ArtifactName::Image(name) | ArtifactName::Source(name) => member.key() == *name,
         ArtifactName::Tag(name) => member.name().ends_with(name.as_str()),
@@ -280,31 +272,30 @@ async fn add_artifact_to_application_version(
         ArtifactTarget::Missing => {}
     }
     let artifact_association_metadata = association(&member.association);
-    Ok(Json(api::ArtifactAssociationResponse {
-        source,
-        image: found,
-        artifact_association_metadata,
-    }))
+    Ok(api::ArtifactAssociationResponse { source, image: found, artifact_association_metadata })
 }
 
 async fn remove_artifact_from_application_version(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((id, name, association)): PathParams<(String, String, String)>,
-) -> Result<StatusCode, Failure> {
-    server.app.compose(&caller, (&id, &name), (&[], vec![association])).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app: &App,
+    caller: &Identity,
+    RemoveArtifactFromApplicationVersion {
+        application_id: id,
+        application_version_id: name,
+        association_id: association,
+    }: RemoveArtifactFromApplicationVersion,
+) -> Result<(), Failure> {
+    app.compose(caller, (&id, &name), (&[], vec![association])).await?;
+    Ok(())
 }
 
 async fn get_application_version_sbom(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((id, name)): Names,
-    QueryParams(query): QueryParams<api::ArtifactsQuery>,
-) -> Result<Response, Failure> {
+    app: &App,
+    caller: &Identity,
+    GetApplicationVersionSbom { application_id: id, application_version_id: name, query }: GetApplicationVersionSbom,
+) -> Result<Serialized<api::ApplicationVersionSbom>, Failure> {
     let kinds = Kinds::read(&query)?;
-    let (composition, sboms) = server.app.application_sboms(&caller, (&id, &name)).await?;
-    let created_at = server.app.system().now().to_string();
+    let (composition, sboms) = app.application_sboms(caller, (&id, &name)).await?;
+    let created_at = app.system().now().to_string();
     let answer = move || {
         let Composition { application: row, version: of, members } = composition;
         let (mut source_sboms, mut image_sboms) = (Vec::new(), Vec::new());
@@ -329,12 +320,15 @@ async fn get_application_version_sbom(
 }
 
 async fn get_application_version_vulnerabilities(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((id, name)): Names,
-    QueryParams(query): QueryParams<api::VersionVulnerabilitiesQuery>,
-) -> Result<Response, Failure> {
-    let found = server.app.application_findings(&caller, (&id, &name)).await?;
+    app: &App,
+    caller: &Identity,
+    GetApplicationVersionVulnerabilities {
+        application_id: id,
+        application_version_id: name,
+        query,
+    }: GetApplicationVersionVulnerabilities,
+) -> Result<Serialized<api::ApplicationVersionVulnerabilityReport>, Failure> {
+    let found = app.application_findings(caller, (&id, &name)).await?;
     let with_unfixed = query.will_not_fix.unwrap_or(false);
     large(move || Ok(report(&found, with_unfixed))).await
 }

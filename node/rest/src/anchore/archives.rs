@@ -1,35 +1,32 @@
 //! The archive of analysed images, and the rules that move them there.
 
-use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody, PathParams, QueryParams};
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::State;
-use axum::http::StatusCode;
 use kedge_api::anchore::archives::{
     AnalysisArchiveAddResult, AnalysisArchiveRulesSummary, AnalysisArchiveSummary,
     AnalysisArchiveTransitionRule, AnalysisArchiveTransitionRuleExclude, ArchiveAddStatus,
-    ArchiveStatus, ArchiveSummary, ArchiveTagEntry, ArchiveTransition, ArchivedAnalysis,
-    DeleteArchivedQuery, Handlers, ImageAnalysisReferences, ImageSelector, ListArchiveRulesQuery,
+    ArchiveImageAnalysis, ArchiveStatus, ArchiveSummary, ArchiveTagEntry, ArchiveTransition,
+    ArchivedAnalysis, CreateAnalysisArchiveRule, DeleteAnalysisArchiveRule, DeleteArchivedAnalysis,
+    GetAnalysisArchiveRule, GetArchivedAnalysis, ImageSelector, ListAnalysisArchive,
+    ListAnalysisArchiveRules, ListArchives, Operations,
 };
+use kedge_app::App;
+use kedge_app::identity::Identity;
 use kedge_artifact::time::Timestamp;
 use kedge_model::archive::{ArchivedImage, Exclude, Rule, Selector, Terms, Transition};
 use kedge_model::image::ImageTag;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        list_archives: handler(list_archives),
-        list_analysis_archive: handler(list_analysis_archive),
-        archive_image_analysis: handler(archive_image_analysis),
-        get_archived_analysis: handler(get_archived_analysis),
-        delete_archived_analysis: handler(delete_archived_analysis),
-        list_analysis_archive_rules: handler(list_analysis_archive_rules),
-        create_analysis_archive_rule: handler(create_analysis_archive_rule),
-        get_analysis_archive_rule: handler(get_analysis_archive_rule),
-        delete_analysis_archive_rule: handler(delete_analysis_archive_rule),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_archives)
+        .add(list_analysis_archive)
+        .add(archive_image_analysis)
+        .add(get_archived_analysis)
+        .add(delete_archived_analysis)
+        .add(list_analysis_archive_rules)
+        .add(create_analysis_archive_rule)
+        .add(get_analysis_archive_rule)
+        .add(delete_analysis_archive_rule)
 }
 
 fn archived_analysis(archived: &ArchivedImage) -> ArchivedAnalysis {
@@ -145,12 +142,13 @@ pub(crate) fn terms(body: &AnalysisArchiveTransitionRule) -> Result<Terms, Failu
 }
 
 async fn list_archives(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<ArchiveSummary> {
-    let summary = server.app.archive_summary(&caller).await?;
+    app: &App,
+    caller: &Identity,
+    _: ListArchives,
+) -> Result<ArchiveSummary, Failure> {
+    let summary = app.archive_summary(caller).await?;
     let text = |at: Option<Timestamp>| at.map(|at| at.to_string());
-    Ok(Json(ArchiveSummary {
+    Ok(ArchiveSummary {
         images: AnalysisArchiveSummary {
             total_image_count: summary.images,
             total_tag_count: summary.tags,
@@ -161,23 +159,24 @@ async fn list_archives(
             count: summary.rules,
             last_updated: text(summary.last_rule),
         },
-    }))
+    })
 }
 
 async fn list_analysis_archive(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<Vec<ArchivedAnalysis>> {
-    let archived = server.app.list_archived(&caller).await?;
-    Ok(Json(archived.iter().map(archived_analysis).collect()))
+    app: &App,
+    caller: &Identity,
+    _: ListAnalysisArchive,
+) -> Result<Vec<ArchivedAnalysis>, Failure> {
+    let archived = app.list_archived(caller).await?;
+    Ok(archived.iter().map(archived_analysis).collect())
 }
 
 async fn archive_image_analysis(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    JsonBody(digests): JsonBody<ImageAnalysisReferences>,
-) -> Answer<Vec<AnalysisArchiveAddResult>> {
-    let results = server.app.archive_images(&caller, &digests.0).await?.into_iter();
+    app: &App,
+    caller: &Identity,
+    ArchiveImageAnalysis { body: digests }: ArchiveImageAnalysis,
+) -> Result<Vec<AnalysisArchiveAddResult>, Failure> {
+    let results = app.archive_images(caller, &digests.0).await?.into_iter();
     let result = results.map(|it| AnalysisArchiveAddResult {
         digest: it.digest,
         status: match it.refusal {
@@ -186,57 +185,56 @@ async fn archive_image_analysis(
         },
         detail: it.refusal.unwrap_or_default(),
     });
-    Ok(Json(result.collect()))
+    Ok(result.collect())
 }
 
 async fn get_archived_analysis(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(digest): PathParams<String>,
-) -> Answer<ArchivedAnalysis> {
-    Ok(Json(archived_analysis(&server.app.get_archived(&caller, &digest)?)))
+    app: &App,
+    caller: &Identity,
+    GetArchivedAnalysis { image_digest: digest }: GetArchivedAnalysis,
+) -> Result<ArchivedAnalysis, Failure> {
+    Ok(archived_analysis(&app.get_archived(caller, &digest)?))
 }
 
 async fn delete_archived_analysis(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(digest): PathParams<String>,
-    QueryParams(query): QueryParams<DeleteArchivedQuery>,
-) -> Result<StatusCode, Failure> {
-    server.app.delete_archived(&caller, &digest, query.force.unwrap_or_default()).await?;
-    Ok(StatusCode::OK)
+    app: &App,
+    caller: &Identity,
+    DeleteArchivedAnalysis { image_digest: digest, query }: DeleteArchivedAnalysis,
+) -> Result<(), Failure> {
+    app.delete_archived(caller, &digest, query.force.unwrap_or_default()).await?;
+    Ok(())
 }
 
 async fn list_analysis_archive_rules(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<ListArchiveRulesQuery>,
-) -> Answer<Vec<AnalysisArchiveTransitionRule>> {
-    let rules = server.app.list_archive_rules(&caller, query.system_global.unwrap_or(true))?;
-    Ok(Json(rules.into_iter().map(rule).collect()))
+    app: &App,
+    caller: &Identity,
+    ListAnalysisArchiveRules { query }: ListAnalysisArchiveRules,
+) -> Result<Vec<AnalysisArchiveTransitionRule>, Failure> {
+    let rules = app.list_archive_rules(caller, query.system_global.unwrap_or(true))?;
+    Ok(rules.into_iter().map(rule).collect())
 }
 
 async fn create_analysis_archive_rule(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    JsonBody(body): JsonBody<AnalysisArchiveTransitionRule>,
-) -> Answer<AnalysisArchiveTransitionRule> {
-    Ok(Json(rule(server.app.add_archive_rule(&caller, terms(&body)?).await?)))
+    app: &App,
+    caller: &Identity,
+    CreateAnalysisArchiveRule { body }: CreateAnalysisArchiveRule,
+) -> Result<AnalysisArchiveTransitionRule, Failure> {
+    Ok(rule(app.add_archive_rule(caller, terms(&body)?).await?))
 }
 
 async fn get_analysis_archive_rule(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Answer<AnalysisArchiveTransitionRule> {
-    Ok(Json(rule(server.app.get_archive_rule(&caller, &id)?)))
+    app: &App,
+    caller: &Identity,
+    GetAnalysisArchiveRule { rule_id: id }: GetAnalysisArchiveRule,
+) -> Result<AnalysisArchiveTransitionRule, Failure> {
+    Ok(rule(app.get_archive_rule(caller, &id)?))
 }
 
 async fn delete_analysis_archive_rule(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Result<StatusCode, Failure> {
-    server.app.delete_archive_rule(&caller, &id).await?;
-    Ok(StatusCode::OK)
+    app: &App,
+    caller: &Identity,
+    DeleteAnalysisArchiveRule { rule_id: id }: DeleteAnalysisArchiveRule,
+) -> Result<(), Failure> {
+    app.delete_archive_rule(caller, &id).await?;
+    Ok(())
 }

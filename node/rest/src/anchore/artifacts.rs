@@ -1,26 +1,24 @@
 //! What an analysis finds beside packages.
 
-use crate::frame::Server;
-use crate::frame::answer::large;
+use crate::frame::answer::{Serialized, large};
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, PathParams};
-use crate::frame::table::{Handler, handler};
-use axum::extract::State;
-use axum::response::Response;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kedge_api::anchore::artifacts::{
-    FileContentSearchResult, Handlers, RegexContentMatch, RetrievedFile, SecretSearchResult,
+    FileContentSearchResult, ListFileContentSearchResults, ListRetrievedFiles,
+    ListSecretSearchResults, Operations, RegexContentMatch, RetrievedFile, SecretSearchResult,
 };
+use kedge_app::App;
+use kedge_app::identity::Identity;
 use kedge_artifact::extras::Extras;
 use std::collections::BTreeMap;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        list_secret_search_results: handler(list_secret_search_results),
-        list_file_content_search_results: handler(list_file_content_search_results),
-        list_retrieved_files: handler(list_retrieved_files),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_secret_search_results)
+        .add(list_file_content_search_results)
+        .add(list_retrieved_files)
 }
 
 /// Lines by path and name.
@@ -62,29 +60,29 @@ fn content_by_file(extras: &Extras) -> Vec<FileContentSearchResult> {
 }
 
 async fn list_secret_search_results(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(digest): PathParams<String>,
-) -> Result<Response, Failure> {
-    let (_, extras) = server.app.extras(&caller, &digest).await?;
+    app: &App,
+    caller: &Identity,
+    ListSecretSearchResults { image_digest: digest }: ListSecretSearchResults,
+) -> Result<Serialized<Vec<SecretSearchResult>>, Failure> {
+    let (_, extras) = app.extras(caller, &digest).await?;
     large(move || Ok(secrets_by_file(&extras))).await
 }
 
 async fn list_file_content_search_results(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(digest): PathParams<String>,
-) -> Result<Response, Failure> {
-    let (_, extras) = server.app.extras(&caller, &digest).await?;
+    app: &App,
+    caller: &Identity,
+    ListFileContentSearchResults { image_digest: digest }: ListFileContentSearchResults,
+) -> Result<Serialized<Vec<FileContentSearchResult>>, Failure> {
+    let (_, extras) = app.extras(caller, &digest).await?;
     large(move || Ok(content_by_file(&extras))).await
 }
 
 async fn list_retrieved_files(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(digest): PathParams<String>,
-) -> Result<Response, Failure> {
-    let (_, extras) = server.app.extras(&caller, &digest).await?;
+    app: &App,
+    caller: &Identity,
+    ListRetrievedFiles { image_digest: digest }: ListRetrievedFiles,
+) -> Result<Serialized<Vec<RetrievedFile>>, Failure> {
+    let (_, extras) = app.extras(caller, &digest).await?;
     let of = |file: &kedge_artifact::extras::RetrievedFile| RetrievedFile {
         path: file.path.clone(),
         b64_content: STANDARD.encode(&file.content),

@@ -1,23 +1,22 @@
 //! Policy evaluations in the contract's shape.
 
-use crate::frame::Server;
-use crate::frame::answer::{convert, large};
+use crate::frame::answer::{Serialized, convert, large};
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, PathParams, QueryParams};
-use crate::frame::table::{Handler, handler};
 use crate::kedge::findings::not_checked;
-use axum::extract::State;
-use axum::response::Response;
 use kedge_api::anchore::checks::{
-    CheckQuery, Handlers, PolicyAction, PolicyEvaluation, PolicyEvaluationDetails,
-    PolicyEvaluationFinding, PolicyEvaluationRemediation, PolicyEvaluationRemediationSuggestion,
-    PolicyEvaluationResult, PolicyFindingAllowlistMatch, PolicyStatus,
+    GetImagePolicyCheckByDigest, Operations, PolicyAction, PolicyEvaluation,
+    PolicyEvaluationDetails, PolicyEvaluationFinding, PolicyEvaluationRemediation,
+    PolicyEvaluationRemediationSuggestion, PolicyEvaluationResult, PolicyFindingAllowlistMatch,
+    PolicyStatus,
 };
+use kedge_app::App;
 use kedge_app::checks::{CheckInput, Checked, PolicyFinding, Verdict};
+use kedge_app::identity::Identity;
 use std::collections::{BTreeMap, HashSet};
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers { get_image_policy_check_by_digest: handler(get_image_policy_check_by_digest) }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new().add(get_image_policy_check_by_digest)
 }
 
 /// What a finding is called when it is looked for in the base image.
@@ -142,19 +141,15 @@ pub(crate) fn evaluation(
 
 /// Returns true if a verdict that lacks feed data must be a stop. Call it before the evaluation,
 /// because the first sync may finish during it.
-pub(crate) fn requires_feeds(
-    server: &Server,
-    allow_incomplete: Option<bool>,
-) -> Result<bool, Failure> {
-    Ok(allow_incomplete != Some(true) && !server.app.has_synced_feeds()?)
+pub(crate) fn requires_feeds(app: &App, allow_incomplete: Option<bool>) -> Result<bool, Failure> {
+    Ok(allow_incomplete != Some(true) && !app.has_synced_feeds()?)
 }
 
 async fn get_image_policy_check_by_digest(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(digest): PathParams<String>,
-    QueryParams(query): QueryParams<CheckQuery>,
-) -> Result<Response, Failure> {
+    app: &App,
+    caller: &Identity,
+    GetImagePolicyCheckByDigest { image_digest: digest, query }: GetImagePolicyCheckByDigest,
+) -> Result<Serialized<PolicyEvaluation>, Failure> {
     let input = CheckInput {
         policy_id: query.policy_id,
         tag: query.tag,
@@ -163,9 +158,9 @@ async fn get_image_policy_check_by_digest(
         base: query.base_digest,
     };
     // Given back when the answer is written.
-    let memory = server.app.verdict_memory();
-    let requires_feeds = requires_feeds(&server, query.kedge_allow_incomplete)?;
-    let mut checked = server.app.check_image(&caller, &digest, &input, &memory).await?;
+    let memory = app.verdict_memory();
+    let requires_feeds = requires_feeds(app, query.kedge_allow_incomplete)?;
+    let mut checked = app.check_image(caller, &digest, &input, &memory).await?;
     if let Some(newest) = checked.evaluations.first_mut().filter(|_| requires_feeds) {
         newest.detail.stop_if_feeds_are_missing();
     }

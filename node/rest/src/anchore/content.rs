@@ -1,45 +1,47 @@
 //! What is inside an image: packages, files, metadata, SBOM documents.
 
 use crate::frame::Server;
-use crate::frame::answer::{Answer, large};
+use crate::frame::answer::{Serialized, large};
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::{Failure, unknown};
-use crate::frame::extract::{Caller, PathParams};
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::State;
+use crate::frame::extract::Caller;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kedge_api::anchore::content::{
     CONTENT_TYPES, ContentCount, ContentFilesResponse, ContentJavaPackageResponse,
-    ContentMalwareResponse, ContentPackageResponse, FilesContent, Handlers, ImageContentSummary,
+    ContentMalwareResponse, ContentPackageResponse, FilesContent, GetImageContentByType,
+    GetImageContentByTypeFiles, GetImageContentByTypeJavaPackage, GetImageContentByTypeLicense,
+    GetImageContentByTypeMalware, GetImageContentSummary, GetImageMetadataByType,
+    GetImageSbomCyclonedxJson, GetImageSbomNativeJson, GetImageSbomSpdxJson, ImageContentSummary,
     JavaPackageContent, LicenseReviewItem, LicenseReviewPackage, LicenseReviewPackageLicense,
-    LicenseReviewResponse, LicenseSource, METADATA_TYPES, MalwareFinding, MalwareScan,
-    MetadataResponse, PackageContent,
+    LicenseReviewResponse, LicenseSource, ListImageContent, ListImageMetadata, METADATA_TYPES,
+    MalwareFinding, MalwareScan, MetadataResponse, Operations, PackageContent,
 };
+use kedge_app::App;
 use kedge_app::content::{Metadata, kinds_of, type_word};
+use kedge_app::identity::Identity;
 use kedge_app::sboms::SbomFormat;
 use kedge_artifact::extras::MalwareOutcome;
 use kedge_artifact::image::{FileEntry, FileKind};
 use kedge_artifact::package::{Package, PackageDetails, PackageKind};
 use serde_json::json;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        list_image_content: handler(list_image_content),
-        get_image_content_summary: handler(get_image_content_summary),
-        get_image_content_by_type_files: handler(get_image_content_by_type_files),
-        get_image_content_by_type_malware: handler(get_image_content_by_type_malware),
-        get_image_content_by_type_java_package: handler(get_image_content_by_type_java_package),
-        get_image_content_by_type_license: handler(get_image_content_by_type_license),
-        get_image_content_by_type: handler(get_image_content_by_type),
-        list_image_metadata: handler(list_image_metadata),
-        get_image_metadata_by_type: handler(get_image_metadata_by_type),
-        get_image_sbom_native_json: handler(get_image_sbom_native_json),
-        get_image_sbom_cyclonedx_json: handler(get_image_sbom_cyclonedx_json),
-        get_image_sbom_spdx_json: handler(get_image_sbom_spdx_json),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_image_content)
+        .add(get_image_content_summary)
+        .add(get_image_content_by_type_files)
+        .add(get_image_content_by_type_malware)
+        .add(get_image_content_by_type_java_package)
+        .add(get_image_content_by_type_license)
+        .add(get_image_content_by_type)
+        .add(list_image_metadata)
+        .add(get_image_metadata_by_type)
+        .add(get_image_sbom_native_json)
+        .add(get_image_sbom_cyclonedx_json)
+        .add(get_image_sbom_spdx_json)
 }
 
 /// What the contract's reports say where a package's data does not.
@@ -54,12 +56,12 @@ fn path(package: &Package) -> String {
 }
 
 async fn list_image_content(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(digest): PathParams<String>,
-) -> Answer<&'static [&'static str]> {
-    server.app.get_image(&caller, &digest).await?;
-    Ok(Json(CONTENT_TYPES))
+    app: &App,
+    caller: &Identity,
+    ListImageContent { image_digest: digest }: ListImageContent,
+) -> Result<&'static [&'static str], Failure> {
+    app.get_image(caller, &digest).await?;
+    Ok(CONTENT_TYPES)
 }
 
 pub(crate) fn display_name(content_type: &str) -> &str {
@@ -80,11 +82,11 @@ pub(crate) fn display_name(content_type: &str) -> &str {
 }
 
 async fn get_image_content_summary(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(digest): PathParams<String>,
-) -> Answer<ImageContentSummary> {
-    let image = server.app.image_with_content(&caller, &digest).await?;
+    app: &App,
+    caller: &Identity,
+    GetImageContentSummary { image_digest: digest }: GetImageContentSummary,
+) -> Result<ImageContentSummary, Failure> {
+    let image = app.image_with_content(caller, &digest).await?;
     let result = image.result.as_ref();
     let count = |content_type: &str| -> u64 {
         let Some(result) = result else { return 0 };
@@ -105,7 +107,7 @@ async fn get_image_content_summary(
             count: count(content_type),
         })
         .filter(|row| row.count > 0);
-    Ok(Json(ImageContentSummary { items: items.collect() }))
+    Ok(ImageContentSummary { items: items.collect() })
 }
 
 fn file(entry: FileEntry) -> FilesContent {
@@ -129,11 +131,11 @@ fn file(entry: FileEntry) -> FilesContent {
 }
 
 async fn get_image_content_by_type_files(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(digest): PathParams<String>,
-) -> Result<Response, Failure> {
-    let (digest, files) = server.app.files(&caller, &digest).await?;
+    app: &App,
+    caller: &Identity,
+    GetImageContentByTypeFiles { image_digest: digest }: GetImageContentByTypeFiles,
+) -> Result<Serialized<ContentFilesResponse>, Failure> {
+    let (digest, files) = app.files(caller, &digest).await?;
     let response = move || ContentFilesResponse {
         image_digest: digest.to_string(),
         content_type: "files".to_owned(),
@@ -170,11 +172,11 @@ fn java(package: &Package) -> JavaPackageContent {
 }
 
 async fn get_image_content_by_type_java_package(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(digest): PathParams<String>,
-) -> Result<Response, Failure> {
-    let inventory = server.app.inventory(&caller, &digest).await?;
+    app: &App,
+    caller: &Identity,
+    GetImageContentByTypeJavaPackage { image_digest: digest }: GetImageContentByTypeJavaPackage,
+) -> Result<Serialized<ContentJavaPackageResponse>, Failure> {
+    let inventory = app.inventory(caller, &digest).await?;
     let response = move || {
         let packages = inventory.sbom.packages.iter();
         ContentJavaPackageResponse {
@@ -187,11 +189,11 @@ async fn get_image_content_by_type_java_package(
 }
 
 async fn get_image_content_by_type_license(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(digest): PathParams<String>,
-) -> Result<Response, Failure> {
-    let inventory = server.app.inventory(&caller, &digest).await?;
+    app: &App,
+    caller: &Identity,
+    GetImageContentByTypeLicense { image_digest: digest }: GetImageContentByTypeLicense,
+) -> Result<Serialized<LicenseReviewResponse>, Failure> {
+    let inventory = app.inventory(caller, &digest).await?;
     large(move || Ok(license_review(&inventory.sbom.packages))).await
 }
 
@@ -238,12 +240,12 @@ pub(crate) fn package(found: &Package) -> PackageContent {
 }
 
 async fn get_image_content_by_type(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((digest, content_type)): PathParams<(String, String)>,
-) -> Result<Response, Failure> {
+    app: &App,
+    caller: &Identity,
+    GetImageContentByType { image_digest: digest, content_type }: GetImageContentByType,
+) -> Result<Serialized<ContentPackageResponse>, Failure> {
     let kinds = kinds_of(&content_type).ok_or_else(|| unknown("content type", CONTENT_TYPES))?;
-    let inventory = server.app.inventory(&caller, &digest).await?;
+    let inventory = app.inventory(caller, &digest).await?;
     let response = move || {
         let packages = inventory.sbom.packages.iter();
         let content = packages.filter(|found| kinds.contains(&found.kind)).map(package).collect();
@@ -254,24 +256,24 @@ async fn get_image_content_by_type(
 }
 
 async fn list_image_metadata(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(digest): PathParams<String>,
-) -> Answer<&'static [&'static str]> {
-    server.app.get_image(&caller, &digest).await?;
-    Ok(Json(METADATA_TYPES))
+    app: &App,
+    caller: &Identity,
+    ListImageMetadata { image_digest: digest }: ListImageMetadata,
+) -> Result<&'static [&'static str], Failure> {
+    app.get_image(caller, &digest).await?;
+    Ok(METADATA_TYPES)
 }
 
 async fn get_image_metadata_by_type(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((digest, metadata_type)): PathParams<(String, String)>,
-) -> Answer<MetadataResponse> {
+    app: &App,
+    caller: &Identity,
+    GetImageMetadataByType { image_digest: digest, metadata_type }: GetImageMetadataByType,
+) -> Result<MetadataResponse, Failure> {
     let what =
         Metadata::parse(&metadata_type).ok_or_else(|| unknown("metadata type", METADATA_TYPES))?;
-    let (digest, bytes) = server.app.metadata(&caller, &digest, what).await?;
+    let (digest, bytes) = app.metadata(caller, &digest, what).await?;
     let image_digest = digest.to_string();
-    Ok(Json(MetadataResponse { image_digest, metadata_type, metadata: STANDARD.encode(bytes) }))
+    Ok(MetadataResponse { image_digest, metadata_type, metadata: STANDARD.encode(bytes) })
 }
 
 async fn sbom(
@@ -280,41 +282,41 @@ async fn sbom(
     digest: &str,
     format: SbomFormat,
 ) -> Result<Response, Failure> {
-    let bytes = server.app.sbom_document(&caller, digest, format).await?;
+    let bytes = app.sbom_document(caller, digest, format).await?;
     Ok(([(CONTENT_TYPE, "application/json")], bytes).into_response())
 }
 
 async fn get_image_sbom_native_json(
-    State(server): State<Server>,
-    caller: Caller,
-    PathParams(digest): PathParams<String>,
+    app: &App,
+    caller: &Identity,
+    GetImageSbomNativeJson { image_digest: digest }: GetImageSbomNativeJson,
 ) -> Result<Response, Failure> {
-    sbom(server, caller, &digest, SbomFormat::Native).await
+    sbom(app, caller, &digest, SbomFormat::Native).await
 }
 
 async fn get_image_sbom_cyclonedx_json(
-    State(server): State<Server>,
-    caller: Caller,
-    PathParams(digest): PathParams<String>,
+    app: &App,
+    caller: &Identity,
+    GetImageSbomCyclonedxJson { image_digest: digest }: GetImageSbomCyclonedxJson,
 ) -> Result<Response, Failure> {
-    sbom(server, caller, &digest, SbomFormat::CycloneDx).await
+    sbom(app, caller, &digest, SbomFormat::CycloneDx).await
 }
 
 async fn get_image_sbom_spdx_json(
-    State(server): State<Server>,
-    caller: Caller,
-    PathParams(digest): PathParams<String>,
+    app: &App,
+    caller: &Identity,
+    GetImageSbomSpdxJson { image_digest: digest }: GetImageSbomSpdxJson,
 ) -> Result<Response, Failure> {
-    sbom(server, caller, &digest, SbomFormat::Spdx).await
+    sbom(app, caller, &digest, SbomFormat::Spdx).await
 }
 
 /// Clients read an empty list as "not scanned".
 async fn get_image_content_by_type_malware(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(digest): PathParams<String>,
-) -> Answer<ContentMalwareResponse> {
-    let (digest, extras) = server.app.extras(&caller, &digest).await?;
+    app: &App,
+    caller: &Identity,
+    GetImageContentByTypeMalware { image_digest: digest }: GetImageContentByTypeMalware,
+) -> Result<ContentMalwareResponse, Failure> {
+    let (digest, extras) = app.extras(caller, &digest).await?;
     let finding = |found: kedge_artifact::extras::MalwareFinding| MalwareFinding {
         path: found.path,
         signature: found.signature,
@@ -330,9 +332,9 @@ async fn get_image_content_by_type_malware(
         }),
         findings: scan.findings.into_iter().map(finding).collect(),
     });
-    Ok(Json(ContentMalwareResponse {
+    Ok(ContentMalwareResponse {
         image_digest: digest.to_string(),
         content_type: "malware".to_owned(),
         content: scans.collect(),
-    }))
+    })
 }

@@ -1,27 +1,24 @@
 //! Corrections of packages.
 
 use crate::anchore::alerts::one_of;
-use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody, PathParams, QueryParams};
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::State;
-use axum::http::StatusCode;
 use kedge_api::anchore::corrections::{
-    CORRECTION_TYPE, Correction, CorrectionFieldMatch, CorrectionMatch, CorrectionsQuery, Handlers,
+    AddCorrection, CORRECTION_TYPE, Correction, CorrectionFieldMatch, CorrectionMatch,
+    DeleteCorrectionByUuid, GetCorrectionByUuid, GetCorrections, Operations,
+    UpdateCorrectionByUuid,
 };
+use kedge_app::App;
+use kedge_app::identity::Identity;
 use kedge_model::correction::{self, Rule};
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        get_corrections: handler(get_corrections),
-        add_correction: handler(add_correction),
-        get_correction_by_uuid: handler(get_correction_by_uuid),
-        update_correction_by_uuid: handler(update_correction_by_uuid),
-        delete_correction_by_uuid: handler(delete_correction_by_uuid),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(get_corrections)
+        .add(add_correction)
+        .add(get_correction_by_uuid)
+        .add(update_correction_by_uuid)
+        .add(delete_correction_by_uuid)
 }
 
 fn check(kind: &str) -> Result<(), Failure> {
@@ -60,44 +57,43 @@ fn rule(body: Correction) -> Result<Rule, Failure> {
 }
 
 async fn get_corrections(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<CorrectionsQuery>,
-) -> Answer<Vec<Correction>> {
+    app: &App,
+    caller: &Identity,
+    GetCorrections { query }: GetCorrections,
+) -> Result<Vec<Correction>, Failure> {
     query.correction_type.as_deref().map_or(Ok(()), check)?;
-    Ok(Json(server.app.list_corrections(&caller)?.into_iter().map(shown).collect()))
+    Ok(app.list_corrections(caller)?.into_iter().map(shown).collect())
 }
 
 async fn add_correction(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    JsonBody(body): JsonBody<Correction>,
-) -> Answer<Correction> {
-    Ok(Json(shown(server.app.add_correction(&caller, rule(body)?).await?)))
+    app: &App,
+    caller: &Identity,
+    AddCorrection { body }: AddCorrection,
+) -> Result<Correction, Failure> {
+    Ok(shown(app.add_correction(caller, rule(body)?).await?))
 }
 
 async fn get_correction_by_uuid(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(uuid): PathParams<String>,
-) -> Answer<Correction> {
-    Ok(Json(shown(server.app.get_correction(&caller, &uuid)?)))
+    app: &App,
+    caller: &Identity,
+    GetCorrectionByUuid { uuid }: GetCorrectionByUuid,
+) -> Result<Correction, Failure> {
+    Ok(shown(app.get_correction(caller, &uuid)?))
 }
 
 async fn update_correction_by_uuid(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(uuid): PathParams<String>,
-    JsonBody(body): JsonBody<Correction>,
-) -> Answer<Correction> {
-    Ok(Json(shown(server.app.update_correction(&caller, &uuid, rule(body)?).await?)))
+    app: &App,
+    caller: &Identity,
+    UpdateCorrectionByUuid { uuid, body }: UpdateCorrectionByUuid,
+) -> Result<Correction, Failure> {
+    Ok(shown(app.update_correction(caller, &uuid, rule(body)?).await?))
 }
 
 async fn delete_correction_by_uuid(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(uuid): PathParams<String>,
-) -> Result<StatusCode, Failure> {
-    server.app.delete_correction(&caller, &uuid).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app: &App,
+    caller: &Identity,
+    DeleteCorrectionByUuid { uuid }: DeleteCorrectionByUuid,
+) -> Result<(), Failure> {
+    app.delete_correction(caller, &uuid).await?;
+    Ok(())
 }

@@ -1,30 +1,27 @@
 //! Events.
 
-use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, PathParams, QueryParams};
-use crate::frame::table::{Handler, handler};
 use axum::Json;
-use axum::extract::State;
-use axum::http::StatusCode;
 use kedge_api::anchore::events::{
-    DeleteEventsQuery, Event, EventCategory, EventDescription, EventResource, EventResponse,
-    EventSource, EventSubcategory, EventsList, Handlers, ListEventsQuery,
+    DeleteEvent, DeleteEvents, Event, EventCategory, EventDescription, EventResource,
+    EventResponse, EventSource, EventSubcategory, EventsList, GetEvent, ListEventTypes, ListEvents,
+    Operations,
 };
+use kedge_app::App;
 use kedge_app::event_types::{EVENT_TYPES, category_description};
 use kedge_app::events::EventFilter;
+use kedge_app::identity::Identity;
 use kedge_model::event::EventRecord;
 use serde_json::{Map, Value};
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        list_event_types: handler(list_event_types),
-        list_events: handler(list_events),
-        delete_events: handler(delete_events),
-        get_event: handler(get_event),
-        delete_event: handler(delete_event),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_event_types)
+        .add(list_events)
+        .add(delete_events)
+        .add(get_event)
+        .add(delete_event)
 }
 
 fn event(record: EventRecord, base_url: &str) -> EventResponse {
@@ -87,15 +84,15 @@ fn event_types() -> Vec<EventCategory> {
     categories
 }
 
-async fn list_event_types(Caller(_): Caller) -> Json<Vec<EventCategory>> {
+async fn list_event_types(_: &App, _: &Identity, _: ListEventTypes) -> Json<Vec<EventCategory>> {
     Json(event_types())
 }
 
 async fn list_events(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<ListEventsQuery>,
-) -> Answer<EventsList> {
+    app: &App,
+    caller: &Identity,
+    ListEvents { query }: ListEvents,
+) -> Result<EventsList, Failure> {
     let filter = EventFilter {
         service: query.source_service_name,
         node: query.source_host_id,
@@ -106,47 +103,47 @@ async fn list_events(
         since: query.since,
         before: query.before,
     };
-    let page = server.app.list_events(&caller, filter, query.page, query.limit).await?;
-    let base_url = &server.app.options().base_url;
+    let page = app.list_events(caller, filter, query.page, query.limit).await?;
+    let base_url = &app.options().base_url;
     let results: Vec<_> = page.events.into_iter().map(|record| event(record, base_url)).collect();
-    Ok(Json(EventsList {
+    Ok(EventsList {
         item_count: results.len() as u64,
         results,
         next_page: page.more,
         page: page.page,
-    }))
+    })
 }
 
 async fn delete_events(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<DeleteEventsQuery>,
-) -> Answer<Vec<String>> {
+    app: &App,
+    caller: &Identity,
+    DeleteEvents { query }: DeleteEvents,
+) -> Result<Vec<String>, Failure> {
     let filter = EventFilter {
         before: query.before,
         since: query.since,
         level: query.level,
         ..Default::default()
     };
-    Ok(Json(server.app.delete_events(&caller, filter).await?))
+    Ok(app.delete_events(caller, filter).await?)
 }
 
 async fn get_event(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Answer<EventResponse> {
-    let record = server.app.get_event(&caller, &id).await?;
-    Ok(Json(event(record, &server.app.options().base_url)))
+    app: &App,
+    caller: &Identity,
+    GetEvent { event_id: id }: GetEvent,
+) -> Result<EventResponse, Failure> {
+    let record = app.get_event(caller, &id).await?;
+    Ok(event(record, &app.options().base_url))
 }
 
 async fn delete_event(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Result<StatusCode, Failure> {
-    server.app.delete_event(&caller, &id).await?;
-    Ok(StatusCode::OK)
+    app: &App,
+    caller: &Identity,
+    DeleteEvent { event_id: id }: DeleteEvent,
+) -> Result<(), Failure> {
+    app.delete_event(caller, &id).await?;
+    Ok(())
 }
 
 #[cfg(test)]

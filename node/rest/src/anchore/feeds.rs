@@ -1,17 +1,15 @@
 //! Vulnerability data: the contract's datasets, our drivers and generations, upload and download.
 
-use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::{Failure, unknown};
-use crate::frame::extract::{Caller, PathParams, QueryParams};
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::{FromRequest as _, Multipart, Request, State};
-use axum::http::StatusCode;
+use crate::frame::extract::take_caller;
+use axum::extract::{FromRequest as _, Multipart, Request};
 use kedge_api::anchore::feeds::{
-    DATASETS, FailedDriver, FeedDataRecord, FeedGroupMetadata, FeedMetadata, FeedVersionQuery,
-    Handlers, SyncFeedsQuery, SyncFeedsResponse, ToggleFeedQuery, UploadFeedQuery,
+    DATASETS, FailedDriver, FeedDataRecord, FeedGroupMetadata, FeedMetadata, GetSystemFeed,
+    GetSystemFeeds, Operations, PostSystemFeeds, SyncFeedsResponse, ToggleFeedEnabled,
+    UploadSystemFeed,
 };
+use kedge_app::App;
 use kedge_app::feeds::{Dataset, FeedView, Group, Missing, SyncOutcome};
 use kedge_app::identity::Identity;
 use kedge_app::upload::Upload;
@@ -20,14 +18,13 @@ use kedge_artifact::time::Timestamp;
 /// Version of the format of generations, as the datasets tell it.
 const DATA_VERSION: &str = "1";
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        get_system_feeds: handler(get_system_feeds),
-        post_system_feeds: handler(post_system_feeds),
-        toggle_feed_enabled: handler(toggle_feed_enabled),
-        get_system_feed: handler(get_system_feed),
-        upload_system_feed: handler(upload_system_feed),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(get_system_feeds)
+        .add(post_system_feeds)
+        .add(toggle_feed_enabled)
+        .add(get_system_feed)
+        .add_http(upload_system_feed)
 }
 
 fn group(group: Group, enabled: bool) -> FeedGroupMetadata {
@@ -66,26 +63,27 @@ fn feed(view: FeedView) -> FeedMetadata {
 }
 
 async fn get_system_feeds(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<Vec<FeedMetadata>> {
-    Ok(Json(server.app.list_feeds(&caller).await?.into_iter().map(feed).collect()))
+    app: &App,
+    caller: &Identity,
+    _: GetSystemFeeds,
+) -> Result<Vec<FeedMetadata>, Failure> {
+    Ok(app.list_feeds(caller).await?.into_iter().map(feed).collect())
 }
 
 pub(crate) async fn sync(
-    server: &Server,
+    app: &App,
     caller: &Identity,
     drivers: Vec<String>,
     force: bool,
-) -> Answer<SyncFeedsResponse> {
-    let (message, missing) = match server.app.sync_feeds(caller, drivers, force).await? {
+) -> Result<SyncFeedsResponse, Failure> {
+    let (message, missing) = match app.sync_feeds(caller, drivers, force).await? {
         SyncOutcome::Done(missing) => (synced(&missing), missing),
         SyncOutcome::Running(job) => {
             (format!("feed sync job {} is still running", job.id), Missing::default())
         }
     };
     let kedge_failed = failed_drivers(missing.failed);
-    Ok(Json(SyncFeedsResponse { message, kedge_failed, kedge_absent: missing.absent }))
+    Ok(SyncFeedsResponse { message, kedge_failed, kedge_absent: missing.absent })
 }
 
 fn failed_drivers(failed: Vec<(String, String)>) -> Vec<FailedDriver> {
@@ -110,38 +108,36 @@ fn synced(Missing { failed, absent }: &Missing) -> String {
 }
 
 async fn post_system_feeds(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<SyncFeedsQuery>,
-) -> Answer<SyncFeedsResponse> {
-    sync(&server, &caller, Vec::new(), query.force_sync.unwrap_or(false)).await
+    app: &App,
+    caller: &Identity,
+    PostSystemFeeds { query }: PostSystemFeeds,
+) -> Result<SyncFeedsResponse, Failure> {
+    sync(app, caller, Vec::new(), query.force_sync.unwrap_or(false)).await
 }
 
 async fn toggle_feed_enabled(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-    QueryParams(query): QueryParams<ToggleFeedQuery>,
-) -> Answer<FeedMetadata> {
+    app: &App,
+    caller: &Identity,
+    ToggleFeedEnabled { feed: name, query }: ToggleFeedEnabled,
+) -> Result<FeedMetadata, Failure> {
     let missing = || Failure::Malformed("Missing query parameter 'enabled'".to_owned());
     let enabled = query.enabled.ok_or_else(missing)?;
-    Ok(Json(feed(server.app.toggle_feed(&caller, &name, enabled).await?)))
+    Ok(feed(app.toggle_feed(caller, &name, enabled).await?))
 }
 
 async fn get_system_feed(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-    QueryParams(_): QueryParams<FeedVersionQuery>,
-) -> Answer<FeedDataRecord> {
+    app: &App,
+    caller: &Identity,
+    GetSystemFeed { feed: name, query: _ }: GetSystemFeed,
+) -> Result<FeedDataRecord, Failure> {
     if !DATASETS.contains(&name.as_str()) {
         return Err(unknown("feed", DATASETS));
     }
-    let view = server.app.get_feed(&caller, &name).await?;
+    let view = app.get_feed(caller, &name).await?;
     let received = view.last_success.map(|at| at.to_string());
     let active = view.generation.as_ref();
     let built = active.map(|generation| generation.built_at.to_string());
-    Ok(Json(FeedDataRecord {
+    Ok(FeedDataRecord {
         id: active.map(|generation| generation.id.clone()).unwrap_or_default(),
         name: view.dataset.feed().to_owned(),
         dataset: name,
@@ -150,17 +146,16 @@ async fn get_system_feed(
         version: DATA_VERSION.to_owned(),
         data_service_built_at: built,
         enterprise_received_at: received,
-    }))
+    })
 }
 
 /// All datasets travel in one generation, so there is one upload for all of them.
 async fn upload_system_feed(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-    QueryParams(query): QueryParams<UploadFeedQuery>,
-    request: Request,
-) -> Result<StatusCode, Failure> {
+    app: &App,
+    mut request: Request,
+    UploadSystemFeed { feed: name, query }: UploadSystemFeed,
+) -> Result<(), Failure> {
+    let caller = &take_caller(&mut request)?;
     if !DATASETS.contains(&name.as_str()) {
         return Err(unknown("feed", DATASETS));
     }
@@ -172,28 +167,24 @@ async fn upload_system_feed(
     if let Err(error) = query.built.parse::<Timestamp>() {
         return Err(Failure::Malformed(format!("query parameter built: {error}")));
     }
-    let upload = receive_file(&server, &caller, request).await?;
-    server.app.import_feeds(&caller, upload, Some(&query.checksum), false).await?;
-    Ok(StatusCode::ACCEPTED)
+    let upload = receive_file(app, caller, request).await?;
+    app.import_feeds(caller, upload, Some(&query.checksum), false).await?;
+    Ok(())
 }
 
 /// The part `file` of a form.
-async fn receive_file(
-    server: &Server,
-    caller: &Identity,
-    request: Request,
-) -> Result<Upload, Failure> {
+async fn receive_file(app: &App, caller: &Identity, request: Request) -> Result<Upload, Failure> {
     let malformed = |error: axum::extract::multipart::MultipartError| {
         Failure::Malformed(format!("form: {}", error.body_text()))
     };
-    let mut form = Multipart::from_request(request, server)
+    let mut form = Multipart::from_request(request, app)
         .await
         .map_err(|_| Failure::MediaType { wanted: "multipart/form-data" })?;
     while let Some(mut part) = form.next_field().await.map_err(malformed)? {
         if part.name() != Some("file") {
             continue;
         }
-        let mut upload = server.app.receive_feeds(caller).await?;
+        let mut upload = app.receive_feeds(caller).await?;
         while let Some(piece) = part.chunk().await.map_err(malformed)? {
             upload.write(&piece).await?;
         }

@@ -1,38 +1,34 @@
 //! User groups.
 
-use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody, PathParams, QueryParams};
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::State;
-use axum::http::StatusCode;
 use kedge_api::anchore::groups::{
-    GroupRole, Handlers, UserGroup, UserGroupPatch, UserGroupPost, UserGroupRole,
-    UserGroupRolePost, UserGroupRoles, UserGroupRolesQuery, UserGroupUser, UserGroupUsers,
-    UserGroupUsersPost, UserGroupUsersQuery, UserGroupsQuery,
+    AddUserGroupRoles, AddUserGroupUsers, CreateUserGroup, DeleteUserGroup, DeleteUserGroupRole,
+    DeleteUserGroupUsers, GetUserGroup, GroupRole, ListMyUserGroups, ListUserGroupRoles,
+    ListUserGroupUsers, ListUserGroups, Operations, UpdateUserGroup, UserGroup, UserGroupRole,
+    UserGroupRoles, UserGroupUser, UserGroupUsers,
 };
+use kedge_app::App;
 use kedge_app::groups::{GroupFilter, group_text};
+use kedge_app::identity::Identity;
 use kedge_model::group::Group;
 use kedge_model::tokens::AccountName;
 use std::collections::BTreeMap;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        list_my_user_groups: handler(list_my_user_groups),
-        list_user_groups: handler(list_user_groups),
-        create_user_group: handler(create_user_group),
-        get_user_group: handler(get_user_group),
-        update_user_group: handler(update_user_group),
-        delete_user_group: handler(delete_user_group),
-        list_user_group_roles: handler(list_user_group_roles),
-        add_user_group_roles: handler(add_user_group_roles),
-        delete_user_group_role: handler(delete_user_group_role),
-        list_user_group_users: handler(list_user_group_users),
-        add_user_group_users: handler(add_user_group_users),
-        delete_user_group_users: handler(delete_user_group_users),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_my_user_groups)
+        .add(list_user_groups)
+        .add(create_user_group)
+        .add(get_user_group)
+        .add(update_user_group)
+        .add(delete_user_group)
+        .add(list_user_group_roles)
+        .add(add_user_group_roles)
+        .add(delete_user_group_role)
+        .add(list_user_group_users)
+        .add(add_user_group_users)
+        .add(delete_user_group_users)
 }
 
 fn roles(group: &Group) -> UserGroupRoles {
@@ -64,104 +60,102 @@ fn shown(group: Group) -> UserGroup {
 }
 
 async fn list_my_user_groups(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<Vec<UserGroup>> {
-    let groups = server.app.own_groups(&caller).await?;
-    Ok(Json(groups.into_iter().map(shown).collect()))
+    app: &App,
+    caller: &Identity,
+    _: ListMyUserGroups,
+) -> Result<Vec<UserGroup>, Failure> {
+    let groups = app.own_groups(caller).await?;
+    Ok(groups.into_iter().map(shown).collect())
 }
 
 async fn list_user_groups(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<UserGroupsQuery>,
-) -> Answer<Vec<UserGroup>> {
+    app: &App,
+    caller: &Identity,
+    ListUserGroups { query }: ListUserGroups,
+) -> Result<Vec<UserGroup>, Failure> {
     let filter = GroupFilter {
         name: query.user_group_name,
         user: query.contains_user,
         account: query.contains_account,
     };
-    let groups = server.app.list_groups(&caller, filter).await?;
-    Ok(Json(groups.into_iter().map(shown).collect()))
+    let groups = app.list_groups(caller, filter).await?;
+    Ok(groups.into_iter().map(shown).collect())
 }
 
 async fn create_user_group(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    JsonBody(body): JsonBody<UserGroupPost>,
-) -> Result<(StatusCode, Json<UserGroup>), Failure> {
-    let group = server.app.create_group(&caller, body.name, body.description).await?;
-    Ok((StatusCode::CREATED, Json(shown(group))))
+    app: &App,
+    caller: &Identity,
+    CreateUserGroup { body }: CreateUserGroup,
+) -> Result<UserGroup, Failure> {
+    let group = app.create_group(caller, body.name, body.description).await?;
+    Ok(shown(group))
 }
 
 async fn get_user_group(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Answer<UserGroup> {
-    Ok(Json(shown(server.app.get_group(&caller, &id).await?)))
+    app: &App,
+    caller: &Identity,
+    GetUserGroup { group_uuid: id }: GetUserGroup,
+) -> Result<UserGroup, Failure> {
+    Ok(shown(app.get_group(caller, &id).await?))
 }
 
 async fn update_user_group(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-    JsonBody(body): JsonBody<UserGroupPatch>,
-) -> Answer<UserGroup> {
-    Ok(Json(shown(server.app.describe_group(&caller, &id, body.description).await?)))
+    app: &App,
+    caller: &Identity,
+    UpdateUserGroup { group_uuid: id, body }: UpdateUserGroup,
+) -> Result<UserGroup, Failure> {
+    Ok(shown(app.describe_group(caller, &id, body.description).await?))
 }
 
 async fn delete_user_group(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Result<StatusCode, Failure> {
-    server.app.delete_group(&caller, &id).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app: &App,
+    caller: &Identity,
+    DeleteUserGroup { group_uuid: id }: DeleteUserGroup,
+) -> Result<(), Failure> {
+    app.delete_group(caller, &id).await?;
+    Ok(())
 }
 
 async fn list_user_group_roles(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Answer<UserGroupRoles> {
-    Ok(Json(roles(&server.app.get_group(&caller, &id).await?)))
+    app: &App,
+    caller: &Identity,
+    ListUserGroupRoles { group_uuid: id }: ListUserGroupRoles,
+) -> Result<UserGroupRoles, Failure> {
+    Ok(roles(&app.get_group(caller, &id).await?))
 }
 
 async fn add_user_group_roles(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-    JsonBody(body): JsonBody<UserGroupRolePost>,
-) -> Result<(StatusCode, Json<UserGroupRoles>), Failure> {
+    app: &App,
+    caller: &Identity,
+    AddUserGroupRoles { group_uuid: id, body }: AddUserGroupRoles,
+) -> Result<UserGroupRoles, Failure> {
     let missing = || Failure::Malformed("'domain_name' is a required property".to_owned());
     let account = body.domain_name.or(body.for_account).ok_or_else(missing)?;
     let wanted = body.roles.into_iter().map(|role| role.role).collect();
-    let group = server.app.add_group_roles(&caller, &id, AccountName(account), wanted).await?;
-    Ok((StatusCode::CREATED, Json(roles(&group))))
+    let group = app.add_group_roles(caller, &id, AccountName(account), wanted).await?;
+    Ok(roles(&group))
 }
 
 async fn delete_user_group_role(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-    QueryParams(query): QueryParams<UserGroupRolesQuery>,
-) -> Result<StatusCode, Failure> {
+    app: &App,
+    caller: &Identity,
+    DeleteUserGroupRole { group_uuid: id, query }: DeleteUserGroupRole,
+) -> Result<(), Failure> {
     let wrong =
         |_| Failure::Malformed("membership_id is not a valid role membership ID".to_owned());
     let ids = query.membership_id.iter().map(|id| id.parse::<u64>());
     let ids = ids.collect::<Result<Vec<_>, _>>().map_err(wrong)?;
     let accounts = query.all_roles_for_account.into_iter().map(AccountName).collect();
-    server.app.remove_group_roles(&caller, &id, ids, accounts).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app.remove_group_roles(caller, &id, ids, accounts).await?;
+    Ok(())
 }
 
 async fn members(
-    server: &Server,
+    app: &App,
     caller: &kedge_app::identity::Identity,
     id: &str,
 ) -> Result<UserGroupUsers, Failure> {
-    let found = server.app.group_users(caller, id).await?;
+    let found = app.group_users(caller, id).await?;
     let member = |(username, since, _): (String, kedge_artifact::time::Timestamp, bool)| {
         UserGroupUser { username, added_on: since.to_string() }
     };
@@ -169,30 +163,28 @@ async fn members(
 }
 
 async fn list_user_group_users(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Answer<UserGroupUsers> {
-    Ok(Json(members(&server, &caller, &id).await?))
+    app: &App,
+    caller: &Identity,
+    ListUserGroupUsers { group_uuid: id }: ListUserGroupUsers,
+) -> Result<UserGroupUsers, Failure> {
+    Ok(members(app, caller, &id).await?)
 }
 
 async fn add_user_group_users(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-    JsonBody(body): JsonBody<UserGroupUsersPost>,
-) -> Result<(StatusCode, Json<UserGroupUsers>), Failure> {
+    app: &App,
+    caller: &Identity,
+    AddUserGroupUsers { group_uuid: id, body }: AddUserGroupUsers,
+) -> Result<UserGroupUsers, Failure> {
     let names = body.usernames.into_iter().map(|it| it.username).collect();
-    server.app.add_group_users(&caller, &id, names).await?;
-    Ok((StatusCode::CREATED, Json(members(&server, &caller, &id).await?)))
+    app.add_group_users(caller, &id, names).await?;
+    Ok(members(app, caller, &id).await?)
 }
 
 async fn delete_user_group_users(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-    QueryParams(query): QueryParams<UserGroupUsersQuery>,
-) -> Result<StatusCode, Failure> {
-    server.app.remove_group_users(&caller, &id, query.username).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app: &App,
+    caller: &Identity,
+    DeleteUserGroupUsers { group_uuid: id, query }: DeleteUserGroupUsers,
+) -> Result<(), Failure> {
+    app.remove_group_users(caller, &id, query.username).await?;
+    Ok(())
 }

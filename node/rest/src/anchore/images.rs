@@ -1,22 +1,19 @@
 //! Images: submission, listing, deletion.
 
 use crate::anchore::imports;
-use crate::frame::Server;
-use crate::frame::answer::{Answer, large};
+use crate::frame::answer::{Serialized, large};
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody, PathParams, QueryParams};
-use crate::frame::table::{Handler, handler};
 use crate::kedge::findings::not_checked;
-use axum::Json;
-use axum::extract::State;
-use axum::response::Response;
 use kedge_api::anchore::ancestors::{ImageAncestor, ImageAncestorBasis};
 use kedge_api::anchore::images::{
-    AddImageQuery, AnalysisCompleteness, AnalysisStatus, AnchoreImage, AnchoreImageList,
-    DeleteImageQuery, DeleteImageResponse, DeleteImagesQuery, DeleteStatus, DockerfileMode,
-    Handlers, ImageAnalysisRequest, ImageContent, ImageContentMetadata, ImageDetail, ImageSource,
-    ImageStatus, ImageStatusFilter, ListImagesQuery,
+    AddImage, AddImageQuery, AnalysisCompleteness, AnalysisStatus, AnchoreImage, AnchoreImageList,
+    DeleteImage, DeleteImageResponse, DeleteImagesAsync, DeleteStatus, DockerfileMode, GetImage,
+    GetImageAncestors, ImageAnalysisRequest, ImageContent, ImageContentMetadata, ImageDetail,
+    ImageSource, ImageStatus, ImageStatusFilter, ListImages, Operations,
 };
+use kedge_app::App;
+use kedge_app::identity::Identity;
 use kedge_app::images::{
     Ancestor, AncestorBasis, Deletion, DeletionOutcome, ImageFilter, ImageView, NewImage, Source,
     gap_count, is_imported, is_outdated,
@@ -24,15 +21,14 @@ use kedge_app::images::{
 use kedge_model::image::{AnalysisResult, AnalysisState, Image, ImageTag};
 use kedge_model::limits::IMAGE_TAGS_MAX;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        list_images: handler(list_images),
-        add_image: handler(add_image),
-        delete_images_async: handler(delete_images_async),
-        get_image: handler(get_image),
-        delete_image: handler(delete_image),
-        get_image_ancestors: handler(get_image_ancestors),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_images)
+        .add(add_image)
+        .add(delete_images_async)
+        .add(get_image)
+        .add(delete_image)
+        .add(get_image_ancestors)
 }
 
 pub(crate) const fn analysis_status(state: AnalysisState) -> AnalysisStatus {
@@ -158,10 +154,10 @@ fn new_image(body: ImageAnalysisRequest, query: AddImageQuery) -> Result<NewImag
 }
 
 async fn list_images(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<ListImagesQuery>,
-) -> Result<Response, Failure> {
+    app: &App,
+    caller: &Identity,
+    ListImages { query }: ListImages,
+) -> Result<Serialized<AnchoreImageList>, Failure> {
     let filter = ImageFilter {
         image_id: query.image_id,
         history: query.history.unwrap_or(false),
@@ -170,21 +166,20 @@ async fn list_images(
         analysis: query.analysis_status.map(analysis_state),
         analyzed_since: query.analyzed_since,
     };
-    let views = server.app.list_images(&caller, &filter).await?;
+    let views = app.list_images(caller, &filter).await?;
     let items = move || views.into_iter().map(anchore_image).collect();
     large(move || Ok(AnchoreImageList { items: items() })).await
 }
 
 async fn add_image(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<AddImageQuery>,
-    JsonBody(body): JsonBody<ImageAnalysisRequest>,
-) -> Answer<AnchoreImage> {
+    app: &App,
+    caller: &Identity,
+    AddImage { query, body }: AddImage,
+) -> Result<AnchoreImage, Failure> {
     if let Some(ImageSource { tag: None, digest: None, archive: Some(archive), import: None }) =
         &body.source
     {
-        return Ok(Json(anchore_image(server.app.restore_image(&caller, &archive.digest).await?)));
+        return Ok(anchore_image(app.restore_image(caller, &archive.digest).await?));
     }
     if let Some(ImageSource { tag: None, digest: None, archive: None, import: Some(import) }) =
         &body.source
@@ -194,11 +189,11 @@ async fn add_image(
         let (id, new) = (import.operation_uuid.as_str(), imports::new_image(import));
         let new = kedge_app::imports::NewImage { annotations, force, ..new };
         let sent = imports::named(import);
-        let view = server.app.finish_image_import(&caller, (id, &sent), &new).await?;
-        return Ok(Json(anchore_image(view)));
+        let view = app.finish_image_import(caller, (id, &sent), &new).await?;
+        return Ok(anchore_image(view));
     }
     let new = new_image(body, query)?;
-    Ok(Json(anchore_image(server.app.add_image(&caller, &new).await?)))
+    Ok(anchore_image(app.add_image(caller, &new).await?))
 }
 
 fn deletion(deletion: Deletion) -> DeleteImageResponse {
@@ -211,23 +206,23 @@ fn deletion(deletion: Deletion) -> DeleteImageResponse {
 }
 
 async fn delete_images_async(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<DeleteImagesQuery>,
-) -> Answer<Vec<DeleteImageResponse>> {
+    app: &App,
+    caller: &Identity,
+    DeleteImagesAsync { query }: DeleteImagesAsync,
+) -> Result<Vec<DeleteImageResponse>, Failure> {
     let force = query.force.unwrap_or(false);
-    let deletions = server.app.delete_images(&caller, &query.image_digests, force).await?;
-    Ok(Json(deletions.into_iter().map(deletion).collect()))
+    let deletions = app.delete_images(caller, &query.image_digests, force).await?;
+    Ok(deletions.into_iter().map(deletion).collect())
 }
 
 async fn get_image(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(digest): PathParams<String>,
-) -> Answer<AnchoreImage> {
-    let view = server.app.get_image(&caller, &digest).await?;
+    app: &App,
+    caller: &Identity,
+    GetImage { image_digest: digest }: GetImage,
+) -> Result<AnchoreImage, Failure> {
+    let view = app.get_image(caller, &digest).await?;
     // The image is known without its documents. Without the field nobody takes it for complete.
-    let gaps = match server.app.analysis_gaps(&view.image).await {
+    let gaps = match app.analysis_gaps(&view.image).await {
         Ok(gaps) => Some(gaps),
         Err(error) => {
             tracing::warn!(%error, "failed to determine the image's analysis gaps");
@@ -236,19 +231,18 @@ async fn get_image(
     };
     let gaps = gaps.filter(|_| view.image.result.is_some());
     let kedge_not_checked = gaps.map(|gaps| not_checked(&gaps));
-    Ok(Json(AnchoreImage { kedge_not_checked, ..anchore_image(view) }))
+    Ok(AnchoreImage { kedge_not_checked, ..anchore_image(view) })
 }
 
 async fn delete_image(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(digest): PathParams<String>,
-    QueryParams(query): QueryParams<DeleteImageQuery>,
-) -> Answer<DeleteImageResponse> {
+    app: &App,
+    caller: &Identity,
+    DeleteImage { image_digest: digest, query }: DeleteImage,
+) -> Result<DeleteImageResponse, Failure> {
     let force = query.force.unwrap_or(false);
-    let deletions = server.app.delete_images(&caller, std::slice::from_ref(&digest), force).await?;
+    let deletions = app.delete_images(caller, std::slice::from_ref(&digest), force).await?;
     let none = Deletion { digest, outcome: DeletionOutcome::NotFound };
-    Ok(Json(deletion(deletions.into_iter().next().unwrap_or(none))))
+    Ok(deletion(deletions.into_iter().next().unwrap_or(none)))
 }
 
 fn image_ancestor(ancestor: Ancestor) -> ImageAncestor {
@@ -267,10 +261,10 @@ fn image_ancestor(ancestor: Ancestor) -> ImageAncestor {
 }
 
 async fn get_image_ancestors(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(digest): PathParams<String>,
-) -> Answer<Vec<ImageAncestor>> {
-    let ancestors = server.app.ancestors(&caller, &digest).await?;
-    Ok(Json(ancestors.into_iter().map(image_ancestor).collect()))
+    app: &App,
+    caller: &Identity,
+    GetImageAncestors { image_digest: digest }: GetImageAncestors,
+) -> Result<Vec<ImageAncestor>, Failure> {
+    let ancestors = app.ancestors(caller, &digest).await?;
+    Ok(ancestors.into_iter().map(image_ancestor).collect())
 }

@@ -2,66 +2,67 @@
 
 use crate::anchore::sources::manifest;
 use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
 use crate::frame::extract::{
-    Caller, JsonBody, PathParams, check_length, read_body, receive_body, time,
+    Caller, PathParams, check_length, read_body, receive_body, take_caller, time,
 };
-use crate::frame::table::{Handler, handler};
 use crate::limits::{IMPORT_PART_BYTES_MAX, SBOM_BODY_BYTES_MAX};
 use axum::Json;
 use axum::extract::{Request, State};
 use kedge_api::anchore::imports::{
-    Handlers, ImageImportContentResponse, ImageImportManifest, ImageImportOperation,
-    ImportOperationStatus, SourceImportContentResponse, SourceImportMetadata,
-    SourceImportOperation,
+    CreateOperation, CreateSourcesOperation, FinalizeOperation, GetImportSourcesSbom, GetOperation,
+    GetSourcesOperation, ImageImportContentResponse, ImageImportManifest, ImageImportOperation,
+    ImportImageSbom, ImportOperationStatus, InvalidateOperation, InvalidateSourcesOperation,
+    ListOperations, ListSourcesOperations, Operations, SourceImportContentResponse,
+    SourceImportMetadata, SourceImportOperation, UploadImportSourcesSbom,
 };
 use kedge_api::anchore::sources::SourceManifest;
+use kedge_app::App;
 use kedge_app::identity::Identity;
 use kedge_app::imports::{ImportStatus, NewImage, NewSource};
 use kedge_app::upload::DocumentUpload;
 use kedge_model::import::{Import, Part, PartKind, Subject};
 use kedge_model::source::{Build, SourceName};
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        list_operations: handler(list_operations),
-        create_operation: handler(create_operation),
-        get_operation: handler(get_operation),
-        invalidate_operation: handler(invalidate_operation),
-        list_import_packages: sent(PartKind::Sbom),
-        import_image_packages: handler(import_image_sbom),
-        import_image_sbom: handler(import_image_sbom),
-        list_import_image_manifests: sent(PartKind::Manifest),
-        import_image_manifest: part(PartKind::Manifest),
-        list_import_parent_manifests: sent(PartKind::ParentManifest),
-        import_image_parent_manifest: part(PartKind::ParentManifest),
-        list_import_image_configs: sent(PartKind::Config),
-        import_image_config: part(PartKind::Config),
-        list_import_dockerfiles: sent(PartKind::Dockerfile),
-        import_image_dockerfile: part(PartKind::Dockerfile),
-        list_import_content_searches: sent(PartKind::ContentSearches),
-        import_content_searches: part(PartKind::ContentSearches),
-        list_import_secret_searches: sent(PartKind::SecretSearches),
-        import_secret_searches: part(PartKind::SecretSearches),
-        list_import_file_contents: sent(PartKind::FileContents),
-        import_file_contents: part(PartKind::FileContents),
-        list_sources_operations: handler(list_sources_operations),
-        create_sources_operation: handler(create_sources_operation),
-        get_sources_operation: handler(get_sources_operation),
-        invalidate_sources_operation: handler(invalidate_sources_operation),
-        get_import_sources_sbom: handler(get_import_sources_sbom),
-        upload_import_sources_sbom: handler(upload_import_sources_sbom),
-        finalize_operation: handler(finalize_operation),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_operations)
+        .add(create_operation)
+        .add(get_operation)
+        .add(invalidate_operation)
+        .add(list_import_packages)
+        .add_http(import_image_packages)
+        .add_http(import_image_sbom)
+        .add(list_import_image_manifests)
+        .add_http(import_image_manifest)
+        .add(list_import_parent_manifests)
+        .add_http(import_image_parent_manifest)
+        .add(list_import_image_configs)
+        .add_http(import_image_config)
+        .add(list_import_dockerfiles)
+        .add_http(import_image_dockerfile)
+        .add(list_import_content_searches)
+        .add_http(import_content_searches)
+        .add(list_import_secret_searches)
+        .add_http(import_secret_searches)
+        .add(list_import_file_contents)
+        .add_http(import_file_contents)
+        .add(list_sources_operations)
+        .add(create_sources_operation)
+        .add(get_sources_operation)
+        .add(invalidate_sources_operation)
+        .add(get_import_sources_sbom)
+        .add_http(upload_import_sources_sbom)
+        .add(finalize_operation)
 }
 
 /// Answers which documents of a kind were sent.
 fn sent(kind: PartKind) -> Handler {
-    let list = move |State(server): State<Server>,
+    let list = move |State(app): State<Server>,
                      Caller(caller): Caller,
                      PathParams(id): PathParams<String>| async move {
-        let import = server.app.get_import(&caller, Subject::Image, &id)?;
+        let import = app.get_import(caller, Subject::Image, &id)?;
         let parts = import.parts.iter().filter(|part| part.kind == kind);
         let digests: Vec<String> = parts.map(|part| part.digest.to_string()).collect();
         Ok::<_, Failure>(Json(digests))
@@ -71,19 +72,19 @@ fn sent(kind: PartKind) -> Handler {
 
 /// Takes a document of a kind.
 fn part(kind: PartKind) -> Handler {
-    let take = move |State(server): State<Server>,
+    let take = move |State(app): State<Server>,
                      Caller(caller): Caller,
                      PathParams(id): PathParams<String>,
                      request: Request| async move {
         let bytes = read_body(request, IMPORT_PART_BYTES_MAX, "import documents").await?;
-        let part = server.app.add_import_part(&caller, &id, (kind, bytes.to_vec())).await?;
-        Ok::<_, Failure>(Json(taken(&server, part)))
+        let part = app.add_import_part(caller, &id, (kind, bytes.to_vec())).await?;
+        Ok::<_, Failure>(Json(taken(app, part)))
     };
     handler(take)
 }
 
-fn taken(server: &Server, part: Part) -> ImageImportContentResponse {
-    let created_at = server.app.system().now().to_string();
+fn taken(app: &App, part: Part) -> ImageImportContentResponse {
+    let created_at = app.system().now().to_string();
     ImageImportContentResponse { digest: part.digest.to_string(), created_at }
 }
 
@@ -96,18 +97,18 @@ const fn status(status: ImportStatus) -> ImportOperationStatus {
     }
 }
 
-fn of_image(server: &Server, import: Import) -> ImageImportOperation {
+fn of_image(app: &App, import: Import) -> ImageImportOperation {
     ImageImportOperation {
-        status: status(server.app.import_status(&import)),
+        status: status(app.import_status(&import)),
         uuid: import.id,
         expires_at: import.expires_at.to_string(),
         created_at: import.created_at.to_string(),
     }
 }
 
-fn of_source(server: &Server, import: Import) -> SourceImportOperation {
+fn of_source(app: &App, import: Import) -> SourceImportOperation {
     SourceImportOperation {
-        status: status(server.app.import_status(&import)),
+        status: status(app.import_status(&import)),
         uuid: import.id,
         expires_at: import.expires_at.to_string(),
         created_at: import.created_at.to_string(),
@@ -116,63 +117,65 @@ fn of_source(server: &Server, import: Import) -> SourceImportOperation {
 }
 
 async fn list_operations(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<Vec<ImageImportOperation>> {
-    let imports = server.app.list_imports(&caller, Subject::Image)?;
-    Ok(Json(imports.into_iter().map(|import| of_image(&server, import)).collect()))
+    app: &App,
+    caller: &Identity,
+    _: ListOperations,
+) -> Result<Vec<ImageImportOperation>, Failure> {
+    let imports = app.list_imports(caller, Subject::Image)?;
+    Ok(imports.into_iter().map(|import| of_image(app, import)).collect())
 }
 
 async fn create_operation(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<ImageImportOperation> {
-    let import = server.app.begin_import(&caller, Subject::Image).await?;
-    Ok(Json(of_image(&server, import)))
+    app: &App,
+    caller: &Identity,
+    _: CreateOperation,
+) -> Result<ImageImportOperation, Failure> {
+    let import = app.begin_import(caller, Subject::Image).await?;
+    Ok(of_image(app, import))
 }
 
 async fn get_operation(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Answer<ImageImportOperation> {
-    let import = server.app.get_import(&caller, Subject::Image, &id)?;
-    Ok(Json(of_image(&server, import)))
+    app: &App,
+    caller: &Identity,
+    GetOperation { operation_id: id }: GetOperation,
+) -> Result<ImageImportOperation, Failure> {
+    let import = app.get_import(caller, Subject::Image, &id)?;
+    Ok(of_image(app, import))
 }
 
 async fn invalidate_operation(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Answer<ImageImportOperation> {
-    let import = server.app.cancel_import(&caller, Subject::Image, &id).await?;
-    Ok(Json(of_image(&server, import)))
+    app: &App,
+    caller: &Identity,
+    InvalidateOperation { operation_id: id }: InvalidateOperation,
+) -> Result<ImageImportOperation, Failure> {
+    let import = app.cancel_import(caller, Subject::Image, &id).await?;
+    Ok(of_image(app, import))
 }
 
 /// Takes an SBOM piece by piece.
 pub(crate) async fn receive_sbom(
-    server: &Server,
+    app: &App,
     caller: &Identity,
     subject: Subject,
     request: Request,
 ) -> Result<DocumentUpload, Failure> {
-    let mut upload = server.app.receive_sbom(caller, subject)?;
+    let mut upload = app.receive_sbom(caller, subject)?;
     check_length(request.headers(), SBOM_BODY_BYTES_MAX, "SBOMs")?;
     receive_body(request, &mut upload).await?;
     Ok(upload)
 }
 
 async fn import_image_sbom(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-    request: Request,
-) -> Answer<ImageImportContentResponse> {
+    app: &App,
+    mut request: Request,
+    ImportImageSbom { operation_id: id }: ImportImageSbom,
+) -> Result<ImageImportContentResponse, Failure> {
+    let caller = &take_caller(&mut request)?;
     let subject = Subject::Image;
-    server.app.get_import(&caller, subject, &id)?;
-    let upload = receive_sbom(&server, &caller, subject, request).await?;
-    let part = server.app.add_import_sbom(&caller, (subject, &id), upload).await?;
-    Ok(Json(taken(&server, part)))
+    app.get_import(caller, subject, &id)?;
+    let upload = receive_sbom(app, caller, subject, request).await?;
+    let part = app.add_import_sbom(caller, (subject, &id), upload).await?;
+    Ok(taken(app, part))
 }
 
 /// The documents that a request to add an image names, by their kinds.
@@ -205,63 +208,65 @@ pub(crate) fn new_image(manifest: &ImageImportManifest) -> NewImage {
 }
 
 async fn list_sources_operations(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<Vec<SourceImportOperation>> {
-    let imports = server.app.list_imports(&caller, Subject::Source)?;
-    Ok(Json(imports.into_iter().map(|import| of_source(&server, import)).collect()))
+    app: &App,
+    caller: &Identity,
+    _: ListSourcesOperations,
+) -> Result<Vec<SourceImportOperation>, Failure> {
+    let imports = app.list_imports(caller, Subject::Source)?;
+    Ok(imports.into_iter().map(|import| of_source(app, import)).collect())
 }
 
 async fn create_sources_operation(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<SourceImportOperation> {
-    let import = server.app.begin_import(&caller, Subject::Source).await?;
-    Ok(Json(of_source(&server, import)))
+    app: &App,
+    caller: &Identity,
+    _: CreateSourcesOperation,
+) -> Result<SourceImportOperation, Failure> {
+    let import = app.begin_import(caller, Subject::Source).await?;
+    Ok(of_source(app, import))
 }
 
 async fn get_sources_operation(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Answer<SourceImportOperation> {
-    let import = server.app.get_import(&caller, Subject::Source, &id)?;
-    Ok(Json(of_source(&server, import)))
+    app: &App,
+    caller: &Identity,
+    GetSourcesOperation { operation_id: id }: GetSourcesOperation,
+) -> Result<SourceImportOperation, Failure> {
+    let import = app.get_import(caller, Subject::Source, &id)?;
+    Ok(of_source(app, import))
 }
 
 async fn invalidate_sources_operation(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Answer<SourceImportOperation> {
-    let import = server.app.cancel_import(&caller, Subject::Source, &id).await?;
-    Ok(Json(of_source(&server, import)))
+    app: &App,
+    caller: &Identity,
+    InvalidateSourcesOperation { operation_id: id }: InvalidateSourcesOperation,
+) -> Result<SourceImportOperation, Failure> {
+    let import = app.cancel_import(caller, Subject::Source, &id).await?;
+    Ok(of_source(app, import))
 }
 
 async fn get_import_sources_sbom(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Answer<SourceImportContentResponse> {
-    let import = server.app.get_import(&caller, Subject::Source, &id)?;
+    app: &App,
+    caller: &Identity,
+    GetImportSourcesSbom { operation_id: id }: GetImportSourcesSbom,
+) -> Result<SourceImportContentResponse, Failure> {
+    let import = app.get_import(caller, Subject::Source, &id)?;
     let none = || Failure::Malformed("no SBOM has been uploaded yet".to_owned());
     let part = import.parts.last().ok_or_else(none)?;
     let created_at = import.last_updated.to_string();
-    Ok(Json(SourceImportContentResponse { digest: part.digest.to_string(), created_at }))
+    Ok(SourceImportContentResponse { digest: part.digest.to_string(), created_at })
 }
 
 async fn upload_import_sources_sbom(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-    request: Request,
-) -> Answer<SourceImportContentResponse> {
+    app: &App,
+    mut request: Request,
+    UploadImportSourcesSbom { operation_id: id }: UploadImportSourcesSbom,
+) -> Result<SourceImportContentResponse, Failure> {
+    let caller = &take_caller(&mut request)?;
     let subject = Subject::Source;
-    server.app.get_import(&caller, subject, &id)?;
-    let upload = receive_sbom(&server, &caller, subject, request).await?;
-    let part = server.app.add_import_sbom(&caller, (subject, &id), upload).await?;
-    let ImageImportContentResponse { digest, created_at } = taken(&server, part);
-    Ok(Json(SourceImportContentResponse { digest, created_at }))
+    app.get_import(caller, subject, &id)?;
+    let upload = receive_sbom(app, caller, subject, request).await?;
+    let part = app.add_import_sbom(caller, (subject, &id), upload).await?;
+    let ImageImportContentResponse { digest, created_at } = taken(app, part);
+    Ok(SourceImportContentResponse { digest, created_at })
 }
 
 /// The source repository that a request describes, and the build behind it.
@@ -282,13 +287,12 @@ pub(crate) fn new_source(about: SourceImportMetadata) -> Result<NewSource, Failu
 }
 
 async fn finalize_operation(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-    JsonBody(body): JsonBody<SourceImportMetadata>,
-) -> Answer<SourceManifest> {
+    app: &App,
+    caller: &Identity,
+    FinalizeOperation { operation_id: id, body }: FinalizeOperation,
+) -> Result<SourceManifest, Failure> {
     let sbom = body.contents.sbom.clone();
     let new = new_source(body)?;
-    let source = server.app.finish_source_import(&caller, (&id, &sbom), new).await?;
-    Ok(Json(manifest(source)))
+    let source = app.finish_source_import(caller, (&id, &sbom), new).await?;
+    Ok(manifest(source))
 }

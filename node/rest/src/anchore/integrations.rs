@@ -1,33 +1,30 @@
 //! Agents: registration and health.
 
 use crate::anchore::alerts::one_of;
-use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody, PathParams, QueryParams};
-use crate::frame::table::{Handler, handler};
 use axum::Json;
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use kedge_api::anchore::integrations::{
-    DeleteIntegrationQuery, Handlers, HealthReport, INTEGRATION_TYPES, Integration,
-    IntegrationList, IntegrationRegister, IntegrationState, IntegrationsQuery,
+    DeleteIntegration, GetIntegrationById, HandleHealthReport, INTEGRATION_TYPES, IntegrationList,
+    IntegrationState, ListIntegrations, Operations, RegisterIntegration,
 };
+use kedge_app::App;
+use kedge_app::identity::Identity;
 use kedge_app::integrations::{
     AgentRegistration, Health, Integration as Known, is_late, without_secrets,
 };
 use kedge_artifact::time::Timestamp;
 use serde_json::Value;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        register_integration: handler(register_integration),
-        handle_health_report: handler(handle_health_report),
-        list_integrations: handler(list_integrations),
-        get_integration_by_id: handler(get_integration_by_id),
-        delete_integration: handler(delete_integration),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(register_integration)
+        .add(handle_health_report)
+        .add(list_integrations)
+        .add(get_integration_by_id)
+        .add(delete_integration)
 }
 
 fn reported(known: &Known) -> Option<IntegrationState> {
@@ -86,9 +83,9 @@ fn milliseconds(seconds: f64) -> u64 {
 }
 
 async fn register_integration(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    JsonBody(body): JsonBody<IntegrationRegister>,
+    app: &App,
+    caller: &Identity,
+    RegisterIntegration { body }: RegisterIntegration,
 ) -> Result<Response, Failure> {
     if !INTEGRATION_TYPES.contains(&body.kind.as_str()) {
         return Err(one_of("type", INTEGRATION_TYPES));
@@ -110,18 +107,17 @@ async fn register_integration(
         namespace: body.namespace,
         interval_s: body.health_report_interval,
     };
-    let (known, is_new) = server.app.register_integration(&caller, about).await?;
+    let (known, is_new) = app.register_integration(caller, about).await?;
     let status = if is_new { StatusCode::CREATED } else { StatusCode::OK };
-    let answer = integration(known, server.app.system().now());
+    let answer = integration(known, app.system().now());
     Ok((status, Json(answer)).into_response())
 }
 
 async fn handle_health_report(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(uuid): PathParams<String>,
-    JsonBody(body): JsonBody<HealthReport>,
-) -> Result<StatusCode, Failure> {
+    app: &App,
+    caller: &Identity,
+    HandleHealthReport { integration_uuid: uuid, body }: HandleHealthReport,
+) -> Result<(), Failure> {
     let sent = body.health_data.account_k8s_inventory_reports.unwrap_or_default();
     let mut errors = body.health_data.errors.unwrap_or_default();
     for (account, report) in &sent {
@@ -131,17 +127,17 @@ async fn handle_health_report(
     }
     let accounts = sent.into_keys().collect();
     let health = Health { uptime_ms: milliseconds(body.uptime), errors, accounts };
-    server.app.report_health(&caller, &uuid, (body.health_report_interval, health)).await?;
-    Ok(StatusCode::CREATED)
+    app.report_health(caller, &uuid, (body.health_report_interval, health)).await?;
+    Ok(())
 }
 
 async fn list_integrations(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<IntegrationsQuery>,
-) -> Answer<IntegrationList> {
-    let now = server.app.system().now();
-    let known = server.app.list_integrations(&caller)?.into_iter();
+    app: &App,
+    caller: &Identity,
+    ListIntegrations { query }: ListIntegrations,
+) -> Result<IntegrationList, Failure> {
+    let now = app.system().now();
+    let known = app.list_integrations(caller)?.into_iter();
     let mut items: Vec<Integration> = known.map(|known| integration(known, now)).collect();
     if query.only_degraded.unwrap_or_default() {
         items.retain(|it| {
@@ -149,25 +145,24 @@ async fn list_integrations(
             is_ill || it.integration_status.state == "inactive"
         });
     }
-    Ok(Json(IntegrationList { items }))
+    Ok(IntegrationList { items })
 }
 
 async fn get_integration_by_id(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(uuid): PathParams<String>,
-) -> Answer<Integration> {
-    let known = server.app.get_integration(&caller, &uuid)?;
-    Ok(Json(integration(known, server.app.system().now())))
+    app: &App,
+    caller: &Identity,
+    GetIntegrationById { integration_uuid: uuid }: GetIntegrationById,
+) -> Result<Integration, Failure> {
+    let known = app.get_integration(caller, &uuid)?;
+    Ok(integration(known, app.system().now()))
 }
 
 async fn delete_integration(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(uuid): PathParams<String>,
-    QueryParams(query): QueryParams<DeleteIntegrationQuery>,
-) -> Result<StatusCode, Failure> {
+    app: &App,
+    caller: &Identity,
+    DeleteIntegration { integration_uuid: uuid, query }: DeleteIntegration,
+) -> Result<(), Failure> {
     let force = query.force.unwrap_or_default();
-    server.app.delete_integration(&caller, &uuid, force).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app.delete_integration(caller, &uuid, force).await?;
+    Ok(())
 }

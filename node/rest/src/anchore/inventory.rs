@@ -1,24 +1,23 @@
 //! What runs in Kubernetes and ECS.
 
-use crate::frame::Server;
-use crate::frame::answer::{Answer, large};
+use crate::frame::answer::{Serialized, large};
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{
-    Caller, PathParams, QueryParams, check_length, parse_json, receive_body,
-};
-use crate::frame::table::{Handler, handler};
+use crate::frame::extract::{check_length, parse_json, receive_body, take_caller};
 use crate::limits::{INVENTORY_BODY_BYTES_MAX, INVENTORY_PAGE_DEFAULT};
 use axum::Json;
-use axum::extract::{Request, State};
-use axum::http::StatusCode;
-use axum::response::Response;
+use axum::extract::Request;
 use kedge_api::anchore::inventory::{
-    DeleteInventoryQuery, DeleteNamespacesQuery, EcsContainer, EcsContainers, EcsInventory,
-    EcsService, EcsServices, EcsTask, EcsTasks, Handlers, InventoriesQuery, InventoryItem,
-    InventoryItems, InventoryPageQuery, KubernetesContainer, KubernetesContainers,
+    DeleteInventory, DeleteKubernetesNamespaces, EcsContainer, EcsContainers, EcsInventory,
+    EcsService, EcsServices, EcsTask, EcsTasks, GetEcsContainers, GetEcsServices, GetEcsTasks,
+    GetImageInventory, GetKubernetesContainers, GetKubernetesNamespace, GetKubernetesNamespaces,
+    GetKubernetesNode, GetKubernetesNodes, GetKubernetesPod, GetKubernetesPods, InventoriesQuery,
+    InventoryItem, InventoryItems, InventoryPageQuery, KubernetesContainer, KubernetesContainers,
     KubernetesInventory, KubernetesNamespace, KubernetesNamespaces, KubernetesNode,
-    KubernetesNodes, KubernetesPod, KubernetesPods,
+    KubernetesNodes, KubernetesPod, KubernetesPods, Operations, PostEcsInventory,
+    PostKubernetesInventory,
 };
+use kedge_app::App;
 use kedge_app::error::AppError;
 use kedge_app::identity::Identity;
 use kedge_app::inventory::{
@@ -28,34 +27,33 @@ use kedge_model::permission::Permission;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        post_kubernetes_inventory: handler(post_kubernetes_inventory),
-        post_ecs_inventory: handler(post_ecs_inventory),
-        get_image_inventory: handler(get_image_inventory),
-        delete_inventory: handler(delete_inventory),
-        get_kubernetes_namespaces: handler(get_kubernetes_namespaces),
-        delete_kubernetes_namespaces: handler(delete_kubernetes_namespaces),
-        get_kubernetes_namespace: handler(get_kubernetes_namespace),
-        get_kubernetes_nodes: handler(get_kubernetes_nodes),
-        get_kubernetes_node: handler(get_kubernetes_node),
-        get_kubernetes_pods: handler(get_kubernetes_pods),
-        get_kubernetes_pod: handler(get_kubernetes_pod),
-        get_kubernetes_containers: handler(get_kubernetes_containers),
-        get_ecs_containers: handler(get_ecs_containers),
-        get_ecs_services: handler(get_ecs_services),
-        get_ecs_tasks: handler(get_ecs_tasks),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add_http(post_kubernetes_inventory)
+        .add_http(post_ecs_inventory)
+        .add(get_image_inventory)
+        .add(delete_inventory)
+        .add(get_kubernetes_namespaces)
+        .add(delete_kubernetes_namespaces)
+        .add(get_kubernetes_namespace)
+        .add(get_kubernetes_nodes)
+        .add(get_kubernetes_node)
+        .add(get_kubernetes_pods)
+        .add(get_kubernetes_pod)
+        .add(get_kubernetes_containers)
+        .add(get_ecs_containers)
+        .add(get_ecs_services)
+        .add(get_ecs_tasks)
 }
 
 /// A report, read one at a time when it is large: a cluster of 100,000 pods has some 60 MB.
 async fn report<T: DeserializeOwned + Send + 'static>(
-    server: &Server,
+    app: &App,
     request: Request,
 ) -> Result<T, Failure> {
     let name = "inventory reports";
     check_length(request.headers(), INVENTORY_BODY_BYTES_MAX, name)?;
-    let mut upload = server.app.receive_inventory();
+    let mut upload = app.receive_inventory();
     receive_body(request, &mut upload).await?;
     upload.parse(parse_json).await?
 }
@@ -65,11 +63,12 @@ fn container(id: String, name: String, of: String, (tag, digest): (String, Strin
 }
 
 async fn post_kubernetes_inventory(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    request: Request,
-) -> Result<StatusCode, Failure> {
-    let sent: KubernetesInventory = report(&server, request).await?;
+    app: &App,
+    mut request: Request,
+    _: PostKubernetesInventory,
+) -> Result<(), Failure> {
+    let caller = &take_caller(&mut request)?;
+    let sent: KubernetesInventory = report(app, request).await?;
     let namespaces = sent.namespaces.into_iter().map(|it| Namespace {
         uid: it.uid,
         name: it.name,
@@ -102,16 +101,17 @@ async fn post_kubernetes_inventory(
         ..Document::default()
     };
     let (cluster, namespaces) = (sent.cluster_name, namespaces.collect());
-    server.app.report_kubernetes(&caller, &cluster, document, namespaces).await?;
-    Ok(StatusCode::CREATED)
+    app.report_kubernetes(caller, &cluster, document, namespaces).await?;
+    Ok(())
 }
 
 async fn post_ecs_inventory(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    request: Request,
-) -> Result<StatusCode, Failure> {
-    let sent: EcsInventory = report(&server, request).await?;
+    app: &App,
+    mut request: Request,
+    _: PostEcsInventory,
+) -> Result<(), Failure> {
+    let caller = &take_caller(&mut request)?;
+    let sent: EcsInventory = report(app, request).await?;
     let services = sent.services.unwrap_or_default().into_iter();
     let tasks = sent.tasks.unwrap_or_default().into_iter();
     let containers = sent
@@ -133,8 +133,8 @@ async fn post_ecs_inventory(
         containers: containers.collect(),
         ..Document::default()
     };
-    server.app.report_ecs(&caller, &sent.cluster_arn, document).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app.report_ecs(caller, &sent.cluster_arn, document).await?;
+    Ok(())
 }
 
 fn runtime(word: &str) -> Result<Runtime, Failure> {
@@ -144,15 +144,15 @@ fn runtime(word: &str) -> Result<Runtime, Failure> {
 }
 
 async fn get_image_inventory(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<InventoriesQuery>,
-) -> Result<Response, Failure> {
+    app: &App,
+    caller: &Identity,
+    GetImageInventory { query }: GetImageInventory,
+) -> Result<Serialized<InventoryItems>, Failure> {
     let wanted = query.inventory_type.as_deref().map(runtime).transpose()?;
     let permission = Permission::ListRuntimeInventories;
     let is_wanted =
         |it: &kedge_model::inventory::Inventory| wanted.is_none_or(|runtime| it.runtime == runtime);
-    let contexts = server.app.contexts(&caller, permission, is_wanted).await?;
+    let contexts = app.contexts(caller, permission, is_wanted).await?;
     large(move || Ok(InventoryItems { items: items(&contexts, &query) })).await
 }
 
@@ -188,33 +188,33 @@ fn items(contexts: &[Context], query: &InventoriesQuery) -> Vec<InventoryItem> {
 }
 
 async fn delete_inventory(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<DeleteInventoryQuery>,
-) -> Result<StatusCode, Failure> {
+    app: &App,
+    caller: &Identity,
+    DeleteInventory { query }: DeleteInventory,
+) -> Result<(), Failure> {
     let runtime = runtime(&query.inventory_type)?;
     let image = query.image_digest.as_deref();
-    server.app.delete_context(&caller, runtime, &query.context, image).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app.delete_context(caller, runtime, &query.context, image).await?;
+    Ok(())
 }
 
 async fn delete_kubernetes_namespaces(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<DeleteNamespacesQuery>,
-) -> Result<StatusCode, Failure> {
-    server.app.delete_namespaces(&caller, query.cluster_name.as_deref()).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app: &App,
+    caller: &Identity,
+    DeleteKubernetesNamespaces { query }: DeleteKubernetesNamespaces,
+) -> Result<(), Failure> {
+    app.delete_namespaces(caller, query.cluster_name.as_deref()).await?;
+    Ok(())
 }
 
 async fn of_runtime(
-    server: &Server,
+    app: &App,
     caller: &Identity,
     permission: Permission,
     runtime: Runtime,
 ) -> Result<Vec<Context>, Failure> {
     let is_wanted = move |it: &kedge_model::inventory::Inventory| it.runtime == runtime;
-    Ok(server.app.contexts(caller, permission, is_wanted).await?)
+    Ok(app.contexts(caller, permission, is_wanted).await?)
 }
 
 /// One page of everything that `list` finds in the contexts.
@@ -272,7 +272,7 @@ fn one<T>(
     contexts: &[Context],
     list: impl Fn(&Context) -> Vec<T>,
     is_it: impl Fn(&T) -> bool,
-) -> Answer<T> {
+) -> Result<T, Failure> {
     let missing = || {
         let text = "no inventory item with this ID was found";
         Failure::App(AppError::not_found("inventory_not_found", text))
@@ -281,33 +281,33 @@ fn one<T>(
 }
 
 async fn get_kubernetes_namespaces(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<InventoryPageQuery>,
-) -> Result<Response, Failure> {
+    app: &App,
+    caller: &Identity,
+    GetKubernetesNamespaces { query }: GetKubernetesNamespaces,
+) -> Result<Serialized<KubernetesNamespaces>, Failure> {
     let permission = Permission::GetKubernetesNamespaces;
-    let contexts = of_runtime(&server, &caller, permission, Runtime::Kubernetes).await?;
+    let contexts = of_runtime(app, caller, permission, Runtime::Kubernetes).await?;
     large(move || Ok(KubernetesNamespaces { namespaces: page(&contexts, &query, namespaces) }))
         .await
 }
 
 async fn get_kubernetes_namespace(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Answer<KubernetesNamespace> {
+    app: &App,
+    caller: &Identity,
+    GetKubernetesNamespace { namespace_id: id }: GetKubernetesNamespace,
+) -> Result<KubernetesNamespace, Failure> {
     let permission = Permission::GetKubernetesNamespaces;
-    let contexts = of_runtime(&server, &caller, permission, Runtime::Kubernetes).await?;
+    let contexts = of_runtime(app, caller, permission, Runtime::Kubernetes).await?;
     one(&contexts, namespaces, |it| it.uid == id)
 }
 
 async fn get_kubernetes_nodes(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<InventoryPageQuery>,
-) -> Result<Response, Failure> {
+    app: &App,
+    caller: &Identity,
+    GetKubernetesNodes { query }: GetKubernetesNodes,
+) -> Result<Serialized<KubernetesNodes>, Failure> {
     let permission = Permission::GetKubernetesNodes;
-    let contexts = of_runtime(&server, &caller, permission, Runtime::Kubernetes).await?;
+    let contexts = of_runtime(app, caller, permission, Runtime::Kubernetes).await?;
     large(move || {
         let nodes = page(&contexts, &query, nodes);
         Ok(KubernetesNodes { namespaces: nodes.clone(), nodes })
@@ -316,22 +316,22 @@ async fn get_kubernetes_nodes(
 }
 
 async fn get_kubernetes_node(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Answer<KubernetesNode> {
+    app: &App,
+    caller: &Identity,
+    GetKubernetesNode { node_id: id }: GetKubernetesNode,
+) -> Result<KubernetesNode, Failure> {
     let permission = Permission::GetKubernetesNodes;
-    let contexts = of_runtime(&server, &caller, permission, Runtime::Kubernetes).await?;
+    let contexts = of_runtime(app, caller, permission, Runtime::Kubernetes).await?;
     one(&contexts, nodes, |it| it.uid == id)
 }
 
 async fn get_kubernetes_pods(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<InventoryPageQuery>,
-) -> Result<Response, Failure> {
+    app: &App,
+    caller: &Identity,
+    GetKubernetesPods { query }: GetKubernetesPods,
+) -> Result<Serialized<KubernetesPods>, Failure> {
     let permission = Permission::GetKubernetesPods;
-    let contexts = of_runtime(&server, &caller, permission, Runtime::Kubernetes).await?;
+    let contexts = of_runtime(app, caller, permission, Runtime::Kubernetes).await?;
     large(move || {
         let pods = page(&contexts, &query, pods);
         Ok(KubernetesPods { namespaces: pods.clone(), pods })
@@ -340,22 +340,22 @@ async fn get_kubernetes_pods(
 }
 
 async fn get_kubernetes_pod(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Answer<KubernetesPod> {
+    app: &App,
+    caller: &Identity,
+    GetKubernetesPod { pod_id: id }: GetKubernetesPod,
+) -> Result<KubernetesPod, Failure> {
     let permission = Permission::GetKubernetesPods;
-    let contexts = of_runtime(&server, &caller, permission, Runtime::Kubernetes).await?;
+    let contexts = of_runtime(app, caller, permission, Runtime::Kubernetes).await?;
     one(&contexts, pods, |it| it.id == id)
 }
 
 async fn get_kubernetes_containers(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<InventoryPageQuery>,
-) -> Result<Response, Failure> {
+    app: &App,
+    caller: &Identity,
+    GetKubernetesContainers { query }: GetKubernetesContainers,
+) -> Result<Serialized<KubernetesContainers>, Failure> {
     let permission = Permission::GetKubernetesContainers;
-    let contexts = of_runtime(&server, &caller, permission, Runtime::Kubernetes).await?;
+    let contexts = of_runtime(app, caller, permission, Runtime::Kubernetes).await?;
     large(move || {
         let containers = page(&contexts, &query, |context| {
             let found = context.document.containers.iter().map(|it| KubernetesContainer {
@@ -375,12 +375,12 @@ async fn get_kubernetes_containers(
 }
 
 async fn get_ecs_containers(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<InventoryPageQuery>,
-) -> Result<Response, Failure> {
+    app: &App,
+    caller: &Identity,
+    GetEcsContainers { query }: GetEcsContainers,
+) -> Result<Serialized<EcsContainers>, Failure> {
     let permission = Permission::GetEcsContainers;
-    let contexts = of_runtime(&server, &caller, permission, Runtime::Ecs).await?;
+    let contexts = of_runtime(app, caller, permission, Runtime::Ecs).await?;
     large(move || {
         let containers = page(&contexts, &query, |context| {
             let found = context.document.containers.iter().map(|it| EcsContainer {
@@ -399,12 +399,12 @@ async fn get_ecs_containers(
 }
 
 async fn get_ecs_services(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<InventoryPageQuery>,
-) -> Result<Response, Failure> {
+    app: &App,
+    caller: &Identity,
+    GetEcsServices { query }: GetEcsServices,
+) -> Result<Serialized<EcsServices>, Failure> {
     let permission = Permission::GetEcsServices;
-    let contexts = of_runtime(&server, &caller, permission, Runtime::Ecs).await?;
+    let contexts = of_runtime(app, caller, permission, Runtime::Ecs).await?;
     large(move || {
         let services = page(&contexts, &query, |context| {
             let found = context.document.services.iter().map(|it| EcsService {
@@ -421,11 +421,11 @@ async fn get_ecs_services(
 }
 
 async fn get_ecs_tasks(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<InventoryPageQuery>,
-) -> Result<Response, Failure> {
-    let contexts = of_runtime(&server, &caller, Permission::GetEcsTasks, Runtime::Ecs).await?;
+    app: &App,
+    caller: &Identity,
+    GetEcsTasks { query }: GetEcsTasks,
+) -> Result<Serialized<EcsTasks>, Failure> {
+    let contexts = of_runtime(app, caller, Permission::GetEcsTasks, Runtime::Ecs).await?;
     large(move || {
         let tasks = page(&contexts, &query, |context| {
             let found = context.document.tasks.iter().map(|it| EcsTask {

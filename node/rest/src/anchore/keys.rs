@@ -1,15 +1,18 @@
 //! API keys of users.
 
 use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody, PathParams, time};
-use crate::frame::table::{Handler, handler};
+use crate::frame::extract::time;
 use axum::Json;
-use axum::extract::State;
 use axum::http::StatusCode;
-use kedge_api::anchore::keys::{ApiKey, ApiKeyList, ApiKeyPatch, ApiKeyStatus, Handlers};
+use kedge_api::anchore::keys::{
+    ApiKey, ApiKeyList, ApiKeyPatch, ApiKeyStatus, CreateApiKey, CreateUserApiKey, DeleteApiKey,
+    DeleteUserApiKey, GetApiKey, GetUserApiKey, ListApiKeys, ListUserApiKeys, Operations,
+    PatchApiKey, PatchUserApiKey,
+};
 use kedge_api::anchore::users::Secret;
+use kedge_app::App;
 use kedge_app::identity::Identity;
 use kedge_app::keys::{KeyChange, KeyStatus, NewKey, Owner};
 use kedge_model::key as row;
@@ -17,19 +20,18 @@ use kedge_model::key as row;
 /// Version of the form of values.
 const VERSION: &str = "1";
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        list_api_keys: handler(list_api_keys),
-        create_api_key: handler(create_api_key),
-        get_api_key: handler(get_api_key),
-        patch_api_key: handler(patch_api_key),
-        delete_api_key: handler(delete_api_key),
-        list_user_api_keys: handler(list_user_api_keys),
-        create_user_api_key: handler(create_user_api_key),
-        get_user_api_key: handler(get_user_api_key),
-        patch_user_api_key: handler(patch_user_api_key),
-        delete_user_api_key: handler(delete_user_api_key),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_api_keys)
+        .add(create_api_key)
+        .add(get_api_key)
+        .add(patch_api_key)
+        .add(delete_api_key)
+        .add(list_user_api_keys)
+        .add(create_user_api_key)
+        .add(get_user_api_key)
+        .add(patch_user_api_key)
+        .add(delete_user_api_key)
 }
 
 pub(crate) const fn status(status: KeyStatus) -> ApiKeyStatus {
@@ -40,9 +42,9 @@ pub(crate) const fn status(status: KeyStatus) -> ApiKeyStatus {
     }
 }
 
-fn key(server: &Server, row: row::ApiKey, value: Option<String>) -> ApiKey {
+fn key(app: &App, row: row::ApiKey, value: Option<String>) -> ApiKey {
     ApiKey {
-        status: Some(status(server.app.key_status(&row))),
+        status: Some(status(app.key_status(&row))),
         name: row.name,
         description: Some(row.description).filter(|text| !text.is_empty()),
         expires_at: row.expires_at.to_string(),
@@ -53,10 +55,10 @@ fn key(server: &Server, row: row::ApiKey, value: Option<String>) -> ApiKey {
     }
 }
 
-async fn list(server: Server, caller: Identity, owner: Owner<'_>) -> Answer<ApiKeyList> {
-    let keys = server.app.list_keys(&caller, owner).await?;
-    let items = keys.into_iter().map(|(row, _)| key(&server, row, None)).collect();
-    Ok(Json(ApiKeyList { items }))
+async fn list(server: Server, caller: Identity, owner: Owner<'_>) -> Result<ApiKeyList, Failure> {
+    let keys = app.list_keys(caller, owner).await?;
+    let items = keys.into_iter().map(|(row, _)| key(app, row, None)).collect();
+    Ok(ApiKeyList { items })
 }
 
 async fn create(
@@ -72,13 +74,18 @@ async fn create(
         scope: None,
         is_account_only: false,
     };
-    let (row, value) = server.app.create_key(&caller, owner, new).await?;
-    Ok((StatusCode::CREATED, Json(key(&server, row, Some(value)))))
+    let (row, value) = app.create_key(caller, owner, new).await?;
+    Ok((StatusCode::CREATED, Json(key(app, row, Some(value)))))
 }
 
-async fn get(server: Server, caller: Identity, owner: Owner<'_>, name: &str) -> Answer<ApiKey> {
-    let (row, _) = server.app.get_key(&caller, owner, name).await?;
-    Ok(Json(key(&server, row, None)))
+async fn get(
+    server: Server,
+    caller: Identity,
+    owner: Owner<'_>,
+    name: &str,
+) -> Result<ApiKey, Failure> {
+    let (row, _) = app.get_key(caller, owner, name).await?;
+    Ok(key(app, row, None))
 }
 
 async fn patch(
@@ -86,7 +93,7 @@ async fn patch(
     caller: Identity,
     (owner, name): (Owner<'_>, &str),
     body: ApiKeyPatch,
-) -> Answer<ApiKey> {
+) -> Result<ApiKey, Failure> {
     let change = match (body.name, body.description, body.status) {
         (Some(name), None, None) => KeyChange::Name(name),
         (None, Some(text), None) => KeyChange::Description(text),
@@ -96,8 +103,8 @@ async fn patch(
             return Err(Failure::Malformed(text.to_owned()));
         }
     };
-    let (row, _) = server.app.update_key(&caller, owner, name, change).await?;
-    Ok(Json(key(&server, row, None)))
+    let (row, _) = app.update_key(caller, owner, name, change).await?;
+    Ok(key(app, row, None))
 }
 
 async fn delete(
@@ -106,88 +113,86 @@ async fn delete(
     owner: Owner<'_>,
     name: &str,
 ) -> Result<StatusCode, Failure> {
-    server.app.delete_key(&caller, owner, name).await?;
+    app.delete_key(caller, owner, name).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-async fn list_api_keys(State(server): State<Server>, Caller(caller): Caller) -> Answer<ApiKeyList> {
-    list(server, caller, Owner::Own).await
+async fn list_api_keys(
+    app: &App,
+    caller: &Identity,
+    _: ListApiKeys,
+) -> Result<ApiKeyList, Failure> {
+    list(app, caller, Owner::Own).await
 }
 
 async fn create_api_key(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    JsonBody(body): JsonBody<ApiKey>,
+    app: &App,
+    caller: &Identity,
+    CreateApiKey { body }: CreateApiKey,
 ) -> Result<(StatusCode, Json<ApiKey>), Failure> {
-    create(server, caller, Owner::Own, body).await
+    create(app, caller, Owner::Own, body).await
 }
 
 async fn get_api_key(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-) -> Answer<ApiKey> {
-    get(server, caller, Owner::Own, &name).await
+    app: &App,
+    caller: &Identity,
+    GetApiKey { key_name: name }: GetApiKey,
+) -> Result<ApiKey, Failure> {
+    get(app, caller, Owner::Own, &name).await
 }
 
 async fn patch_api_key(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-    JsonBody(body): JsonBody<ApiKeyPatch>,
-) -> Answer<ApiKey> {
-    patch(server, caller, (Owner::Own, &name), body).await
+    app: &App,
+    caller: &Identity,
+    PatchApiKey { key_name: name, body }: PatchApiKey,
+) -> Result<ApiKey, Failure> {
+    patch(app, caller, (Owner::Own, &name), body).await
 }
 
 async fn delete_api_key(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
+    app: &App,
+    caller: &Identity,
+    DeleteApiKey { key_name: name }: DeleteApiKey,
 ) -> Result<StatusCode, Failure> {
-    delete(server, caller, Owner::Own, &name).await
+    delete(app, caller, Owner::Own, &name).await
 }
 
-type OfUser = (String, String);
-type OneOfUser = (String, String, String);
-
 async fn list_user_api_keys(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((account, user)): PathParams<OfUser>,
-) -> Answer<ApiKeyList> {
-    list(server, caller, Owner::Of(&account, &user)).await
+    app: &App,
+    caller: &Identity,
+    ListUserApiKeys { account_name: account, username: user }: ListUserApiKeys,
+) -> Result<ApiKeyList, Failure> {
+    list(app, caller, Owner::Of(&account, &user)).await
 }
 
 async fn create_user_api_key(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((account, user)): PathParams<OfUser>,
-    JsonBody(body): JsonBody<ApiKey>,
+    app: &App,
+    caller: &Identity,
+    CreateUserApiKey { account_name: account, username: user, body }: CreateUserApiKey,
 ) -> Result<(StatusCode, Json<ApiKey>), Failure> {
-    create(server, caller, Owner::Of(&account, &user), body).await
+    create(app, caller, Owner::Of(&account, &user), body).await
 }
 
 async fn get_user_api_key(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((account, user, name)): PathParams<OneOfUser>,
-) -> Answer<ApiKey> {
-    get(server, caller, Owner::Of(&account, &user), &name).await
+    app: &App,
+    caller: &Identity,
+    GetUserApiKey { account_name: account, username: user, key_name: name }: GetUserApiKey,
+) -> Result<ApiKey, Failure> {
+    get(app, caller, Owner::Of(&account, &user), &name).await
 }
 
 async fn patch_user_api_key(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((account, user, name)): PathParams<OneOfUser>,
-    JsonBody(body): JsonBody<ApiKeyPatch>,
-) -> Answer<ApiKey> {
-    patch(server, caller, (Owner::Of(&account, &user), &name), body).await
+    app: &App,
+    caller: &Identity,
+    PatchUserApiKey { account_name: account, username: user, key_name: name, body }: PatchUserApiKey,
+) -> Result<ApiKey, Failure> {
+    patch(app, caller, (Owner::Of(&account, &user), &name), body).await
 }
 
 async fn delete_user_api_key(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((account, user, name)): PathParams<OneOfUser>,
+    app: &App,
+    caller: &Identity,
+    DeleteUserApiKey { account_name: account, username: user, key_name: name }: DeleteUserApiKey,
 ) -> Result<StatusCode, Failure> {
-    delete(server, caller, Owner::Of(&account, &user), &name).await
+    delete(app, caller, Owner::Of(&account, &user), &name).await
 }

@@ -1,30 +1,27 @@
 //! Lifecycle policies: which images of all accounts are deleted when they are old.
 
-use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody, PathParams, QueryParams};
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::State;
-use axum::http::StatusCode;
 use kedge_api::anchore::lifecycle::{
     ArtifactLifecyclePolicy, ArtifactLifecyclePolicyConditions, ArtifactLifecyclePolicyList,
-    ArtifactLifecyclePolicyResponse, Handlers, LifecycleAction, LifecycleArtifactType,
-    LifecycleVersionQuery,
+    ArtifactLifecyclePolicyResponse, CreateArtifactLifecyclePolicy, DeleteArtifactLifecyclePolicy,
+    GetArtifactLifecyclePolicy, GetArtifactLifecyclePolicyByVersion, LifecycleAction,
+    LifecycleArtifactType, ListArtifactLifecyclePolicies, Operations,
+    UpdateArtifactLifecyclePolicy,
 };
+use kedge_app::App;
 use kedge_app::error::AppError;
+use kedge_app::identity::Identity;
 use kedge_model::lifecycle::{Conditions, LifecyclePolicy, Settings};
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        list_artifact_lifecycle_policies: handler(list_artifact_lifecycle_policies),
-        create_artifact_lifecycle_policy: handler(create_artifact_lifecycle_policy),
-        get_artifact_lifecycle_policy: handler(get_artifact_lifecycle_policy),
-        get_artifact_lifecycle_policy_by_version: handler(get_artifact_lifecycle_policy_by_version),
-        update_artifact_lifecycle_policy: handler(update_artifact_lifecycle_policy),
-        delete_artifact_lifecycle_policy: handler(delete_artifact_lifecycle_policy),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_artifact_lifecycle_policies)
+        .add(create_artifact_lifecycle_policy)
+        .add(get_artifact_lifecycle_policy)
+        .add(get_artifact_lifecycle_policy_by_version)
+        .add(update_artifact_lifecycle_policy)
+        .add(delete_artifact_lifecycle_policy)
 }
 
 fn shown(policy: LifecyclePolicy) -> ArtifactLifecyclePolicyResponse {
@@ -70,37 +67,37 @@ fn wanted(body: ArtifactLifecyclePolicy) -> (Settings, Conditions) {
 }
 
 async fn list_artifact_lifecycle_policies(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<ArtifactLifecyclePolicyList> {
-    let items = server.app.list_lifecycle_policies(&caller)?.into_iter().map(shown).collect();
-    Ok(Json(ArtifactLifecyclePolicyList { items }))
+    app: &App,
+    caller: &Identity,
+    _: ListArtifactLifecyclePolicies,
+) -> Result<ArtifactLifecyclePolicyList, Failure> {
+    let items = app.list_lifecycle_policies(caller)?.into_iter().map(shown).collect();
+    Ok(ArtifactLifecyclePolicyList { items })
 }
 
 async fn create_artifact_lifecycle_policy(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    JsonBody(body): JsonBody<ArtifactLifecyclePolicy>,
-) -> Result<(StatusCode, Json<ArtifactLifecyclePolicyResponse>), Failure> {
-    let made = server.app.put_lifecycle_policy(&caller, None, wanted(body)).await?;
-    Ok((StatusCode::CREATED, Json(shown(made))))
+    app: &App,
+    caller: &Identity,
+    CreateArtifactLifecyclePolicy { body }: CreateArtifactLifecyclePolicy,
+) -> Result<ArtifactLifecyclePolicyResponse, Failure> {
+    let made = app.put_lifecycle_policy(caller, None, wanted(body)).await?;
+    Ok(shown(made))
 }
 
 async fn get_artifact_lifecycle_policy(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Answer<ArtifactLifecyclePolicyResponse> {
-    Ok(Json(shown(server.app.get_lifecycle_policy(&caller, &id)?)))
+    app: &App,
+    caller: &Identity,
+    GetArtifactLifecyclePolicy { policy_uuid: id }: GetArtifactLifecyclePolicy,
+) -> Result<ArtifactLifecyclePolicyResponse, Failure> {
+    Ok(shown(app.get_lifecycle_policy(caller, &id)?))
 }
 
 async fn get_artifact_lifecycle_policy_by_version(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-    QueryParams(query): QueryParams<LifecycleVersionQuery>,
-) -> Answer<ArtifactLifecyclePolicyResponse> {
-    let mut policy = shown(server.app.get_lifecycle_policy(&caller, &id)?);
+    app: &App,
+    caller: &Identity,
+    GetArtifactLifecyclePolicyByVersion { policy_uuid: id, query }: GetArtifactLifecyclePolicyByVersion,
+) -> Result<ArtifactLifecyclePolicyResponse, Failure> {
+    let mut policy = shown(app.get_lifecycle_policy(caller, &id)?);
     if query.latest == Some(true) {
         policy.policy_conditions.truncate(1);
     }
@@ -111,23 +108,22 @@ async fn get_artifact_lifecycle_policy_by_version(
         let text = "lifecycle policy version not found";
         return Err(AppError::not_found("lifecycle_policy_not_found", text).into());
     }
-    Ok(Json(policy))
+    Ok(policy)
 }
 
 async fn update_artifact_lifecycle_policy(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-    JsonBody(body): JsonBody<ArtifactLifecyclePolicy>,
-) -> Answer<ArtifactLifecyclePolicyResponse> {
-    Ok(Json(shown(server.app.put_lifecycle_policy(&caller, Some(&id), wanted(body)).await?)))
+    app: &App,
+    caller: &Identity,
+    UpdateArtifactLifecyclePolicy { policy_uuid: id, body }: UpdateArtifactLifecyclePolicy,
+) -> Result<ArtifactLifecyclePolicyResponse, Failure> {
+    Ok(shown(app.put_lifecycle_policy(caller, Some(&id), wanted(body)).await?))
 }
 
 async fn delete_artifact_lifecycle_policy(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Result<StatusCode, Failure> {
-    server.app.delete_lifecycle_policy(&caller, &id).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app: &App,
+    caller: &Identity,
+    DeleteArtifactLifecyclePolicy { policy_uuid: id }: DeleteArtifactLifecyclePolicy,
+) -> Result<(), Failure> {
+    app.delete_lifecycle_policy(caller, &id).await?;
+    Ok(())
 }

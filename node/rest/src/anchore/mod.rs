@@ -41,49 +41,48 @@ mod usage;
 pub(crate) mod users;
 pub(crate) mod vulnerabilities;
 
-use crate::frame::table::Handler;
-use kedge_api::anchore::Handlers;
+use crate::frame::dispatch::Handlers;
+use kedge_api::anchore::Operations;
 
 /// The handlers of every route of this face.
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        system: system::handlers(),
-        accounts: accounts::handlers(),
-        users: users::handlers(),
-        roles: roles::handlers(),
-        groups: groups::handlers(),
-        saml: saml::handlers(),
-        keys: keys::handlers(),
-        tokens: tokens::handlers(),
-        registries: registries::handlers(),
-        images: images::handlers(),
-        content: content::handlers(),
-        artifacts: artifacts::handlers(),
-        vulnerabilities: vulnerabilities::handlers(),
-        checks: checks::handlers(),
-        policies: policies::handlers(),
-        feeds: feeds::handlers(),
-        search: search::handlers(),
-        events: events::handlers(),
-        alerts: alerts::handlers(),
-        annotations: annotations::handlers(),
-        corrections: corrections::handlers(),
-        actions: actions::handlers(),
-        notifications: notifications::handlers(),
-        subscriptions: subscriptions::handlers(),
-        inventory: inventory::handlers(),
-        integrations: integrations::handlers(),
-        archives: archives::handlers(),
-        imports: imports::handlers(),
-        sources: sources::handlers(),
-        applications: applications::handlers(),
-        reporting: reporting::handlers(),
-        scans: scans::handlers(),
-        stigs: stigs::handlers(),
-        relationships: relationships::handlers(),
-        summaries: summaries::handlers(),
-        settings: settings::handlers(),
-        usage: usage::handlers(),
-        lifecycle: lifecycle::handlers(),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .join(system::handlers())
+        .join(accounts::handlers())
+        .join(users::handlers())
+        .join(roles::handlers())
+        .join(groups::handlers())
+        .join(saml::handlers())
+        .join(keys::handlers())
+        .join(tokens::handlers())
+        .join(registries::handlers())
+        .join(images::handlers())
+        .join(content::handlers())
+        .join(artifacts::handlers())
+        .join(vulnerabilities::handlers())
+        .join(checks::handlers())
+        .join(policies::handlers())
+        .join(feeds::handlers())
+        .join(search::handlers())
+        .join(events::handlers())
+        .join(alerts::handlers())
+        .join(annotations::handlers())
+        .join(corrections::handlers())
+        .join(actions::handlers())
+        .join(notifications::handlers())
+        .join(subscriptions::handlers())
+        .join(inventory::handlers())
+        .join(integrations::handlers())
+        .join(archives::handlers())
+        .join(imports::handlers())
+        .join(sources::handlers())
+        .join(applications::handlers())
+        .join(reporting::handlers())
+        .join(scans::handlers())
+        .join(stigs::handlers())
+        .join(relationships::handlers())
+        .join(summaries::handlers())
+        .join(settings::handlers())
+        .join(usage::handlers())
+        .join(lifecycle::handlers())
 }

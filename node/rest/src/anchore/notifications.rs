@@ -1,44 +1,47 @@
 //! Notification endpoints in the contract's shape.
 
-use crate::frame::Server;
-use crate::frame::answer::Answer;
 use crate::frame::context;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody, PathParams};
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::State;
+use crate::frame::extract::take_caller;
+use axum::extract::Request;
+use axum::http::HeaderMap;
 use axum::http::header::HOST;
-use axum::http::{HeaderMap, StatusCode};
 use kedge_api::anchore::notifications::{
-    Handlers, NotificationConfiguration, NotificationEndpoint, NotificationEndpointEnabledStatus,
-    NotificationEventSelector, NotificationOperationalStatus, NotificationSelector,
-    NotificationTestResult,
+    AddNotificationConfiguration, AddNotificationSelector, DeleteNotificationConfiguration,
+    DeleteNotificationSelector, GetNotificationConfiguration, GetNotificationSelector,
+    GetNotificationStatus, ListConfigurationSelectors, ListEndpoints,
+    ListNotificationConfigurations, ListSelectors, NotificationConfiguration, NotificationEndpoint,
+    NotificationEndpointEnabledStatus, NotificationEventSelector, NotificationOperationalStatus,
+    NotificationSelector, NotificationTestResult, Operations, TestNotificationConfiguration,
+    TestStoredNotificationConfiguration, UpdateEndpointStatus, UpdateNotificationConfiguration,
+    UpdateNotificationSelector,
 };
 use kedge_api::anchore::users::Secret;
+use kedge_app::App;
+use kedge_app::identity::Identity;
 use kedge_app::notifications::{EndpointFields, EndpointInput, EndpointView, Tested};
 use kedge_model::event::EventLevel;
 use kedge_model::notification::{Condition, Endpoint, EndpointKind, EndpointState, Selector};
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        list_endpoints: handler(list_endpoints),
-        update_endpoint_status: handler(update_endpoint_status),
-        list_notification_configurations: handler(list_notification_configurations),
-        add_notification_configuration: handler(add_notification_configuration),
-        get_notification_configuration: handler(get_notification_configuration),
-        update_notification_configuration: handler(update_notification_configuration),
-        delete_notification_configuration: handler(delete_notification_configuration),
-        get_notification_status: handler(get_notification_status),
-        test_stored_notification_configuration: handler(test_stored_notification_configuration),
-        test_notification_configuration: handler(test_notification_configuration),
-        list_configuration_selectors: handler(list_configuration_selectors),
-        add_notification_selector: handler(add_notification_selector),
-        get_notification_selector: handler(get_notification_selector),
-        update_notification_selector: handler(update_notification_selector),
-        delete_notification_selector: handler(delete_notification_selector),
-        list_selectors: handler(list_selectors),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_endpoints)
+        .add(update_endpoint_status)
+        .add(list_notification_configurations)
+        .add_http(add_notification_configuration)
+        .add(get_notification_configuration)
+        .add(update_notification_configuration)
+        .add(delete_notification_configuration)
+        .add(get_notification_status)
+        .add(test_stored_notification_configuration)
+        .add_http(test_notification_configuration)
+        .add(list_configuration_selectors)
+        .add(add_notification_selector)
+        .add(get_notification_selector)
+        .add(update_notification_selector)
+        .add(delete_notification_selector)
+        .add(list_selectors)
 }
 
 /// The kind in a path or body.
@@ -175,177 +178,175 @@ fn selector(
 }
 
 async fn list_endpoints(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<Vec<NotificationEndpoint>> {
-    let kinds = server.app.list_endpoint_kinds(&caller)?;
+    app: &App,
+    caller: &Identity,
+    _: ListEndpoints,
+) -> Result<Vec<NotificationEndpoint>, Failure> {
+    let kinds = app.list_endpoint_kinds(caller)?;
     let shown = kinds.into_iter().map(|state| NotificationEndpoint {
         name: state.kind.as_str().to_owned(),
         enabled: state.is_enabled,
         last_updated: state.last_updated.to_string(),
     });
-    Ok(Json(shown.collect()))
+    Ok(shown.collect())
 }
 
 async fn update_endpoint_status(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-    JsonBody(body): JsonBody<NotificationEndpointEnabledStatus>,
-) -> Answer<NotificationEndpointEnabledStatus> {
-    let state = server.app.set_endpoint_kind(&caller, kind(&name)?, body.enabled).await?;
-    Ok(Json(NotificationEndpointEnabledStatus {
+    app: &App,
+    caller: &Identity,
+    UpdateEndpointStatus { kind: name, body }: UpdateEndpointStatus,
+) -> Result<NotificationEndpointEnabledStatus, Failure> {
+    let state = app.set_endpoint_kind(caller, kind(&name)?, body.enabled).await?;
+    Ok(NotificationEndpointEnabledStatus {
         enabled: state.is_enabled,
         last_updated: Some(state.last_updated.to_string()),
-    }))
+    })
 }
 
 async fn list_notification_configurations(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-) -> Answer<Vec<NotificationConfiguration>> {
-    let found = server.app.list_endpoints(&caller, Some(kind(&name)?)).await?;
-    Ok(Json(found.iter().map(|view| configuration(&view.endpoint)).collect()))
+    app: &App,
+    caller: &Identity,
+    ListNotificationConfigurations { kind: name }: ListNotificationConfigurations,
+) -> Result<Vec<NotificationConfiguration>, Failure> {
+    let found = app.list_endpoints(caller, Some(kind(&name)?)).await?;
+    Ok(found.iter().map(|view| configuration(&view.endpoint)).collect())
 }
 
 async fn add_notification_configuration(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-    headers: HeaderMap,
-    JsonBody(body): JsonBody<NotificationConfiguration>,
-) -> Answer<NotificationConfiguration> {
-    let input = input(body, &headers);
-    let added = server.app.add_endpoint(&caller, kind(&name)?, &input, false).await?;
-    Ok(Json(configuration(&added.0)))
+    app: &App,
+    mut request: Request,
+    AddNotificationConfiguration { kind: name, body }: AddNotificationConfiguration,
+) -> Result<NotificationConfiguration, Failure> {
+    let caller = &take_caller(&mut request)?;
+    let headers = request.headers();
+    let input = input(body, headers);
+    let added = app.add_endpoint(caller, kind(&name)?, &input, false).await?;
+    Ok(configuration(&added.0))
 }
 
 async fn get_notification_configuration(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((name, id)): PathParams<(String, String)>,
-) -> Answer<NotificationConfiguration> {
-    let view = server.app.get_endpoint(&caller, Some(kind(&name)?), &id)?;
-    Ok(Json(configuration(&view.endpoint)))
+    app: &App,
+    caller: &Identity,
+    GetNotificationConfiguration { kind: name, uuid: id }: GetNotificationConfiguration,
+) -> Result<NotificationConfiguration, Failure> {
+    let view = app.get_endpoint(caller, Some(kind(&name)?), &id)?;
+    Ok(configuration(&view.endpoint))
 }
 
 async fn update_notification_configuration(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((name, id)): PathParams<(String, String)>,
-    JsonBody(body): JsonBody<NotificationConfiguration>,
-) -> Answer<NotificationConfiguration> {
+    app: &App,
+    caller: &Identity,
+    UpdateNotificationConfiguration { kind: name, uuid: id, body }: UpdateNotificationConfiguration,
+) -> Result<NotificationConfiguration, Failure> {
     let input = EndpointInput { fields: fields(body), ..EndpointInput::default() };
     let named = (Some(kind(&name)?), id.as_str());
-    Ok(Json(configuration(&server.app.update_endpoint(&caller, named, &input).await?)))
+    Ok(configuration(&app.update_endpoint(caller, named, &input).await?))
 }
 
 async fn delete_notification_configuration(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((name, id)): PathParams<(String, String)>,
-) -> Result<StatusCode, Failure> {
-    server.app.delete_endpoint(&caller, Some(kind(&name)?), &id).await?;
-    Ok(StatusCode::OK)
+    app: &App,
+    caller: &Identity,
+    DeleteNotificationConfiguration { kind: name, uuid: id }: DeleteNotificationConfiguration,
+) -> Result<(), Failure> {
+    app.delete_endpoint(caller, Some(kind(&name)?), &id).await?;
+    Ok(())
 }
 
 async fn get_notification_status(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((name, id)): PathParams<(String, String)>,
-) -> Answer<NotificationOperationalStatus> {
-    let EndpointView { state, .. } = server.app.get_endpoint(&caller, Some(kind(&name)?), &id)?;
-    Ok(Json(NotificationOperationalStatus { status: status(state.as_ref()).to_owned() }))
+    app: &App,
+    caller: &Identity,
+    GetNotificationStatus { kind: name, uuid: id }: GetNotificationStatus,
+) -> Result<NotificationOperationalStatus, Failure> {
+    let EndpointView { state, .. } = app.get_endpoint(caller, Some(kind(&name)?), &id)?;
+    Ok(NotificationOperationalStatus { status: status(state.as_ref()).to_owned() })
 }
 
 async fn test_stored_notification_configuration(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((name, id)): PathParams<(String, String)>,
-) -> Answer<NotificationTestResult> {
+    app: &App,
+    caller: &Identity,
+    TestStoredNotificationConfiguration { kind: name, uuid: id }: TestStoredNotificationConfiguration,
+) -> Result<NotificationTestResult, Failure> {
     let named = (Some(kind(&name)?), Some(id.as_str()));
-    Ok(Json(tested(server.app.test_endpoint(&caller, named, &EndpointInput::default()).await?)))
+    Ok(tested(app.test_endpoint(caller, named, &EndpointInput::default()).await?))
 }
 
 async fn test_notification_configuration(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-    headers: HeaderMap,
-    JsonBody(body): JsonBody<NotificationConfiguration>,
-) -> Answer<NotificationTestResult> {
-    let (named, input) = ((Some(kind(&name)?), None), input(body, &headers));
-    Ok(Json(tested(server.app.test_endpoint(&caller, named, &input).await?)))
+    app: &App,
+    mut request: Request,
+    TestNotificationConfiguration { kind: name, body }: TestNotificationConfiguration,
+) -> Result<NotificationTestResult, Failure> {
+    let caller = &take_caller(&mut request)?;
+    let headers = request.headers();
+    let (named, input) = ((Some(kind(&name)?), None), input(body, headers));
+    Ok(tested(app.test_endpoint(caller, named, &input).await?))
 }
 
 async fn list_configuration_selectors(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((name, id)): PathParams<(String, String)>,
-) -> Answer<Vec<NotificationSelector>> {
-    let endpoint = server.app.get_endpoint(&caller, Some(kind(&name)?), &id)?.endpoint;
-    Ok(Json(endpoint.selectors.iter().map(|selector| shown(&id, selector)).collect()))
+    app: &App,
+    caller: &Identity,
+    ListConfigurationSelectors { kind: name, uuid: id }: ListConfigurationSelectors,
+) -> Result<Vec<NotificationSelector>, Failure> {
+    let endpoint = app.get_endpoint(caller, Some(kind(&name)?), &id)?.endpoint;
+    Ok(endpoint.selectors.iter().map(|selector| shown(&id, selector)).collect())
 }
 
 async fn add_notification_selector(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((name, id)): PathParams<(String, String)>,
-    JsonBody(body): JsonBody<NotificationSelector>,
-) -> Answer<NotificationSelector> {
+    app: &App,
+    caller: &Identity,
+    AddNotificationSelector { kind: name, uuid: id, body }: AddNotificationSelector,
+) -> Result<NotificationSelector, Failure> {
     let selector = selector("", body, Condition::default())?;
-    let stored = server.app.put_selector(&caller, (kind(&name)?, &id), selector).await?;
-    Ok(Json(shown(&id, &stored)))
+    let stored = app.put_selector(caller, (kind(&name)?, &id), selector).await?;
+    Ok(shown(&id, &stored))
 }
 
 /// One selector of an endpoint.
 fn find(
-    server: &Server,
+    app: &App,
     caller: &kedge_app::identity::Identity,
     (name, id, selector): (&str, &str, &str),
 ) -> Result<Selector, Failure> {
-    let endpoint = server.app.get_endpoint(caller, Some(kind(name)?), id)?.endpoint;
+    let endpoint = app.get_endpoint(caller, Some(kind(name)?), id)?.endpoint;
     let found = endpoint.selectors.into_iter().find(|known| known.id == selector);
     Ok(found.ok_or_else(kedge_app::notifications::endpoint_not_found)?)
 }
 
 async fn get_notification_selector(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((name, id, selector)): PathParams<(String, String, String)>,
-) -> Answer<NotificationSelector> {
-    Ok(Json(shown(&id, &find(&server, &caller, (&name, &id, &selector))?)))
+    app: &App,
+    caller: &Identity,
+    GetNotificationSelector { kind: name, uuid: id, selector_uuid: selector }: GetNotificationSelector,
+) -> Result<NotificationSelector, Failure> {
+    Ok(shown(&id, &find(app, caller, (&name, &id, &selector))?))
 }
 
 async fn update_notification_selector(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((name, id, selector_id)): PathParams<(String, String, String)>,
-    JsonBody(body): JsonBody<NotificationSelector>,
-) -> Answer<NotificationSelector> {
-    let known = find(&server, &caller, (&name, &id, &selector_id))?;
+    app: &App,
+    caller: &Identity,
+    UpdateNotificationSelector { kind: name, uuid: id, selector_uuid: selector_id, body }: UpdateNotificationSelector,
+) -> Result<NotificationSelector, Failure> {
+    let known = find(app, caller, (&name, &id, &selector_id))?;
     let selector = selector(&selector_id, body, known.condition)?;
-    let stored = server.app.put_selector(&caller, (kind(&name)?, &id), selector).await?;
-    Ok(Json(shown(&id, &stored)))
+    let stored = app.put_selector(caller, (kind(&name)?, &id), selector).await?;
+    Ok(shown(&id, &stored))
 }
 
 async fn delete_notification_selector(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((name, id, selector)): PathParams<(String, String, String)>,
-) -> Result<StatusCode, Failure> {
-    server.app.delete_selector(&caller, (kind(&name)?, &id), &selector).await?;
-    Ok(StatusCode::OK)
+    app: &App,
+    caller: &Identity,
+    DeleteNotificationSelector { kind: name, uuid: id, selector_uuid: selector }: DeleteNotificationSelector,
+) -> Result<(), Failure> {
+    app.delete_selector(caller, (kind(&name)?, &id), &selector).await?;
+    Ok(())
 }
 
 async fn list_selectors(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<Vec<NotificationSelector>> {
-    let found = server.app.list_endpoints(&caller, None).await?;
+    app: &App,
+    caller: &Identity,
+    _: ListSelectors,
+) -> Result<Vec<NotificationSelector>, Failure> {
+    let found = app.list_endpoints(caller, None).await?;
     let selectors = found.iter().flat_map(|EndpointView { endpoint, .. }| {
         endpoint.selectors.iter().map(|selector| shown(&endpoint.id, selector))
     });
-    Ok(Json(selectors.collect()))
+    Ok(selectors.collect())
 }

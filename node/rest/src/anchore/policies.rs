@@ -1,29 +1,27 @@
 //! Policies. Documents pass as they came: the engine reports every mistake in them.
 
-use crate::frame::Server;
-use crate::frame::answer::{Answer, large};
+use crate::frame::answer::{Serialized, large};
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, PathParams, PolicyBody, QueryParams, parse_json};
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::State;
-use axum::http::StatusCode;
-use axum::response::Response;
+use crate::frame::extract::{parse_json, read_policy_body, take_caller};
+use axum::extract::Request;
 use kedge_api::anchore::policies::{
-    Handlers, PolicyDetailQuery, PolicyRecord, PolicyUpdateRequest, UpdatePolicyQuery,
+    AddPolicy, DeletePolicy, GetPolicy, ListPolicies, Operations, PolicyRecord,
+    PolicyUpdateRequest, UpdatePolicy,
 };
+use kedge_app::App;
+use kedge_app::identity::Identity;
 use kedge_app::policies::{PolicyChange, PolicyView};
 use serde::Serialize;
 use serde_json::value::RawValue;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        list_policies: handler(list_policies),
-        add_policy: handler(add_policy),
-        get_policy: handler(get_policy),
-        update_policy: handler(update_policy),
-        delete_policy: handler(delete_policy),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_policies)
+        .add_http(add_policy)
+        .add(get_policy)
+        .add_http(update_policy)
+        .add(delete_policy)
 }
 
 /// A record with its document as it was stored.
@@ -60,53 +58,54 @@ pub(crate) fn stored(view: PolicyView) -> Result<StoredPolicy, Failure> {
 }
 
 async fn list_policies(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<PolicyDetailQuery>,
-) -> Result<Response, Failure> {
-    let views = server.app.list_policies(&caller, query.detail.unwrap_or(false)).await?;
+    app: &App,
+    caller: &Identity,
+    ListPolicies { query }: ListPolicies,
+) -> Result<Serialized<Vec<PolicyRecord>>, Failure> {
+    let views = app.list_policies(caller, query.detail.unwrap_or(false)).await?;
     large(move || views.into_iter().map(stored).collect::<Result<Vec<_>, _>>()).await
 }
 
 async fn add_policy(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PolicyBody(body): PolicyBody,
-) -> Answer<StoredPolicy> {
-    Ok(Json(stored(server.app.add_policy(&caller, &body).await?)?))
+    app: &App,
+    mut request: Request,
+    _: AddPolicy,
+) -> Result<StoredPolicy, Failure> {
+    let caller = &take_caller(&mut request)?;
+    let body = read_policy_body(request).await?;
+    Ok(stored(app.add_policy(caller, &body).await?)?)
 }
 
 async fn get_policy(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-    QueryParams(query): QueryParams<PolicyDetailQuery>,
-) -> Answer<StoredPolicy> {
+    app: &App,
+    caller: &Identity,
+    GetPolicy { policy_id: id, query }: GetPolicy,
+) -> Result<StoredPolicy, Failure> {
     let detail = query.detail.unwrap_or(true);
-    Ok(Json(stored(server.app.get_policy(&caller, &id, detail).await?)?))
+    Ok(stored(app.get_policy(caller, &id, detail).await?)?)
 }
 
 async fn update_policy(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-    QueryParams(query): QueryParams<UpdatePolicyQuery>,
-    PolicyBody(body): PolicyBody,
-) -> Answer<StoredPolicy> {
+    app: &App,
+    mut request: Request,
+    UpdatePolicy { policy_id: id, query }: UpdatePolicy,
+) -> Result<StoredPolicy, Failure> {
+    let caller = &take_caller(&mut request)?;
+    let body = read_policy_body(request).await?;
     let body: PolicyUpdateRequest = parse_json(&body)?;
     let change = PolicyChange {
         policy_id: body.policy_id,
         document: body.policy.map(|document| document.get().as_bytes().to_vec()),
         active: query.active.unwrap_or(body.active),
     };
-    Ok(Json(stored(server.app.update_policy(&caller, &id, change).await?)?))
+    Ok(stored(app.update_policy(caller, &id, change).await?)?)
 }
 
 async fn delete_policy(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Result<StatusCode, Failure> {
-    server.app.delete_policy(&caller, &id).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app: &App,
+    caller: &Identity,
+    DeletePolicy { policy_id: id }: DeletePolicy,
+) -> Result<(), Failure> {
+    app.delete_policy(caller, &id).await?;
+    Ok(())
 }

@@ -1,32 +1,27 @@
 //! Registries. Every method answers a list, also for one; no answer has a password.
 
-use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody, PathParams, QueryParams};
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::State;
-use axum::http::StatusCode;
 use kedge_api::anchore::registries::{
-    Handlers, RegistryConfiguration, RegistryConfigurationRequest, RegistryProblem,
-    RegistryPullBudget, ValidateQuery,
+    CreateRegistry, DeleteRegistry, GetRegistry, ListRegistries, Operations, RegistryConfiguration,
+    RegistryConfigurationRequest, RegistryProblem, RegistryPullBudget, UpdateRegistry,
 };
 use kedge_api::anchore::users::Secret;
+use kedge_app::App;
+use kedge_app::identity::Identity;
 use kedge_app::registries::{RegistryEntry, RegistryInput};
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        list_registries: handler(list_registries),
-        create_registry: handler(create_registry),
-        get_registry: handler(get_registry),
-        update_registry: handler(update_registry),
-        delete_registry: handler(delete_registry),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_registries)
+        .add(create_registry)
+        .add(get_registry)
+        .add(update_registry)
+        .add(delete_registry)
 }
 
-fn registry(server: &Server, entry: RegistryEntry) -> RegistryConfiguration {
-    let budget = server.app.registry_budget(&entry);
+fn registry(app: &App, entry: RegistryEntry) -> RegistryConfiguration {
+    let budget = app.registry_budget(&entry);
     let RegistryEntry { row, reach, trouble } = entry;
     RegistryConfiguration {
         registry: row.registry,
@@ -70,49 +65,47 @@ fn input(body: RegistryConfigurationRequest) -> RegistryInput {
 }
 
 async fn list_registries(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<Vec<RegistryConfiguration>> {
-    let rows = server.app.list_registries(&caller).await?;
-    Ok(Json(rows.into_iter().map(|row| registry(&server, row)).collect()))
+    app: &App,
+    caller: &Identity,
+    _: ListRegistries,
+) -> Result<Vec<RegistryConfiguration>, Failure> {
+    let rows = app.list_registries(caller).await?;
+    Ok(rows.into_iter().map(|row| registry(app, row)).collect())
 }
 
 async fn create_registry(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<ValidateQuery>,
-    JsonBody(body): JsonBody<RegistryConfigurationRequest>,
-) -> Answer<Vec<RegistryConfiguration>> {
+    app: &App,
+    caller: &Identity,
+    CreateRegistry { query, body }: CreateRegistry,
+) -> Result<Vec<RegistryConfiguration>, Failure> {
     let validate = query.validate.unwrap_or(true);
-    let row = server.app.create_registry(&caller, input(body), validate).await?;
-    Ok(Json(vec![registry(&server, row)]))
+    let row = app.create_registry(caller, input(body), validate).await?;
+    Ok(vec![registry(app, row)])
 }
 
 async fn get_registry(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-) -> Answer<Vec<RegistryConfiguration>> {
-    Ok(Json(vec![registry(&server, server.app.get_registry(&caller, &name).await?)]))
+    app: &App,
+    caller: &Identity,
+    GetRegistry { registry: name }: GetRegistry,
+) -> Result<Vec<RegistryConfiguration>, Failure> {
+    Ok(vec![registry(app, app.get_registry(caller, &name).await?)])
 }
 
 async fn update_registry(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-    QueryParams(query): QueryParams<ValidateQuery>,
-    JsonBody(body): JsonBody<RegistryConfigurationRequest>,
-) -> Answer<Vec<RegistryConfiguration>> {
+    app: &App,
+    caller: &Identity,
+    UpdateRegistry { registry: name, query, body }: UpdateRegistry,
+) -> Result<Vec<RegistryConfiguration>, Failure> {
     let validate = query.validate.unwrap_or(true);
-    let row = server.app.update_registry(&caller, &name, input(body), validate).await?;
-    Ok(Json(vec![registry(&server, row)]))
+    let row = app.update_registry(caller, &name, input(body), validate).await?;
+    Ok(vec![registry(app, row)])
 }
 
 async fn delete_registry(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-) -> Result<StatusCode, Failure> {
-    server.app.delete_registry(&caller, &name).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app: &App,
+    caller: &Identity,
+    DeleteRegistry { registry: name }: DeleteRegistry,
+) -> Result<(), Failure> {
+    app.delete_registry(caller, &name).await?;
+    Ok(())
 }

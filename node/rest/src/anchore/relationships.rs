@@ -1,33 +1,29 @@
 //! What images and source repositories have to do with each other.
 
-use crate::frame::Server;
-use crate::frame::answer::{Answer, large};
+use crate::frame::answer::{Serialized, large};
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody, PathParams, QueryParams};
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::State;
-use axum::response::Response;
 use kedge_api::anchore::relationships::{
-    ArtifactReference, ArtifactRelationship, DeleteRelationshipsQuery, Handlers,
-    ListRelationshipsQuery, ModifiedPackage, RelatedPackage, RelatedType, RelationshipSbomDiff,
-    RelationshipType,
+    AddArtifactRelationship, ArtifactReference, ArtifactRelationship, DeleteArtifactRelationships,
+    GetArtifactRelationship, GetRelationshipSbomDiff, ListArtifactRelationships, ModifiedPackage,
+    Operations, RelatedPackage, RelatedType, RelationshipSbomDiff, RelationshipType,
 };
+use kedge_app::App;
 use kedge_app::content::type_word;
+use kedge_app::identity::Identity;
 use kedge_artifact::package::Package;
 use kedge_artifact::time::Timestamp;
 use kedge_model::relationship::{Kind, Relation, Relationship, Side};
 use kedge_model::tokens::AccountName;
 use serde_json::{Value, json};
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        list_artifact_relationships: handler(list_artifact_relationships),
-        add_artifact_relationship: handler(add_artifact_relationship),
-        delete_artifact_relationships: handler(delete_artifact_relationships),
-        get_artifact_relationship: handler(get_artifact_relationship),
-        get_relationship_sbom_diff: handler(get_relationship_sbom_diff),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_artifact_relationships)
+        .add(add_artifact_relationship)
+        .add(delete_artifact_relationships)
+        .add(get_artifact_relationship)
+        .add(get_relationship_sbom_diff)
 }
 
 const fn kind(kind: RelatedType) -> Kind {
@@ -65,20 +61,20 @@ fn relationship(row: Relationship) -> ArtifactRelationship {
 }
 
 async fn list_artifact_relationships(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<ListRelationshipsQuery>,
-) -> Result<Response, Failure> {
+    app: &App,
+    caller: &Identity,
+    ListArtifactRelationships { query }: ListArtifactRelationships,
+) -> Result<Serialized<Vec<ArtifactRelationship>>, Failure> {
     let wanted = query.artifact_type.map(kind);
-    let rows = server.app.list_relationships(&caller, wanted, query.artifact_id).await?;
+    let rows = app.list_relationships(caller, wanted, query.artifact_id).await?;
     large(move || Ok(rows.into_iter().map(relationship).collect::<Vec<_>>())).await
 }
 
 async fn add_artifact_relationship(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    JsonBody(body): JsonBody<ArtifactRelationship>,
-) -> Answer<ArtifactRelationship> {
+    app: &App,
+    caller: &Identity,
+    AddArtifactRelationship { body }: AddArtifactRelationship,
+) -> Result<ArtifactRelationship, Failure> {
     let metadata = body.user_metadata.filter(|value| !value.is_null());
     let new = Relationship {
         account: AccountName::from(""),
@@ -93,25 +89,25 @@ async fn add_artifact_relationship(
         metadata: metadata.map(|value| value.to_string()).unwrap_or_default(),
         created_at: Timestamp(0),
     };
-    Ok(Json(relationship(server.app.add_relationship(&caller, new).await?)))
+    Ok(relationship(app.add_relationship(caller, new).await?))
 }
 
 async fn delete_artifact_relationships(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<DeleteRelationshipsQuery>,
-) -> Answer<Value> {
+    app: &App,
+    caller: &Identity,
+    DeleteArtifactRelationships { query }: DeleteArtifactRelationships,
+) -> Result<Value, Failure> {
     let deleted = json!({"deleted": query.relationship_ids});
-    server.app.delete_relationships(&caller, query.relationship_ids).await?;
-    Ok(Json(deleted))
+    app.delete_relationships(caller, query.relationship_ids).await?;
+    Ok(deleted)
 }
 
 async fn get_artifact_relationship(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Answer<ArtifactRelationship> {
-    Ok(Json(relationship(server.app.get_relationship(&caller, &id)?)))
+    app: &App,
+    caller: &Identity,
+    GetArtifactRelationship { relationship_id: id }: GetArtifactRelationship,
+) -> Result<ArtifactRelationship, Failure> {
+    Ok(relationship(app.get_relationship(caller, &id)?))
 }
 
 fn package(package: Package) -> RelatedPackage {
@@ -126,11 +122,11 @@ fn package(package: Package) -> RelatedPackage {
 }
 
 async fn get_relationship_sbom_diff(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Result<Response, Failure> {
-    let found = server.app.relationship_difference(&caller, &id).await?;
+    app: &App,
+    caller: &Identity,
+    GetRelationshipSbomDiff { relationship_id: id }: GetRelationshipSbomDiff,
+) -> Result<Serialized<RelationshipSbomDiff>, Failure> {
+    let found = app.relationship_difference(caller, &id).await?;
     let all = |packages: Vec<Package>| packages.into_iter().map(package).collect();
     let modified =
         |(source, target)| ModifiedPackage { source: package(source), target: package(target) };

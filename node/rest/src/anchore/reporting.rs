@@ -1,22 +1,19 @@
 //! Results of scheduled reports.
 
 use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, PathParams, QueryParams};
-use crate::frame::table::{Handler, handler};
 use axum::Json;
-use axum::extract::State;
-use kedge_api::anchore::reporting::{Handlers, QueryResultQuery};
+use kedge_api::anchore::reporting::{
+    GetGlobalQueryResult, GetQueryResult, Operations, QueryResultQuery,
+};
+use kedge_app::App;
 use kedge_app::identity::Identity;
 use kedge_app::reports::ResultPage;
 use serde_json::{Map, Value, json};
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        get_global_query_result: handler(get_global_query_result),
-        get_query_result: handler(get_query_result),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new().add(get_global_query_result).add(get_query_result)
 }
 
 /// The contract leaves the form of a page open; this has the fields of its other pages.
@@ -47,24 +44,22 @@ async fn answer(
     query: QueryResultQuery,
 ) -> Result<Json<Value>, Failure> {
     let number = query.page.unwrap_or(1);
-    let page = server.app.report_page(&caller, (&id, is_global), number).await?;
-    Ok(Json(written(page, number)))
+    let page = app.report_page(caller, (&id, is_global), number).await?;
+    Ok(written(page, number))
 }
 
 async fn get_global_query_result(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-    QueryParams(query): QueryParams<QueryResultQuery>,
-) -> Answer<Value> {
-    answer(server, caller, (id, true), query).await
+    app: &App,
+    caller: &Identity,
+    GetGlobalQueryResult { result_uuid: id, query }: GetGlobalQueryResult,
+) -> Result<Value, Failure> {
+    answer(app, caller, (id, true), query).await
 }
 
 async fn get_query_result(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-    QueryParams(query): QueryParams<QueryResultQuery>,
-) -> Answer<Value> {
-    answer(server, caller, (id, false), query).await
+    app: &App,
+    caller: &Identity,
+    GetQueryResult { result_uuid: id, query }: GetQueryResult,
+) -> Result<Value, Failure> {
+    answer(app, caller, (id, false), query).await
 }

@@ -1,34 +1,29 @@
 //! Roles, and who has them where.
 
 use super::accounts::account;
-use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody, PathParams, QueryParams};
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::State;
-use axum::http::StatusCode;
 use kedge_api::anchore::roles::{
-    AccountRole, DeleteMemberQuery, DomainQuery, Handlers, Role, RoleMember, RoleMembership,
-    RolePermission, RoleSummary, UserRolesQuery,
+    AccountRole, AddRoleUser, DeleteRoleUser, GetRole, ListRoleMembers, ListRoles, ListUserRoles,
+    MyRoles, Operations, Role, RoleMember, RoleMembership, RolePermission, RoleSummary,
 };
+use kedge_app::App;
+use kedge_app::identity::Identity;
 use kedge_app::roles::{MemberFilter, NewMember};
 use kedge_model::account as model;
 use kedge_model::own_role::AnyRole;
 use kedge_model::role::{self as row, HeldRole};
 use kedge_model::tokens::AccountName;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        my_roles: handler(my_roles),
-        list_roles: handler(list_roles),
-        get_role: handler(get_role),
-        list_role_members: handler(list_role_members),
-        add_role_user: handler(add_role_user),
-        delete_role_user: handler(delete_role_user),
-        list_user_roles: handler(list_user_roles),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(my_roles)
+        .add(list_roles)
+        .add(get_role)
+        .add(list_role_members)
+        .add(add_role_user)
+        .add(delete_role_user)
+        .add(list_user_roles)
 }
 
 fn role(role: &AnyRole) -> Role {
@@ -63,11 +58,8 @@ fn needed(domain: Option<AccountName>) -> Result<AccountName, Failure> {
     domain.ok_or_else(missing)
 }
 
-async fn my_roles(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<Vec<AccountRole>> {
-    let own = server.app.own_roles(&caller).await?;
+async fn my_roles(app: &App, caller: &Identity, _: MyRoles) -> Result<Vec<AccountRole>, Failure> {
+    let own = app.own_roles(caller).await?;
     let shown =
         |(HeldRole { member: row, .. }, of): (HeldRole, Option<model::Account>)| AccountRole {
             for_account: row.account.0.clone(),
@@ -75,69 +67,65 @@ async fn my_roles(
             roles: role(&row.role),
             account: of.map(account),
         };
-    Ok(Json(own.into_iter().map(shown).collect()))
+    Ok(own.into_iter().map(shown).collect())
 }
 
-async fn list_roles(State(server): State<Server>, _: Caller) -> Answer<Vec<RoleSummary>> {
+async fn list_roles(app: &App, _: &Identity, _: ListRoles) -> Result<Vec<RoleSummary>, Failure> {
     let summary = |role: AnyRole| RoleSummary {
         name: role.as_str().to_owned(),
         description: role.description().to_owned(),
     };
-    Ok(Json(server.app.roles()?.into_iter().map(summary).collect()))
+    Ok(app.roles()?.into_iter().map(summary).collect())
 }
 
 async fn get_role(
-    State(server): State<Server>,
-    _: Caller,
-    PathParams(name): PathParams<String>,
-) -> Answer<Role> {
-    Ok(Json(role(&server.app.any_role(&name)?)))
+    app: &App,
+    _: &Identity,
+    GetRole { role_name: name }: GetRole,
+) -> Result<Role, Failure> {
+    Ok(role(&app.any_role(&name)?))
 }
 
 async fn list_role_members(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-    QueryParams(query): QueryParams<DomainQuery>,
-) -> Answer<Vec<RoleMember>> {
+    app: &App,
+    caller: &Identity,
+    ListRoleMembers { role_name: name, query }: ListRoleMembers,
+) -> Result<Vec<RoleMember>, Failure> {
     let account = domain(query.domain_name, query.for_account);
-    server.app.any_role(&name)?;
+    app.any_role(&name)?;
     let filter = MemberFilter { account, role: Some(name), user: None };
-    let members = server.app.role_members(&caller, filter).await?;
-    Ok(Json(members.into_iter().map(|held| member(held.member)).collect()))
+    let members = app.role_members(caller, filter).await?;
+    Ok(members.into_iter().map(|held| member(held.member)).collect())
 }
 
 async fn add_role_user(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-    JsonBody(body): JsonBody<RoleMember>,
-) -> Answer<RoleMember> {
+    app: &App,
+    caller: &Identity,
+    AddRoleUser { role_name: name, body }: AddRoleUser,
+) -> Result<RoleMember, Failure> {
     let account = needed(domain(body.domain_name, body.for_account))?;
     let new = NewMember { user: body.username, account, role: name, expires_at: None };
-    Ok(Json(member(server.app.grant_role(&caller, new).await?)))
+    Ok(member(app.grant_role(caller, new).await?))
 }
 
 async fn delete_role_user(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-    QueryParams(query): QueryParams<DeleteMemberQuery>,
-) -> Result<StatusCode, Failure> {
+    app: &App,
+    caller: &Identity,
+    DeleteRoleUser { role_name: name, query }: DeleteRoleUser,
+) -> Result<(), Failure> {
     let account = needed(domain(query.domain_name, query.for_account))?;
-    server.app.revoke_role(&caller, &query.username, account, &name).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app.revoke_role(caller, &query.username, account, &name).await?;
+    Ok(())
 }
 
 async fn list_user_roles(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(username): PathParams<String>,
-    QueryParams(query): QueryParams<UserRolesQuery>,
-) -> Answer<Vec<RoleMembership>> {
+    app: &App,
+    caller: &Identity,
+    ListUserRoles { username, query }: ListUserRoles,
+) -> Result<Vec<RoleMembership>, Failure> {
     let account = domain(query.domain_name, query.for_account);
     let role = query.role;
-    role.as_deref().map(|name| server.app.any_role(name)).transpose()?;
+    role.as_deref().map(|name| app.any_role(name)).transpose()?;
     let filter = MemberFilter { account, role, user: None };
     let membership = |HeldRole { member: row, .. }: HeldRole| RoleMembership {
         role: row.role.as_str().to_owned(),
@@ -145,6 +133,6 @@ async fn list_user_roles(
         domain_name: row.account.0,
         created_at: row.granted_at.to_string(),
     };
-    let held = server.app.roles_of(&caller, filter, &username).await?;
-    Ok(Json(held.into_iter().map(membership).collect()))
+    let held = app.roles_of(caller, filter, &username).await?;
+    Ok(held.into_iter().map(membership).collect())
 }

@@ -1,35 +1,34 @@
 //! Identity providers that speak SAML, in the contract's words.
 
-use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody, PathParams, QueryParams};
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::State;
+use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::http::header::LOCATION;
 use kedge_api::anchore::saml::{
-    Handlers, IdpUserGroup, IdpUserGroupPost, IdpUserGroupsQuery, SamlConfiguration, SamlUserGroup,
+    AddIdp, AddIdpUserGroups, DeleteIdp, DeleteIdpUserGroup, GetIdp, GetIdpUserGroups,
+    IdpUserGroup, ListIdps, Operations, SamlConfiguration, SamlLogin, SamlSso, SamlUserGroup,
+    UpdateIdp,
 };
+use kedge_app::App;
 use kedge_app::error::AppError;
 use kedge_app::groups::group_text;
+use kedge_app::identity::Identity;
 use kedge_app::providers::{ProviderInput, console_of, description, redirect_url, saml_settings};
 use kedge_model::provider::{Protocol, Provider, Saml};
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        list_idps: handler(list_idps),
-        add_idp: handler(add_idp),
-        get_idp: handler(get_idp),
-        update_idp: handler(update_idp),
-        delete_idp: handler(delete_idp),
-        get_idp_user_groups: handler(get_idp_user_groups),
-        add_idp_user_groups: handler(add_idp_user_groups),
-        delete_idp_user_group: handler(delete_idp_user_group),
-        saml_login: handler(saml_login),
-        saml_sso: handler(saml_sso),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_idps)
+        .add(add_idp)
+        .add(get_idp)
+        .add(update_idp)
+        .add(delete_idp)
+        .add(get_idp_user_groups)
+        .add(add_idp_user_groups)
+        .add(delete_idp_user_group)
+        .add_http(saml_login)
+        .add_http(saml_sso)
 }
 
 fn given(text: Option<String>) -> Option<String> {
@@ -78,28 +77,28 @@ fn input(body: SamlConfiguration) -> Result<ProviderInput, Failure> {
     })
 }
 
-fn mapped(server: &Server, provider: &Provider) -> Result<Vec<IdpUserGroup>, Failure> {
+fn mapped(app: &App, provider: &Provider) -> Result<Vec<IdpUserGroup>, Failure> {
     let mapped_on = provider.last_updated.to_string();
     let shown = |group| {
         Ok(IdpUserGroup {
             user_group_uuid: group_text(group),
-            user_group_name: server.app.group_name(group)?,
+            user_group_name: app.group_name(group)?,
             mapped_on: mapped_on.clone(),
         })
     };
     provider.groups.iter().map(|it| shown(&it.group)).collect()
 }
 
-fn shown(server: &Server, provider: Provider) -> Answer<SamlConfiguration> {
-    let groups = mapped(server, &provider)?.into_iter();
+fn shown(app: &App, provider: Provider) -> Result<SamlConfiguration, Failure> {
+    let groups = mapped(app, &provider)?.into_iter();
     let groups = groups
         .map(|it| SamlUserGroup { user_group: it.user_group_name, added_on: it.mapped_on })
         .collect();
-    let required = server.app.required_signatures(&provider.name)?;
+    let required = app.required_signatures(&provider.name)?;
     let Protocol::Saml(saml) = provider.protocol else {
         return Err(Failure::App(AppError::no_such_provider()));
     };
-    Ok(Json(SamlConfiguration {
+    Ok(SamlConfiguration {
         acs_url: redirect_url(&saml.console_url, &provider.name),
         name: provider.name,
         enabled: true,
@@ -116,90 +115,88 @@ fn shown(server: &Server, provider: Provider) -> Answer<SamlConfiguration> {
         last_updated: Some(provider.last_updated.to_string()),
         user_groups: groups,
         ..SamlConfiguration::default()
-    }))
+    })
 }
 
-async fn list_idps(State(server): State<Server>, Caller(caller): Caller) -> Answer<Vec<String>> {
-    let found = server.app.list_providers(&caller).await?.into_iter();
+async fn list_idps(app: &App, caller: &Identity, _: ListIdps) -> Result<Vec<String>, Failure> {
+    let found = app.list_providers(caller).await?.into_iter();
     let found = found.filter(|it| matches!(it.protocol, Protocol::Saml(_)));
-    Ok(Json(found.map(|it| it.name).collect()))
+    Ok(found.map(|it| it.name).collect())
 }
 
 async fn add_idp(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    JsonBody(body): JsonBody<SamlConfiguration>,
-) -> Answer<SamlConfiguration> {
-    let made = server.app.add_provider(&caller, input(body)?).await?;
-    shown(&server, made)
+    app: &App,
+    caller: &Identity,
+    AddIdp { body }: AddIdp,
+) -> Result<SamlConfiguration, Failure> {
+    let made = app.add_provider(caller, input(body)?).await?;
+    shown(app, made)
 }
 
 async fn get_idp(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-) -> Answer<SamlConfiguration> {
-    shown(&server, server.app.get_saml_provider(&caller, &name).await?)
+    app: &App,
+    caller: &Identity,
+    GetIdp { name }: GetIdp,
+) -> Result<SamlConfiguration, Failure> {
+    shown(app, app.get_saml_provider(caller, &name).await?)
 }
 
 async fn update_idp(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-    JsonBody(body): JsonBody<SamlConfiguration>,
-) -> Answer<SamlConfiguration> {
+    app: &App,
+    caller: &Identity,
+    UpdateIdp { name, body }: UpdateIdp,
+) -> Result<SamlConfiguration, Failure> {
     let input = input(SamlConfiguration { name, ..body })?;
-    shown(&server, server.app.update_saml_provider(&caller, input).await?)
+    shown(app, app.update_saml_provider(caller, input).await?)
 }
 
 async fn delete_idp(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-) -> Result<StatusCode, Failure> {
-    server.app.get_saml_provider(&caller, &name).await?;
-    server.app.delete_provider(&caller, &name).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app: &App,
+    caller: &Identity,
+    DeleteIdp { name }: DeleteIdp,
+) -> Result<(), Failure> {
+    app.get_saml_provider(caller, &name).await?;
+    app.delete_provider(caller, &name).await?;
+    Ok(())
 }
 
 async fn get_idp_user_groups(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-) -> Answer<Vec<IdpUserGroup>> {
-    let provider = server.app.get_saml_provider(&caller, &name).await?;
-    Ok(Json(mapped(&server, &provider)?))
+    app: &App,
+    caller: &Identity,
+    GetIdpUserGroups { name }: GetIdpUserGroups,
+) -> Result<Vec<IdpUserGroup>, Failure> {
+    let provider = app.get_saml_provider(caller, &name).await?;
+    Ok(mapped(app, &provider)?)
 }
 
 async fn add_idp_user_groups(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-    JsonBody(body): JsonBody<IdpUserGroupPost>,
-) -> Answer<Vec<IdpUserGroup>> {
+    app: &App,
+    caller: &Identity,
+    AddIdpUserGroups { name, body }: AddIdpUserGroups,
+) -> Result<Vec<IdpUserGroup>, Failure> {
     let groups = (body.user_group_uuids.as_slice(), [].as_slice());
-    let provider = server.app.map_saml_groups(&caller, &name, groups).await?;
-    Ok(Json(mapped(&server, &provider)?))
+    let provider = app.map_saml_groups(caller, &name, groups).await?;
+    Ok(mapped(app, &provider)?)
 }
 
 async fn delete_idp_user_group(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-    QueryParams(query): QueryParams<IdpUserGroupsQuery>,
-) -> Result<StatusCode, Failure> {
+    app: &App,
+    caller: &Identity,
+    DeleteIdpUserGroup { name, query }: DeleteIdpUserGroup,
+) -> Result<(), Failure> {
     let groups = ([].as_slice(), query.user_group.as_slice());
-    server.app.map_saml_groups(&caller, &name, groups).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app.map_saml_groups(caller, &name, groups).await?;
+    Ok(())
 }
 
 async fn saml_login(
-    State(server): State<Server>,
-    PathParams(name): PathParams<String>,
+    app: &App,
+    _: Request,
+    SamlLogin { idp_name: name }: SamlLogin,
 ) -> Result<(StatusCode, [(axum::http::HeaderName, String); 1]), Failure> {
-    Ok((StatusCode::SEE_OTHER, [(LOCATION, server.app.saml_login_url(&name)?)]))
+    Ok((StatusCode::SEE_OTHER, [(LOCATION, app.saml_login_url(&name)?)]))
 }
 
-async fn saml_sso() -> Result<(), Failure> {
+async fn saml_sso(_: &App, _: Request, SamlSso { idp_name: _ }: SamlSso) -> Result<(), Failure> {
     Err(Failure::App(AppError::no_saml_tokens()))
 }

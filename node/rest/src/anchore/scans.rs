@@ -2,37 +2,33 @@
 
 use crate::anchore::checks::{evaluation, requires_feeds};
 use crate::anchore::vulnerabilities::{unchecked, vulnerability};
-use crate::frame::Server;
-use crate::frame::answer::large;
+use crate::frame::answer::{Serialized, large};
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, QueryParams, check_length, receive_body};
-use crate::frame::table::{Handler, handler};
+use crate::frame::extract::{check_length, receive_body, take_caller};
 use crate::kedge::findings::not_checked;
 use crate::limits::SBOM_BODY_BYTES_MAX;
-use axum::extract::{Request, State};
-use axum::response::Response;
+use axum::extract::Request;
 use kedge_api::anchore::scans::{
-    Handlers, SbomVulnerabilitiesResponse, ScanQuery, ScanResponse, VulnerabilityScanQuery,
+    Operations, SbomVulnerabilitiesResponse, ScanResponse, StatelessScan, VulnerabilityScanSbom,
 };
+use kedge_app::App;
 use kedge_app::identity::Identity;
 use kedge_app::imports::Scanned;
 use kedge_app::upload::DocumentUpload;
 use kedge_model::permission::Permission;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        stateless_scan: handler(stateless_scan),
-        vulnerability_scan_sbom: handler(vulnerability_scan_sbom),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new().add_http(stateless_scan).add_http(vulnerability_scan_sbom)
 }
 
 async fn receive(
-    server: &Server,
+    app: &App,
     caller: &Identity,
     permission: Permission,
     request: Request,
 ) -> Result<DocumentUpload, Failure> {
-    let mut upload = server.app.receive_scan(caller, permission)?;
+    let mut upload = app.receive_scan(caller, permission)?;
     check_length(request.headers(), SBOM_BODY_BYTES_MAX, "SBOMs")?;
     receive_body(request, &mut upload).await?;
     Ok(upload)
@@ -54,18 +50,17 @@ fn report(scanned: &Scanned, described: bool) -> SbomVulnerabilitiesResponse {
 }
 
 async fn stateless_scan(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<ScanQuery>,
-    request: Request,
-) -> Result<Response, Failure> {
-    let upload = receive(&server, &caller, Permission::GetImageEvaluation, request).await?;
+    app: &App,
+    mut request: Request,
+    StatelessScan { query }: StatelessScan,
+) -> Result<Serialized<ScanResponse>, Failure> {
+    let caller = &take_caller(&mut request)?;
+    let upload = receive(app, caller, Permission::GetImageEvaluation, request).await?;
     // Given back when the answer is written.
-    let memory = server.app.verdict_memory();
+    let memory = app.verdict_memory();
     let wanted = (query.tag.as_str(), query.policy_id.as_deref(), query.extended_support);
-    let requires_feeds = requires_feeds(&server, None)?;
-    let (scanned, mut checked) =
-        server.app.scan_and_judge(&caller, upload, wanted, &memory).await?;
+    let requires_feeds = requires_feeds(app, None)?;
+    let (scanned, mut checked) = app.scan_and_judge(caller, upload, wanted, &memory).await?;
     if let Some(verdict) = checked.evaluations.first_mut().filter(|_| requires_feeds) {
         verdict.detail.stop_if_feeds_are_missing();
     }
@@ -77,13 +72,13 @@ async fn stateless_scan(
 }
 
 async fn vulnerability_scan_sbom(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<VulnerabilityScanQuery>,
-    request: Request,
-) -> Result<Response, Failure> {
-    let upload = receive(&server, &caller, Permission::GetImage, request).await?;
-    let scanned = server.app.scan_sbom(&caller, upload, query.extended_support).await?;
+    app: &App,
+    mut request: Request,
+    VulnerabilityScanSbom { query }: VulnerabilityScanSbom,
+) -> Result<Serialized<SbomVulnerabilitiesResponse>, Failure> {
+    let caller = &take_caller(&mut request)?;
+    let upload = receive(app, caller, Permission::GetImage, request).await?;
+    let scanned = app.scan_sbom(caller, upload, query.extended_support).await?;
     let described = query.include_vuln_description.unwrap_or(false);
     large(move || Ok(report(&scanned, described))).await
 }

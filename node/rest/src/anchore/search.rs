@@ -1,19 +1,18 @@
 //! Searches across everything, in the contract's shapes and in ours.
 
 use crate::anchore::vulnerabilities::{Rated, nvd, vendor};
-use crate::frame::Server;
-use crate::frame::answer::{Answer, large};
+use crate::frame::answer::{Serialized, large};
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::{Failure, unknown};
-use crate::frame::extract::{Caller, QueryParams};
-use crate::frame::table::{Handler, handler};
 use crate::kedge::findings::not_checked;
-use axum::Json;
-use axum::extract::State;
-use axum::response::Response;
 use kedge_api::anchore::search as api;
-use kedge_api::anchore::search::{Handlers, SEARCH_IDS_MAX, SEARCH_PAGE_MAX};
+use kedge_api::anchore::search::{
+    Operations, QueryImagesByPackage, QueryVulnerabilities, SEARCH_IDS_MAX, SEARCH_PAGE_MAX,
+};
 use kedge_api::text_or_none;
+use kedge_app::App;
 use kedge_app::content::type_word;
+use kedge_app::identity::Identity;
 use kedge_app::images::ImageView;
 use kedge_app::search::{ByPackage, IndexCoverage, Record, Search, Window};
 use kedge_artifact::advisory::{Affected, FixState, Range, SeverityRank, Verdict};
@@ -22,11 +21,8 @@ use kedge_artifact::package::Package;
 /// Records read for one question by ids: far more than so many ids have.
 const RECORDS_MAX: usize = 10_000;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        query_vulnerabilities: handler(query_vulnerabilities),
-        query_images_by_package: handler(query_images_by_package),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new().add(query_vulnerabilities).add(query_images_by_package)
 }
 
 /// A page of the contract: counted from 1, its size bounded.
@@ -80,13 +76,13 @@ pub(crate) const fn looked_at(indexed: IndexCoverage) -> api::LookedAt {
 }
 
 async fn query_images_by_package(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<api::QueryByPackageQuery>,
-) -> Answer<api::PaginatedImageList> {
+    app: &App,
+    caller: &Identity,
+    QueryImagesByPackage { query }: QueryImagesByPackage,
+) -> Result<api::PaginatedImageList, Failure> {
     let page = Page::new(query.page, query.limit);
     let wanted = ByPackage { name: query.name, kind: query.package_type, version: query.version };
-    let found = server.app.images_by_package(&caller, &wanted, page.window()).await?;
+    let found = app.images_by_package(caller, &wanted, page.window()).await?;
     let package = |package: &Package| api::PackageReference {
         name: package.name.clone(),
         version: package.version.clone(),
@@ -97,13 +93,13 @@ async fn query_images_by_package(
         image: image(row),
         packages: packages.iter().map(package).collect(),
     });
-    Ok(Json(api::PaginatedImageList {
+    Ok(api::PaginatedImageList {
         returned_count: found.images.len(),
         images: images.collect(),
         next_page: page.next(found.is_more),
         page: page.number.to_string(),
         kedge_looked_at: looked_at(found.indexed),
-    }))
+    })
 }
 
 /// The affected versions as text.
@@ -177,20 +173,20 @@ fn standalone(record: &Record, namespaces: &[String]) -> Vec<api::StandaloneVuln
 }
 
 async fn query_vulnerabilities(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<api::QueryVulnerabilitiesQuery>,
-) -> Result<Response, Failure> {
+    app: &App,
+    caller: &Identity,
+    QueryVulnerabilities { query }: QueryVulnerabilities,
+) -> Result<Serialized<api::PaginatedVulnerabilityList>, Failure> {
     let page = Page::new(query.page, query.limit);
     check_ids(&query.id)?;
     let search = Search { ids: query.id, ..Search::default() };
     let (_, records, is_more) =
-        server.app.search_vulnerabilities(&caller, search, None, RECORDS_MAX).await?;
+        app.search_vulnerabilities(caller, search, None, RECORDS_MAX).await?;
     if is_more {
         let text = format!("these IDs match more than {RECORDS_MAX} records; request fewer IDs");
         return Err(Failure::Malformed(text));
     }
-    let kedge_not_checked = not_checked(&server.app.exploited_gap().await?);
+    let kedge_not_checked = not_checked(&app.exploited_gap().await?);
     let (package, version) = (query.affected_package, query.affected_package_version);
     let namespaces = query.namespace;
     large(move || {

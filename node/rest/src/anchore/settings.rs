@@ -1,31 +1,26 @@
 //! Settings of the node that answers, and what it logs.
 
-use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody, PathParams};
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::State;
-use axum::http::StatusCode;
 use kedge_api::anchore::settings::{
-    ConfigurationSource, Handlers, LoggingLevel, SystemConfiguration, SystemConfigurationList,
-    SystemConfigurationPut,
+    ConfigurationSource, DeleteConfiguration, GetConfiguration, GetConfigurationSchema,
+    ListConfigurations, LoggingLevel, Operations, PatchConfiguration, PutConfiguration,
+    SetNewLogLevel, SystemConfiguration, SystemConfigurationList,
 };
+use kedge_app::App;
 use kedge_app::identity::Identity;
 use kedge_app::settings::{ELSEWHERE, Setting};
 use serde_json::{Map, Value, json};
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        list_configurations: handler(list_configurations),
-        patch_configuration: handler(patch_configuration),
-        get_configuration_schema: handler(get_configuration_schema),
-        get_configuration: handler(get_configuration),
-        put_configuration: handler(put_configuration),
-        delete_configuration: handler(delete_configuration),
-        set_new_log_level: handler(set_new_log_level),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_configurations)
+        .add(patch_configuration)
+        .add(get_configuration_schema)
+        .add(get_configuration)
+        .add(put_configuration)
+        .add(delete_configuration)
+        .add(set_new_log_level)
 }
 
 /// A value as generated clients can read it: in a list they take each text for two things at once.
@@ -59,32 +54,34 @@ fn configuration(setting: Setting) -> SystemConfiguration {
     }
 }
 
-fn list(server: &Server, caller: &Identity) -> Answer<SystemConfigurationList> {
-    let settings = server.app.list_settings(caller)?;
-    Ok(Json(SystemConfigurationList { items: settings.into_iter().map(configuration).collect() }))
+fn list(app: &App, caller: &Identity) -> Result<SystemConfigurationList, Failure> {
+    let settings = app.list_settings(caller)?;
+    Ok(SystemConfigurationList { items: settings.into_iter().map(configuration).collect() })
 }
 
 async fn list_configurations(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<SystemConfigurationList> {
-    list(&server, &caller)
+    app: &App,
+    caller: &Identity,
+    _: ListConfigurations,
+) -> Result<SystemConfigurationList, Failure> {
+    list(app, caller)
 }
 
 async fn patch_configuration(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    JsonBody(body): JsonBody<Vec<SystemConfigurationPut>>,
-) -> Answer<SystemConfigurationList> {
+    app: &App,
+    caller: &Identity,
+    PatchConfiguration { body }: PatchConfiguration,
+) -> Result<SystemConfigurationList, Failure> {
     let changes: Vec<_> = body.into_iter().map(|it| (it.key, Some(it.value))).collect();
-    server.app.change_settings(&caller, &changes).await?;
-    list(&server, &caller)
+    app.change_settings(caller, &changes).await?;
+    list(app, caller)
 }
 
 async fn get_configuration_schema(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<Value> {
+    app: &App,
+    caller: &Identity,
+    _: GetConfigurationSchema,
+) -> Result<Value, Failure> {
     let property = |setting: Setting| {
         let kind = match setting.value {
             Value::Bool(_) => "boolean",
@@ -93,53 +90,52 @@ async fn get_configuration_schema(
         };
         (setting.key, json!({"type": kind, "readOnly": !setting.is_editable}))
     };
-    let settings = server.app.list_settings(&caller)?;
+    let settings = app.list_settings(caller)?;
     let properties: Map<String, Value> = settings.into_iter().map(property).collect();
-    Ok(Json(json!({
+    Ok(json!({
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "type": "object",
         "properties": properties,
-    })))
+    }))
 }
 
 async fn get_configuration(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(key): PathParams<String>,
-) -> Answer<SystemConfiguration> {
-    Ok(Json(configuration(server.app.get_setting(&caller, &key)?)))
+    app: &App,
+    caller: &Identity,
+    GetConfiguration { config_key: key }: GetConfiguration,
+) -> Result<SystemConfiguration, Failure> {
+    Ok(configuration(app.get_setting(caller, &key)?))
 }
 
 async fn put_configuration(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(key): PathParams<String>,
-    JsonBody(body): JsonBody<SystemConfigurationPut>,
-) -> Answer<SystemConfiguration> {
+    app: &App,
+    caller: &Identity,
+    PutConfiguration { config_key: key, body }: PutConfiguration,
+) -> Result<SystemConfiguration, Failure> {
     if body.key != key {
         let text = format!("'key' must match the key in the path, '{key}'");
         return Err(Failure::Malformed(text));
     }
-    server.app.change_settings(&caller, &[(body.key, Some(body.value))]).await?;
-    Ok(Json(configuration(server.app.get_setting(&caller, &key)?)))
+    app.change_settings(caller, &[(body.key, Some(body.value))]).await?;
+    Ok(configuration(app.get_setting(caller, &key)?))
 }
 
 async fn delete_configuration(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(key): PathParams<String>,
-) -> Result<StatusCode, Failure> {
-    server.app.change_settings(&caller, &[(key, None)]).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app: &App,
+    caller: &Identity,
+    DeleteConfiguration { config_key: key }: DeleteConfiguration,
+) -> Result<(), Failure> {
+    app.change_settings(caller, &[(key, None)]).await?;
+    Ok(())
 }
 
 async fn set_new_log_level(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    JsonBody(body): JsonBody<LoggingLevel>,
-) -> Answer<Vec<LoggingLevel>> {
-    server.app.set_service_log(&caller, &body.service_name, &body.logging_level).await?;
-    Ok(Json(vec![body]))
+    app: &App,
+    caller: &Identity,
+    SetNewLogLevel { body }: SetNewLogLevel,
+) -> Result<Vec<LoggingLevel>, Failure> {
+    app.set_service_log(caller, &body.service_name, &body.logging_level).await?;
+    Ok(vec![body])
 }
 
 #[cfg(test)]

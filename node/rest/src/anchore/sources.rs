@@ -4,47 +4,48 @@ use crate::anchore::checks::{action, findings, requires_feeds};
 use crate::anchore::content::{display_name, package};
 use crate::anchore::vulnerabilities::{unchecked, vulnerability};
 use crate::frame::Server;
-use crate::frame::answer::{Answer, convert, large};
+use crate::frame::answer::{Serialized, convert, large};
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::{Failure, unknown};
-use crate::frame::extract::{Caller, PathParams, QueryParams};
-use crate::frame::table::{Handler, handler};
+use crate::frame::extract::{Caller, PathParams};
 use crate::kedge::findings::not_checked;
-use axum::Json;
 use axum::extract::State;
-use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use kedge_api::anchore::checks::PolicyStatus;
 use kedge_api::anchore::content::{CONTENT_TYPES, ContentCount, ImageContentSummary};
 use kedge_api::anchore::images::AnalysisStatus;
 use kedge_api::anchore::sources::{
-    CheckSourceQuery, Handlers, Source, SourceContentPackageResponse, SourceManifest,
-    SourceManifestMetadataRecord, SourcePackageVulnerabilityResponse, SourcePolicyEvaluation,
-    SourceStatus, SourceVulnerabilitiesQuery, SourcesList,
+    DeleteSource, GetSource, GetSourceContentByType, GetSourceContentSummary,
+    GetSourceContentTypes, GetSourcePolicyCheck, GetSourceVulnerabilities,
+    GetSourceVulnerabilityTypes, ListSources, Operations, Source, SourceContentPackageResponse,
+    SourceManifest, SourceManifestMetadataRecord, SourcePackageVulnerabilityResponse,
+    SourcePolicyEvaluation, SourceStatus, SourcesList,
 };
 use kedge_api::anchore::vulnerabilities::VULNERABILITY_TYPES;
+use kedge_app::App;
 use kedge_app::content::kinds_of;
+use kedge_app::identity::Identity;
 use kedge_app::sboms::SbomFormat;
 use kedge_app::vulnerabilities::{Chosen, Class, Selection};
 use kedge_artifact::advisory::FixState;
 use kedge_model::source;
 use kedge_model::tokens::uuid_of;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        list_sources: handler(list_sources),
-        get_source: handler(get_source),
-        delete_source: handler(delete_source),
-        get_source_policy_check: handler(get_source_policy_check),
-        get_source_content_types: handler(get_source_content_types),
-        get_source_content_summary: handler(get_source_content_summary),
-        get_source_content_by_type: handler(get_source_content_by_type),
-        get_source_sbom_native_json: sbom(SbomFormat::Native),
-        get_source_sbom_cyclonedx_json: sbom(SbomFormat::CycloneDx),
-        get_source_sbom_spdx_json: sbom(SbomFormat::Spdx),
-        get_source_vulnerability_types: handler(get_source_vulnerability_types),
-        get_source_vulnerabilities: handler(get_source_vulnerabilities),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_sources)
+        .add(get_source)
+        .add(delete_source)
+        .add(get_source_policy_check)
+        .add(get_source_content_types)
+        .add(get_source_content_summary)
+        .add(get_source_content_by_type)
+        .add(get_source_sbom_native_json)
+        .add(get_source_sbom_cyclonedx_json)
+        .add(get_source_sbom_spdx_json)
+        .add(get_source_vulnerability_types)
+        .add(get_source_vulnerabilities)
 }
 
 pub(crate) fn row(source: &source::Source) -> Source {
@@ -79,39 +80,39 @@ pub(crate) fn manifest(source: source::Source) -> SourceManifest {
 }
 
 async fn list_sources(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Result<Response, Failure> {
-    let sources = server.app.list_sources(&caller).await?;
+    app: &App,
+    caller: &Identity,
+    _: ListSources,
+) -> Result<Serialized<SourcesList>, Failure> {
+    let sources = app.list_sources(caller).await?;
     large(move || Ok(SourcesList { items: sources.iter().map(row).collect() })).await
 }
 
 async fn get_source(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Answer<SourceManifest> {
-    Ok(Json(manifest(server.app.get_source(&caller, &id)?)))
+    app: &App,
+    caller: &Identity,
+    GetSource { source_id: id }: GetSource,
+) -> Result<SourceManifest, Failure> {
+    Ok(manifest(app.get_source(caller, &id)?))
 }
 
 async fn delete_source(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Result<StatusCode, Failure> {
-    server.app.delete_source(&caller, &id).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app: &App,
+    caller: &Identity,
+    DeleteSource { source_id: id, query: _ }: DeleteSource,
+) -> Result<(), Failure> {
+    app.delete_source(caller, &id).await?;
+    Ok(())
 }
 
 async fn get_source_policy_check(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-    QueryParams(query): QueryParams<CheckSourceQuery>,
-) -> Result<Response, Failure> {
+    app: &App,
+    caller: &Identity,
+    GetSourcePolicyCheck { source_id: id, query }: GetSourcePolicyCheck,
+) -> Result<Serialized<SourcePolicyEvaluation>, Failure> {
     let policy = query.policy_id.as_deref();
-    let requires_feeds = requires_feeds(&server, query.kedge_allow_incomplete)?;
-    let (source, mut verdict) = server.app.check_source(&caller, &id, policy).await?;
+    let requires_feeds = requires_feeds(app, query.kedge_allow_incomplete)?;
+    let (source, mut verdict) = app.check_source(caller, &id, policy).await?;
     if requires_feeds {
         verdict.detail.stop_if_feeds_are_missing();
     }
@@ -148,20 +149,20 @@ fn package_types() -> impl Iterator<Item = &'static str> {
 }
 
 async fn get_source_content_types(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Answer<Vec<&'static str>> {
-    server.app.get_source(&caller, &id)?;
-    Ok(Json(package_types().collect()))
+    app: &App,
+    caller: &Identity,
+    GetSourceContentTypes { source_id: id }: GetSourceContentTypes,
+) -> Result<Vec<&'static str>, Failure> {
+    app.get_source(caller, &id)?;
+    Ok(package_types().collect())
 }
 
 async fn get_source_content_summary(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Answer<ImageContentSummary> {
-    let source = server.app.get_source(&caller, &id)?;
+    app: &App,
+    caller: &Identity,
+    GetSourceContentSummary { source_id: id }: GetSourceContentSummary,
+) -> Result<ImageContentSummary, Failure> {
+    let source = app.get_source(caller, &id)?;
     let counts = &source.result.package_counts;
     let count = |word: &str| -> u64 {
         let kinds = kinds_of(word).unwrap_or_default();
@@ -174,17 +175,17 @@ async fn get_source_content_summary(
         count: count(word),
     };
     let items = package_types().map(row).filter(|row| row.count > 0).collect();
-    Ok(Json(ImageContentSummary { items }))
+    Ok(ImageContentSummary { items })
 }
 
 async fn get_source_content_by_type(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((id, content_type)): PathParams<(String, String)>,
-) -> Result<Response, Failure> {
+    app: &App,
+    caller: &Identity,
+    GetSourceContentByType { source_id: id, content_type }: GetSourceContentByType,
+) -> Result<Serialized<SourceContentPackageResponse>, Failure> {
     let types: Vec<&str> = package_types().collect();
     let kinds = kinds_of(&content_type).ok_or_else(|| unknown("content type", &types))?;
-    let (source, sbom) = server.app.source_packages(&caller, &id).await?;
+    let (source, sbom) = app.source_packages(caller, &id).await?;
     let response = move || {
         let packages = sbom.packages.iter().filter(|found| kinds.contains(&found.kind));
         let content = packages.map(package).collect();
@@ -195,34 +196,33 @@ async fn get_source_content_by_type(
 
 /// Answers the SBOM in a format.
 fn sbom(format: SbomFormat) -> Handler {
-    let answer = move |State(server): State<Server>,
+    let answer = move |State(app): State<Server>,
                        Caller(caller): Caller,
                        PathParams(id): PathParams<String>| async move {
-        let bytes = server.app.source_sbom(&caller, &id, format).await?;
+        let bytes = app.source_sbom(caller, &id, format).await?;
         Ok::<_, Failure>(([(CONTENT_TYPE, "application/json")], bytes).into_response())
     };
     handler(answer)
 }
 
 async fn get_source_vulnerability_types(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Answer<Vec<&'static str>> {
-    server.app.get_source(&caller, &id)?;
-    Ok(Json(VULNERABILITY_TYPES.to_vec()))
+    app: &App,
+    caller: &Identity,
+    GetSourceVulnerabilityTypes { source_id: id }: GetSourceVulnerabilityTypes,
+) -> Result<Vec<&'static str>, Failure> {
+    app.get_source(caller, &id)?;
+    Ok(VULNERABILITY_TYPES.to_vec())
 }
 
 async fn get_source_vulnerabilities(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((id, vuln_type)): PathParams<(String, String)>,
-    QueryParams(query): QueryParams<SourceVulnerabilitiesQuery>,
-) -> Result<Response, Failure> {
+    app: &App,
+    caller: &Identity,
+    GetSourceVulnerabilities { source_id: id, vuln_type, query }: GetSourceVulnerabilities,
+) -> Result<Serialized<SourcePackageVulnerabilityResponse>, Failure> {
     let class = Class::parse(&vuln_type)
         .ok_or_else(|| unknown("vulnerability type", VULNERABILITY_TYPES))?;
     let selection = Selection { class, vendor_only: false, base: None };
-    let report = server.app.source_findings(&caller, &id, &selection).await?;
+    let report = app.source_findings(caller, &id, &selection).await?;
     let described = query.include_vuln_description.unwrap_or(false);
     let response = move || {
         let all = &report.matches.findings;

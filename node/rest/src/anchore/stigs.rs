@@ -1,27 +1,29 @@
 //! STIG evaluations of images.
 
-use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, PathParams};
-use crate::frame::table::{Handler, handler};
+use crate::frame::extract::take_caller;
 use crate::limits::STIG_BODY_BYTES_MAX;
 use axum::Json;
-use axum::extract::{FromRequest as _, Multipart, Request, State};
+use axum::extract::{FromRequest as _, Multipart, Request};
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
-use kedge_api::anchore::stigs::{Handlers, StigMetadataResponse, StigMetadataResponseList};
+use kedge_api::anchore::stigs::{
+    DeleteImageStig, GetImageStig, ListImageStig, Operations, PostImageStig, PutImageStig,
+    StigMetadataResponse, StigMetadataResponseList,
+};
+use kedge_app::App;
+use kedge_app::identity::Identity;
 use kedge_model::stig::Evaluation;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        list_image_stig: handler(list_image_stig),
-        post_image_stig: handler(post_image_stig),
-        put_image_stig: handler(put_image_stig),
-        delete_image_stig: handler(delete_image_stig),
-        get_image_stig: handler(get_image_stig),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_image_stig)
+        .add_http(post_image_stig)
+        .add_http(put_image_stig)
+        .add(delete_image_stig)
+        .add(get_image_stig)
 }
 
 fn metadata(row: Evaluation) -> StigMetadataResponse {
@@ -37,12 +39,12 @@ fn metadata(row: Evaluation) -> StigMetadataResponse {
 }
 
 /// The parts `stig_profile` and `file` of a form.
-async fn read_form(server: &Server, request: Request) -> Result<(String, Vec<u8>), Failure> {
+async fn read_form(app: &App, request: Request) -> Result<(String, Vec<u8>), Failure> {
     let malformed = |error: axum::extract::multipart::MultipartError| {
         Failure::Malformed(format!("form: {}", error.body_text()))
     };
     let missing = |name: &str| Failure::Malformed(format!("form: the part '{name}' is missing"));
-    let mut form = Multipart::from_request(request, server)
+    let mut form = Multipart::from_request(request, app)
         .await
         .map_err(|_| Failure::MediaType { wanted: "multipart/form-data" })?;
     let (mut profile, mut file) = (None, None);
@@ -67,50 +69,50 @@ async fn read_form(server: &Server, request: Request) -> Result<(String, Vec<u8>
 }
 
 async fn list_image_stig(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(digest): PathParams<String>,
-) -> Answer<StigMetadataResponseList> {
-    let rows = server.app.list_stigs(&caller, &digest).await?;
-    Ok(Json(StigMetadataResponseList { items: rows.into_iter().map(metadata).collect() }))
+    app: &App,
+    caller: &Identity,
+    ListImageStig { image_digest: digest }: ListImageStig,
+) -> Result<StigMetadataResponseList, Failure> {
+    let rows = app.list_stigs(caller, &digest).await?;
+    Ok(StigMetadataResponseList { items: rows.into_iter().map(metadata).collect() })
 }
 
 async fn post_image_stig(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(digest): PathParams<String>,
-    request: Request,
+    app: &App,
+    mut request: Request,
+    PostImageStig { image_digest: digest }: PostImageStig,
 ) -> Result<Response, Failure> {
-    let (profile, file) = read_form(&server, request).await?;
-    let row = server.app.put_stig(&caller, (&digest, None), profile, file).await?;
+    let caller = &take_caller(&mut request)?;
+    let (profile, file) = read_form(app, request).await?;
+    let row = app.put_stig(caller, (&digest, None), profile, file).await?;
     Ok((StatusCode::CREATED, Json(metadata(row))).into_response())
 }
 
 async fn put_image_stig(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((digest, id)): PathParams<(String, String)>,
-    request: Request,
+    app: &App,
+    mut request: Request,
+    PutImageStig { image_digest: digest, evaluation_uuid: id }: PutImageStig,
 ) -> Result<Response, Failure> {
-    let (profile, file) = read_form(&server, request).await?;
-    let row = server.app.put_stig(&caller, (&digest, Some(&id)), profile, file).await?;
+    let caller = &take_caller(&mut request)?;
+    let (profile, file) = read_form(app, request).await?;
+    let row = app.put_stig(caller, (&digest, Some(&id)), profile, file).await?;
     Ok((StatusCode::CREATED, Json(metadata(row))).into_response())
 }
 
 async fn delete_image_stig(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((digest, id)): PathParams<(String, String)>,
-) -> Result<StatusCode, Failure> {
-    server.app.delete_stig(&caller, &digest, &id).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app: &App,
+    caller: &Identity,
+    DeleteImageStig { image_digest: digest, evaluation_uuid: id }: DeleteImageStig,
+) -> Result<(), Failure> {
+    app.delete_stig(caller, &digest, &id).await?;
+    Ok(())
 }
 
 async fn get_image_stig(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((digest, id)): PathParams<(String, String)>,
+    app: &App,
+    caller: &Identity,
+    GetImageStig { image_digest: digest, evaluation_uuid: id }: GetImageStig,
 ) -> Result<Response, Failure> {
-    let file = server.app.stig_file(&caller, &digest, &id).await?;
+    let file = app.stig_file(caller, &digest, &id).await?;
     Ok(([(CONTENT_TYPE, "application/json")], file).into_response())
 }

@@ -1,30 +1,24 @@
 //! Subscriptions, and repositories to watch. Every method answers a list, also for one.
 
-use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody, PathParams, QueryParams};
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::State;
-use axum::http::StatusCode;
 use kedge_api::anchore::subscriptions::{
-    AddRepositoryQuery, Handlers, ListSubscriptionsQuery, Subscription, SubscriptionRequest,
-    SubscriptionUpdate,
+    AddRepository, AddSubscription, DeleteSubscription, GetSubscription, ListSubscriptions,
+    Operations, Subscription, UpdateSubscription,
 };
+use kedge_app::App;
 use kedge_app::identity::Identity;
 use kedge_app::repositories::NewWatch;
 use kedge_app::subscriptions::SubscriptionView;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        list_subscriptions: handler(list_subscriptions),
-        add_subscription: handler(add_subscription),
-        get_subscription: handler(get_subscription),
-        update_subscription: handler(update_subscription),
-        delete_subscription: handler(delete_subscription),
-        add_repository: handler(add_repository),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_subscriptions)
+        .add(add_subscription)
+        .add(get_subscription)
+        .add(update_subscription)
+        .add(delete_subscription)
+        .add(add_repository)
 }
 
 fn subscription(caller: &Identity, view: SubscriptionView) -> Subscription {
@@ -43,60 +37,59 @@ fn subscription(caller: &Identity, view: SubscriptionView) -> Subscription {
 }
 
 async fn list_subscriptions(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<ListSubscriptionsQuery>,
-) -> Answer<Vec<Subscription>> {
+    app: &App,
+    caller: &Identity,
+    ListSubscriptions { query }: ListSubscriptions,
+) -> Result<Vec<Subscription>, Failure> {
     let (key, kind) = (query.subscription_key.as_deref(), query.subscription_type.as_deref());
-    let views = server.app.list_subscriptions(&caller, key, kind).await?;
-    Ok(Json(views.into_iter().map(|view| subscription(&caller, view)).collect()))
+    let views = app.list_subscriptions(caller, key, kind).await?;
+    Ok(views.into_iter().map(|view| subscription(caller, view)).collect())
 }
 
 async fn add_subscription(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    JsonBody(body): JsonBody<SubscriptionRequest>,
-) -> Answer<Vec<Subscription>> {
+    app: &App,
+    caller: &Identity,
+    AddSubscription { body }: AddSubscription,
+) -> Result<Vec<Subscription>, Failure> {
     let named = (body.subscription_type.as_str(), body.subscription_key.as_str());
     let value = body.subscription_value.as_deref();
-    let view = server.app.add_subscription(&caller, named, value).await?;
-    Ok(Json(vec![subscription(&caller, view)]))
+    let view = app.add_subscription(caller, named, value).await?;
+    Ok(vec![subscription(caller, view)])
 }
 
 async fn get_subscription(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Answer<Vec<Subscription>> {
-    let found = server.app.get_subscription(&caller, &id)?;
-    Ok(Json(found.into_iter().map(|view| subscription(&caller, view)).collect()))
+    app: &App,
+    caller: &Identity,
+    GetSubscription { subscription_id: id }: GetSubscription,
+) -> Result<Vec<Subscription>, Failure> {
+    let found = app.get_subscription(caller, &id)?;
+    Ok(found.into_iter().map(|view| subscription(caller, view)).collect())
 }
 
 async fn update_subscription(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-    JsonBody(body): JsonBody<SubscriptionUpdate>,
-) -> Answer<Vec<Subscription>> {
+    app: &App,
+    caller: &Identity,
+    UpdateSubscription { subscription_id: id, body }: UpdateSubscription,
+) -> Result<Vec<Subscription>, Failure> {
     let value = body.subscription_value.as_deref();
-    let view = server.app.update_subscription(&caller, &id, body.active, value).await?;
-    Ok(Json(vec![subscription(&caller, view)]))
+    let view = app.update_subscription(caller, &id, body.active, value).await?;
+    Ok(vec![subscription(caller, view)])
 }
 
 async fn delete_subscription(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Result<StatusCode, Failure> {
-    server.app.delete_subscription(&caller, &id).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app: &App,
+    caller: &Identity,
+    DeleteSubscription { subscription_id: id }: DeleteSubscription,
+) -> Result<(), Failure> {
+    app.delete_subscription(caller, &id).await?;
+    Ok(())
 }
 
 async fn add_repository(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<AddRepositoryQuery>,
-) -> Answer<Vec<Subscription>> {
+    app: &App,
+    caller: &Identity,
+    AddRepository { query }: AddRepository,
+) -> Result<Vec<Subscription>, Failure> {
     let watch = NewWatch {
         repository: query.repository,
         follows_tags: query.auto_subscribe,
@@ -105,8 +98,8 @@ async fn add_repository(
         platforms: None,
     };
     let view = match query.dry_run.unwrap_or_default() {
-        true => server.app.preview_watch(&caller, &watch).await?.0,
-        false => server.app.watch_repository(&caller, &watch).await?,
+        true => app.preview_watch(caller, &watch).await?.0,
+        false => app.watch_repository(caller, &watch).await?,
     };
-    Ok(Json(vec![subscription(&caller, view)]))
+    Ok(vec![subscription(caller, view)])
 }

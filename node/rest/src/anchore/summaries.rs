@@ -1,28 +1,22 @@
 //! Tags of images as flat rows, and how many there are.
 
 use super::images::{analysis_state, analysis_status};
-use crate::frame::Server;
-use crate::frame::answer::{Answer, large};
+use crate::frame::answer::{Serialized, large};
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, QueryParams};
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::State;
-use axum::response::Response;
 use kedge_api::anchore::images::{AnalysisStatus, ImageStatus};
 use kedge_api::anchore::summaries::{
-    AnchoreImageSummaryCounts, AnchoreImageTagSummary, AnchoreImageTagSummaryList, Handlers,
-    IMAGE_TAGS_PAGE_MAX, ImageCountsQuery, ImageTagsQuery,
+    AnchoreImageSummaryCounts, AnchoreImageTagSummary, AnchoreImageTagSummaryList,
+    IMAGE_TAGS_PAGE_MAX, ImageTagsQuery, Operations, SummaryImageCounts, SummaryImageTags,
 };
 use kedge_api::query::parse_flag;
+use kedge_app::App;
+use kedge_app::identity::Identity;
 use kedge_app::images::{TagColumn, TagRow, TagSearch};
 use kedge_model::image::AnalysisState;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        summary_image_tags: handler(summary_image_tags),
-        summary_image_counts: handler(summary_image_counts),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new().add(summary_image_tags).add(summary_image_counts)
 }
 
 /// Images that are deleted are gone at once, so there are none that are being deleted.
@@ -104,10 +98,10 @@ fn summary(row: TagRow) -> AnchoreImageTagSummary {
 }
 
 async fn summary_image_tags(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<ImageTagsQuery>,
-) -> Result<Response, Failure> {
+    app: &App,
+    caller: &Identity,
+    SummaryImageTags { query }: SummaryImageTags,
+) -> Result<Serialized<AnchoreImageTagSummaryList>, Failure> {
     let (is_active, order) = (wants_active(&query.image_status)?, order(&query)?);
     let search = TagSearch {
         analysis: analyses(&query.analysis_status)?,
@@ -119,7 +113,7 @@ async fn summary_image_tags(
         text: query.filter,
         order,
     };
-    let mut rows = server.app.image_tags(&caller, search).await?;
+    let mut rows = app.image_tags(caller, search).await?;
     rows.retain(|_| is_active);
     let limit = query.limit.unwrap_or(IMAGE_TAGS_PAGE_MAX).min(IMAGE_TAGS_PAGE_MAX) as usize;
     let skip = (query.page.unwrap_or(1) as usize - 1).saturating_mul(limit);
@@ -132,22 +126,22 @@ async fn summary_image_tags(
 }
 
 async fn summary_image_counts(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<ImageCountsQuery>,
-) -> Answer<AnchoreImageSummaryCounts> {
+    app: &App,
+    caller: &Identity,
+    SummaryImageCounts { query }: SummaryImageCounts,
+) -> Result<AnchoreImageSummaryCounts, Failure> {
     let is_active = wants_active(&query.image_status)?;
-    let counts = server.app.image_counts(&caller, query.registry, query.repo).await?;
+    let counts = app.image_counts(caller, query.registry, query.repo).await?;
     if !is_active {
-        return Ok(Json(AnchoreImageSummaryCounts::default()));
+        return Ok(AnchoreImageSummaryCounts::default());
     }
     let [pending, analyzing, analyzed, failed] = counts.images;
-    Ok(Json(AnchoreImageSummaryCounts {
+    Ok(AnchoreImageSummaryCounts {
         tags: counts.tags,
         images: counts.images.iter().sum(),
         analyzed,
         analyzing,
         pending,
         failed,
-    }))
+    })
 }

@@ -1,22 +1,24 @@
 //! Version, health, readiness, metrics, status, services, the policy language.
 
-use crate::frame::Server;
-use crate::frame::answer::{Answer, convert};
+use crate::frame::answer::convert;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, PathParams};
 use crate::frame::metrics::MEDIA_TYPE;
-use crate::frame::table::{Handler, handler};
 use axum::Json;
-use axum::extract::{RawQuery, State};
+use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use kedge_api::anchore::system::{
-    API_VERSION, ApiRelease, CONTRACT_RELEASE, DbRelease, GateSpec, Handlers, SERVICE_NAMES,
+    API_VERSION, ApiRelease, CONTRACT_RELEASE, DbRelease, DeleteService, DescribeErrorCodes,
+    DescribePolicy, GateSpec, GetServiceDetail, GetServicesByName, GetServicesByNameAndHost,
+    GetStatus, ListServices, Livez, Metrics, Operations, Ping, Readyz, ReadyzWrite, SERVICE_NAMES,
     Service, ServiceRelease, ServiceVersion, StatusResponse, SystemStatusResponse,
 };
 use kedge_api::error::{AnchoreErrorCode, error_codes};
 use kedge_api::openapi::OPENAPI_JSON;
+use kedge_app::App;
+use kedge_app::identity::Identity;
 use kedge_app::system::{Check, NodeStatus};
 use kedge_model::permission::Permission;
 use serde_json::{Value, json};
@@ -27,33 +29,32 @@ const DB_VERSION: &str = "5210";
 /// The prefix of the contract served, as `GET /` and `GET /v2` answer it.
 const PREFIX: &str = "v2";
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        ping_root: handler(ping),
-        ping: handler(ping),
-        health_check_root: handler(health),
-        health_check: handler(health),
-        version_check_root: handler(version),
-        version_check: handler(version),
-        get_swagger: handler(openapi),
-        get_openapi: handler(openapi),
-        livez: handler(livez),
-        readyz: handler(readyz),
-        readyz_write: handler(readyz_write),
-        health_ready: handler(readyz),
-        metrics: handler(metrics),
-        get_status: handler(get_status),
-        get_service_detail: handler(get_service_detail),
-        describe_error_codes: handler(describe_error_codes),
-        describe_policy: handler(describe_policy),
-        list_services: handler(list_services),
-        get_services_by_name: handler(get_services_by_name),
-        get_services_by_name_and_host: handler(get_services_by_name_and_host),
-        delete_service: handler(delete_service),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add_http(ping_root)
+        .add_http(ping)
+        .add_http(health_check_root)
+        .add_http(health_ready)
+        .add_http(health_check)
+        .add_http(version_check_root)
+        .add_http(version_check)
+        .add_http(get_swagger)
+        .add_http(get_openapi)
+        .add_http(livez)
+        .add_http(readyz)
+        .add_http(readyz_write)
+        .add_http(metrics)
+        .add(get_status)
+        .add(get_service_detail)
+        .add(describe_error_codes)
+        .add(describe_policy)
+        .add(list_services)
+        .add(get_services_by_name)
+        .add(get_services_by_name_and_host)
+        .add(delete_service)
 }
 
-async fn ping() -> Json<&'static str> {
+async fn ping(_: &App, _: Request, _: Ping) -> Json<&'static str> {
     Json(PREFIX)
 }
 
@@ -73,16 +74,16 @@ async fn openapi() -> Response {
     ([(CONTENT_TYPE, "application/json")], OPENAPI_JSON).into_response()
 }
 
-async fn livez() -> &'static str {
+async fn livez(_: &App, _: Request, _: Livez) -> &'static str {
     "ok"
 }
 
-async fn readyz(State(server): State<Server>, RawQuery(query): RawQuery) -> Response {
-    readiness(&server.app.probe(), query.as_deref())
+async fn readyz(app: &App, request: Request, _: Readyz) -> Response {
+    readiness(&app.probe(), query.as_deref())
 }
 
-async fn readyz_write(State(server): State<Server>, RawQuery(query): RawQuery) -> Response {
-    readiness(&server.app.write_probe(), query.as_deref())
+async fn readyz_write(app: &App, request: Request, _: ReadyzWrite) -> Response {
+    readiness(&app.write_probe(), query.as_deref())
 }
 
 fn readiness(checks: &[Check], query: Option<&str>) -> Response {
@@ -104,8 +105,8 @@ fn is_verbose(pair: &str) -> bool {
     matches!(pair, "verbose" | "verbose=" | "verbose=1" | "verbose=true")
 }
 
-async fn metrics(State(server): State<Server>) -> Response {
-    let text = server.metrics.scrape(&server.app).await;
+async fn metrics(app: &App, _: Request, _: Metrics) -> Response {
+    let text = server.metrics.scrape(app).await;
     ([(CONTENT_TYPE, MEDIA_TYPE)], text).into_response()
 }
 
@@ -139,65 +140,69 @@ fn services(nodes: &[NodeStatus]) -> Vec<Service> {
     nodes.iter().flat_map(of_node).collect()
 }
 
-async fn get_status(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<StatusResponse> {
-    Ok(Json(status_response(&server.app.status(&caller)?)))
+async fn get_status(app: &App, caller: &Identity, _: GetStatus) -> Result<StatusResponse, Failure> {
+    Ok(status_response(&app.status(caller)?))
 }
 
 async fn get_service_detail(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<SystemStatusResponse> {
-    let statuses = server.app.statuses(&caller)?;
-    Ok(Json(SystemStatusResponse { service_states: services(&statuses) }))
+    app: &App,
+    caller: &Identity,
+    _: GetServiceDetail,
+) -> Result<SystemStatusResponse, Failure> {
+    let statuses = app.statuses(caller)?;
+    Ok(SystemStatusResponse { service_states: services(&statuses) })
 }
 
-async fn describe_error_codes(Caller(_): Caller) -> Json<Vec<AnchoreErrorCode>> {
+async fn describe_error_codes(
+    _: &App,
+    _: &Identity,
+    _: DescribeErrorCodes,
+) -> Json<Vec<AnchoreErrorCode>> {
     Json(error_codes())
 }
 
 async fn describe_policy(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<Vec<GateSpec>> {
-    let spec: Value = server.app.policy_spec(&caller)?;
-    Ok(Json(convert(&spec)?))
+    app: &App,
+    caller: &Identity,
+    _: DescribePolicy,
+) -> Result<Vec<GateSpec>, Failure> {
+    let spec: Value = app.policy_spec(caller)?;
+    Ok(convert(&spec)?)
 }
 
 async fn list_services(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<Vec<Service>> {
-    Ok(Json(services(&server.app.nodes(&caller, Permission::ListServices)?)))
+    app: &App,
+    caller: &Identity,
+    _: ListServices,
+) -> Result<Vec<Service>, Failure> {
+    Ok(services(&app.nodes(caller, Permission::ListServices)?))
 }
 
 async fn get_services_by_name(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-) -> Answer<Vec<Service>> {
-    let mut services = services(&server.app.nodes(&caller, Permission::GetService)?);
+    app: &App,
+    caller: &Identity,
+    GetServicesByName { service_name: name }: GetServicesByName,
+) -> Result<Vec<Service>, Failure> {
+    let mut services = services(&app.nodes(caller, Permission::GetService)?);
     services.retain(|service| service.service_name == name);
-    Ok(Json(services))
+    Ok(services)
 }
 
 async fn get_services_by_name_and_host(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((name, host)): PathParams<(String, String)>,
-) -> Answer<Vec<Service>> {
-    let mut services = services(&server.app.nodes(&caller, Permission::GetService)?);
+    app: &App,
+    caller: &Identity,
+    GetServicesByNameAndHost { service_name: name, host_id: host }: GetServicesByNameAndHost,
+) -> Result<Vec<Service>, Failure> {
+    let mut services = services(&app.nodes(caller, Permission::GetService)?);
     services.retain(|service| service.service_name == name && service.host_id == host);
-    Ok(Json(services))
+    Ok(services)
 }
 
 async fn delete_service(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((name, host)): PathParams<(String, String)>,
-) -> Result<StatusCode, Failure> {
-    server.app.delete_service(&caller, SERVICE_NAMES, &name, &host)?;
-    Ok(StatusCode::OK)
+    app: &App,
+    caller: &Identity,
+    DeleteService { service_name: name, host_id: host }: DeleteService,
+) -> Result<(), Failure> {
+    app.delete_service(caller, SERVICE_NAMES, &name, &host)?;
+    Ok(())
 }

@@ -1,28 +1,30 @@
 //! Access tokens. Errors have the form of RFC 6749, section 5.2.
 
-use crate::frame::Server;
 use crate::frame::context::{self, Login, source};
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::{app_failure, status};
 use crate::frame::extract::read_body;
 use crate::frame::guard::{credentials, refused_login};
-use crate::frame::table::{Handler, handler};
 use crate::limits::FORM_BYTES_MAX;
 use axum::Json;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use kedge_api::anchore::tokens::{Handlers, TokenRequest, TokenResponse, TokenResponseV1};
+use kedge_api::anchore::tokens::{
+    GetOauthToken, GetOauthTokenV1, Operations, RevokeOauthToken, TokenRequest, TokenResponse,
+    TokenResponseV1,
+};
 use kedge_api::anchore::users::Secret;
+use kedge_app::App;
 use kedge_app::error::AppError;
 use kedge_app::logins::{Credentials, Tokens};
 use serde_json::json;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        get_oauth_token: handler(get_oauth_token),
-        get_oauth_token_v1: handler(get_oauth_token_v1),
-        revoke_oauth_token: handler(revoke_oauth_token),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add_http(get_oauth_token)
+        .add_http(get_oauth_token_v1)
+        .add_http(revoke_oauth_token)
 }
 
 /// A refusal in the words of RFC 6749.
@@ -54,7 +56,7 @@ fn read_form(bytes: &[u8]) -> TokenRequest {
 }
 
 /// Tokens, or the answer that says why there are none.
-async fn exchange(server: &Server, request: Request) -> Result<Tokens, Response> {
+async fn exchange(app: &App, request: Request) -> Result<Tokens, Response> {
     let header = credentials(request.headers());
     let body = read_body(request, FORM_BYTES_MAX, "forms").await;
     let form = read_form(&body.map_err(IntoResponse::into_response)?);
@@ -69,10 +71,10 @@ async fn exchange(server: &Server, request: Request) -> Result<Tokens, Response>
                 return Err(refused("invalid_request", "username and password are required"));
             };
             login = refused_login(&credentials);
-            server.app.issue_tokens(&credentials, source()).await
+            app.issue_tokens(&credentials, source()).await
         }
         "refresh_token" => match &form.refresh_token {
-            Some(token) => server.app.refresh_tokens(token.expose()),
+            Some(token) => app.refresh_tokens(token.expose()),
             None => return Err(refused("invalid_request", "refresh_token is required")),
         },
         _ => {
@@ -89,8 +91,8 @@ async fn exchange(server: &Server, request: Request) -> Result<Tokens, Response>
     })
 }
 
-async fn get_oauth_token(State(server): State<Server>, request: Request) -> Response {
-    match exchange(&server, request).await {
+async fn get_oauth_token(app: &App, request: Request, _: GetOauthToken) -> Response {
+    match exchange(app, request).await {
         Ok(tokens) => Json(TokenResponse {
             access_token: Secret::new(tokens.access),
             expires_in: tokens.access_life.as_secs(),
@@ -102,7 +104,7 @@ async fn get_oauth_token(State(server): State<Server>, request: Request) -> Resp
     }
 }
 
-async fn revoke_oauth_token(State(server): State<Server>, request: Request) -> Response {
+async fn revoke_oauth_token(app: &App, request: Request, _: RevokeOauthToken) -> Response {
     let body = match read_body(request, FORM_BYTES_MAX, "forms").await {
         Ok(body) => body,
         Err(failure) => return failure.into_response(),
@@ -111,7 +113,7 @@ async fn revoke_oauth_token(State(server): State<Server>, request: Request) -> R
     let Some((_, token)) = fields.find(|(name, _)| name == "token") else {
         return refused("invalid_request", "token is required");
     };
-    match server.app.revoke_token(&token).await {
+    match app.revoke_token(&token).await {
         Ok(()) => StatusCode::OK.into_response(),
         Err(AppError::Unauthenticated) => {
             let text = "Revocation of the provided token type is not supported";
@@ -122,8 +124,8 @@ async fn revoke_oauth_token(State(server): State<Server>, request: Request) -> R
     }
 }
 
-async fn get_oauth_token_v1(State(server): State<Server>, request: Request) -> Response {
-    match exchange(&server, request).await {
+async fn get_oauth_token_v1(app: &App, request: Request, _: GetOauthTokenV1) -> Response {
+    match exchange(app, request).await {
         Ok(tokens) => Json(TokenResponseV1 { token: Secret::new(tokens.access) }).into_response(),
         Err(refusal) => refusal,
     }

@@ -1,35 +1,32 @@
 //! Users and their passwords.
 
-use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody, PathParams, QueryParams};
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::State;
-use axum::http::StatusCode;
 use kedge_api::anchore::users::{
-    AccessCredential, CredentialKind, CredentialRequest, CredentialResponse, DeleteCredentialQuery,
-    GrantType, Handlers, MASKED, Secret, UnifiedRole, User, UserCreationRequest, UserKind, Users,
+    AccessCredential, AddCredential, CreateUser, CreateUserCredential, CredentialKind,
+    CredentialResponse, DeleteUser, DeleteUserCredential, GetAccountUser, GetCredentials, GetUser,
+    GrantType, ListAllSystemUsers, ListUserCredentials, ListUsers, ListUsersWithRoles, MASKED,
+    Operations, Secret, UnifiedRole, User, UserKind, Users,
 };
+use kedge_app::App;
+use kedge_app::identity::Identity;
 use kedge_app::users::{NewUser, has_password};
 use kedge_model::role::{HeldRole, Profile, RoleOrigin};
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        get_user: handler(get_user),
-        get_credentials: handler(get_credentials),
-        add_credential: handler(add_credential),
-        list_all_system_users: handler(list_all_system_users),
-        list_users: handler(list_users),
-        create_user: handler(create_user),
-        list_users_with_roles: handler(list_users_with_roles),
-        get_account_user: handler(get_account_user),
-        delete_user: handler(delete_user),
-        list_user_credentials: handler(list_user_credentials),
-        create_user_credential: handler(create_user_credential),
-        delete_user_credential: handler(delete_user_credential),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(get_user)
+        .add(get_credentials)
+        .add(add_credential)
+        .add(list_all_system_users)
+        .add(list_users)
+        .add(create_user)
+        .add(list_users_with_roles)
+        .add(get_account_user)
+        .add(delete_user)
+        .add(list_user_credentials)
+        .add(create_user_credential)
+        .add(delete_user_credential)
 }
 
 fn role(held: HeldRole) -> UnifiedRole {
@@ -100,48 +97,47 @@ fn credentials(profile: &Profile) -> Vec<AccessCredential> {
     has_password(&profile.user).then(|| credential(profile)).into_iter().collect()
 }
 
-async fn get_user(State(server): State<Server>, Caller(caller): Caller) -> Answer<User> {
-    Ok(Json(user(server.app.own_user(&caller).await?)))
+async fn get_user(app: &App, caller: &Identity, _: GetUser) -> Result<User, Failure> {
+    Ok(user(app.own_user(caller).await?))
 }
 
 async fn get_credentials(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<Vec<AccessCredential>> {
-    Ok(Json(credentials(&server.app.own_user(&caller).await?)))
+    app: &App,
+    caller: &Identity,
+    _: GetCredentials,
+) -> Result<Vec<AccessCredential>, Failure> {
+    Ok(credentials(&app.own_user(caller).await?))
 }
 
 async fn add_credential(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    JsonBody(body): JsonBody<CredentialRequest>,
-) -> Answer<CredentialResponse> {
-    Ok(Json(credential_response(
-        server.app.set_own_password(&caller, body.value.into_text()).await?,
-    )))
+    app: &App,
+    caller: &Identity,
+    AddCredential { body }: AddCredential,
+) -> Result<CredentialResponse, Failure> {
+    Ok(credential_response(app.set_own_password(caller, body.value.into_text()).await?))
 }
 
 async fn list_all_system_users(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<Users> {
-    Ok(Json(users(server.app.list_all_users(&caller).await?)))
+    app: &App,
+    caller: &Identity,
+    _: ListAllSystemUsers,
+) -> Result<Users, Failure> {
+    Ok(users(app.list_all_users(caller).await?))
 }
 
 async fn list_users(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(account): PathParams<String>,
-) -> Answer<Vec<User>> {
-    Ok(Json(users(server.app.list_users(&caller, &account).await?).items))
+    app: &App,
+    caller: &Identity,
+    ListUsers { account_name: account }: ListUsers,
+) -> Result<Vec<User>, Failure> {
+    Ok(users(app.list_users(caller, &account).await?).items)
 }
 
 async fn create_user(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(account): PathParams<String>,
-    JsonBody(body): JsonBody<UserCreationRequest>,
-) -> Answer<User> {
+    app: &App,
+    caller: &Identity,
+    CreateUser { account_name: account, body }: CreateUser,
+) -> Result<User, Failure> {
     // Generated clients send what they have no value for as an empty text.
     let idp_name = body.idp_name.filter(|name| !name.is_empty());
     let provider = match (body.user_type, idp_name) {
@@ -153,63 +149,57 @@ async fn create_user(
     };
     let new =
         NewUser { name: body.username, password: body.password.map(Secret::into_text), provider };
-    Ok(Json(user(server.app.create_user(&caller, &account, new).await?)))
+    Ok(user(app.create_user(caller, &account, new).await?))
 }
 
 async fn list_users_with_roles(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(account): PathParams<String>,
-) -> Answer<Users> {
-    Ok(Json(users(server.app.list_users_with_roles(&caller, &account).await?)))
+    app: &App,
+    caller: &Identity,
+    ListUsersWithRoles { account_name: account }: ListUsersWithRoles,
+) -> Result<Users, Failure> {
+    Ok(users(app.list_users_with_roles(caller, &account).await?))
 }
 
-type OfAccount = (String, String);
-
 async fn get_account_user(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((account, name)): PathParams<OfAccount>,
-) -> Answer<User> {
-    Ok(Json(user(server.app.get_user(&caller, &account, &name).await?)))
+    app: &App,
+    caller: &Identity,
+    GetAccountUser { account_name: account, username: name }: GetAccountUser,
+) -> Result<User, Failure> {
+    Ok(user(app.get_user(caller, &account, &name).await?))
 }
 
 async fn delete_user(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((account, name)): PathParams<OfAccount>,
-) -> Result<StatusCode, Failure> {
-    server.app.delete_user(&caller, &account, &name).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app: &App,
+    caller: &Identity,
+    DeleteUser { account_name: account, username: name }: DeleteUser,
+) -> Result<(), Failure> {
+    app.delete_user(caller, &account, &name).await?;
+    Ok(())
 }
 
 async fn list_user_credentials(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((account, name)): PathParams<OfAccount>,
-) -> Answer<Vec<AccessCredential>> {
-    Ok(Json(credentials(&server.app.get_user(&caller, &account, &name).await?)))
+    app: &App,
+    caller: &Identity,
+    ListUserCredentials { account_name: account, username: name }: ListUserCredentials,
+) -> Result<Vec<AccessCredential>, Failure> {
+    Ok(credentials(&app.get_user(caller, &account, &name).await?))
 }
 
 async fn create_user_credential(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((account, name)): PathParams<OfAccount>,
-    JsonBody(body): JsonBody<CredentialRequest>,
-) -> Answer<CredentialResponse> {
+    app: &App,
+    caller: &Identity,
+    CreateUserCredential { account_name: account, username: name, body }: CreateUserCredential,
+) -> Result<CredentialResponse, Failure> {
     let password = body.value.into_text();
-    Ok(Json(credential_response(
-        server.app.set_password(&caller, &account, &name, password).await?,
-    )))
+    Ok(credential_response(app.set_password(caller, &account, &name, password).await?))
 }
 
 async fn delete_user_credential(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((account, name)): PathParams<OfAccount>,
-    QueryParams(query): QueryParams<DeleteCredentialQuery>,
-) -> Result<StatusCode, Failure> {
+    app: &App,
+    caller: &Identity,
+    DeleteUserCredential { account_name: account, username: name, query }: DeleteUserCredential,
+) -> Result<(), Failure> {
     let CredentialKind::Password = query.credential_type;
-    server.app.remove_password(&caller, &account, &name).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app.remove_password(caller, &account, &name).await?;
+    Ok(())
 }

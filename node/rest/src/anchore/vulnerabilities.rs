@@ -1,29 +1,30 @@
 //! Vulnerabilities in the contract's shape: complete items, missing text as `None`.
 
 use crate::frame::Server;
-use crate::frame::answer::{Answer, large};
+use crate::frame::answer::{Serialized, large};
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::{Failure, unknown};
 use crate::frame::extract::{Caller, PathParams, QueryParams};
-use crate::frame::table::{Handler, handler};
 use crate::kedge::findings::{fix_word, not_checked};
 use crate::kedge::generations::feed_age;
-use axum::Json;
 use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use kedge_api::anchore::vulnerabilities::{
-    BaseImageProblem, CvssKind, CvssScores, Handlers, ImagePackageVulnerability,
-    ImagePackageVulnerabilityResponse, NOT_CHECKED, NvdDataObject, PackageEpss,
-    VULNERABILITY_TYPES, VendorDataObject, VulnerabilitiesQuery, VulnerabilityDocumentQuery,
+    BaseImageProblem, CvssKind, CvssScores, GetImageVulnerabilitiesByDigest,
+    GetImageVulnerabilityTypes, ImagePackageVulnerability, ImagePackageVulnerabilityResponse,
+    NOT_CHECKED, NvdDataObject, Operations, PackageEpss, VULNERABILITY_TYPES, VendorDataObject,
+    VulnerabilityDocumentQuery,
 };
 use kedge_api::{NONE_TEXT, text_or_none};
-use kedge_app::annotations;
 use kedge_app::content::type_word;
+use kedge_app::identity::Identity;
 use kedge_app::images::is_outdated;
 use kedge_app::sboms::FindingDetails;
 use kedge_app::vulnerabilities::{
     Chosen, Class, Scores, Selection, cvss2_scores, cvss3_scores, is_nvd,
 };
+use kedge_app::{App, annotations};
 use kedge_artifact::advisory::{Epss, FixState, Severity, SeverityRank};
 use kedge_artifact::finding::Finding;
 use kedge_artifact::not_checked::NotChecked;
@@ -32,22 +33,21 @@ use kedge_artifact::time::Timestamp;
 /// The feed's name in the contract; clients group by it.
 const FEED: &str = "vulnerabilities";
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        get_image_vulnerability_types: handler(get_image_vulnerability_types),
-        get_image_vulnerabilities_by_digest: handler(get_image_vulnerabilities_by_digest),
-        get_image_vulnerabilities_by_digest_cyclonedx_json: document(false),
-        get_image_vulnerabilities_by_digest_cyclonedx_xml: document(true),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(get_image_vulnerability_types)
+        .add(get_image_vulnerabilities_by_digest)
+        .add(get_image_vulnerabilities_by_digest_cyclonedx_json)
+        .add(get_image_vulnerabilities_by_digest_cyclonedx_xml)
 }
 
 async fn get_image_vulnerability_types(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(digest): PathParams<String>,
-) -> Answer<Vec<&'static str>> {
-    server.app.get_image(&caller, &digest).await?;
-    Ok(Json(VULNERABILITY_TYPES.to_vec()))
+    app: &App,
+    caller: &Identity,
+    GetImageVulnerabilityTypes { image_digest: digest }: GetImageVulnerabilityTypes,
+) -> Result<Vec<&'static str>, Failure> {
+    app.get_image(caller, &digest).await?;
+    Ok(VULNERABILITY_TYPES.to_vec())
 }
 
 pub(crate) fn scores(scores: Option<Scores>) -> CvssScores {
@@ -230,7 +230,7 @@ pub(crate) fn unchecked(
 fn document(is_xml: bool) -> Handler {
     let media = if is_xml { "application/xml" } else { "application/json" };
     let answer =
-        move |State(server): State<Server>,
+        move |State(app): State<Server>,
               Caller(caller): Caller,
               PathParams((digest, vuln_type)): PathParams<(String, String)>,
               QueryParams(query): QueryParams<VulnerabilityDocumentQuery>| async move {
@@ -242,26 +242,23 @@ fn document(is_xml: bool) -> Handler {
                 texts: query.include_vuln_description.unwrap_or(false),
                 remarks: query.include_annotation_detail.unwrap_or(false),
             };
-            let document = server
-                .app
-                .vulnerability_document(&caller, &digest, &selection, (told, is_xml))
-                .await?;
+            let document =
+                app.vulnerability_document(caller, &digest, &selection, (told, is_xml)).await?;
             Ok::<_, Failure>(([(CONTENT_TYPE, media)], document).into_response())
         };
     handler(answer)
 }
 
 async fn get_image_vulnerabilities_by_digest(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((digest, vuln_type)): PathParams<(String, String)>,
-    QueryParams(query): QueryParams<VulnerabilitiesQuery>,
-) -> Result<Response, Failure> {
+    app: &App,
+    caller: &Identity,
+    GetImageVulnerabilitiesByDigest { image_digest: digest, vuln_type, query }: GetImageVulnerabilitiesByDigest,
+) -> Result<Serialized<ImagePackageVulnerabilityResponse>, Failure> {
     let class = Class::parse(&vuln_type)
         .ok_or_else(|| unknown("vulnerability type", VULNERABILITY_TYPES))?;
     let vendor_only = query.vendor_only.unwrap_or(true);
     let selection = Selection { class, vendor_only, base: query.base_digest };
-    let report = server.app.vulnerabilities(&caller, &digest, &selection).await?;
+    let report = app.vulnerabilities(caller, &digest, &selection).await?;
     let described = query.include_vuln_description.unwrap_or(false);
     let problem = |details: String| {
         vec![BaseImageProblem { problem_type: "base_image_not_usable".to_owned(), details }]

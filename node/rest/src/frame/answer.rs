@@ -1,20 +1,44 @@
-//! Answers of handlers: small ones, and those that take a processor for long to make because they hold
-//! thousands of findings, packages or files.
+//! Serializes responses. Those with thousands of findings, packages or files are built and serialized
+//! on a blocking thread.
 
-use crate::frame::errors::Failure;
+use crate::frame::errors::{Failure, status};
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use std::marker::PhantomData;
 
-/// A small JSON document, or why there is none.
-pub(crate) type Answer<T> = Result<axum::Json<T>, Failure>;
+/// A value of type `T` as JSON.
+pub(crate) struct Serialized<T>(Vec<u8>, PhantomData<fn() -> T>);
 
-/// Makes an answer and writes it as JSON, off the threads of the runtime.
+impl<T: Serialize> Serialized<T> {
+    pub(crate) fn of(value: &T) -> Result<Self, Failure> {
+        Ok(Self(serde_json::to_vec(value).map_err(unwritable)?, PhantomData))
+    }
+}
+
+impl<T> Serialized<T> {
+    pub(crate) fn into_bytes(self) -> Vec<u8> {
+        self.0
+    }
+}
+
+impl<T> IntoResponse for Serialized<T> {
+    fn into_response(self) -> Response {
+        json(200, self.0)
+    }
+}
+
+pub(crate) fn json(code: u16, bytes: Vec<u8>) -> Response {
+    (status(code), [(CONTENT_TYPE, "application/json")], bytes).into_response()
+}
+
+/// Builds a response and serializes it on a blocking thread.
 pub(crate) async fn large<T: Serialize>(
-    make: impl FnOnce() -> Result<T, Failure> + Send + 'static,
-) -> Result<Response, Failure> {
-    write_blocking(Box::new(move || serde_json::to_vec(&make()?).map_err(unwritable))).await
+    build: impl FnOnce() -> Result<T, Failure> + Send + 'static,
+) -> Result<Serialized<T>, Failure> {
+    let bytes = write_blocking(Box::new(move || Ok(Serialized::of(&build()?)?.0))).await?;
+    Ok(Serialized(bytes, PhantomData))
 }
 
 fn unwritable(error: serde_json::Error) -> Failure {
@@ -25,12 +49,11 @@ fn unwritable(error: serde_json::Error) -> Failure {
 /// What writes an answer. Of one type for all answers, so that what starts it is compiled once.
 type Write = Box<dyn FnOnce() -> Result<Vec<u8>, Failure> + Send>;
 
-async fn write_blocking(write: Write) -> Result<Response, Failure> {
+async fn write_blocking(write: Write) -> Result<Vec<u8>, Failure> {
     let span = tracing::Span::current();
     let written = tokio::task::spawn_blocking(move || span.in_scope(write));
     // It can only fail by a panic.
-    let written = written.await.map_err(|_| Failure::Panicked)?;
-    Ok(([(CONTENT_TYPE, "application/json")], written?).into_response())
+    written.await.map_err(|_| Failure::Panicked)?
 }
 
 /// Turns a value of the engines into the words of the interface, where both have the same form.
@@ -52,7 +75,7 @@ mod tests {
 
     #[tokio::test]
     async fn answers_and_failures_arrive() {
-        let response = large(|| Ok(["a"])).await.unwrap();
+        let response = large(|| Ok(["a"])).await.unwrap().into_response();
         assert_eq!(response.headers()[CONTENT_TYPE], "application/json");
         let body = axum::body::to_bytes(response.into_body(), 100).await.unwrap();
         assert_eq!(&body[..], br#"["a"]"#);

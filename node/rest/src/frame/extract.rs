@@ -1,16 +1,17 @@
 //! Reading requests: path, query, body, caller. Every mistake is answered with the place it is at.
 
-use crate::frame::Server;
 use crate::frame::errors::Failure;
 use crate::frame::mistakes::{cut, in_body, in_query};
 use crate::limits::{JSON_BODY_BYTES_MAX, POLICY_BODY_BYTES_MAX, QUERY_BYTES_MAX};
+use axum::RequestExt as _;
 use axum::body::{Body, to_bytes};
-use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
+use axum::extract::{Path, Query, Request};
 use axum::http::header::CONTENT_LENGTH;
-use axum::http::request::Parts;
 use axum::http::{HeaderMap, Uri};
 use bytes::Bytes;
 use futures::TryStreamExt as _;
+use kedge_api::operation::Input;
+use kedge_api::routes::Route;
 use kedge_app::error::AppError;
 use kedge_app::identity::Identity;
 use kedge_app::upload::DocumentUpload;
@@ -19,42 +20,67 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::str::FromStr;
 
-/// The authenticated user; the guard put it there.
-pub(crate) struct Caller(pub(crate) Identity);
-
-impl FromRequestParts<Server> for Caller {
-    type Rejection = Failure;
-
-    async fn from_request_parts(parts: &mut Parts, _: &Server) -> Result<Self, Failure> {
-        // Only routes without authentication have none, and their handlers ask for none.
-        let identity = parts.extensions.remove::<Identity>();
-        identity.map(Self).ok_or(Failure::App(AppError::Unauthenticated))
-    }
+/// Removes the authenticated user from a request. The guard puts it there unless the route is open.
+pub(crate) fn take_caller(request: &mut Request) -> Result<Identity, Failure> {
+    request.extensions_mut().remove::<Identity>().ok_or(Failure::App(AppError::Unauthenticated))
 }
 
-/// Path parameters, decoded once.
-pub(crate) struct PathParams<T>(pub(crate) T);
+/// The parts of a request from which its operation is decoded.
+pub(crate) struct Received {
+    /// Names and percent-decoded values of the path parameters.
+    path: Vec<(String, String)>,
+    uri: Uri,
+    /// Empty unless the route's body is parsed as JSON.
+    body: Bytes,
+}
 
-impl<T: DeserializeOwned + Send> FromRequestParts<Server> for PathParams<T> {
-    type Rejection = Failure;
-
-    async fn from_request_parts(parts: &mut Parts, server: &Server) -> Result<Self, Failure> {
-        match Path::<T>::from_request_parts(parts, server).await {
-            Ok(Path(params)) => Ok(Self(params)),
-            Err(error) => Err(Failure::Malformed(cut(&format!("path: {error}")))),
+impl Received {
+    /// Reads the path parameters. If the server parses the route's body, takes that body too.
+    pub(crate) async fn read(route: &Route, request: &mut Request) -> Result<Self, Failure> {
+        let mut path = Vec::new();
+        if route.path.contains('{') {
+            let parameters = request.extract_parts::<Path<_>>().await;
+            Path(path) =
+                parameters.map_err(|error| Failure::Malformed(cut(&format!("path: {error}"))))?;
         }
+        let mut body = Bytes::new();
+        if route.parses_body {
+            check_length(request.headers(), JSON_BODY_BYTES_MAX, "JSON requests")?;
+            let taken = Request::new(std::mem::take(request.body_mut()));
+            body = read_body(taken, JSON_BODY_BYTES_MAX, "JSON requests").await?;
+        }
+        Ok(Self { path, uri: request.uri().clone(), body })
+    }
+
+    fn path_text(&self, name: &str) -> Result<&str, Failure> {
+        let found = self.path.iter().find(|(known, _)| known == name);
+        found.map(|(_, value)| value.as_str()).ok_or_else(|| invalid_path(name, &"missing"))
     }
 }
 
-/// Query parameters. A repeated key is a list, as is one value with commas; an empty value is none.
-pub(crate) struct QueryParams<T>(pub(crate) T);
+fn invalid_path(name: &str, error: &dyn Display) -> Failure {
+    Failure::Malformed(cut(&format!("path: invalid '{name}': {error}")))
+}
 
-impl<T: DeserializeOwned> FromRequestParts<Server> for QueryParams<T> {
-    type Rejection = Failure;
+impl Input for Received {
+    type Error = Failure;
 
-    async fn from_request_parts(parts: &mut Parts, _: &Server) -> Result<Self, Failure> {
-        read_query(parts.uri.query().unwrap_or_default()).map(Self)
+    fn path<T: FromStr<Err: Display>>(&self, name: &str) -> Result<T, Failure> {
+        self.path_text(name)?.parse().map_err(|error| invalid_path(name, &error))
+    }
+
+    /// A repeated key is a list, as is a value with commas. An empty value counts as missing.
+    fn query<T: DeserializeOwned>(&self) -> Result<T, Failure> {
+        read_query(self.uri.query().unwrap_or_default())
+    }
+
+    fn body<T: DeserializeOwned + Serialize>(&self) -> Result<T, Failure> {
+        let body: T = parse_json(&self.body)?;
+        check_objects(&self.body, &body)?;
+        Ok(body)
     }
 }
 
@@ -142,20 +168,6 @@ pub(crate) async fn receive_body(
     Ok(())
 }
 
-/// A JSON body of a type.
-pub(crate) struct JsonBody<T>(pub(crate) T);
-
-impl<T: DeserializeOwned + Serialize> FromRequest<Server> for JsonBody<T> {
-    type Rejection = Failure;
-
-    async fn from_request(request: Request, _: &Server) -> Result<Self, Failure> {
-        let bytes = read_body(request, JSON_BODY_BYTES_MAX, "JSON requests").await?;
-        let body: T = parse_json(&bytes)?;
-        check_objects(&bytes, &body)?;
-        Ok(Self(body))
-    }
-}
-
 /// Refuses arrays in the place of objects: the reader would take their elements for properties.
 fn check_objects<T: Serialize>(bytes: &[u8], body: &T) -> Result<(), Failure> {
     let unreadable = |error: serde_json::Error| Failure::Malformed(cut(&error.to_string()));
@@ -183,15 +195,9 @@ fn array_for_object(sent: &Value, read: &Value) -> Option<String> {
     }
 }
 
-/// The bytes of a body that holds a policy document.
-pub(crate) struct PolicyBody(pub(crate) Bytes);
-
-impl FromRequest<Server> for PolicyBody {
-    type Rejection = Failure;
-
-    async fn from_request(request: Request, _: &Server) -> Result<Self, Failure> {
-        read_body(request, POLICY_BODY_BYTES_MAX, "policies and other documents").await.map(Self)
-    }
+/// Reads a body that contains a policy document.
+pub(crate) async fn read_policy_body(request: Request) -> Result<Bytes, Failure> {
+    read_body(request, POLICY_BODY_BYTES_MAX, "policies and other documents").await
 }
 
 /// Reads a JSON document; a mistake is told with its place.

@@ -4,8 +4,8 @@
 
 use crate::frame::concurrency::{AccountPermit, Limiter};
 use crate::frame::context::{self, Context, Login, set_route, source};
+use crate::frame::dispatch::Handler;
 use crate::frame::errors::{ErrorBody, Failure};
-use crate::frame::table::Handler;
 use crate::frame::{Server, cookie, repeat, stale};
 use crate::limits::{AUTHORIZATION_BYTES_MAX, HARBOR_TIMEOUT, TRANSFER_TIMEOUT, WAIT_MARGIN};
 use axum::extract::{FromRequestParts, RawPathParams, Request};
@@ -57,8 +57,8 @@ impl Endpoint {
     }
 
     /// Calls the handler.
-    pub(crate) fn handle(&self, request: Request) -> BoxFuture<'static, Response> {
-        (self.handler)(request, self.server.clone())
+    pub(crate) fn handle(&self, request: Request) -> BoxFuture<'_, Response> {
+        Box::pin(self.handler.call(&self.server.app, request))
     }
 }
 
@@ -134,7 +134,7 @@ async fn answer(endpoint: &Endpoint, request: Request) -> Result<Response, Failu
     let route = endpoint.route;
     let origin = route.is_audited.then(|| origin(route, request.uri().path().to_owned()));
     if route.access == Access::Open {
-        if let Body::Json(_) = route.request {
+        if route.request == Body::Json {
             check_media_type(route, request.headers())?;
         }
         return in_time(deadline, origin, endpoint.handle(request).map(Ok)).await;
@@ -315,11 +315,9 @@ async fn need(route: &Route, caller: &Identity, parts: &mut Parts) -> Result<Nee
 /// The essence of the media type, without parameters.
 fn check_media_type(route: &Route, headers: &HeaderMap) -> Result<(), Failure> {
     let wanted = match route.request {
-        Body::Json(_) | Body::List(_) | Body::StringList | Body::JsonString | Body::JsonObject => {
-            "application/json"
-        }
-        Body::Form(_) => "application/x-www-form-urlencoded",
-        Body::Upload | Body::Parts(_) => "multipart/form-data",
+        Body::Json | Body::JsonObject => "application/json",
+        Body::Form => "application/x-www-form-urlencoded",
+        Body::Upload | Body::Parts => "multipart/form-data",
         Body::Bytes(media) => media,
         Body::Document(media) => {
             let usual = media.first().copied().unwrap_or_default();

@@ -8,6 +8,7 @@ mod bodies;
 pub(crate) mod concurrency;
 pub(crate) mod context;
 pub(crate) mod cookie;
+pub(crate) mod dispatch;
 pub(crate) mod errors;
 pub(crate) mod extract;
 pub(crate) mod guard;

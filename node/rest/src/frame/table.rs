@@ -2,30 +2,15 @@
 
 use crate::frame::Server;
 use crate::frame::bodies;
+use crate::frame::dispatch::Handler;
 use crate::frame::errors::{ErrorBody, Failure};
 use crate::frame::guard::Endpoint;
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request};
-use axum::response::Response;
 use axum::routing::{MethodFilter, on};
-use futures::future::BoxFuture;
 use kedge_api::contract;
-use kedge_api::routes::{ApiFamily, Method, Route};
+use kedge_api::routes::{ApiFamily, Method};
 use std::sync::Arc;
-
-/// A handler of any signature. Its own type ends here, so that the router and all that stands before
-/// a handler are compiled once instead of once for each route.
-pub(crate) type Handler =
-    Box<dyn Fn(Request, Server) -> BoxFuture<'static, Response> + Send + Sync>;
-
-/// A function with extractors as its parameters (see [`crate::frame::extract`]) as a [`Handler`].
-pub(crate) fn handler<H, T>(function: H) -> Handler
-where
-    H: axum::handler::Handler<T, Server, Future = BoxFuture<'static, Response>> + Sync,
-    T: 'static,
-{
-    Box::new(move |request, server| function.clone().call(request, server))
-}
 
 const fn filter(method: Method) -> MethodFilter {
     match method {
@@ -46,11 +31,12 @@ fn unserved(request: &Request, otherwise: Failure) -> Failure {
 /// Serves every row with its handler. `error_body` tells how a face writes its errors.
 pub(crate) fn router(
     server: &Server,
-    rows: Vec<(&'static Route, Handler)>,
+    handlers: Vec<Handler>,
     error_body: fn(ApiFamily) -> ErrorBody,
 ) -> Router {
     let mut router = Router::new();
-    for (route, handler) in rows {
+    for handler in handlers {
+        let route = handler.route;
         let endpoint = Endpoint::new(server.clone(), route, handler, error_body(route.api_family));
         let endpoint = Arc::new(endpoint);
         let answer = move |request: Request| bodies::watch(Arc::clone(&endpoint), route, request);

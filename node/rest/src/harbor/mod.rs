@@ -4,18 +4,18 @@ mod report;
 mod scans;
 
 use crate::frame::context;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::status;
-use crate::frame::table::Handler;
 use axum::http::header::{CONTENT_TYPE, WWW_AUTHENTICATE};
 use axum::http::{HeaderName, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
-use kedge_api::harbor::Handlers;
+use kedge_api::harbor::Operations;
 use kedge_api::harbor::scans::{ERROR, ScannerError, ScannerErrorMessage};
 use kedge_app::error::AppError;
 
 /// The handlers of every route of this face.
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers { scans: scans::handlers() }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new().join(scans::handlers())
 }
 
 /// How the path of a report ends.

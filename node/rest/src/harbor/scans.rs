@@ -1,33 +1,33 @@
 //! Scans that Harbor asks for.
 
-use crate::frame::Server;
-use crate::frame::answer::large;
+use crate::frame::answer::{Serialized, large};
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, PathParams, QueryParams, parse_json, read_body};
-use crate::frame::table::{Handler, handler};
+use crate::frame::extract::{parse_json, read_body, take_caller};
 use crate::harbor::report::{Made, sbom_report, vulnerability_report};
 use crate::harbor::{later, refusal};
 use crate::limits::JSON_BODY_BYTES_MAX;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::header::{ACCEPT, CONTENT_TYPE};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use kedge_api::harbor::scans::{
-    Handlers, IMAGES, METADATA, SBOM, SBOM_DOCUMENTS, SCAN_RESPONSE, SbomMediaTypes,
-    ScanReportQuery, ScanRequest, ScanResponse, Scanner, ScannerCapability, ScannerMetadata,
-    VULNERABILITIES, VULNERABILITIES_HARBOR,
+    AcceptScanRequest, GetScanReport, GetScannerMetadata, IMAGES, METADATA, Operations, SBOM,
+    SBOM_DOCUMENTS, SCAN_RESPONSE, SbomMediaTypes, ScanReportQuery, ScanResponse, Scanner,
+    ScannerCapability, ScannerMetadata, VULNERABILITIES, VULNERABILITIES_HARBOR,
+    VulnerabilityReport,
 };
+use kedge_app::App;
 use kedge_app::harbor::{ScanId, ScanRequest as Asked, Scanned};
 use kedge_app::sboms::SbomFormat;
 use kedge_artifact::time::Timestamp;
 use std::collections::BTreeMap;
 
-pub(super) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        get_scanner_metadata: handler(get_scanner_metadata),
-        accept_scan_request: handler(accept_scan_request),
-        get_scan_report: handler(get_scan_report),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add_http(get_scanner_metadata)
+        .add_http(accept_scan_request)
+        .add_http(get_scan_report)
 }
 
 /// What this scanner calls itself.
@@ -53,12 +53,13 @@ fn accepted(headers: &HeaderMap) -> String {
 }
 
 async fn get_scanner_metadata(
-    State(server): State<Server>,
-    Caller(_): Caller,
-    headers: HeaderMap,
+    app: &App,
+    request: Request,
+    _: GetScannerMetadata,
 ) -> Result<Response, Failure> {
-    let version = if accepted(&headers).contains("version=1.0") { "1.0" } else { "1.1" };
-    let metadata = axum::Json(metadata(server.app.data_built_at()?));
+    let headers = request.headers();
+    let version = if accepted(headers).contains("version=1.0") { "1.0" } else { "1.1" };
+    let metadata = axum::Json(metadata(app.data_built_at()?));
     typed(StatusCode::OK, &format!("{METADATA}; version={version}"), metadata)
 }
 
@@ -94,10 +95,11 @@ pub(super) fn metadata(built_at: Option<Timestamp>) -> ScannerMetadata {
 }
 
 async fn accept_scan_request(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    request: Request,
+    app: &App,
+    mut request: Request,
+    _: AcceptScanRequest,
 ) -> Result<Response, Failure> {
+    let caller = &take_caller(&mut request)?;
     let bytes = read_body(request, JSON_BODY_BYTES_MAX, "JSON requests").await?;
     let read = match parse_json::<ScanRequest>(&bytes) {
         Ok(read) => read,
@@ -111,7 +113,7 @@ async fn accept_scan_request(
         digest: read.artifact.digest,
         tag: read.artifact.tag,
     };
-    let id = server.app.begin_scan(&caller, &asked).await?.write();
+    let id = app.begin_scan(caller, &asked).await?.write();
     typed(StatusCode::ACCEPTED, SCAN_RESPONSE, axum::Json(ScanResponse { id }))
 }
 
@@ -145,30 +147,30 @@ fn wanted(headers: &HeaderMap, query: &ScanReportQuery) -> Result<Wanted, Box<Re
 }
 
 async fn get_scan_report(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-    QueryParams(query): QueryParams<ScanReportQuery>,
-    headers: HeaderMap,
-) -> Result<Response, Failure> {
-    let wanted = match wanted(&headers, &query) {
+    app: &App,
+    mut request: Request,
+    GetScanReport { scan_request_id: id, query }: GetScanReport,
+) -> Result<Serialized<VulnerabilityReport>, Failure> {
+    let caller = &take_caller(&mut request)?;
+    let headers = request.headers();
+    let wanted = match wanted(headers, &query) {
         Ok(wanted) => wanted,
         Err(refused) => return Ok(*refused),
     };
     let Some(id) = ScanId::parse(&id) else {
         return Ok(refusal(404, "scan not found".to_owned()));
     };
-    let images = match server.app.scanned(&caller, &id).await? {
+    let images = match app.scanned(caller, &id).await? {
         Scanned::Ready(images) => images,
         Scanned::Waiting(seconds) => return Ok(later(seconds)),
     };
-    let made = Made { at: server.app.system().now(), id };
+    let made = Made { at: app.system().now(), id };
     match wanted {
         Wanted::Vulnerabilities(media) => {
-            let memory = server.app.verdict_memory();
+            let memory = app.verdict_memory();
             let mut reports = Vec::with_capacity(images.len());
             for image in &images {
-                reports.push(server.app.scan_report(&caller, &made.id, image, &memory).await?);
+                reports.push(app.scan_report(caller, &made.id, image, &memory).await?);
             }
             let report = large(move || Ok(vulnerability_report(&made, &reports))).await?;
             typed(StatusCode::OK, media, report)
@@ -179,7 +181,7 @@ async fn get_scan_report(
                 return Ok(refusal(400, text));
             };
             let digest = image.digest.to_string();
-            let document = server.app.sbom_document(&caller, &digest, format).await?;
+            let document = app.sbom_document(caller, &digest, format).await?;
             let report = large(move || sbom_report(&made, media, &document)).await?;
             typed(StatusCode::OK, SBOM, report)
         }

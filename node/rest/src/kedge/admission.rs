@@ -1,36 +1,34 @@
 //! Admission webhooks, and what Kubernetes asks them.
 
-use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody, PathParams, QueryParams, read_body};
-use crate::frame::table::{Handler, handler};
+use crate::frame::extract::read_body;
 use crate::limits::{ADMISSION_BODY_BYTES_MAX, WARNING_CHARS_MAX, WARNINGS_MAX};
-use axum::Json;
-use axum::extract::{Request, State};
-use axum::http::StatusCode;
+use axum::extract::Request;
 use axum::http::header::{AUTHORIZATION, CONTENT_LENGTH};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kedge_api::anchore::users::Secret;
 use kedge_api::kedge::admission::{
-    AdmissionRule, AdmissionRules, AdmissionWebhook, AdmissionWebhookList, Handlers, ParsedReview,
-    PutWebhookQuery, ReviewQuery, WebhookAddress, parse_review,
+    AdmissionRule, AdmissionWebhook, AdmissionWebhookList, DeleteAdmissionWebhook,
+    GetAdmissionWebhook, ListAdmissionWebhooks, Operations, ParsedReview, PinAdmission,
+    PutAdmissionWebhook, ReviewAdmission, ReviewQuery, WebhookAddress, parse_review,
 };
+use kedge_app::App;
 use kedge_app::admission::{Mode, Outcome, Pin, Review, Reviewed, WebhookView, missing};
+use kedge_app::identity::Identity;
 use kedge_model::admission::{Rule, Webhook};
 use serde_json::{Map, Value, json};
 use std::time::Duration;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        list_admission_webhooks: handler(list_admission_webhooks),
-        get_admission_webhook: handler(get_admission_webhook),
-        put_admission_webhook: handler(put_admission_webhook),
-        delete_admission_webhook: handler(delete_admission_webhook),
-        review_admission: handler(review_admission),
-        pin_admission: handler(pin_admission),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_admission_webhooks)
+        .add(get_admission_webhook)
+        .add(put_admission_webhook)
+        .add(delete_admission_webhook)
+        .add_http(review_admission)
+        .add_http(pin_admission)
 }
 
 fn word<T: Copy>(
@@ -115,44 +113,43 @@ fn webhook(webhook: Webhook, key: Option<String>) -> AdmissionWebhook {
 }
 
 async fn list_admission_webhooks(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<AdmissionWebhookList> {
-    let found = server.app.list_webhooks(&caller)?;
+    app: &App,
+    caller: &Identity,
+    _: ListAdmissionWebhooks,
+) -> Result<AdmissionWebhookList, Failure> {
+    let found = app.list_webhooks(caller)?;
     let webhooks = found.into_iter().map(|found| webhook(found, None)).collect();
-    Ok(Json(AdmissionWebhookList { webhooks }))
+    Ok(AdmissionWebhookList { webhooks })
 }
 
 async fn get_admission_webhook(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-) -> Answer<AdmissionWebhook> {
-    Ok(Json(webhook(server.app.get_webhook(&caller, &name)?, None)))
+    app: &App,
+    caller: &Identity,
+    GetAdmissionWebhook { webhook: name }: GetAdmissionWebhook,
+) -> Result<AdmissionWebhook, Failure> {
+    Ok(webhook(app.get_webhook(caller, &name)?, None))
 }
 
 async fn put_admission_webhook(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-    QueryParams(query): QueryParams<PutWebhookQuery>,
-    JsonBody(body): JsonBody<AdmissionRules>,
-) -> Answer<AdmissionWebhook> {
+    app: &App,
+    caller: &Identity,
+    PutAdmissionWebhook { webhook: name, query, body }: PutAdmissionWebhook,
+) -> Result<AdmissionWebhook, Failure> {
     let unmatched = outcome("unmatched", &body.unmatched)?;
     let rules = body.rules.into_iter().map(rule).collect::<Result<Vec<_>, _>>()?;
     let renew = query.renew.unwrap_or_default();
-    let put = server.app.put_webhook(&caller, &name, (rules, unmatched), renew).await?;
+    let put = app.put_webhook(caller, &name, (rules, unmatched), renew).await?;
     let WebhookView { webhook: stored, key } = put;
-    Ok(Json(webhook(stored, key)))
+    Ok(webhook(stored, key))
 }
 
 async fn delete_admission_webhook(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-) -> Result<StatusCode, Failure> {
-    server.app.delete_webhook(&caller, &name).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app: &App,
+    caller: &Identity,
+    DeleteAdmissionWebhook { webhook: name }: DeleteAdmissionWebhook,
+) -> Result<(), Failure> {
+    app.delete_webhook(caller, &name).await?;
+    Ok(())
 }
 
 /// A duration as Go writes it, as far as Kubernetes uses that: `10s`, `1m30s`, `500ms`.
@@ -177,35 +174,33 @@ fn duration(text: &str) -> Option<Duration> {
 }
 
 async fn review_admission(
-    State(server): State<Server>,
-    PathParams(place): PathParams<(String, String, String)>,
-    QueryParams(query): QueryParams<ReviewQuery>,
+    app: &App,
     request: Request,
-) -> Answer<Value> {
-    review(&server, place, &query, (request, false)).await
+    ReviewAdmission { account: place, query }: ReviewAdmission,
+) -> Result<Value, Failure> {
+    review(app, place, &query, (request, false)).await
 }
 
 async fn pin_admission(
-    State(server): State<Server>,
-    PathParams(place): PathParams<(String, String, String)>,
-    QueryParams(query): QueryParams<ReviewQuery>,
+    app: &App,
     request: Request,
-) -> Answer<Value> {
-    review(&server, place, &query, (request, true)).await
+    PinAdmission { account: place, query }: PinAdmission,
+) -> Result<Value, Failure> {
+    review(app, place, &query, (request, true)).await
 }
 
 async fn review(
-    server: &Server,
+    app: &App,
     (account, name, key): (String, String, String),
     query: &ReviewQuery,
     (request, is_pinning): (Request, bool),
-) -> Answer<Value> {
+) -> Result<Value, Failure> {
     let headers = request.headers();
     let [authorization, length] =
         [AUTHORIZATION, CONTENT_LENGTH].map(|name| headers.get(name)?.to_str().ok());
     let address = WebhookAddress::read([&account, &name, &key], authorization);
     let WebhookAddress { account, name, key } = address.ok_or_else(missing)?;
-    let budget = server.app.authorize_review(&account, &name, &key)?;
+    let budget = app.authorize_review(&account, &name, &key)?;
     let reserve = |bytes| {
         let limit = "admission review memory";
         budget.reserve(bytes).ok_or(Failure::AccountOverloaded { limit })
@@ -218,7 +213,7 @@ async fn review(
     let malformed = |error| Failure::Malformed(format!("the body is not valid JSON: {error}"));
     let (mut asked, _tree_memory) = match parsed.map_err(malformed)? {
         ParsedReview::Complete { review, tree_bytes } => (review, reserve(tree_bytes)?),
-        ParsedReview::Denied(denial) => return Ok(Json(denial)),
+        ParsedReview::Denied(denial) => return Ok(denial),
     };
     let patience = query.timeout.as_deref().and_then(duration);
     let place = (account.as_str(), name.as_str(), key.as_str());
@@ -231,26 +226,24 @@ async fn review(
                 return Err(Failure::Malformed(text));
             };
             let uid = uid.to_owned();
-            let reviewed = server
-                .app
-                .review_admission(place, of_object(request, is_pinning), patience)
-                .await?;
-            Ok(Json(json!({
+            let reviewed =
+                app.review_admission(place, of_object(request, is_pinning), patience).await?;
+            Ok(json!({
                 "apiVersion": asked["apiVersion"],
                 "kind": kind,
                 "response": admission_response(&uid, reviewed),
-            })))
+            }))
         }
         "ImageReview" => {
             let review = of_images(&asked["spec"]);
-            let reviewed = server.app.review_admission(place, review, patience).await?;
+            let reviewed = app.review_admission(place, review, patience).await?;
             let mut status = Map::new();
             status.insert("allowed".to_owned(), (reviewed.outcome < Outcome::Block).into());
             if reviewed.outcome == Outcome::Block {
                 status.insert("reason".to_owned(), reviewed.reason.into());
             }
             let version = &asked["apiVersion"];
-            Ok(Json(json!({"apiVersion": version, "kind": kind, "status": status})))
+            Ok(json!({"apiVersion": version, "kind": kind, "status": status}))
         }
         _ => {
             let text = "'kind' must be AdmissionReview or ImageReview".to_owned();

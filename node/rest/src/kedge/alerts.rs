@@ -1,25 +1,19 @@
 //! Alerts with all that people do about them.
 
 use crate::anchore::alerts::{closed, one_of};
-use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody, PathParams, QueryParams, time};
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::State;
+use crate::frame::extract::time;
 use kedge_api::kedge::alerts::{
-    ALERT_STATES, Alert, AlertList, AlertUpdate, Handlers, ListAlertsQuery,
+    ALERT_STATES, Alert, AlertList, AlertUpdate, GetAlert, ListAlerts, Operations, UpdateAlert,
 };
+use kedge_app::App;
 use kedge_app::alerts::{AlertFilter, AlertState, AlertView};
+use kedge_app::identity::Identity;
 use kedge_model::alert::Edit;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        list_alerts: handler(list_alerts),
-        get_alert: handler(get_alert),
-        update_alert: handler(update_alert),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new().add(list_alerts).add(get_alert).add(update_alert)
 }
 
 fn alert(view: AlertView) -> Alert {
@@ -49,10 +43,10 @@ fn alert(view: AlertView) -> Alert {
 }
 
 async fn list_alerts(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<ListAlertsQuery>,
-) -> Answer<AlertList> {
+    app: &App,
+    caller: &Identity,
+    ListAlerts { query }: ListAlerts,
+) -> Result<AlertList, Failure> {
     let word = query.state.as_deref().unwrap_or("due");
     let digest = query.image_digest.map(|digest| ("image_digest".to_owned(), digest));
     let filter = AlertFilter {
@@ -62,17 +56,17 @@ async fn list_alerts(
         labels: digest.into_iter().collect(),
         ..AlertFilter::default()
     };
-    let page = server.app.list_alerts(&caller, filter, (query.page, query.limit), true).await?;
+    let page = app.list_alerts(caller, filter, (query.page, query.limit), true).await?;
     let alerts = page.alerts.into_iter().map(alert).collect();
-    Ok(Json(AlertList { alerts, has_more: page.has_more }))
+    Ok(AlertList { alerts, has_more: page.has_more })
 }
 
 async fn get_alert(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Answer<Alert> {
-    Ok(Json(alert(server.app.get_alert(&caller, &id).await?)))
+    app: &App,
+    caller: &Identity,
+    GetAlert { id }: GetAlert,
+) -> Result<Alert, Failure> {
+    Ok(alert(app.get_alert(caller, &id).await?))
 }
 
 /// What a request changes, in the order in which it holds.
@@ -110,12 +104,11 @@ fn edits(update: AlertUpdate) -> Result<Vec<Edit>, Failure> {
 }
 
 async fn update_alert(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-    JsonBody(body): JsonBody<AlertUpdate>,
-) -> Answer<Alert> {
-    Ok(Json(alert(server.app.update_alert(&caller, &id, edits(body)?).await?)))
+    app: &App,
+    caller: &Identity,
+    UpdateAlert { id, body }: UpdateAlert,
+) -> Result<Alert, Failure> {
+    Ok(alert(app.update_alert(caller, &id, edits(body)?).await?))
 }
 
 #[cfg(test)]

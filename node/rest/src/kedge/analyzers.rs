@@ -1,27 +1,25 @@
 //! How far each analyzer came, and what it found.
 
-use crate::frame::Server;
-use crate::frame::answer::large;
+use crate::frame::answer::{Serialized, large};
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, PathParams};
-use crate::frame::table::{Handler, handler};
-use axum::extract::State;
-use axum::response::Response;
 use kedge_api::kedge::analyzers::{
-    AccountReport, AnalyzerReport, Handlers, ImageAnalyzers, SecretReport,
+    AccountReport, AnalyzerReport, GetImageAnalyzers, ImageAnalyzers, Operations, SecretReport,
 };
+use kedge_app::App;
+use kedge_app::identity::Identity;
 use kedge_artifact::extras::{Extras, Password};
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers { get_image_analyzers: handler(get_image_analyzers) }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new().add(get_image_analyzers)
 }
 
 async fn get_image_analyzers(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(digest): PathParams<String>,
-) -> Result<Response, Failure> {
-    let (digest, extras) = server.app.extras(&caller, &digest).await?;
+    app: &App,
+    caller: &Identity,
+    GetImageAnalyzers { image_digest: digest }: GetImageAnalyzers,
+) -> Result<Serialized<ImageAnalyzers>, Failure> {
+    let (digest, extras) = app.extras(caller, &digest).await?;
     large(move || Ok(report(digest.to_string(), extras))).await
 }
 

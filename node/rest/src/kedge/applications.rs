@@ -1,35 +1,35 @@
 //! A version of an application as a whole.
 
 use crate::anchore::images::analysis_status;
-use crate::frame::Server;
-use crate::frame::answer::{Answer, large};
+use crate::frame::answer::{Serialized, large};
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody, PathParams, QueryParams};
-use crate::frame::table::{Handler, handler};
 use crate::kedge::findings::not_checked;
-use axum::Json;
-use axum::extract::State;
 use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use kedge_api::kedge::applications as api;
-use kedge_api::kedge::applications::Handlers;
+use kedge_api::kedge::applications::{
+    ComposeVersion, GetVersionComposition, GetVersionFindings, GetVersionPackages, GetVersionSbom,
+    GetVersionVerdict, GetVersionVex, Operations,
+};
+use kedge_app::App;
 use kedge_app::applications::{
     ArtifactName, ArtifactTarget, Composition, JoinedFinding, Member, MemberVerdict,
     VersionFindings, VersionVerdict,
 };
+use kedge_app::identity::Identity;
 use kedge_model::application::Artifact;
 use kedge_model::evaluation::Action;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        get_version_findings: handler(get_version_findings),
-        get_version_packages: handler(get_version_packages),
-        get_version_verdict: handler(get_version_verdict),
-        get_version_sbom: handler(get_version_sbom),
-        get_version_vex: handler(get_version_vex),
-        compose_version: handler(compose_version),
-        get_version_composition: handler(get_version_composition),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(get_version_findings)
+        .add(get_version_packages)
+        .add(get_version_verdict)
+        .add(get_version_sbom)
+        .add(get_version_vex)
+        .add(compose_version)
+        .add(get_version_composition)
 }
 
 fn member(member: &Member) -> api::VersionMember {
@@ -62,22 +62,19 @@ fn composition(composed: &Composition) -> api::VersionComposition {
     }
 }
 
-type Names = PathParams<(String, String)>;
-
 async fn get_version_composition(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((application, version)): Names,
-) -> Answer<api::VersionComposition> {
-    Ok(Json(composition(&server.app.composition(&caller, (&application, &version))?)))
+    app: &App,
+    caller: &Identity,
+    GetVersionComposition { application, version }: GetVersionComposition,
+) -> Result<api::VersionComposition, Failure> {
+    Ok(composition(&app.composition(caller, (&application, &version))?))
 }
 
 async fn compose_version(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((application, version)): Names,
-    JsonBody(body): JsonBody<api::CompositionRequest>,
-) -> Answer<api::VersionComposition> {
+    app: &App,
+    caller: &Identity,
+    ComposeVersion { application, version, body }: ComposeVersion,
+) -> Result<api::VersionComposition, Failure> {
     let api::CompositionRequest { images, tags, sources, remove } = body;
     let images = images.into_iter().map(ArtifactName::Image);
     let others = tags.into_iter().map(ArtifactName::Tag);
@@ -89,7 +86,7 @@ async fn compose_version(
         ));
     }
     let names = (application.as_str(), version.as_str());
-    Ok(Json(composition(&server.app.compose(&caller, names, (&add, remove)).await?)))
+    Ok(composition(&app.compose(caller, names, (&add, remove)).await?))
 }
 
 /// A place in a list of members.
@@ -127,21 +124,21 @@ fn findings(found: &VersionFindings) -> api::VersionFindings {
 }
 
 async fn get_version_findings(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((application, version)): Names,
-) -> Result<Response, Failure> {
-    let found = server.app.application_findings(&caller, (&application, &version)).await?;
+    app: &App,
+    caller: &Identity,
+    GetVersionFindings { application, version }: GetVersionFindings,
+) -> Result<Serialized<VersionFindings>, Failure> {
+    let found = app.application_findings(caller, (&application, &version)).await?;
     large(move || Ok(findings(&found))).await
 }
 
 async fn get_version_packages(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((application, version)): Names,
-) -> Result<Response, Failure> {
+    app: &App,
+    caller: &Identity,
+    GetVersionPackages { application, version }: GetVersionPackages,
+) -> Result<Serialized<api::VersionPackages>, Failure> {
     let names = (application.as_str(), version.as_str());
-    let (composed, mut merged) = server.app.application_packages(&caller, names).await?;
+    let (composed, mut merged) = app.application_packages(caller, names).await?;
     let answer = move || {
         let provenance = &mut merged.provenance;
         let packages = merged.sbom.packages.into_iter().map(|package| api::VersionPackage {
@@ -180,35 +177,33 @@ fn verdict(judged: &VersionVerdict) -> api::VersionVerdict {
 }
 
 async fn get_version_verdict(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((application, version)): Names,
-    QueryParams(query): QueryParams<api::VersionVerdictQuery>,
-) -> Answer<api::VersionVerdict> {
+    app: &App,
+    caller: &Identity,
+    GetVersionVerdict { application, version, query }: GetVersionVerdict,
+) -> Result<api::VersionVerdict, Failure> {
     let names = (application.as_str(), version.as_str());
-    let judged = server.app.check_application(&caller, names, query.policy_id.as_deref()).await?;
-    Ok(Json(verdict(&judged)))
+    let judged = app.check_application(caller, names, query.policy_id.as_deref()).await?;
+    Ok(verdict(&judged))
 }
 
 async fn get_version_sbom(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((application, version)): Names,
-    QueryParams(query): QueryParams<api::VersionSbomQuery>,
+    app: &App,
+    caller: &Identity,
+    GetVersionSbom { application, version, query }: GetVersionSbom,
 ) -> Result<Response, Failure> {
     let names = (application.as_str(), version.as_str());
     let format = query.format.as_deref().unwrap_or("kedge-json");
-    let (media_type, bytes) = server.app.application_sbom(&caller, names, format).await?;
+    let (media_type, bytes) = app.application_sbom(caller, names, format).await?;
     let headers = [(CONTENT_TYPE, media_type), (CONTENT_DISPOSITION, "attachment")];
     Ok((headers, bytes).into_response())
 }
 
 async fn get_version_vex(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((application, version)): Names,
+    app: &App,
+    caller: &Identity,
+    GetVersionVex { application, version }: GetVersionVex,
 ) -> Result<Response, Failure> {
-    let bytes = server.app.application_vex(&caller, (&application, &version)).await?;
+    let bytes = app.application_vex(caller, (&application, &version)).await?;
     let headers = [(CONTENT_TYPE, "application/json"), (CONTENT_DISPOSITION, "attachment")];
     Ok((headers, bytes).into_response())
 }

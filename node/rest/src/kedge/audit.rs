@@ -1,29 +1,27 @@
 //! The audit log.
 
-use crate::frame::Server;
-use crate::frame::answer::Answer;
-use crate::frame::extract::{Caller, JsonBody, QueryParams};
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::State;
+use crate::frame::dispatch::Handlers;
+use crate::frame::errors::Failure;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kedge_api::kedge::audit::{
-    AuditCheckpoint, AuditExportPage, AuditExportQuery, AuditKey, AuditPage, AuditQuery,
-    AuditRecord, Handlers, Retention, RetentionUpdate,
+    AuditCheckpoint, AuditExportPage, AuditKey, AuditPage, AuditRecord, ExportAuditRecords,
+    GetAuditKey, GetRetention, ListAuditRecords, Operations, Retention, RetentionUpdate,
+    UpdateRetention,
 };
+use kedge_app::App;
 use kedge_app::audit::SignedPage;
+use kedge_app::identity::Identity;
 use kedge_artifact::digest::Digest;
 use kedge_model::audit as row;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        list_audit_records: handler(list_audit_records),
-        export_audit_records: handler(export_audit_records),
-        get_audit_key: handler(get_audit_key),
-        get_retention: handler(get_retention),
-        update_retention: handler(update_retention),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_audit_records)
+        .add(export_audit_records)
+        .add(get_audit_key)
+        .add(get_retention)
+        .add(update_retention)
 }
 
 fn record(row: row::AuditRecord) -> AuditRecord {
@@ -44,21 +42,21 @@ fn record(row: row::AuditRecord) -> AuditRecord {
 }
 
 async fn list_audit_records(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<AuditQuery>,
-) -> Answer<AuditPage> {
-    let records = server.app.audit_records(&caller, query.after, query.limit).await?;
-    Ok(Json(AuditPage { records: records.into_iter().map(record).collect() }))
+    app: &App,
+    caller: &Identity,
+    ListAuditRecords { query }: ListAuditRecords,
+) -> Result<AuditPage, Failure> {
+    let records = app.audit_records(caller, query.after, query.limit).await?;
+    Ok(AuditPage { records: records.into_iter().map(record).collect() })
 }
 
 async fn export_audit_records(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<AuditExportQuery>,
-) -> Answer<AuditExportPage> {
+    app: &App,
+    caller: &Identity,
+    ExportAuditRecords { query }: ExportAuditRecords,
+) -> Result<AuditExportPage, Failure> {
     let SignedPage { records, checkpoint, key_id, signature } =
-        server.app.export_audit(&caller, query.after.unwrap_or(0)).await?;
+        app.export_audit(caller, query.after.unwrap_or(0)).await?;
     let row::Checkpoint { cluster, at, after, last, digest, dropped_through, is_end } = checkpoint;
     let signature = STANDARD.encode(signature);
     let checkpoint = AuditCheckpoint {
@@ -72,12 +70,12 @@ async fn export_audit_records(
         key_id,
         signature,
     };
-    Ok(Json(AuditExportPage { records: records.into_iter().map(record).collect(), checkpoint }))
+    Ok(AuditExportPage { records: records.into_iter().map(record).collect(), checkpoint })
 }
 
-async fn get_audit_key(State(server): State<Server>, Caller(caller): Caller) -> Answer<AuditKey> {
-    let (id, public_key) = server.app.audit_public_key(&caller)?;
-    Ok(Json(AuditKey { id, public_key }))
+async fn get_audit_key(app: &App, caller: &Identity, _: GetAuditKey) -> Result<AuditKey, Failure> {
+    let (id, public_key) = app.audit_public_key(caller)?;
+    Ok(AuditKey { id, public_key })
 }
 
 const fn retention(stored: row::Retention) -> Retention {
@@ -91,15 +89,19 @@ const fn retention(stored: row::Retention) -> Retention {
     Retention { audit_records, access_changes, events, admission_decisions, breakglass_decisions }
 }
 
-async fn get_retention(State(server): State<Server>, Caller(caller): Caller) -> Answer<Retention> {
-    Ok(Json(retention(server.app.retention(&caller)?)))
+async fn get_retention(
+    app: &App,
+    caller: &Identity,
+    _: GetRetention,
+) -> Result<Retention, Failure> {
+    Ok(retention(app.retention(caller)?))
 }
 
 async fn update_retention(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    JsonBody(body): JsonBody<RetentionUpdate>,
-) -> Answer<Retention> {
+    app: &App,
+    caller: &Identity,
+    UpdateRetention { body }: UpdateRetention,
+) -> Result<Retention, Failure> {
     let RetentionUpdate {
         audit_records,
         access_changes,
@@ -114,5 +116,5 @@ async fn update_retention(
         admission_decisions,
         breakglass_decisions,
     };
-    Ok(Json(retention(server.app.set_retention(&caller, update).await?)))
+    Ok(retention(app.set_retention(caller, update).await?))
 }

@@ -1,28 +1,25 @@
 //! Backups.
 
-use crate::frame::Server;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, parse_json, read_body};
-use crate::frame::table::{Handler, handler};
+use crate::frame::extract::{parse_json, read_body, take_caller};
 use axum::Json;
 use axum::body::Body;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kedge_api::kedge::backup::{
-    BACKUP_BODY_BYTES_MAX, BackupRequest, Handlers, ScheduledBackup, ScheduledBackups,
+    BACKUP_BODY_BYTES_MAX, BackupRequest, CreateBackup, ListBackups, Operations, RunBackup,
+    ScheduledBackup, ScheduledBackups, TestBackup,
 };
+use kedge_app::App;
 use kedge_app::backup::{BackupOrder, BackupStatus, StoredBackup};
+use kedge_app::identity::Identity;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        create_backup: handler(create_backup),
-        list_backups: handler(list_backups),
-        run_backup: handler(run_backup),
-        test_backup: handler(test_backup),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new().add_http(create_backup).add(list_backups).add(run_backup).add(test_backup)
 }
 
 fn scheduled(standing: BackupStatus) -> Json<ScheduledBackups> {
@@ -41,31 +38,35 @@ fn scheduled(standing: BackupStatus) -> Json<ScheduledBackups> {
 }
 
 async fn list_backups(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Result<Json<ScheduledBackups>, Failure> {
-    Ok(scheduled(server.app.scheduled_backups(&caller).await?))
+    app: &App,
+    caller: &Identity,
+    _: ListBackups,
+) -> Result<ScheduledBackups, Failure> {
+    Ok(scheduled(app.scheduled_backups(caller).await?))
 }
 
 async fn run_backup(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Result<Json<ScheduledBackups>, Failure> {
-    Ok(scheduled(server.app.run_scheduled_backup(&caller).await?))
+    app: &App,
+    caller: &Identity,
+    _: RunBackup,
+) -> Result<ScheduledBackups, Failure> {
+    Ok(scheduled(app.run_scheduled_backup(caller).await?))
 }
 
 async fn test_backup(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Result<Json<ScheduledBackups>, Failure> {
-    Ok(scheduled(server.app.test_scheduled_backup(&caller).await?))
+    app: &App,
+    caller: &Identity,
+    _: TestBackup,
+) -> Result<ScheduledBackups, Failure> {
+    Ok(scheduled(app.test_scheduled_backup(caller).await?))
 }
 
 async fn create_backup(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    request: Request,
+    app: &App,
+    mut request: Request,
+    _: CreateBackup,
 ) -> Result<Response, Failure> {
+    let caller = &take_caller(&mut request)?;
     let body = read_body(request, BACKUP_BODY_BYTES_MAX, "backup requests").await?;
     let BackupRequest { passphrase, base } = parse_json(&body)?;
     drop(body);
@@ -76,7 +77,7 @@ async fn create_backup(
         Ok::<_, Failure>((base.backup, blobs))
     });
     let order = BackupOrder { passphrase: passphrase.into_text(), base: base.transpose()? };
-    let stream = server.app.create_backup(&caller, order).await?;
+    let stream = app.create_backup(caller, order).await?;
     // An error in the middle breaks the connection off, so that nobody takes a part for the whole.
     let pieces = futures::stream::unfold(Some(stream), |stream| async move {
         let mut stream = stream?;

@@ -1,18 +1,16 @@
 //! What is different between two images.
 
-use crate::frame::Server;
-use crate::frame::answer::Answer;
-use crate::frame::extract::{Caller, PathParams, QueryParams};
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::State;
+use crate::frame::dispatch::Handlers;
+use crate::frame::errors::Failure;
 use kedge_api::kedge::changes as api;
-use kedge_api::kedge::changes::Handlers;
+use kedge_api::kedge::changes::{GetImageChanges, Operations};
+use kedge_app::App;
 use kedge_app::changes::{Changes, PackageChange};
+use kedge_app::identity::Identity;
 use kedge_artifact::finding::Finding;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers { get_image_changes: handler(get_image_changes) }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new().add(get_image_changes)
 }
 
 fn package(change: PackageChange) -> api::PackageChange {
@@ -42,18 +40,17 @@ fn finding(finding: Finding) -> api::FindingChange {
 }
 
 async fn get_image_changes(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(digest): PathParams<String>,
-    QueryParams(query): QueryParams<api::ImageChangesQuery>,
-) -> Answer<api::ImageChanges> {
+    app: &App,
+    caller: &Identity,
+    GetImageChanges { image_digest: digest, query }: GetImageChanges,
+) -> Result<api::ImageChanges, Failure> {
     let Changes { image, from, packages, new, gone } =
-        server.app.image_changes(&caller, &digest, &query.from).await?;
-    Ok(Json(api::ImageChanges {
+        app.image_changes(caller, &digest, &query.from).await?;
+    Ok(api::ImageChanges {
         image_digest: image.to_string(),
         from: from.to_string(),
         packages: packages.into_iter().map(package).collect(),
         new_findings: new.into_iter().map(finding).collect(),
         gone_findings: gone.into_iter().map(finding).collect(),
-    }))
+    })
 }

@@ -1,37 +1,36 @@
 //! The cluster: status, members, join tokens, and what an operator does to it.
 
-use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody, PathParams, QueryParams};
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::State;
-use axum::http::StatusCode;
 use kedge_api::kedge::cluster as api;
-use kedge_api::kedge::cluster::Handlers;
+use kedge_api::kedge::cluster::{
+    CreateJoinToken, DrainMember, FinalizeUpgrade, GetClusterStatus, GetMember, ListJoinTokens,
+    ListMembers, MakeSnapshot, Operations, RemoveMember, RevokeJoinToken, RotateAuthority,
+    SetMemberRole, TransferLeadership, UndrainMember,
+};
+use kedge_app::App;
 use kedge_app::cluster::{ClusterStatus, NewToken, NodeStatus, hex, token_id};
+use kedge_app::identity::Identity;
 use kedge_artifact::time::Timestamp;
 use kedge_model::cluster::{JoinToken, Node, NodeRole, NodeState};
 use kedge_model::tokens::NodeId;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        get_cluster_status: handler(get_cluster_status),
-        list_members: handler(list_members),
-        get_member: handler(get_member),
-        set_member_role: handler(set_member_role),
-        drain_member: handler(drain_member),
-        undrain_member: handler(undrain_member),
-        remove_member: handler(remove_member),
-        list_join_tokens: handler(list_join_tokens),
-        create_join_token: handler(create_join_token),
-        revoke_join_token: handler(revoke_join_token),
-        transfer_leadership: handler(transfer_leadership),
-        finalize_upgrade: handler(finalize_upgrade),
-        rotate_authority: handler(rotate_authority),
-        make_snapshot: handler(make_snapshot),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(get_cluster_status)
+        .add(list_members)
+        .add(get_member)
+        .add(set_member_role)
+        .add(drain_member)
+        .add(undrain_member)
+        .add(remove_member)
+        .add(list_join_tokens)
+        .add(create_join_token)
+        .add(revoke_join_token)
+        .add(transfer_leadership)
+        .add(finalize_upgrade)
+        .add(rotate_authority)
+        .add(make_snapshot)
 }
 
 const fn role_word(role: NodeRole) -> api::NodeRole {
@@ -136,123 +135,127 @@ fn join_token(token: &JoinToken) -> api::JoinToken {
 }
 
 async fn get_cluster_status(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<api::ClusterStatus> {
-    Ok(Json(status(server.app.cluster_status(&caller)?)))
+    app: &App,
+    caller: &Identity,
+    _: GetClusterStatus,
+) -> Result<api::ClusterStatus, Failure> {
+    Ok(status(app.cluster_status(caller)?))
 }
 
 async fn list_members(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<api::MemberList> {
-    let members = server.app.members(&caller)?.into_iter().map(member).collect();
-    Ok(Json(api::MemberList { members }))
+    app: &App,
+    caller: &Identity,
+    _: ListMembers,
+) -> Result<api::MemberList, Failure> {
+    let members = app.members(caller)?.into_iter().map(member).collect();
+    Ok(api::MemberList { members })
 }
 
 async fn get_member(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(node): PathParams<String>,
-) -> Answer<api::Member> {
-    Ok(Json(member(server.app.member(&caller, &node)?)))
+    app: &App,
+    caller: &Identity,
+    GetMember { node }: GetMember,
+) -> Result<api::Member, Failure> {
+    Ok(member(app.member(caller, &node)?))
 }
 
 async fn set_member_role(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(node): PathParams<String>,
-    JsonBody(body): JsonBody<api::RoleRequest>,
-) -> Answer<api::Member> {
-    let changed = server.app.set_node_role(&caller, &node, wanted_role(body.role)).await?;
-    Ok(Json(member(changed)))
+    app: &App,
+    caller: &Identity,
+    SetMemberRole { node, body }: SetMemberRole,
+) -> Result<api::Member, Failure> {
+    let changed = app.set_node_role(caller, &node, wanted_role(body.role)).await?;
+    Ok(member(changed))
 }
 
 async fn drain_member(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(node): PathParams<String>,
-) -> Answer<api::Member> {
-    Ok(Json(member(server.app.drain_node(&caller, &node, true).await?)))
+    app: &App,
+    caller: &Identity,
+    DrainMember { node }: DrainMember,
+) -> Result<api::Member, Failure> {
+    Ok(member(app.drain_node(caller, &node, true).await?))
 }
 
 async fn undrain_member(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(node): PathParams<String>,
-) -> Answer<api::Member> {
-    Ok(Json(member(server.app.drain_node(&caller, &node, false).await?)))
+    app: &App,
+    caller: &Identity,
+    UndrainMember { node }: UndrainMember,
+) -> Result<api::Member, Failure> {
+    Ok(member(app.drain_node(caller, &node, false).await?))
 }
 
 async fn remove_member(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(node): PathParams<String>,
-    QueryParams(query): QueryParams<api::RemoveMemberQuery>,
-) -> Answer<api::Member> {
+    app: &App,
+    caller: &Identity,
+    RemoveMember { node, query }: RemoveMember,
+) -> Result<api::Member, Failure> {
     let force = query.force.unwrap_or(false);
-    Ok(Json(member(server.app.remove_node(&caller, &node, force).await?)))
+    Ok(member(app.remove_node(caller, &node, force).await?))
 }
 
 async fn list_join_tokens(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<api::JoinTokenList> {
-    let tokens = server.app.join_tokens(&caller)?.iter().map(join_token).collect();
-    Ok(Json(api::JoinTokenList { tokens }))
+    app: &App,
+    caller: &Identity,
+    _: ListJoinTokens,
+) -> Result<api::JoinTokenList, Failure> {
+    let tokens = app.join_tokens(caller)?.iter().map(join_token).collect();
+    Ok(api::JoinTokenList { tokens })
 }
 
 async fn create_join_token(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    JsonBody(body): JsonBody<api::JoinTokenRequest>,
-) -> Result<(StatusCode, Json<api::NewJoinToken>), Failure> {
+    app: &App,
+    caller: &Identity,
+    CreateJoinToken { body }: CreateJoinToken,
+) -> Result<api::NewJoinToken, Failure> {
     let new = NewToken {
         role: body.role.map_or(NodeRole::Voter, wanted_role),
         replaces: body.replaces,
         valid_minutes: body.valid_minutes.unwrap_or(api::TOKEN_MINUTES_DEFAULT),
     };
-    let (token, about) = server.app.create_join_token(&caller, &new).await?;
+    let (token, about) = app.create_join_token(caller, &new).await?;
     let made = api::NewJoinToken { token, about: join_token(&about) };
-    Ok((StatusCode::CREATED, Json(made)))
+    Ok(made)
 }
 
 async fn revoke_join_token(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Result<StatusCode, Failure> {
-    server.app.revoke_join_token(&caller, &id).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app: &App,
+    caller: &Identity,
+    RevokeJoinToken { token_id: id }: RevokeJoinToken,
+) -> Result<(), Failure> {
+    app.revoke_join_token(caller, &id).await?;
+    Ok(())
 }
 
 async fn transfer_leadership(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    JsonBody(body): JsonBody<api::TransferRequest>,
-) -> Answer<api::Leader> {
-    let (leader, term) = server.app.transfer_leadership(&caller, body.to.as_deref()).await?;
-    Ok(Json(api::Leader { leader: leader.map(|leader: NodeId| leader.to_string()), term }))
+    app: &App,
+    caller: &Identity,
+    TransferLeadership { body }: TransferLeadership,
+) -> Result<api::Leader, Failure> {
+    let (leader, term) = app.transfer_leadership(caller, body.to.as_deref()).await?;
+    Ok(api::Leader { leader: leader.map(|leader: NodeId| leader.to_string()), term })
 }
 
 async fn finalize_upgrade(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<api::ClusterLevel> {
-    Ok(Json(api::ClusterLevel { level: server.app.finalize_upgrade(&caller).await? }))
+    app: &App,
+    caller: &Identity,
+    _: FinalizeUpgrade,
+) -> Result<api::ClusterLevel, Failure> {
+    Ok(api::ClusterLevel { level: app.finalize_upgrade(caller).await? })
 }
 
 async fn rotate_authority(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<api::Accepted> {
-    Ok(Json(api::Accepted { message: server.app.rotate_authority(&caller).await? }))
+    app: &App,
+    caller: &Identity,
+    _: RotateAuthority,
+) -> Result<api::Accepted, Failure> {
+    Ok(api::Accepted { message: app.rotate_authority(caller).await? })
 }
 
 async fn make_snapshot(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<api::Snapshot> {
-    let (node, index) = server.app.make_snapshot(&caller).await?;
-    Ok(Json(api::Snapshot { node: node.to_string(), index }))
+    app: &App,
+    caller: &Identity,
+    _: MakeSnapshot,
+) -> Result<api::Snapshot, Failure> {
+    let (node, index) = app.make_snapshot(caller).await?;
+    Ok(api::Snapshot { node: node.to_string(), index })
 }

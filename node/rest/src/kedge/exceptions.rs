@@ -1,27 +1,25 @@
 //! Exceptions of an account.
 
 use crate::anchore::search::looked_at;
-use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody, PathParams, time};
-use crate::frame::table::{Handler, handler};
+use crate::frame::extract::time;
 use crate::kedge::search::vulnerable_image;
-use axum::Json;
-use axum::extract::State;
-use axum::http::StatusCode;
 use kedge_api::kedge::exceptions as api;
-use kedge_api::kedge::exceptions::Handlers;
+use kedge_api::kedge::exceptions::{
+    DeleteException, ListExceptions, Operations, PreviewException, PutException,
+};
+use kedge_app::App;
 use kedge_app::exceptions::{NewException, scope};
+use kedge_app::identity::Identity;
 use kedge_model::exception::{Exception, Scope, Subject};
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        list_exceptions: handler(list_exceptions),
-        put_exception: handler(put_exception),
-        preview_exception: handler(preview_exception),
-        delete_exception: handler(delete_exception),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_exceptions)
+        .add(put_exception)
+        .add(preview_exception)
+        .add(delete_exception)
 }
 
 fn subject(given: api::ExceptionSubject) -> Result<Subject, Failure> {
@@ -32,8 +30,8 @@ fn subject(given: api::ExceptionSubject) -> Result<Subject, Failure> {
     })
 }
 
-fn exception(server: &Server, row: Exception) -> api::Exception {
-    let active = server.app.is_exception_active(&row);
+fn exception(app: &App, row: Exception) -> api::Exception {
+    let active = app.is_exception_active(&row);
     let Subject { vulnerability, package, scope } = row.subject;
     let (image, repository) = match scope {
         Scope::Account => (None, None),
@@ -54,47 +52,48 @@ fn exception(server: &Server, row: Exception) -> api::Exception {
 }
 
 async fn list_exceptions(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<api::ExceptionList> {
-    let rows = server.app.list_exceptions(&caller)?;
-    let exceptions = rows.into_iter().map(|row| exception(&server, row)).collect();
-    Ok(Json(api::ExceptionList { exceptions }))
+    app: &App,
+    caller: &Identity,
+    _: ListExceptions,
+) -> Result<api::ExceptionList, Failure> {
+    let rows = app.list_exceptions(caller)?;
+    let exceptions = rows.into_iter().map(|row| exception(app, row)).collect();
+    Ok(api::ExceptionList { exceptions })
 }
 
 async fn put_exception(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    JsonBody(body): JsonBody<api::ExceptionRequest>,
-) -> Answer<api::Exception> {
+    app: &App,
+    caller: &Identity,
+    PutException { body }: PutException,
+) -> Result<api::Exception, Failure> {
     let new = NewException {
         subject: subject(body.subject)?,
         reason: body.reason,
         owner: body.owner,
         expires_at: body.expires_at.map(|text| time("expires_at", &text)).transpose()?,
     };
-    let row = server.app.put_exception(&caller, new).await?;
-    Ok(Json(exception(&server, row)))
+    let row = app.put_exception(caller, new).await?;
+    Ok(exception(app, row))
 }
 
 async fn preview_exception(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    JsonBody(body): JsonBody<api::ExceptionSubject>,
-) -> Answer<api::ExceptionPreview> {
-    let found = server.app.preview_exception(&caller, &subject(body)?).await?;
-    Ok(Json(api::ExceptionPreview {
+    app: &App,
+    caller: &Identity,
+    PreviewException { body }: PreviewException,
+) -> Result<api::ExceptionPreview, Failure> {
+    let found = app.preview_exception(caller, &subject(body)?).await?;
+    Ok(api::ExceptionPreview {
         images: found.images.iter().map(vulnerable_image).collect(),
         has_more: found.is_more,
         looked_at: looked_at(found.indexed),
-    }))
+    })
 }
 
 async fn delete_exception(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Result<StatusCode, Failure> {
-    server.app.delete_exception(&caller, &id).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app: &App,
+    caller: &Identity,
+    DeleteException { id }: DeleteException,
+) -> Result<(), Failure> {
+    app.delete_exception(caller, &id).await?;
+    Ok(())
 }

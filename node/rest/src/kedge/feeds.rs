@@ -1,41 +1,40 @@
 //! Feeds: how each works and when it ran, and the generation in use as a file.
 
 use crate::anchore::feeds::sync;
-use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody, PathParams, QueryParams};
-use crate::frame::table::{Handler, handler};
+use crate::frame::extract::take_caller;
 use crate::limits::FILE_CHUNK_BYTES;
-use axum::Json;
 use axum::body::Body;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::header::{CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use futures::TryStreamExt as _;
 use kedge_api::anchore::feeds::SyncFeedsResponse;
 use kedge_api::anchore::users::Secret;
 use kedge_api::kedge::feeds::{
-    FeedDriver, FeedDriverList, FeedGeneration, Handlers, ImportFeedsQuery, ReadSegmentQuery,
-    SetFeedDriverRequest, SyncDriversQuery,
+    ExportFeeds, FeedDriver, FeedDriverList, FeedGeneration, GetFeedDriver, GetFeedGeneration,
+    GetFeedManifest, ImportFeeds, ListFeedDrivers, Operations, PutFeedDriver, ReadFeedSegment,
+    SyncFeedDrivers,
 };
+use kedge_app::App;
 use kedge_app::feeds::{DriverUpdate, DriverView};
+use kedge_app::identity::Identity;
 use kedge_artifact::time::Timestamp;
 use kedge_model::feed::Generation;
 use tokio_util::io::ReaderStream;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        list_feed_drivers: handler(list_feed_drivers),
-        get_feed_driver: handler(get_feed_driver),
-        put_feed_driver: handler(put_feed_driver),
-        sync_feed_drivers: handler(sync_feed_drivers),
-        get_feed_generation: handler(get_feed_generation),
-        export_feeds: handler(export_feeds),
-        get_feed_manifest: handler(get_feed_manifest),
-        read_feed_segment: handler(read_feed_segment),
-        import_feeds: handler(import_feeds),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_feed_drivers)
+        .add(get_feed_driver)
+        .add(put_feed_driver)
+        .add(sync_feed_drivers)
+        .add(get_feed_generation)
+        .add(export_feeds)
+        .add(get_feed_manifest)
+        .add(read_feed_segment)
+        .add_http(import_feeds)
 }
 
 pub(crate) fn generation(active: &Generation, previous: Option<&Generation>) -> FeedGeneration {
@@ -49,11 +48,11 @@ pub(crate) fn generation(active: &Generation, previous: Option<&Generation>) -> 
 }
 
 async fn sync_feed_drivers(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<SyncDriversQuery>,
-) -> Answer<SyncFeedsResponse> {
-    sync(&server, &caller, query.driver, query.force.unwrap_or(false)).await
+    app: &App,
+    caller: &Identity,
+    SyncFeedDrivers { query }: SyncFeedDrivers,
+) -> Result<SyncFeedsResponse, Failure> {
+    sync(app, caller, query.driver, query.force.unwrap_or(false)).await
 }
 
 fn driver(view: DriverView) -> FeedDriver {
@@ -84,27 +83,27 @@ fn driver(view: DriverView) -> FeedDriver {
 }
 
 async fn list_feed_drivers(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<FeedDriverList> {
-    let drivers = server.app.list_feed_drivers(&caller).await?;
-    Ok(Json(FeedDriverList { drivers: drivers.into_iter().map(driver).collect() }))
+    app: &App,
+    caller: &Identity,
+    _: ListFeedDrivers,
+) -> Result<FeedDriverList, Failure> {
+    let drivers = app.list_feed_drivers(caller).await?;
+    Ok(FeedDriverList { drivers: drivers.into_iter().map(driver).collect() })
 }
 
 async fn get_feed_driver(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-) -> Answer<FeedDriver> {
-    Ok(Json(driver(server.app.get_feed_driver(&caller, &name).await?)))
+    app: &App,
+    caller: &Identity,
+    GetFeedDriver { driver: name }: GetFeedDriver,
+) -> Result<FeedDriver, Failure> {
+    Ok(driver(app.get_feed_driver(caller, &name).await?))
 }
 
 async fn put_feed_driver(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-    JsonBody(settings): JsonBody<SetFeedDriverRequest>,
-) -> Answer<FeedDriver> {
+    app: &App,
+    caller: &Identity,
+    PutFeedDriver { driver: name, body: settings }: PutFeedDriver,
+) -> Result<FeedDriver, Failure> {
     let wanted = DriverUpdate {
         reset: settings.reset.unwrap_or(false),
         enabled: settings.enabled,
@@ -116,22 +115,20 @@ async fn put_feed_driver(
         token: settings.token.map(Secret::into_text),
         expect: settings.version,
     };
-    Ok(Json(driver(server.app.put_feed_driver(&caller, &name, wanted).await?)))
+    Ok(driver(app.put_feed_driver(caller, &name, wanted).await?))
 }
 
 async fn get_feed_generation(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<FeedGeneration> {
-    let (active, previous) = server.app.feed_generation(&caller)?;
-    Ok(Json(generation(&active, previous.as_ref())))
+    app: &App,
+    caller: &Identity,
+    _: GetFeedGeneration,
+) -> Result<FeedGeneration, Failure> {
+    let (active, previous) = app.feed_generation(caller)?;
+    Ok(generation(&active, previous.as_ref()))
 }
 
-async fn export_feeds(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Result<Response, Failure> {
-    let file = tokio::fs::File::from_std(server.app.export_feeds(&caller).await?);
+async fn export_feeds(app: &App, caller: &Identity, _: ExportFeeds) -> Result<Response, Failure> {
+    let file = tokio::fs::File::from_std(app.export_feeds(caller).await?);
     let size = file.metadata().await.map_err(|error| {
         tracing::error!(%error, "failed to read the exported generation");
         Failure::Panicked
@@ -146,35 +143,35 @@ async fn export_feeds(
 }
 
 async fn get_feed_manifest(
-    State(server): State<Server>,
-    Caller(caller): Caller,
+    app: &App,
+    caller: &Identity,
+    _: GetFeedManifest,
 ) -> Result<Vec<u8>, Failure> {
-    Ok(server.app.feed_manifest(&caller).await?)
+    Ok(app.feed_manifest(caller).await?)
 }
 
 async fn read_feed_segment(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(digest): PathParams<String>,
-    QueryParams(query): QueryParams<ReadSegmentQuery>,
+    app: &App,
+    caller: &Identity,
+    ReadFeedSegment { digest, query }: ReadFeedSegment,
 ) -> Result<Vec<u8>, Failure> {
-    Ok(server.app.read_feed_segment(&caller, &digest, query.offset, query.length).await?)
+    Ok(app.read_feed_segment(caller, &digest, query.offset, query.length).await?)
 }
 
 async fn import_feeds(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<ImportFeedsQuery>,
-    request: Request,
-) -> Answer<FeedGeneration> {
-    let mut upload = server.app.receive_feeds(&caller).await?;
+    app: &App,
+    mut request: Request,
+    ImportFeeds { query }: ImportFeeds,
+) -> Result<FeedGeneration, Failure> {
+    let caller = &take_caller(&mut request)?;
+    let mut upload = app.receive_feeds(caller).await?;
     let mut pieces = request.into_body().into_data_stream();
     let broken = |_| Failure::Malformed("failed to read the complete request body".to_owned());
     while let Some(piece) = pieces.try_next().await.map_err(broken)? {
         upload.write(&piece).await?;
     }
     let force = query.force.unwrap_or(false);
-    let state = server.app.import_feeds(&caller, upload, None, force).await?;
+    let state = app.import_feeds(caller, upload, None, force).await?;
     let active = state.active.as_ref().ok_or(Failure::Panicked)?;
-    Ok(Json(generation(active, state.previous.as_ref())))
+    Ok(generation(active, state.previous.as_ref()))
 }

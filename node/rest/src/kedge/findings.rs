@@ -1,26 +1,21 @@
 //! Findings in our own shape: with the reason of every match, with what was suppressed, and with
 //! what could not be checked.
 
-use crate::frame::Server;
-use crate::frame::answer::large;
+use crate::frame::answer::{Serialized, large};
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::{Failure, unknown};
-use crate::frame::extract::{Caller, PathParams, QueryParams};
-use crate::frame::table::{Handler, handler};
-use axum::extract::State;
-use axum::response::Response;
 use kedge_api::kedge::findings as api;
-use kedge_api::kedge::findings::Handlers;
+use kedge_api::kedge::findings::{ExplainVulnerability, GetImageFindings, Operations};
+use kedge_app::App;
 use kedge_app::content::Inventory;
+use kedge_app::identity::Identity;
 use kedge_artifact::advisory::{Epss, FixState, Kev, SeverityRank, SeverityScheme};
 use kedge_artifact::finding::{Finding, MatchRule, Matches, Reason, ReasonKind, Suppressed};
 use kedge_artifact::not_checked::NotChecked;
 use kedge_artifact::problem::{Problem, ProblemSeverity};
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        get_image_findings: handler(get_image_findings),
-        explain_vulnerability: handler(explain_vulnerability),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new().add(get_image_findings).add(explain_vulnerability)
 }
 
 const fn scheme_word(scheme: SeverityScheme) -> &'static str {
@@ -170,14 +165,13 @@ impl Filter {
 }
 
 async fn get_image_findings(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(digest): PathParams<String>,
-    QueryParams(query): QueryParams<api::FindingsQuery>,
-) -> Result<Response, Failure> {
+    app: &App,
+    caller: &Identity,
+    GetImageFindings { image_digest: digest, query }: GetImageFindings,
+) -> Result<Serialized<api::ImageFindings>, Failure> {
     let wanted = Filter::read(query)?;
-    let (inventory, matches) = server.app.findings(&caller, &digest).await?;
-    let containers = server.app.running_counts(&caller).await?;
+    let (inventory, matches) = app.findings(caller, &digest).await?;
+    let containers = app.running_counts(caller).await?;
     let running = containers.get(&inventory.image.digest).copied().unwrap_or_default();
     large(move || {
         Ok(api::ImageFindings { running, ..image_findings(&inventory, &matches, &wanted) })
@@ -202,12 +196,12 @@ fn code(kind: ReasonKind) -> String {
 }
 
 async fn explain_vulnerability(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((digest, id)): PathParams<(String, String)>,
-) -> Result<Response, Failure> {
-    let (inventory, matches) = server.app.findings(&caller, &digest).await?;
-    let (absences, in_headers) = server.app.explain_absence(&inventory.image, &id).await?;
+    app: &App,
+    caller: &Identity,
+    ExplainVulnerability { image_digest: digest, vulnerability: id }: ExplainVulnerability,
+) -> Result<Serialized<api::Explanation>, Failure> {
+    let (inventory, matches) = app.findings(caller, &digest).await?;
+    let (absences, in_headers) = app.explain_absence(&inventory.image, &id).await?;
     let absence = |reason: Reason| api::Absence {
         reason: code(reason.kind),
         text: reason.text,

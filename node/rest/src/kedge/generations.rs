@@ -1,25 +1,22 @@
 //! Generations of vulnerability data: status, difference, going back.
 
-use crate::frame::Server;
-use crate::frame::answer::Answer;
-use crate::frame::extract::{Caller, JsonBody, QueryParams};
-use crate::frame::table::{Handler, handler};
+use crate::frame::dispatch::Handlers;
+use crate::frame::errors::Failure;
 use crate::kedge::feeds::generation;
-use axum::Json;
-use axum::extract::State;
 use kedge_api::kedge::generations::{
-    DiffGenerationsQuery, DriverDifference, FeedAge, FeedHold, FeedProgress, FeedStatus,
-    GenerationDifference, Handlers, RollBackRequest,
+    DiffGenerations, DriverDifference, FeedAge, FeedHold, FeedProgress, FeedStatus,
+    GenerationDifference, GetFeedStatus, Operations, ReleaseFeeds, RollBackFeeds,
 };
+use kedge_app::App;
 use kedge_app::generations as app;
+use kedge_app::identity::Identity;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        get_feed_status: handler(get_feed_status),
-        roll_back_feeds: handler(roll_back_feeds),
-        release_feeds: handler(release_feeds),
-        diff_generations: handler(diff_generations),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(get_feed_status)
+        .add(roll_back_feeds)
+        .add(release_feeds)
+        .add(diff_generations)
 }
 
 fn progress(feed: kedge_model::feed_sync::FeedProgress) -> FeedProgress {
@@ -59,43 +56,48 @@ pub(crate) fn feed_age(age: app::FeedAge) -> FeedAge {
 }
 
 async fn get_feed_status(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<FeedStatus> {
-    let status = status(server.app.feed_status(&caller)?);
+    app: &App,
+    caller: &Identity,
+    _: GetFeedStatus,
+) -> Result<FeedStatus, Failure> {
+    let status = status(app.feed_status(caller)?);
     // A rollback needs the status even if the generation in use is unreadable.
-    let oldest = server.app.oldest_feed(&caller).await.unwrap_or_else(|error| {
+    let oldest = app.oldest_feed(caller).await.unwrap_or_else(|error| {
         tracing::warn!(%error, "failed to determine the age of the vulnerability data");
         None
     });
-    Ok(Json(FeedStatus { oldest_feed: oldest.map(feed_age), ..status }))
+    Ok(FeedStatus { oldest_feed: oldest.map(feed_age), ..status })
 }
 
 async fn roll_back_feeds(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    JsonBody(request): JsonBody<RollBackRequest>,
-) -> Answer<FeedStatus> {
-    Ok(Json(status(server.app.roll_back_feeds(&caller, &request.generation).await?)))
+    app: &App,
+    caller: &Identity,
+    RollBackFeeds { body: request }: RollBackFeeds,
+) -> Result<FeedStatus, Failure> {
+    Ok(status(app.roll_back_feeds(caller, &request.generation).await?))
 }
 
-async fn release_feeds(State(server): State<Server>, Caller(caller): Caller) -> Answer<FeedStatus> {
-    Ok(Json(status(server.app.release_feeds(&caller).await?)))
+async fn release_feeds(
+    app: &App,
+    caller: &Identity,
+    _: ReleaseFeeds,
+) -> Result<FeedStatus, Failure> {
+    Ok(status(app.release_feeds(caller).await?))
 }
 
 async fn diff_generations(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<DiffGenerationsQuery>,
-) -> Answer<GenerationDifference> {
+    app: &App,
+    caller: &Identity,
+    DiffGenerations { query }: DiffGenerations,
+) -> Result<GenerationDifference, Failure> {
     let from = query.from.as_deref().unwrap_or("previous");
     let to = query.to.as_deref().unwrap_or("active");
-    let (from, to, drivers) = server.app.diff_generations(&caller, from, to).await?;
+    let (from, to, drivers) = app.diff_generations(caller, from, to).await?;
     let driver = |driver: app::DriverDifference| DriverDifference {
         driver: driver.driver,
         records_before: driver.records_before,
         records_after: driver.records_after,
         documents: driver.documents,
     };
-    Ok(Json(GenerationDifference { from, to, drivers: drivers.into_iter().map(driver).collect() }))
+    Ok(GenerationDifference { from, to, drivers: drivers.into_iter().map(driver).collect() })
 }

@@ -2,20 +2,20 @@
 
 use crate::anchore::images::{analysis_state, anchore_image};
 use crate::anchore::search::looked_at;
-use crate::frame::Server;
-use crate::frame::answer::Answer;
-use crate::frame::extract::{Caller, QueryParams};
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::State;
+use crate::frame::dispatch::Handlers;
+use crate::frame::errors::Failure;
 use kedge_api::anchore::images::{AnchoreImage, VerdictAction};
-use kedge_api::kedge::images::{Handlers, ImageOrder, ImagePage, SearchImagesQuery};
+use kedge_api::kedge::images::{
+    ImageOrder, ImagePage, Operations, SearchImages, SearchImagesQuery,
+};
+use kedge_app::App;
+use kedge_app::identity::Identity;
 use kedge_app::images::{ImageSearch, ImageView, Order, SearchFilter};
 use kedge_app::packages::PackageSearch;
 use kedge_model::evaluation::Action;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers { search_images: handler(search_images) }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new().add(search_images)
 }
 
 pub(super) const fn action(verdict: VerdictAction) -> Action {
@@ -76,20 +76,20 @@ fn image((view, action): (ImageView, Option<Action>)) -> AnchoreImage {
 }
 
 async fn search_images(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<SearchImagesQuery>,
-) -> Answer<ImagePage> {
-    let found = server.app.search_images(&caller, search(query)).await?;
+    app: &App,
+    caller: &Identity,
+    SearchImages { query }: SearchImages,
+) -> Result<ImagePage, Failure> {
+    let found = app.search_images(caller, search(query)).await?;
     let containers = found.containers;
     let marked = |found: (ImageView, Option<Action>)| {
         let kedge_running = containers.get(&found.0.image.digest).copied();
         AnchoreImage { kedge_running, ..image(found) }
     };
-    Ok(Json(ImagePage {
+    Ok(ImagePage {
         images: found.images.into_iter().map(marked).collect(),
         total: found.total,
         next: found.next,
         looked_at: looked_at(found.indexed),
-    }))
+    })
 }

@@ -3,34 +3,32 @@
 use crate::anchore::images::anchore_image;
 use crate::anchore::imports::new_source;
 use crate::anchore::sources::manifest;
-use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, parse_json};
-use crate::frame::table::{Handler, handler};
+use crate::frame::extract::{parse_json, take_caller};
 use crate::limits::{IMPORT_PART_BYTES_MAX, IMPORT_VEX_BYTES_MAX, JSON_BODY_BYTES_MAX};
-use axum::Json;
 use axum::extract::multipart::{Field, MultipartError};
-use axum::extract::{FromRequest as _, Multipart, Request, State};
+use axum::extract::{FromRequest as _, Multipart, Request};
 use kedge_api::anchore::images::AnchoreImage;
 use kedge_api::anchore::imports::SourceImportMetadata;
 use kedge_api::anchore::sources::SourceManifest;
-use kedge_api::kedge::imports::{Handlers, ImageImportRequest};
+use kedge_api::kedge::imports::{ImageImportRequest, ImportImage, ImportSource, Operations};
+use kedge_app::App;
 use kedge_app::imports::{Beside, NewImage};
 use kedge_app::upload::DocumentUpload;
 use kedge_model::import::Subject;
 use serde::de::DeserializeOwned;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers { import_image: handler(import_image), import_source: handler(import_source) }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new().add_http(import_image).add_http(import_source)
 }
 
 fn malformed(error: MultipartError) -> Failure {
     Failure::Malformed(format!("the body is not a complete multipart form: {}", error.body_text()))
 }
 
-async fn form(request: Request, server: &Server) -> Result<Multipart, Failure> {
-    Multipart::from_request(request, server)
+async fn form(request: Request, app: &App) -> Result<Multipart, Failure> {
+    Multipart::from_request(request, app)
         .await
         .map_err(|_| Failure::MediaType { wanted: "multipart/form-data" })
 }
@@ -75,12 +73,13 @@ const PART: (usize, &str) = (IMPORT_PART_BYTES_MAX, "import documents");
 const VEX: (usize, &str) = (IMPORT_VEX_BYTES_MAX, "VEX documents");
 
 async fn import_image(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    request: Request,
-) -> Answer<AnchoreImage> {
-    let mut upload = server.app.receive_sbom(&caller, Subject::Image)?;
-    let mut form = form(request, &server).await?;
+    app: &App,
+    mut request: Request,
+    _: ImportImage,
+) -> Result<AnchoreImage, Failure> {
+    let caller = &take_caller(&mut request)?;
+    let mut upload = app.receive_sbom(caller, Subject::Image)?;
+    let mut form = form(request, app).await?;
     let (mut about, mut has_sbom) = (None::<ImageImportRequest>, false);
     let (mut beside, mut vex) = (Beside::default(), None);
     while let Some(part) = form.next_field().await.map_err(malformed)? {
@@ -116,17 +115,18 @@ async fn import_image(
         force: about.force,
         platform: about.platform,
     };
-    let view = server.app.import_image(&caller, &new, (upload, beside)).await?;
-    Ok(Json(anchore_image(view)))
+    let view = app.import_image(caller, &new, (upload, beside)).await?;
+    Ok(anchore_image(view))
 }
 
 async fn import_source(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    request: Request,
-) -> Answer<SourceManifest> {
-    let mut upload = server.app.receive_sbom(&caller, Subject::Source)?;
-    let mut form = form(request, &server).await?;
+    app: &App,
+    mut request: Request,
+    _: ImportSource,
+) -> Result<SourceManifest, Failure> {
+    let caller = &take_caller(&mut request)?;
+    let mut upload = app.receive_sbom(caller, Subject::Source)?;
+    let mut form = form(request, app).await?;
     let (mut about, mut has_sbom, mut vex) = (None::<SourceImportMetadata>, false, None);
     while let Some(part) = form.next_field().await.map_err(malformed)? {
         match part.name().unwrap_or_default() {
@@ -144,5 +144,5 @@ async fn import_source(
         return Err(missing("sbom"));
     }
     let vex = vex.map(|bytes| (new.name.to_string(), bytes));
-    Ok(Json(manifest(server.app.import_source(&caller, new, (upload, vex)).await?)))
+    Ok(manifest(app.import_source(caller, new, (upload, vex)).await?))
 }

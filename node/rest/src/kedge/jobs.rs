@@ -1,23 +1,18 @@
 //! Jobs.
 
-use crate::frame::Server;
-use crate::frame::answer::Answer;
-use crate::frame::extract::{Caller, PathParams, QueryParams};
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::State;
-use kedge_api::kedge::jobs::{Handlers, Job, JobList, JobState, ListJobsQuery};
+use crate::frame::dispatch::Handlers;
+use crate::frame::errors::Failure;
+use kedge_api::kedge::jobs::{
+    CancelJob, GetJob, Job, JobList, JobState, ListJobs, Operations, RetryJob,
+};
+use kedge_app::App;
+use kedge_app::identity::Identity;
 use kedge_app::jobs::{JobFilter, subject};
 use kedge_model::job as model;
 use kedge_model::limits::JOB_ATTEMPTS_MAX;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        list_jobs: handler(list_jobs),
-        get_job: handler(get_job),
-        retry_job: handler(retry_job),
-        cancel_job: handler(cancel_job),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new().add(list_jobs).add(get_job).add(retry_job).add(cancel_job)
 }
 
 const fn state_word(state: model::JobState) -> JobState {
@@ -63,10 +58,10 @@ pub(crate) fn job(row: model::Job) -> Job {
 }
 
 async fn list_jobs(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<ListJobsQuery>,
-) -> Answer<JobList> {
+    app: &App,
+    caller: &Identity,
+    ListJobs { query }: ListJobs,
+) -> Result<JobList, Failure> {
     let filter = JobFilter {
         state: query.state.map(wanted_state),
         kind: query.kind,
@@ -74,32 +69,32 @@ async fn list_jobs(
         limit: query.limit,
         after: query.after,
     };
-    let page = server.app.list_jobs(&caller, filter).await?;
-    Ok(Json(JobList { jobs: page.jobs.into_iter().map(job).collect(), next: page.next }))
+    let page = app.list_jobs(caller, filter).await?;
+    Ok(JobList { jobs: page.jobs.into_iter().map(job).collect(), next: page.next })
 }
 
 async fn get_job(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Answer<Job> {
-    let (row, ahead) = server.app.get_job(&caller, &id).await?;
+    app: &App,
+    caller: &Identity,
+    GetJob { job_id: id }: GetJob,
+) -> Result<Job, Failure> {
+    let (row, ahead) = app.get_job(caller, &id).await?;
     let queued_before = ahead.map(|ahead| u32::try_from(ahead).unwrap_or(u32::MAX));
-    Ok(Json(Job { queued_before, ..job(row) }))
+    Ok(Job { queued_before, ..job(row) })
 }
 
 async fn retry_job(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Answer<Job> {
-    Ok(Json(job(server.app.retry_job(&caller, &id).await?)))
+    app: &App,
+    caller: &Identity,
+    RetryJob { job_id: id }: RetryJob,
+) -> Result<Job, Failure> {
+    Ok(job(app.retry_job(caller, &id).await?))
 }
 
 async fn cancel_job(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Answer<Job> {
-    Ok(Json(job(server.app.cancel_job(&caller, &id).await?)))
+    app: &App,
+    caller: &Identity,
+    CancelJob { job_id: id }: CancelJob,
+) -> Result<Job, Failure> {
+    Ok(job(app.cancel_job(caller, &id).await?))
 }

@@ -1,28 +1,24 @@
 //! API keys with scope and last use.
 
 use crate::anchore::keys::status;
-use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody, QueryParams, time};
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::State;
-use axum::http::StatusCode;
+use crate::frame::extract::time;
 use kedge_api::anchore::users::Secret;
-use kedge_api::kedge::keys::{Handlers, Key, KeyList, KeyRequest, KeysQuery};
+use kedge_api::kedge::keys::{CreateKey, Key, KeyList, ListKeys, Operations};
+use kedge_app::App;
 use kedge_app::identity::Identity;
 use kedge_app::keys::{KeyView, NewKey, Owner};
 use kedge_app::roles::role_named;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers { list_keys: handler(list_keys), create_key: handler(create_key) }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new().add(list_keys).add(create_key)
 }
 
-fn key(server: &Server, (row, used): KeyView, value: Option<String>) -> Result<Key, Failure> {
+fn key(app: &App, (row, used): KeyView, value: Option<String>) -> Result<Key, Failure> {
     Ok(Key {
-        account_only: server.app.is_key_account_only(&row)?,
-        status: status(server.app.key_status(&row)),
+        account_only: app.is_key_account_only(&row)?,
+        status: status(app.key_status(&row)),
         name: row.name,
         description: Some(row.description).filter(|text| !text.is_empty()),
         username: row.user,
@@ -49,21 +45,21 @@ fn owner<'a>(
 }
 
 async fn list_keys(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<KeysQuery>,
-) -> Answer<KeyList> {
-    let owner = owner(&caller, query.username.as_ref(), query.account.as_ref());
-    let keys = server.app.list_keys(&caller, owner).await?;
-    let keys = keys.into_iter().map(|view| key(&server, view, None)).collect::<Result<_, _>>()?;
-    Ok(Json(KeyList { keys }))
+    app: &App,
+    caller: &Identity,
+    ListKeys { query }: ListKeys,
+) -> Result<KeyList, Failure> {
+    let owner = owner(caller, query.username.as_ref(), query.account.as_ref());
+    let keys = app.list_keys(caller, owner).await?;
+    let keys = keys.into_iter().map(|view| key(app, view, None)).collect::<Result<_, _>>()?;
+    Ok(KeyList { keys })
 }
 
 async fn create_key(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    JsonBody(body): JsonBody<KeyRequest>,
-) -> Result<(StatusCode, Json<Key>), Failure> {
+    app: &App,
+    caller: &Identity,
+    CreateKey { body }: CreateKey,
+) -> Result<Key, Failure> {
     let new = NewKey {
         name: body.name,
         description: body.description.unwrap_or_default(),
@@ -71,7 +67,7 @@ async fn create_key(
         scope: body.scope.as_deref().map(role_named).transpose()?,
         is_account_only: body.account_only,
     };
-    let owner = owner(&caller, body.username.as_ref(), body.account.as_ref());
-    let (row, value) = server.app.create_key(&caller, owner, new).await?;
-    Ok((StatusCode::CREATED, Json(key(&server, (row, None), Some(value))?)))
+    let owner = owner(caller, body.username.as_ref(), body.account.as_ref());
+    let (row, value) = app.create_key(caller, owner, new).await?;
+    Ok(key(app, (row, None), Some(value))?)
 }

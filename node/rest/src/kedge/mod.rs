@@ -35,45 +35,44 @@ mod support;
 mod users;
 mod vex;
 
-use crate::frame::table::Handler;
-use kedge_api::kedge::Handlers;
+use crate::frame::dispatch::Handlers;
+use kedge_api::kedge::Operations;
 
 /// The handlers of every route of this face.
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        analyzers: analyzers::handlers(),
-        findings: findings::handlers(),
-        feeds: feeds::handlers(),
-        generations: generations::handlers(),
-        search: search::handlers(),
-        images: images::handlers(),
-        packages: packages::handlers(),
-        summary: summary::handlers(),
-        vex: vex::handlers(),
-        exceptions: exceptions::handlers(),
-        alerts: alerts::handlers(),
-        notifications: notifications::handlers(),
-        changes: changes::handlers(),
-        stream: stream::handlers(),
-        policies: policies::handlers(),
-        jobs: jobs::handlers(),
-        cluster: cluster::handlers(),
-        backup: backup::handlers(),
-        support: support::handlers(),
-        parameters: parameters::handlers(),
-        users: users::handlers(),
-        roles: roles::handlers(),
-        keys: keys::handlers(),
-        sessions: sessions::handlers(),
-        providers: providers::handlers(),
-        audit: audit::handlers(),
-        repositories: repositories::handlers(),
-        registries: registries::handlers(),
-        admission: admission::handlers(),
-        running: running::handlers(),
-        archives: archives::handlers(),
-        reports: reports::handlers(),
-        imports: imports::handlers(),
-        applications: applications::handlers(),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .join(analyzers::handlers())
+        .join(findings::handlers())
+        .join(feeds::handlers())
+        .join(generations::handlers())
+        .join(search::handlers())
+        .join(images::handlers())
+        .join(packages::handlers())
+        .join(summary::handlers())
+        .join(vex::handlers())
+        .join(exceptions::handlers())
+        .join(alerts::handlers())
+        .join(notifications::handlers())
+        .join(changes::handlers())
+        .join(stream::handlers())
+        .join(policies::handlers())
+        .join(jobs::handlers())
+        .join(cluster::handlers())
+        .join(backup::handlers())
+        .join(support::handlers())
+        .join(parameters::handlers())
+        .join(users::handlers())
+        .join(roles::handlers())
+        .join(keys::handlers())
+        .join(sessions::handlers())
+        .join(providers::handlers())
+        .join(audit::handlers())
+        .join(repositories::handlers())
+        .join(registries::handlers())
+        .join(admission::handlers())
+        .join(running::handlers())
+        .join(archives::handlers())
+        .join(reports::handlers())
+        .join(imports::handlers())
+        .join(applications::handlers())
 }

@@ -1,41 +1,40 @@
 //! Notifications with all that there is to set, and what became of them.
 
 use crate::anchore::notifications::{configuration, console_url, fields, kind, status, tested};
-use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody, PathParams, QueryParams};
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode};
+use crate::frame::extract::take_caller;
+use axum::extract::Request;
 use kedge_api::anchore::notifications::NotificationTestResult;
 use kedge_api::anchore::users::Secret;
 use kedge_api::kedge::notifications::{
-    Handlers, ListMessagesQuery, MessageList, NotificationMessage, Pace, Preview, Selector,
-    SendAgainRequest, SentAgain, SigningSecret, Target, TargetList, TargetRequest,
+    AddNotificationTarget, DeleteNotificationTarget, GetNotification, GetNotificationTarget,
+    ListNotificationTargets, ListNotifications, MessageList, NotificationMessage, Operations, Pace,
+    Preview, PreviewNotification, RenewNotificationSecret, Selector, SendNotificationsAgain,
+    SentAgain, SigningSecret, Target, TargetList, TargetRequest, TestNotificationTarget,
+    UpdateNotificationTarget,
 };
-use kedge_app::event_types;
+use kedge_app::identity::Identity;
 use kedge_app::notifications::{DeliveryFilter, DeliveryView, EndpointInput, EndpointView};
+use kedge_app::{App, event_types};
 use kedge_artifact::advisory::SeverityRank;
 use kedge_model::event::EventLevel;
 use kedge_model::notification as model;
 use kedge_model::notification::{Condition, DeliveryState, Endpoint, Rhythm};
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        list_notification_targets: handler(list_notification_targets),
-        add_notification_target: handler(add_notification_target),
-        get_notification_target: handler(get_notification_target),
-        update_notification_target: handler(update_notification_target),
-        delete_notification_target: handler(delete_notification_target),
-        test_notification_target: handler(test_notification_target),
-        renew_notification_secret: handler(renew_notification_secret),
-        preview_notification: handler(preview_notification),
-        list_notifications: handler(list_notifications),
-        get_notification: handler(get_notification),
-        send_notifications_again: handler(send_notifications_again),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_notification_targets)
+        .add_http(add_notification_target)
+        .add(get_notification_target)
+        .add(update_notification_target)
+        .add(delete_notification_target)
+        .add(test_notification_target)
+        .add(renew_notification_secret)
+        .add_http(preview_notification)
+        .add(list_notifications)
+        .add(get_notification)
+        .add(send_notifications_again)
 }
 
 /// The value of a name, or which there are.
@@ -188,94 +187,95 @@ fn input(body: TargetRequest) -> Result<EndpointInput, Failure> {
 }
 
 async fn list_notification_targets(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<TargetList> {
-    let found = server.app.list_endpoints(&caller, None).await?;
-    Ok(Json(TargetList { endpoints: found.iter().map(target).collect() }))
+    app: &App,
+    caller: &Identity,
+    _: ListNotificationTargets,
+) -> Result<TargetList, Failure> {
+    let found = app.list_endpoints(caller, None).await?;
+    Ok(TargetList { endpoints: found.iter().map(target).collect() })
 }
 
 async fn add_notification_target(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    headers: HeaderMap,
-    JsonBody(body): JsonBody<TargetRequest>,
-) -> Answer<Target> {
+    app: &App,
+    mut request: Request,
+    AddNotificationTarget { body }: AddNotificationTarget,
+) -> Result<Target, Failure> {
+    let caller = &take_caller(&mut request)?;
+    let headers = request.headers();
     let kind = kind(body.kind.as_deref().unwrap_or_default())?;
     let mut input = input(body)?;
-    input.console_url = input.console_url.or_else(|| console_url(&headers));
+    input.console_url = input.console_url.or_else(|| console_url(headers));
     if input.selectors.is_none() {
-        input.selectors = Some(server.app.usual_selectors()?);
+        input.selectors = Some(app.usual_selectors()?);
     }
-    let (endpoint, secret) = server.app.add_endpoint(&caller, kind, &input, true).await?;
+    let (endpoint, secret) = app.add_endpoint(caller, kind, &input, true).await?;
     let mut shown = target(&EndpointView { endpoint, state: None });
     shown.signing_secret = secret.map(Secret::new);
-    Ok(Json(shown))
+    Ok(shown)
 }
 
 async fn get_notification_target(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Answer<Target> {
-    Ok(Json(target(&server.app.get_endpoint(&caller, None, &id)?)))
+    app: &App,
+    caller: &Identity,
+    GetNotificationTarget { id }: GetNotificationTarget,
+) -> Result<Target, Failure> {
+    Ok(target(&app.get_endpoint(caller, None, &id)?))
 }
 
 async fn update_notification_target(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-    JsonBody(body): JsonBody<TargetRequest>,
-) -> Answer<Target> {
+    app: &App,
+    caller: &Identity,
+    UpdateNotificationTarget { id, body }: UpdateNotificationTarget,
+) -> Result<Target, Failure> {
     let kind = body.kind.as_deref().map(kind).transpose()?;
     let input = input(body)?;
-    let endpoint = server.app.update_endpoint(&caller, (kind, &id), &input).await?;
-    Ok(Json(target(&EndpointView { endpoint, state: None })))
+    let endpoint = app.update_endpoint(caller, (kind, &id), &input).await?;
+    Ok(target(&EndpointView { endpoint, state: None }))
 }
 
 async fn delete_notification_target(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Result<StatusCode, Failure> {
-    server.app.delete_endpoint(&caller, None, &id).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app: &App,
+    caller: &Identity,
+    DeleteNotificationTarget { id }: DeleteNotificationTarget,
+) -> Result<(), Failure> {
+    app.delete_endpoint(caller, None, &id).await?;
+    Ok(())
 }
 
 async fn test_notification_target(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Answer<NotificationTestResult> {
+    app: &App,
+    caller: &Identity,
+    TestNotificationTarget { id }: TestNotificationTarget,
+) -> Result<NotificationTestResult, Failure> {
     let (named, input) = ((None, Some(id.as_str())), EndpointInput::default());
-    Ok(Json(tested(server.app.test_endpoint(&caller, named, &input).await?)))
+    Ok(tested(app.test_endpoint(caller, named, &input).await?))
 }
 
 async fn renew_notification_secret(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Answer<SigningSecret> {
-    let secret = server.app.renew_signing_secret(&caller, &id).await?;
-    Ok(Json(SigningSecret { signing_secret: Secret::new(secret) }))
+    app: &App,
+    caller: &Identity,
+    RenewNotificationSecret { id }: RenewNotificationSecret,
+) -> Result<SigningSecret, Failure> {
+    let secret = app.renew_signing_secret(caller, &id).await?;
+    Ok(SigningSecret { signing_secret: Secret::new(secret) })
 }
 
 async fn preview_notification(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    headers: HeaderMap,
-    JsonBody(body): JsonBody<TargetRequest>,
-) -> Answer<Preview> {
+    app: &App,
+    mut request: Request,
+    PreviewNotification { body }: PreviewNotification,
+) -> Result<Preview, Failure> {
+    let caller = &take_caller(&mut request)?;
+    let headers = request.headers();
     let kind = body.kind.as_deref().map(kind).transpose()?;
     let id = body.id.clone();
     let mut input = input(body)?;
     if id.is_none() {
-        input.console_url = input.console_url.or_else(|| console_url(&headers));
+        input.console_url = input.console_url.or_else(|| console_url(headers));
     }
-    let (preview, message) =
-        server.app.preview_endpoint(&caller, (kind, id.as_deref()), &input).await?;
+    let (preview, message) = app.preview_endpoint(caller, (kind, id.as_deref()), &input).await?;
     let fields = serde_json::to_value(message).map_err(|_| Failure::Panicked)?;
-    Ok(Json(Preview { title: preview.title, text: preview.text, fields }))
+    Ok(Preview { title: preview.title, text: preview.text, fields })
 }
 
 fn message(view: DeliveryView) -> Result<NotificationMessage, Failure> {
@@ -298,10 +298,10 @@ fn message(view: DeliveryView) -> Result<NotificationMessage, Failure> {
 }
 
 async fn list_notifications(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<ListMessagesQuery>,
-) -> Answer<MessageList> {
+    app: &App,
+    caller: &Identity,
+    ListNotifications { query }: ListNotifications,
+) -> Result<MessageList, Failure> {
     let state = query.state.filter(|state| !state.is_empty());
     let state =
         state.map(|state| named("state", &state, &DeliveryState::ALL, DeliveryState::as_str));
@@ -311,26 +311,26 @@ async fn list_notifications(
         after: query.after,
         limit: query.limit,
     };
-    let page = server.app.list_deliveries(&caller, filter).await?;
+    let page = app.list_deliveries(caller, filter).await?;
     let messages = page.deliveries.into_iter().map(message).collect::<Result<_, _>>()?;
-    Ok(Json(MessageList { messages, next: page.next }))
+    Ok(MessageList { messages, next: page.next })
 }
 
 async fn get_notification(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Answer<NotificationMessage> {
-    Ok(Json(message(server.app.get_delivery(&caller, &id)?)?))
+    app: &App,
+    caller: &Identity,
+    GetNotification { id }: GetNotification,
+) -> Result<NotificationMessage, Failure> {
+    Ok(message(app.get_delivery(caller, &id)?)?)
 }
 
 async fn send_notifications_again(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    JsonBody(body): JsonBody<SendAgainRequest>,
-) -> Answer<SentAgain> {
-    let count = server.app.resend(&caller, &body.ids, body.endpoint).await?;
-    Ok(Json(SentAgain { count }))
+    app: &App,
+    caller: &Identity,
+    SendNotificationsAgain { body }: SendNotificationsAgain,
+) -> Result<SentAgain, Failure> {
+    let count = app.resend(caller, &body.ids, body.endpoint).await?;
+    Ok(SentAgain { count })
 }
 
 #[cfg(test)]

@@ -1,19 +1,22 @@
 //! Parameters: raw values with a version as their entity tag.
 
 use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, PathParams, QueryParams, read_body};
-use crate::frame::table::{Handler, handler};
+use crate::frame::extract::{read_body, take_caller};
 use axum::Json;
-use axum::extract::{FromRequest, FromRequestParts, Request, State};
+use axum::extract::{FromRequest, FromRequestParts, Request};
 use axum::http::header::{CONTENT_TYPE, ETAG, IF_MATCH, IF_NONE_MATCH};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use kedge_api::kedge::parameters as api;
-use kedge_api::kedge::parameters::{Handlers, PARAMETER_BYTES_MAX};
+use kedge_api::kedge::parameters::{
+    DeleteParameter, GetParameter, ListParameters, Operations, PARAMETER_BYTES_MAX, PutParameter,
+};
+use kedge_app::App;
+use kedge_app::identity::Identity;
 use kedge_model::cluster::Parameter;
 use std::convert::Infallible;
 
@@ -22,13 +25,12 @@ const PREFER: HeaderName = HeaderName::from_static("prefer");
 /// When the value was written, RFC 3339.
 const LAST_UPDATED: HeaderName = HeaderName::from_static("kedge-last-updated");
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        list_parameters: handler(list_parameters),
-        get_parameter: handler(get_parameter),
-        put_parameter: handler(put_parameter),
-        delete_parameter: handler(delete_parameter),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_parameters)
+        .add(get_parameter)
+        .add_http(put_parameter)
+        .add_http(delete_parameter)
 }
 
 fn described(parameter: &Parameter, bytes: usize) -> api::Parameter {
@@ -104,22 +106,22 @@ impl FromRequest<Server> for Value {
 }
 
 async fn list_parameters(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<api::ListParametersQuery>,
-) -> Answer<api::ParameterList> {
-    let listed = server.app.list_parameters(&caller, query.prefix, query.after, query.limit);
+    app: &App,
+    caller: &Identity,
+    ListParameters { query }: ListParameters,
+) -> Result<api::ParameterList, Failure> {
+    let listed = app.list_parameters(caller, query.prefix, query.after, query.limit);
     let page = listed.await?;
     let parameters = page.parameters.iter().map(|row| described(row, row.value.len())).collect();
-    Ok(Json(api::ParameterList { parameters, next: page.next }))
+    Ok(api::ParameterList { parameters, next: page.next })
 }
 
 async fn get_parameter(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
+    app: &App,
+    caller: &Identity,
+    GetParameter { name }: GetParameter,
 ) -> Result<Response, Failure> {
-    let parameter = server.app.get_parameter(&caller, &name)?;
+    let parameter = app.get_parameter(caller, &name)?;
     let written = HeaderValue::from_str(&parameter.last_updated.to_string());
     let mut response = parameter.value.into_response();
     let headers = response.headers_mut();
@@ -132,15 +134,13 @@ async fn get_parameter(
 }
 
 async fn put_parameter(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-    Expected(expect): Expected,
-    Minimal(is_minimal): Minimal,
-    Value(value): Value,
+    app: &App,
+    mut request: Request,
+    PutParameter { name }: PutParameter,
 ) -> Result<Response, Failure> {
+    let caller = &take_caller(&mut request)?;
     let bytes = value.len();
-    let parameter = server.app.put_parameter(&caller, &name, value.into(), expect).await?;
+    let parameter = app.put_parameter(caller, &name, value.into(), expect).await?;
     let tag = tag(parameter.version);
     if is_minimal {
         return Ok((StatusCode::NO_CONTENT, [(ETAG, tag)]).into_response());
@@ -149,13 +149,13 @@ async fn put_parameter(
 }
 
 async fn delete_parameter(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-    Expected(expect): Expected,
-) -> Result<StatusCode, Failure> {
-    server.app.delete_parameter(&caller, &name, expect).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app: &App,
+    mut request: Request,
+    DeleteParameter { name }: DeleteParameter,
+) -> Result<(), Failure> {
+    let caller = &take_caller(&mut request)?;
+    app.delete_parameter(caller, &name, expect).await?;
+    Ok(())
 }
 
 #[cfg(test)]

@@ -2,18 +2,19 @@
 
 use super::images::{action, verdict};
 use crate::anchore::policies::{StoredPolicy, document_of, stored};
-use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, PathParams, PolicyBody, QueryParams, parse_json};
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::State;
+use crate::frame::extract::{parse_json, read_policy_body, take_caller};
+use axum::extract::Request;
 use kedge_api::kedge::policies::{
-    Handlers, NewVerdicts, NotLookedAt, PREVIEW_PAGE, PREVIEW_PAGE_MAX, PolicyChange,
-    PolicyChanges, PolicyChangesQuery, PolicyPreview, PolicyVersion, PolicyVersionDocument,
-    PolicyVersionList, PreviewRequest, PreviewRule, PreviewedImages, VerdictCause, VerdictChange,
+    ComparePolicyVersions, GetPolicyVersion, ListPolicyPacks, ListPolicyVersions, NewVerdicts,
+    NotLookedAt, Operations, PREVIEW_PAGE, PREVIEW_PAGE_MAX, PolicyChange, PolicyChanges,
+    PolicyPreview, PolicyVersion, PolicyVersionDocument, PolicyVersionList, PreviewPolicy,
+    PreviewRequest, PreviewRule, PreviewedImages, RestorePolicyVersion, VerdictCause,
+    VerdictChange,
 };
+use kedge_app::App;
+use kedge_app::identity::Identity;
 use kedge_app::policies::preview::{
     Candidate, Cause, ImageChange, LeftOut, Preview, PreviewInput, PreviewPage, Reason,
 };
@@ -21,15 +22,14 @@ use kedge_app::policies::versions::Difference;
 use serde::Serialize;
 use serde_json::Value;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        preview_policy: handler(preview_policy),
-        list_policy_packs: handler(list_policy_packs),
-        list_policy_versions: handler(list_policy_versions),
-        get_policy_version: handler(get_policy_version),
-        compare_policy_versions: handler(compare_policy_versions),
-        restore_policy_version: handler(restore_policy_version),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add_http(preview_policy)
+        .add(list_policy_packs)
+        .add(list_policy_versions)
+        .add(get_policy_version)
+        .add(compare_policy_versions)
+        .add(restore_policy_version)
 }
 
 const fn reason(reason: Reason) -> &'static str {
@@ -128,24 +128,30 @@ struct Packs {
     packs: Vec<Pack>,
 }
 
-async fn list_policy_packs(State(server): State<Server>, Caller(caller): Caller) -> Answer<Packs> {
-    let packs = server.app.policy_packs(&caller)?.into_iter();
+async fn list_policy_packs(
+    app: &App,
+    caller: &Identity,
+    _: ListPolicyPacks,
+) -> Result<Packs, Failure> {
+    let packs = app.policy_packs(caller)?.into_iter();
     let packs = packs.map(|(pack, policy)| Pack {
         id: pack.id,
         name: pack.name,
         description: pack.description,
         policy,
     });
-    Ok(Json(Packs { packs: packs.collect() }))
+    Ok(Packs { packs: packs.collect() })
 }
 
 async fn preview_policy(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PolicyBody(body): PolicyBody,
-) -> Answer<PolicyPreview> {
+    app: &App,
+    mut request: Request,
+    _: PreviewPolicy,
+) -> Result<PolicyPreview, Failure> {
+    let caller = &take_caller(&mut request)?;
+    let body = read_policy_body(request).await?;
     let input = input(parse_json(&body)?)?;
-    Ok(Json(answer(server.app.preview_policy(&caller, input).await?)))
+    Ok(answer(app.preview_policy(caller, input).await?))
 }
 
 fn version(version: kedge_model::policy::PolicyVersion) -> PolicyVersion {
@@ -158,44 +164,43 @@ fn version(version: kedge_model::policy::PolicyVersion) -> PolicyVersion {
 }
 
 async fn list_policy_versions(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(id): PathParams<String>,
-) -> Answer<PolicyVersionList> {
-    let versions = server.app.list_policy_versions(&caller, &id).await?;
-    Ok(Json(PolicyVersionList { versions: versions.into_iter().map(version).collect() }))
+    app: &App,
+    caller: &Identity,
+    ListPolicyVersions { policy_id: id }: ListPolicyVersions,
+) -> Result<PolicyVersionList, Failure> {
+    let versions = app.list_policy_versions(caller, &id).await?;
+    Ok(PolicyVersionList { versions: versions.into_iter().map(version).collect() })
 }
 
 async fn get_policy_version(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((id, number)): PathParams<(String, u64)>,
-) -> Answer<PolicyVersionDocument> {
-    let (found, document) = server.app.get_policy_version(&caller, &id, number).await?;
-    Ok(Json(PolicyVersionDocument { version: version(found), policy: document_of(&document)? }))
+    app: &App,
+    caller: &Identity,
+    GetPolicyVersion { policy_id: id, version: number }: GetPolicyVersion,
+) -> Result<PolicyVersionDocument, Failure> {
+    let (found, document) = app.get_policy_version(caller, &id, number).await?;
+    Ok(PolicyVersionDocument { version: version(found), policy: document_of(&document)? })
 }
 
 async fn compare_policy_versions(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((id, from)): PathParams<(String, u64)>,
-    QueryParams(query): QueryParams<PolicyChangesQuery>,
-) -> Answer<PolicyChanges> {
+    app: &App,
+    caller: &Identity,
+    ComparePolicyVersions { policy_id: id, version: from, query }: ComparePolicyVersions,
+) -> Result<PolicyChanges, Failure> {
     let pair = (from, query.to);
-    let (to, found) = server.app.compare_policy_versions(&caller, &id, pair).await?;
+    let (to, found) = app.compare_policy_versions(caller, &id, pair).await?;
     let change = |it: Difference| PolicyChange {
         change: it.change.to_owned(),
         part: it.part.to_owned(),
         id: it.id,
         text: it.text,
     };
-    Ok(Json(PolicyChanges { from, to, changes: found.into_iter().map(change).collect() }))
+    Ok(PolicyChanges { from, to, changes: found.into_iter().map(change).collect() })
 }
 
 async fn restore_policy_version(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((id, number)): PathParams<(String, u64)>,
-) -> Answer<StoredPolicy> {
-    Ok(Json(stored(server.app.restore_policy_version(&caller, &id, number).await?)?))
+    app: &App,
+    caller: &Identity,
+    RestorePolicyVersion { policy_id: id, version: number }: RestorePolicyVersion,
+) -> Result<StoredPolicy, Failure> {
+    Ok(stored(app.restore_policy_version(caller, &id, number).await?)?)
 }

@@ -1,38 +1,37 @@
 //! Identity providers, and logging in through them.
 
 use super::sessions::{own, with_cookie};
-use crate::frame::Server;
-use crate::frame::answer::Answer;
 use crate::frame::context::{self, Login, source};
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody, PathParams, QueryParams};
-use crate::frame::table::{Handler, handler};
 use axum::Json;
-use axum::extract::State;
+use axum::extract::Request;
 use axum::http::header::{CONTENT_TYPE, USER_AGENT};
-use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
+use axum::http::{HeaderName, HeaderValue};
 use axum::response::Response;
 use kedge_api::anchore::users::Secret;
 use kedge_api::kedge::providers::{
-    Handlers, IdentityProvider, IdentityProviderList, IdentityProviderRequest, LdapSettings,
-    OpenIdSettings, ProviderGroup, SamlSettings, SignOn, SignOnBegun, SignOnList, SignOnReturned,
-    ValidateQuery,
+    BeginSignOn, DeleteIdentityProvider, FinishSignOn, GetIdentityProvider,
+    GetIdentityProviderMetadata, IdentityProvider, IdentityProviderList, LdapSettings,
+    ListIdentityProviders, ListSignOn, OpenIdSettings, Operations, ProviderGroup,
+    PutIdentityProvider, SamlSettings, SignOn, SignOnBegun, SignOnList,
 };
+use kedge_app::App;
+use kedge_app::identity::Identity;
 use kedge_app::providers::{ProviderInput, description, redirect_url, saml_settings};
 use kedge_app::sign_on::{Departure, Returned, openid};
 use kedge_model::provider::{Ldap, OpenId, Protocol, Provider, Saml};
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        list_identity_providers: handler(list_identity_providers),
-        get_identity_provider: handler(get_identity_provider),
-        put_identity_provider: handler(put_identity_provider),
-        delete_identity_provider: handler(delete_identity_provider),
-        get_identity_provider_metadata: handler(get_identity_provider_metadata),
-        list_sign_on: handler(list_sign_on),
-        begin_sign_on: handler(begin_sign_on),
-        finish_sign_on: handler(finish_sign_on),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_identity_providers)
+        .add(get_identity_provider)
+        .add(put_identity_provider)
+        .add(delete_identity_provider)
+        .add_http(get_identity_provider_metadata)
+        .add_http(list_sign_on)
+        .add_http(begin_sign_on)
+        .add_http(finish_sign_on)
 }
 
 /// One of these, by what the provider speaks.
@@ -117,10 +116,10 @@ fn settings(protocol: Protocol) -> Settings {
     }
 }
 
-fn shown(server: &Server, provider: Provider) -> Result<IdentityProvider, Failure> {
+fn shown(app: &App, provider: Provider) -> Result<IdentityProvider, Failure> {
     let mut groups = Vec::with_capacity(provider.groups.len());
     for mapping in provider.groups {
-        let group = server.app.group_name(&mapping.group)?;
+        let group = app.group_name(&mapping.group)?;
         groups.push(ProviderGroup { group, provider_group: mapping.name });
     }
     let (open_id, ldap, saml) = settings(provider.protocol);
@@ -144,29 +143,28 @@ fn shown(server: &Server, provider: Provider) -> Result<IdentityProvider, Failur
 }
 
 async fn list_identity_providers(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<IdentityProviderList> {
-    let found = server.app.list_providers(&caller).await?;
-    let providers = found.into_iter().map(|provider| shown(&server, provider));
-    Ok(Json(IdentityProviderList { providers: providers.collect::<Result<_, _>>()? }))
+    app: &App,
+    caller: &Identity,
+    _: ListIdentityProviders,
+) -> Result<IdentityProviderList, Failure> {
+    let found = app.list_providers(caller).await?;
+    let providers = found.into_iter().map(|provider| shown(app, provider));
+    Ok(IdentityProviderList { providers: providers.collect::<Result<_, _>>()? })
 }
 
 async fn get_identity_provider(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-) -> Answer<IdentityProvider> {
-    Ok(Json(shown(&server, server.app.get_provider(&caller, &name).await?)?))
+    app: &App,
+    caller: &Identity,
+    GetIdentityProvider { provider: name }: GetIdentityProvider,
+) -> Result<IdentityProvider, Failure> {
+    Ok(shown(app, app.get_provider(caller, &name).await?)?)
 }
 
 async fn put_identity_provider(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-    QueryParams(query): QueryParams<ValidateQuery>,
-    JsonBody(body): JsonBody<IdentityProviderRequest>,
-) -> Answer<IdentityProvider> {
+    app: &App,
+    caller: &Identity,
+    PutIdentityProvider { provider: name, query, body }: PutIdentityProvider,
+) -> Result<IdentityProvider, Failure> {
     let groups = body.groups.into_iter().map(|it| (it.group, it.provider_group));
     let input = ProviderInput {
         name,
@@ -180,51 +178,53 @@ async fn put_identity_provider(
         requires_signed_response: None,
     };
     let validate = query.validate.unwrap_or(true);
-    Ok(Json(shown(&server, server.app.put_provider(&caller, input, validate).await?)?))
+    Ok(shown(app, app.put_provider(caller, input, validate).await?)?)
 }
 
 async fn delete_identity_provider(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-) -> Result<StatusCode, Failure> {
-    server.app.delete_provider(&caller, &name).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app: &App,
+    caller: &Identity,
+    DeleteIdentityProvider { provider: name }: DeleteIdentityProvider,
+) -> Result<(), Failure> {
+    app.delete_provider(caller, &name).await?;
+    Ok(())
 }
 
 async fn get_identity_provider_metadata(
-    State(server): State<Server>,
-    PathParams(name): PathParams<String>,
+    app: &App,
+    _: Request,
+    GetIdentityProviderMetadata { provider: name }: GetIdentityProviderMetadata,
 ) -> Result<([(HeaderName, &'static str); 1], String), Failure> {
-    let text = server.app.saml_metadata(&name)?;
+    let text = app.saml_metadata(&name)?;
     Ok(([(CONTENT_TYPE, "application/samlmetadata+xml")], text))
 }
 
-async fn list_sign_on(State(server): State<Server>) -> Answer<SignOnList> {
+async fn list_sign_on(app: &App, _: Request, _: ListSignOn) -> Result<SignOnList, Failure> {
     let choice = |choice: kedge_app::sign_on::Choice| {
         let url = choice.console_url.trim_end_matches('/');
         let url = format!("{url}/console/sign-in/{}", choice.name);
         SignOn { name: choice.name, label: choice.label, url }
     };
-    let providers = server.app.login_choices()?.into_iter().map(choice).collect();
-    Ok(Json(SignOnList { providers }))
+    let providers = app.login_choices()?.into_iter().map(choice).collect();
+    Ok(SignOnList { providers })
 }
 
 async fn begin_sign_on(
-    State(server): State<Server>,
-    PathParams(provider): PathParams<String>,
-) -> Answer<SignOnBegun> {
-    let Departure { url, back, pending, is_form } = server.app.begin_sign_on(&provider).await?;
+    app: &App,
+    _: Request,
+    BeginSignOn { provider }: BeginSignOn,
+) -> Result<SignOnBegun, Failure> {
+    let Departure { url, back, pending, is_form } = app.begin_sign_on(&provider).await?;
     let pending = Secret::new(pending);
-    Ok(Json(SignOnBegun { url, console_url: back, pending, returns_with_form: is_form }))
+    Ok(SignOnBegun { url, console_url: back, pending, returns_with_form: is_form })
 }
 
 async fn finish_sign_on(
-    State(server): State<Server>,
-    PathParams(provider): PathParams<String>,
-    headers: HeaderMap,
-    JsonBody(body): JsonBody<SignOnReturned>,
+    app: &App,
+    request: Request,
+    FinishSignOn { provider, body }: FinishSignOn,
 ) -> Result<Response, Failure> {
+    let headers = request.headers();
     let agent = headers.get(USER_AGENT).map(HeaderValue::to_str);
     let agent = agent.and_then(Result::ok).unwrap_or_default();
     let returned = match body.saml_response {
@@ -238,7 +238,7 @@ async fn finish_sign_on(
     };
     context::set_login(Login::Refused);
     let pending = body.pending.expose();
-    let begun = server.app.finish_sign_on(&provider, pending, &returned, (source(), agent));
+    let begun = app.finish_sign_on(&provider, pending, &returned, (source(), agent));
     let (session, account, value) = begun.await?;
     context::set_login(Login::None);
     Ok(with_cookie(Json(own(&session, account, &value)), &value))

@@ -1,37 +1,37 @@
 //! Reports about all images of an account.
 
-use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody, PathParams, QueryParams};
-use crate::frame::table::{Handler, handler};
 use axum::Json;
 use axum::body::Body;
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::http::header::{
     CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS,
 };
 use axum::response::{IntoResponse, Response};
 use kedge_api::kedge::reports as api;
-use kedge_api::kedge::reports::{Handlers, RunReportQuery, SavedReportQuery};
+use kedge_api::kedge::reports::{
+    DeleteReport, GetReportResult, KeepReport, ListReportTemplates, ListReports, Operations,
+    PutReport, RunReport, RunReportQuery, RunSavedReport,
+};
+use kedge_app::App;
+use kedge_app::identity::Identity;
 use kedge_app::reports::{Download, Format, NewReport, Saved, TEMPLATES, Template};
 use kedge_model::report::{Definition, Outcome, Report, Run};
 
 /// How long results are kept when the request does not say.
 const KEEP_DAYS: u32 = 30;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        list_report_templates: handler(list_report_templates),
-        run_report: handler(run_report),
-        list_reports: handler(list_reports),
-        put_report: handler(put_report),
-        delete_report: handler(delete_report),
-        run_saved_report: handler(run_saved_report),
-        keep_report: handler(keep_report),
-        get_report_result: handler(get_report_result),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_report_templates)
+        .add(run_report)
+        .add(list_reports)
+        .add(put_report)
+        .add(delete_report)
+        .add(run_saved_report)
+        .add(keep_report)
+        .add(get_report_result)
 }
 
 fn format(name: Option<String>) -> Result<Format, Failure> {
@@ -76,10 +76,14 @@ fn template(template: &Template) -> api::ReportTemplate {
     }
 }
 
-async fn list_report_templates() -> Answer<api::ReportTemplateList> {
+async fn list_report_templates(
+    _: &App,
+    _: &Identity,
+    _: ListReportTemplates,
+) -> Result<api::ReportTemplateList, Failure> {
     let templates = TEMPLATES.iter().map(template).collect();
     let formats = Format::ALL.map(|format| format.as_str().to_owned()).to_vec();
-    Ok(Json(api::ReportTemplateList { templates, formats }))
+    Ok(api::ReportTemplateList { templates, formats })
 }
 
 /// What was chosen, by name.
@@ -106,15 +110,14 @@ fn filters(query: RunReportQuery) -> Vec<(String, String)> {
 }
 
 async fn run_report(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(template): PathParams<String>,
-    QueryParams(mut query): QueryParams<RunReportQuery>,
+    app: &App,
+    caller: &Identity,
+    RunReport { template, mut query }: RunReport,
 ) -> Result<Response, Failure> {
     let (format, limit) = (format(query.format.take())?, query.limit);
     let columns = std::mem::take(&mut query.columns);
     let definition = Definition { template, filters: filters(query), columns };
-    Ok(send(server.app.run_report(&caller, definition, (format, limit)).await?))
+    Ok(send(app.run_report(caller, definition, (format, limit)).await?))
 }
 
 fn run(run: Run) -> api::ReportRun {
@@ -154,18 +157,19 @@ fn saved(saved: Saved) -> api::Report {
 }
 
 async fn list_reports(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<api::ReportList> {
-    let reports = server.app.list_reports(&caller).await?;
-    Ok(Json(api::ReportList { reports: reports.into_iter().map(saved).collect() }))
+    app: &App,
+    caller: &Identity,
+    _: ListReports,
+) -> Result<api::ReportList, Failure> {
+    let reports = app.list_reports(caller).await?;
+    Ok(api::ReportList { reports: reports.into_iter().map(saved).collect() })
 }
 
 async fn put_report(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    JsonBody(body): JsonBody<api::ReportRequest>,
-) -> Answer<api::Report> {
+    app: &App,
+    caller: &Identity,
+    PutReport { body }: PutReport,
+) -> Result<api::Report, Failure> {
     let filters = body.filters.into_iter().filter(|(_, value)| !value.is_empty()).collect();
     let definition = Definition { template: body.template, filters, columns: body.columns };
     let new = NewReport {
@@ -174,43 +178,41 @@ async fn put_report(
         schedule: body.schedule.unwrap_or_default(),
         keep_days: body.keep_days.unwrap_or(KEEP_DAYS),
     };
-    Ok(Json(saved(server.app.put_report(&caller, new).await?)))
+    Ok(saved(app.put_report(caller, new).await?))
 }
 
 async fn delete_report(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-) -> Result<StatusCode, Failure> {
-    server.app.delete_report(&caller, &name).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app: &App,
+    caller: &Identity,
+    DeleteReport { name }: DeleteReport,
+) -> Result<(), Failure> {
+    app.delete_report(caller, &name).await?;
+    Ok(())
 }
 
 async fn run_saved_report(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-    QueryParams(query): QueryParams<SavedReportQuery>,
+    app: &App,
+    caller: &Identity,
+    RunSavedReport { name, query }: RunSavedReport,
 ) -> Result<Response, Failure> {
     let how = (format(query.format)?, None);
-    Ok(send(server.app.run_saved_report(&caller, &name, how).await?))
+    Ok(send(app.run_saved_report(caller, &name, how).await?))
 }
 
 async fn keep_report(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
+    app: &App,
+    caller: &Identity,
+    KeepReport { name }: KeepReport,
 ) -> Result<Response, Failure> {
-    let begun = server.app.keep_report(&caller, &name).await?;
+    let begun = app.keep_report(caller, &name).await?;
     Ok((StatusCode::ACCEPTED, Json(run(begun))).into_response())
 }
 
 async fn get_report_result(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams((name, id)): PathParams<(String, String)>,
-    QueryParams(query): QueryParams<SavedReportQuery>,
+    app: &App,
+    caller: &Identity,
+    GetReportResult { name, id, query }: GetReportResult,
 ) -> Result<Response, Failure> {
     let format = format(query.format)?;
-    Ok(send(server.app.report_result(&caller, (&name, &id), format).await?))
+    Ok(send(app.report_result(caller, (&name, &id), format).await?))
 }

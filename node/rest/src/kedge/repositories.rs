@@ -1,35 +1,33 @@
 //! Watched repositories, and notices of registries.
 
-use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody, QueryParams, parse_json, read_body};
-use crate::frame::table::{Handler, handler};
+use crate::frame::extract::{QueryParams, parse_json, read_body};
 use crate::limits::{NOTICE_BODY_BYTES_MAX, WATCH_TAGS_SHOWN_MAX};
-use axum::Json;
-use axum::extract::{FromRequestParts as _, Request, State};
-use axum::http::StatusCode;
+use axum::extract::{FromRequestParts as _, Request};
 use axum::http::header::AUTHORIZATION;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kedge_api::anchore::users::Secret;
 use kedge_api::kedge::repositories::{
-    Handlers, NoticeAnswer, NoticeQuery, RegistryHook, Repository, RepositoryList, TagSelection,
-    WatchAnswer, WatchPreview, WatchRequest,
+    CreateRegistryHook, DeleteRegistryHook, ListRepositories, NoticeAnswer, NoticeQuery,
+    Operations, RegistryHook, RegistryNotice, Repository, RepositoryList, TagSelection,
+    WatchAnswer, WatchPreview, WatchRepository,
 };
+use kedge_app::App;
+use kedge_app::identity::Identity;
 use kedge_app::repositories::{NewWatch, RepositoryView};
 use kedge_app::subscriptions::SubscriptionView;
 use kedge_model::subscription::TagChoice;
 use serde_json::Value;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        list_repositories: handler(list_repositories),
-        watch_repository: handler(watch_repository),
-        create_registry_hook: handler(create_registry_hook),
-        delete_registry_hook: handler(delete_registry_hook),
-        registry_notice: handler(registry_notice),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_repositories)
+        .add(watch_repository)
+        .add(create_registry_hook)
+        .add(delete_registry_hook)
+        .add_http(registry_notice)
 }
 
 fn repository(view: RepositoryView) -> Repository {
@@ -62,18 +60,19 @@ fn repository(view: RepositoryView) -> Repository {
 }
 
 async fn list_repositories(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<RepositoryList> {
-    let views = server.app.list_repositories(&caller).await?;
-    Ok(Json(RepositoryList { repositories: views.into_iter().map(repository).collect() }))
+    app: &App,
+    caller: &Identity,
+    _: ListRepositories,
+) -> Result<RepositoryList, Failure> {
+    let views = app.list_repositories(caller).await?;
+    Ok(RepositoryList { repositories: views.into_iter().map(repository).collect() })
 }
 
 async fn watch_repository(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    JsonBody(body): JsonBody<WatchRequest>,
-) -> Answer<WatchAnswer> {
+    app: &App,
+    caller: &Identity,
+    WatchRepository { body }: WatchRepository,
+) -> Result<WatchAnswer, Failure> {
     let choice = body.tags.map(|tags| {
         let TagSelection { include, exclude, versions, newest } = tags;
         TagChoice { include, exclude, versions, newest }
@@ -86,7 +85,7 @@ async fn watch_repository(
         platforms: body.platforms,
     };
     let (view, preview) = if body.dry_run {
-        let (view, preview) = server.app.preview_watch(&caller, &watch).await?;
+        let (view, preview) = app.preview_watch(caller, &watch).await?;
         let preview = WatchPreview {
             tag_count: preview.tags.len() as u64,
             selected_count: preview.chosen.len() as u64,
@@ -97,29 +96,31 @@ async fn watch_repository(
         };
         (view, Some(preview))
     } else {
-        (server.app.watch_repository(&caller, &watch).await?, None)
+        (app.watch_repository(caller, &watch).await?, None)
     };
     let subscription_id = view.id();
     let (repository, active) = (view.subscription.place.name(), view.subscription.is_active);
-    Ok(Json(WatchAnswer { repository, active, subscription_id, preview }))
+    Ok(WatchAnswer { repository, active, subscription_id, preview })
 }
 
 async fn create_registry_hook(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<RegistryHook> {
-    let secret = server.app.create_registry_hook(&caller).await?;
-    let base = server.app.options().base_url.trim_end_matches('/');
+    app: &App,
+    caller: &Identity,
+    _: CreateRegistryHook,
+) -> Result<RegistryHook, Failure> {
+    let secret = app.create_registry_hook(caller).await?;
+    let base = app.options().base_url.trim_end_matches('/');
     let url = format!("{base}/kedge/v1/registry-notices?secret={secret}");
-    Ok(Json(RegistryHook { url: Secret::new(url), secret: Secret::new(secret) }))
+    Ok(RegistryHook { url: Secret::new(url), secret: Secret::new(secret) })
 }
 
 async fn delete_registry_hook(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Result<StatusCode, Failure> {
-    server.app.delete_registry_hook(&caller).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app: &App,
+    caller: &Identity,
+    _: DeleteRegistryHook,
+) -> Result<(), Failure> {
+    app.delete_registry_hook(caller).await?;
+    Ok(())
 }
 
 /// The secret in an `Authorization` header: a bearer's token, a password with any user name, or the
@@ -136,17 +137,21 @@ fn secret_of(header: &str) -> String {
     rest.trim().to_owned()
 }
 
-async fn registry_notice(State(server): State<Server>, request: Request) -> Answer<NoticeAnswer> {
+async fn registry_notice(
+    app: &App,
+    request: Request,
+    RegistryNotice { query: _ }: RegistryNotice,
+) -> Result<NoticeAnswer, Failure> {
     let (mut parts, body) = request.into_parts();
     let QueryParams(query) =
-        QueryParams::<NoticeQuery>::from_request_parts(&mut parts, &server).await?;
+        QueryParams::<NoticeQuery>::from_request_parts(&mut parts, app).await?;
     let header = parts.headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
     let secret = query.secret.map(Secret::into_text).or_else(|| header.map(secret_of));
     let request = Request::from_parts(parts, body);
     let body = read_body(request, NOTICE_BODY_BYTES_MAX, "push notifications").await?;
     let notice: Value = parse_json(&body)?;
-    let noticed = server.app.registry_notice(&secret.unwrap_or_default(), &notice).await?;
-    Ok(Json(NoticeAnswer { accepted: noticed.accepted as u64, ignored: noticed.ignored as u64 }))
+    let noticed = app.registry_notice(&secret.unwrap_or_default(), &notice).await?;
+    Ok(NoticeAnswer { accepted: noticed.accepted as u64, ignored: noticed.ignored as u64 })
 }
 
 #[cfg(test)]

@@ -1,30 +1,26 @@
 //! Members of roles, and why somebody may do something or not.
 
-use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody, PathParams, QueryParams, time};
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::State;
-use axum::http::StatusCode;
+use crate::frame::extract::time;
 use kedge_api::kedge::roles::{
-    AccessQuery, AccessReport, GrantRequest, Handlers, Member, MemberList, MembersQuery,
-    RoleReport, RoleRequest,
+    AccessReport, DeleteRole, ExplainAccess, GrantRole, ListAccountsMembers, Member, MemberList,
+    Operations, PutRole, RoleReport, RoleRequest,
 };
+use kedge_app::App;
+use kedge_app::identity::Identity;
 use kedge_app::roles::{MemberFilter, NewMember};
 use kedge_model::own_role::AnyRole;
 use kedge_model::role::{HeldRole, RoleOrigin};
 use kedge_model::tokens::AccountName;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        list_accounts_members: handler(list_accounts_members),
-        grant_role: handler(grant_role),
-        explain_access: handler(explain_access),
-        put_role: handler(put_role),
-        delete_role: handler(delete_role),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_accounts_members)
+        .add(grant_role)
+        .add(explain_access)
+        .add(put_role)
+        .add(delete_role)
 }
 
 fn member(HeldRole { member: row, through }: HeldRole) -> Member {
@@ -48,43 +44,43 @@ fn members(rows: Vec<HeldRole>) -> Vec<Member> {
 }
 
 async fn list_accounts_members(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<MembersQuery>,
-) -> Answer<MemberList> {
-    query.role.as_deref().map(|name| server.app.any_role(name)).transpose()?;
+    app: &App,
+    caller: &Identity,
+    ListAccountsMembers { query }: ListAccountsMembers,
+) -> Result<MemberList, Failure> {
+    query.role.as_deref().map(|name| app.any_role(name)).transpose()?;
     let filter = MemberFilter {
         account: query.account.map(AccountName),
         role: query.role,
         user: query.username,
     };
-    let found = server.app.role_members(&caller, filter).await?;
-    Ok(Json(MemberList { members: members(found) }))
+    let found = app.role_members(caller, filter).await?;
+    Ok(MemberList { members: members(found) })
 }
 
 async fn grant_role(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    JsonBody(body): JsonBody<GrantRequest>,
-) -> Answer<Member> {
+    app: &App,
+    caller: &Identity,
+    GrantRole { body }: GrantRole,
+) -> Result<Member, Failure> {
     let new = NewMember {
         user: body.username,
         account: body.account.map_or_else(|| caller.account.clone(), AccountName),
         role: body.role,
         expires_at: body.expires_at.map(|text| time("expires_at", &text)).transpose()?,
     };
-    Ok(Json(member(server.app.grant_role(&caller, new).await?.into())))
+    Ok(member(app.grant_role(caller, new).await?.into()))
 }
 
 async fn explain_access(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<AccessQuery>,
-) -> Answer<AccessReport> {
+    app: &App,
+    caller: &Identity,
+    ExplainAccess { query }: ExplainAccess,
+) -> Result<AccessReport, Failure> {
     let user = query.username.unwrap_or_else(|| caller.user.clone());
     let account = query.account.map_or_else(|| caller.account.clone(), AccountName);
-    let report = server.app.explain_access(&caller, &user, account, &query.permission).await?;
-    Ok(Json(AccessReport {
+    let report = app.explain_access(caller, &user, account, &query.permission).await?;
+    Ok(AccessReport {
         username: report.user,
         permission: report.permission.as_str().to_owned(),
         account: report.account.0,
@@ -93,29 +89,28 @@ async fn explain_access(
         roles: report.roles,
         held: members(report.held),
         holders: report.holders.map(members),
-    }))
+    })
 }
 
 async fn put_role(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-    JsonBody(body): JsonBody<RoleRequest>,
-) -> Answer<RoleReport> {
+    app: &App,
+    caller: &Identity,
+    PutRole { role_name: name, body }: PutRole,
+) -> Result<RoleReport, Failure> {
     let RoleRequest { description, permissions } = body;
-    let role: AnyRole = server.app.put_role(&caller, name, description, permissions).await?;
-    Ok(Json(RoleReport {
+    let role: AnyRole = app.put_role(caller, name, description, permissions).await?;
+    Ok(RoleReport {
         name: role.as_str().to_owned(),
         description: role.description().to_owned(),
         permissions: role.permissions().map(|it| it.as_str().to_owned()).collect(),
-    }))
+    })
 }
 
 async fn delete_role(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-) -> Result<StatusCode, Failure> {
-    server.app.delete_role(&caller, &name).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app: &App,
+    caller: &Identity,
+    DeleteRole { role_name: name }: DeleteRole,
+) -> Result<(), Failure> {
+    app.delete_role(caller, &name).await?;
+    Ok(())
 }

@@ -1,24 +1,18 @@
 //! Images in use.
 
-use crate::frame::Server;
-use crate::frame::answer::{Answer, large};
+use crate::frame::answer::{Serialized, large};
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, JsonBody, QueryParams};
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::State;
-use axum::response::Response;
 use kedge_api::kedge::running::{
-    Handlers, RunningAnalysis, RunningImage, RunningImageList, RunningPlace, RunningQuery,
+    GetRunningAnalysis, ListRunningImages, Operations, RunningAnalysis, RunningImage,
+    RunningImageList, RunningPlace, SetRunningAnalysis,
 };
+use kedge_app::App;
+use kedge_app::identity::Identity;
 use kedge_app::inventory::{self as app, Place, Running, RunningFilter};
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        list_running_images: handler(list_running_images),
-        get_running_analysis: handler(get_running_analysis),
-        set_running_analysis: handler(set_running_analysis),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new().add(list_running_images).add(get_running_analysis).add(set_running_analysis)
 }
 
 fn place(place: Place) -> RunningPlace {
@@ -46,10 +40,10 @@ fn image(running: Running) -> RunningImage {
 }
 
 async fn list_running_images(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<RunningQuery>,
-) -> Result<Response, Failure> {
+    app: &App,
+    caller: &Identity,
+    ListRunningImages { query }: ListRunningImages,
+) -> Result<Serialized<RunningImageList>, Failure> {
     let bad = |error| Failure::Malformed(format!("query parameter image_digest: {error}"));
     let filter = RunningFilter {
         cluster: query.cluster,
@@ -57,25 +51,26 @@ async fn list_running_images(
         digest: query.image_digest.map(|text| text.parse()).transpose().map_err(bad)?,
         history: query.history.unwrap_or_default(),
     };
-    let found = server.app.running(&caller, &filter).await?;
+    let found = app.running(caller, &filter).await?;
     large(move || Ok(RunningImageList { images: found.into_iter().map(image).collect() })).await
 }
 
 async fn get_running_analysis(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<RunningAnalysis> {
-    let app::RunningAnalysis { is_on, images_an_hour } = server.app.running_analysis(&caller)?;
-    Ok(Json(RunningAnalysis { enabled: is_on, images_an_hour }))
+    app: &App,
+    caller: &Identity,
+    _: GetRunningAnalysis,
+) -> Result<RunningAnalysis, Failure> {
+    let app::RunningAnalysis { is_on, images_an_hour } = app.running_analysis(caller)?;
+    Ok(RunningAnalysis { enabled: is_on, images_an_hour })
 }
 
 async fn set_running_analysis(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    JsonBody(body): JsonBody<RunningAnalysis>,
-) -> Answer<RunningAnalysis> {
+    app: &App,
+    caller: &Identity,
+    SetRunningAnalysis { body }: SetRunningAnalysis,
+) -> Result<RunningAnalysis, Failure> {
     let RunningAnalysis { enabled: is_on, images_an_hour } = body;
     let wanted = app::RunningAnalysis { is_on, images_an_hour };
-    server.app.set_running_analysis(&caller, wanted).await?;
-    Ok(Json(body))
+    app.set_running_analysis(caller, wanted).await?;
+    Ok(body)
 }

@@ -1,40 +1,34 @@
 //! Searches across everything, in our own shapes.
 
 use crate::anchore::search::{Page, check_ids, image, looked_at, severity, versions};
-use crate::frame::Server;
-use crate::frame::answer::{Answer, large};
+use crate::frame::answer::{Serialized, large};
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, QueryParams};
-use crate::frame::table::{Handler, handler};
 use crate::kedge::findings::{epss, fix_word, kev, not_checked};
 use crate::kedge::images::{action, verdict};
-use axum::Json;
-use axum::extract::State;
-use axum::response::Response;
 use kedge_api::anchore::search::SEARCH_PAGE_MAX;
 use kedge_api::kedge::search as api;
-use kedge_api::kedge::search::Handlers;
+use kedge_api::kedge::search::{Operations, QueryImagesByVulnerability, SearchVulnerabilities};
+use kedge_app::App;
 use kedge_app::content::type_word;
+use kedge_app::identity::Identity;
 use kedge_app::images::ImageView;
 use kedge_app::search::{ByVulnerability, Occurrence, Record, Search, VulnerableImages};
 use kedge_artifact::advisory::{Affected, Verdict, VulnerabilityStatus};
 use kedge_artifact::time::Timestamp;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        query_images_by_vulnerability: handler(query_images_by_vulnerability),
-        search_vulnerabilities: handler(search_vulnerabilities),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new().add(query_images_by_vulnerability).add(search_vulnerabilities)
 }
 
 /// What separates id and driver in the place of a page.
 const PLACE: char = '/';
 
 async fn query_images_by_vulnerability(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<api::QueryByVulnerabilityQuery>,
-) -> Answer<api::PaginatedVulnerableImageList> {
+    app: &App,
+    caller: &Identity,
+    QueryImagesByVulnerability { query }: QueryImagesByVulnerability,
+) -> Result<api::PaginatedVulnerableImageList, Failure> {
     let page = Page::new(query.page, query.limit);
     let wanted = ByVulnerability {
         id: query.vulnerability_id,
@@ -49,7 +43,7 @@ async fn query_images_by_vulnerability(
     };
     let window = page.window();
     let VulnerableImages { found, verdicts, containers } =
-        server.app.images_by_vulnerability(&caller, &wanted, window).await?;
+        app.images_by_vulnerability(caller, &wanted, window).await?;
     let judged = |row: &(ImageView, Vec<Occurrence>)| {
         let digest = &row.0.image.digest;
         api::VulnerableImage {
@@ -58,13 +52,13 @@ async fn query_images_by_vulnerability(
             ..vulnerable_image(row)
         }
     };
-    Ok(Json(api::PaginatedVulnerableImageList {
+    Ok(api::PaginatedVulnerableImageList {
         returned_count: found.images.len(),
         images: found.images.iter().map(judged).collect(),
         next_page: page.next(found.is_more),
         page: page.number.to_string(),
         looked_at: looked_at(found.indexed),
-    }))
+    })
 }
 
 /// An image with the packages that have the vulnerability.
@@ -87,10 +81,10 @@ pub(crate) fn vulnerable_image(
 }
 
 async fn search_vulnerabilities(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<api::SearchVulnerabilitiesQuery>,
-) -> Result<Response, Failure> {
+    app: &App,
+    caller: &Identity,
+    SearchVulnerabilities { query }: SearchVulnerabilities,
+) -> Result<Serialized<api::VulnerabilityRecordList>, Failure> {
     check_ids(&query.id)?;
     let malformed =
         |name: &str, what: String| Failure::Malformed(format!("query parameter {name}: {what}"));
@@ -118,10 +112,9 @@ async fn search_vulnerabilities(
         since: since.transpose()?,
     };
     let limit = query.limit.unwrap_or(SEARCH_PAGE_MAX).clamp(1, SEARCH_PAGE_MAX);
-    let found =
-        server.app.search_vulnerabilities(&caller, search, after.transpose()?, limit).await?;
+    let found = app.search_vulnerabilities(caller, search, after.transpose()?, limit).await?;
     let (generation, records, is_more) = found;
-    let not_checked = not_checked(&server.app.exploited_gap().await?);
+    let not_checked = not_checked(&app.exploited_gap().await?);
     large(move || {
         let last = records.last().map(|record| &record.advisory.vulnerability);
         let next = last.filter(|_| is_more).map(|v| format!("{}{PLACE}{}", v.id, v.driver));

@@ -1,21 +1,21 @@
 //! Server-sent events: <https://html.spec.whatwg.org/multipage/server-sent-events.html>.
 
 use crate::anchore::images::analysis_status;
-use crate::frame::Server;
 use crate::frame::context::source;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, QueryParams};
+use crate::frame::extract::take_caller;
 use crate::frame::guard::login;
-use crate::frame::table::{Handler, handler};
 use crate::kedge::jobs::job;
 use axum::body::{Body, Bytes};
-use axum::extract::State;
+use axum::extract::Request;
 use axum::http::header::CONTENT_TYPE;
-use axum::http::{HeaderMap, HeaderName, HeaderValue};
+use axum::http::{HeaderName, HeaderValue};
 use axum::response::{IntoResponse, Response};
 use kedge_api::kedge::stream::{
-    AnalysisNews, Handlers, ImageNews, JobNews, LayerNews, StreamQuery,
+    AnalysisNews, ImageNews, JobNews, LayerNews, Operations, StreamEvents,
 };
+use kedge_app::App;
 use kedge_app::error::AppError;
 use kedge_app::follow::News;
 use kedge_model::progress::Layer;
@@ -31,19 +31,20 @@ const BEGIN: &str = "retry: 2000\n\n";
 /// Nothing happened; browsers pass it over.
 const QUIET: &str = ":\n\n";
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers { stream_events: handler(stream_events) }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new().add_http(stream_events)
 }
 
 async fn stream_events(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<StreamQuery>,
-    headers: HeaderMap,
+    app: &App,
+    mut request: Request,
+    StreamEvents { query }: StreamEvents,
 ) -> Result<Response, Failure> {
+    let caller = &take_caller(&mut request)?;
+    let headers = request.headers();
     let heard = headers.get(LAST_EVENT_ID).and_then(|value| value.to_str().ok()?.parse().ok());
-    let login = login(&headers).ok_or(Failure::App(AppError::Unauthenticated))?;
-    let follower = server.app.follow(caller, (login, source()), heard.or(query.after))?;
+    let login = login(headers).ok_or(Failure::App(AppError::Unauthenticated))?;
+    let follower = app.follow(caller, (login, source()), heard.or(query.after))?;
     let events = futures::stream::unfold(follower, |mut follower| async move {
         let (index, news) = follower.next().await?;
         Some((Ok::<_, Infallible>(Bytes::from(event(index, news))), follower))

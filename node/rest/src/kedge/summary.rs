@@ -1,15 +1,14 @@
 //! Counts of an account's images and findings.
 
 use crate::anchore::search::looked_at;
-use crate::frame::Server;
-use crate::frame::answer::Answer;
-use crate::frame::extract::Caller;
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::State;
+use crate::frame::dispatch::Handlers;
+use crate::frame::errors::Failure;
 use kedge_api::kedge::summary::{
-    AnalysisCounts, DayList, DaySummary, FindingCounts, Handlers, Summary, VerdictCounts,
+    AnalysisCounts, DayList, DaySummary, FindingCounts, GetSummary, ListDays, Operations, Summary,
+    VerdictCounts,
 };
+use kedge_app::App;
+use kedge_app::identity::Identity;
 use kedge_app::summary::{Counts, Tally};
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::time::Timestamp;
@@ -17,8 +16,8 @@ use kedge_model::day::Day;
 use kedge_model::evaluation::Action;
 use kedge_model::image::AnalysisState;
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers { get_summary: handler(get_summary), list_days: handler(list_days) }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new().add(get_summary).add(list_days)
 }
 
 fn findings(tally: &Tally, knows_exploited: bool) -> FindingCounts {
@@ -58,15 +57,15 @@ fn day(day: &Day) -> DaySummary {
     }
 }
 
-async fn list_days(State(server): State<Server>, Caller(caller): Caller) -> Answer<DayList> {
-    Ok(Json(DayList { days: server.app.days(&caller)?.iter().map(day).collect() }))
+async fn list_days(app: &App, caller: &Identity, _: ListDays) -> Result<DayList, Failure> {
+    Ok(DayList { days: app.days(caller)?.iter().map(day).collect() })
 }
 
-async fn get_summary(State(server): State<Server>, Caller(caller): Caller) -> Answer<Summary> {
-    let found: Counts = server.app.summary(&caller).await?;
+async fn get_summary(app: &App, caller: &Identity, _: GetSummary) -> Result<Summary, Failure> {
+    let found: Counts = app.summary(caller).await?;
     let state = |state: AnalysisState| of(&found.by_state, &state);
     let verdict = |action: Action| of(&found.by_verdict, &action);
-    Ok(Json(Summary {
+    Ok(Summary {
         analysis: AnalysisCounts {
             not_analyzed: state(AnalysisState::NotAnalyzed),
             analyzing: state(AnalysisState::Analyzing),
@@ -83,5 +82,5 @@ async fn get_summary(State(server): State<Server>, Caller(caller): Caller) -> An
         known_exploited_images: found.has_kev_data.then_some(found.exploited_images),
         generation: found.generation,
         looked_at: looked_at(found.indexed),
-    }))
+    })
 }

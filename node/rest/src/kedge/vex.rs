@@ -1,27 +1,25 @@
 //! VEX documents of an account.
 
-use crate::frame::Server;
-use crate::frame::answer::Answer;
+use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, PathParams, QueryParams, check_length, receive_body};
-use crate::frame::table::{Handler, handler};
-use axum::Json;
-use axum::extract::{Request, State};
-use axum::http::StatusCode;
+use crate::frame::extract::{check_length, receive_body, take_caller};
+use axum::extract::Request;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use kedge_api::kedge::vex::{
-    AddVexQuery, Handlers, UnusableStatements, VEX_BODY_BYTES_MAX, VexDocument, VexDocumentList,
+    AddVexDocument, DeleteVexDocument, GetVexDocument, ListVexDocuments, Operations,
+    UnusableStatements, VEX_BODY_BYTES_MAX, VexDocument, VexDocumentList,
 };
+use kedge_app::App;
+use kedge_app::identity::Identity;
 use kedge_app::vex::{UnusableStatementGroup, VexView};
 
-pub(crate) fn handlers() -> Handlers<Handler> {
-    Handlers {
-        list_vex_documents: handler(list_vex_documents),
-        add_vex_document: handler(add_vex_document),
-        get_vex_document: handler(get_vex_document),
-        delete_vex_document: handler(delete_vex_document),
-    }
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_vex_documents)
+        .add_http(add_vex_document)
+        .add(get_vex_document)
+        .add(delete_vex_document)
 }
 
 fn document(view: VexView) -> VexDocument {
@@ -45,40 +43,41 @@ fn document(view: VexView) -> VexDocument {
 }
 
 async fn list_vex_documents(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-) -> Answer<VexDocumentList> {
-    let documents = server.app.list_vex_documents(&caller).await?;
-    Ok(Json(VexDocumentList { documents: documents.into_iter().map(document).collect() }))
+    app: &App,
+    caller: &Identity,
+    _: ListVexDocuments,
+) -> Result<VexDocumentList, Failure> {
+    let documents = app.list_vex_documents(caller).await?;
+    Ok(VexDocumentList { documents: documents.into_iter().map(document).collect() })
 }
 
 async fn add_vex_document(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    QueryParams(query): QueryParams<AddVexQuery>,
-    request: Request,
-) -> Answer<VexDocument> {
-    let mut upload = server.app.receive_vex_document(&caller)?;
+    app: &App,
+    mut request: Request,
+    AddVexDocument { query }: AddVexDocument,
+) -> Result<VexDocument, Failure> {
+    let caller = &take_caller(&mut request)?;
+    let mut upload = app.receive_vex_document(caller)?;
     check_length(request.headers(), VEX_BODY_BYTES_MAX, "VEX documents")?;
     receive_body(request, &mut upload).await?;
-    let added = server.app.add_vex_document(&caller, &query.name, upload).await?;
-    Ok(Json(document(added)))
+    let added = app.add_vex_document(caller, &query.name, upload).await?;
+    Ok(document(added))
 }
 
 async fn get_vex_document(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
+    app: &App,
+    caller: &Identity,
+    GetVexDocument { name }: GetVexDocument,
 ) -> Result<Response, Failure> {
-    let bytes = server.app.get_vex_document(&caller, &name).await?;
+    let bytes = app.get_vex_document(caller, &name).await?;
     Ok(([(CONTENT_TYPE, "application/json")], bytes).into_response())
 }
 
 async fn delete_vex_document(
-    State(server): State<Server>,
-    Caller(caller): Caller,
-    PathParams(name): PathParams<String>,
-) -> Result<StatusCode, Failure> {
-    server.app.delete_vex_document(&caller, &name).await?;
-    Ok(StatusCode::NO_CONTENT)
+    app: &App,
+    caller: &Identity,
+    DeleteVexDocument { name }: DeleteVexDocument,
+) -> Result<(), Failure> {
+    app.delete_vex_document(caller, &name).await?;
+    Ok(())
 }

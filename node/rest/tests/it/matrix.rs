@@ -91,7 +91,7 @@ fn readable((world, server): (&World, &MockServer), route: &Route, path: &str) -
         _ => "",
     };
     let call = world.call(route.method.as_str(), &format!("{path}{query}"));
-    if matches!(route.request, Body::Upload | Body::Parts(_)) {
+    if matches!(route.request, Body::Upload | Body::Parts) {
         return call.text("multipart/form-data; boundary=x", FORM);
     }
     if route.method == Method::Get { call } else { call.json(&document(route, server)) }
