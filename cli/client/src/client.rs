@@ -4,10 +4,10 @@ use crate::exchange::Nodes;
 use crate::limits::{
     CONNECT_TIMEOUT, ERROR_BYTES_MAX, HEADER_CHARS_MAX, READ_TIMEOUT, RESPONSE_BYTES_MAX,
 };
-use crate::{Error, Options, ProxySelector, Refusal};
+use crate::{Error, Options, ProxySelector, Refusal, Request};
 use kedge_api::anchore::users::Secret;
+use kedge_api::operation::Operation;
 use reqwest::{Body, Method, RequestBuilder, Response};
-use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::time::Duration;
 use url::Url;
@@ -21,35 +21,6 @@ pub struct Client {
     account: Option<String>,
     pub(crate) retries: u32,
     stale: bool,
-}
-
-/// Query parameters that have a value.
-pub type Query<'a> = Vec<(&'a str, String)>;
-
-/// Adds a parameter if it has a value.
-pub fn put<'a>(query: &mut Query<'a>, name: &'a str, value: Option<impl ToString>) {
-    query.extend(value.map(|value| (name, value.to_string())));
-}
-
-/// A request that can be sent more than once.
-#[derive(Debug)]
-pub struct Request<'a> {
-    pub method: Method,
-    /// Path segments, which the client escapes.
-    pub path: &'a [&'a str],
-    pub query: Query<'a>,
-    /// Media type and bytes.
-    pub body: Option<(&'a str, Vec<u8>)>,
-    /// Additional headers.
-    pub headers: Vec<(&'static str, String)>,
-}
-
-impl<'a> Request<'a> {
-    /// Creates a request without a body.
-    #[must_use]
-    pub fn new(method: Method, path: &'a [&'a str], query: Query<'a>) -> Self {
-        Self { method, path, query, body: None, headers: Vec::new() }
-    }
 }
 
 impl Client {
@@ -107,65 +78,48 @@ impl Client {
         shown(self.nodes.preferred())
     }
 
-    /// Sends a GET request and parses the JSON response.
-    pub async fn get<T: DeserializeOwned>(
+    /// Sends an operation and parses its response.
+    pub async fn call<O>(&self, operation: O) -> Result<O::Response, Error>
+    where
+        O: Operation<Response: DeserializeOwned>,
+    {
+        self.json(&self.bytes(operation).await?)
+    }
+
+    /// Sends an operation and ignores the body of its response.
+    pub async fn send(&self, operation: impl Operation) -> Result<(), Error> {
+        self.bytes(operation).await.map(drop)
+    }
+
+    /// Sends an operation and returns the body of its response without parsing it.
+    pub async fn bytes(&self, operation: impl Operation) -> Result<Vec<u8>, Error> {
+        Ok(self.fetch(Request::new(operation)).await?.bytes)
+    }
+
+    /// Sends an operation with a streaming body. The body cannot be replayed, so there is one
+    /// attempt, at one node.
+    pub async fn upload<O>(
         &self,
-        path: &[&str],
-        query: Query<'_>,
-    ) -> Result<T, Error> {
-        self.json(&self.fetch(Request::new(Method::GET, path, query)).await?.bytes)
-    }
-
-    /// Sends a GET request and returns the raw body.
-    pub async fn bytes(&self, path: &[&str]) -> Result<Vec<u8>, Error> {
-        Ok(self.fetch(Request::new(Method::GET, path, Query::new())).await?.bytes)
-    }
-
-    /// Like [`Client::bytes`], with a query.
-    pub async fn bytes_of(&self, path: &[&str], query: Query<'_>) -> Result<Vec<u8>, Error> {
-        Ok(self.fetch(Request::new(Method::GET, path, query)).await?.bytes)
-    }
-
-    /// Sends a GET request and returns the response for streaming.
-    pub async fn stream(&self, path: &[&str]) -> Result<Response, Error> {
-        self.open(Request::new(Method::GET, path, Query::new())).await
-    }
-
-    /// Sends a JSON body and parses the JSON response.
-    pub async fn send_json<T: DeserializeOwned>(
-        &self,
-        method: Method,
-        path: &[&str],
-        query: Query<'_>,
-        body: &(impl Serialize + Sync + ?Sized),
-    ) -> Result<T, Error> {
-        let body = Some(("application/json", to_json(body)?));
-        self.json(&self.fetch(Request { body, ..Request::new(method, path, query) }).await?.bytes)
-    }
-
-    /// Posts a streaming body. It cannot be replayed, so there is one attempt, at one node.
-    pub async fn upload<T: DeserializeOwned>(
-        &self,
-        path: &[&str],
-        (media_type, body): (&str, Body),
-    ) -> Result<T, Error> {
+        operation: O,
+        media_type: &str,
+        body: Body,
+    ) -> Result<O::Response, Error>
+    where
+        O: Operation<Response: DeserializeOwned>,
+    {
         let base = self.nodes.preferred();
-        let response = self.post_once(base, path, media_type, body).await?;
-        self.json(&self.body(base, response, RESPONSE_BYTES_MAX).await?)
+        let request = self.request(base, &Request::new(operation));
+        let response = self.send_once(base, request.header("content-type", media_type).body(body));
+        self.json(&self.body(base, response.await?, RESPONSE_BYTES_MAX).await?)
     }
 
-    /// Posts a JSON body and returns the response for streaming. The request goes to the first node
+    /// Sends a request and returns the response for streaming. The request goes to the first node
     /// that accepts a connection and is not retried.
-    pub async fn download(
-        &self,
-        path: &[&str],
-        body: &(impl Serialize + Sync + ?Sized),
-    ) -> Result<Response, Error> {
-        let body = to_json(body)?;
+    pub async fn download(&self, request: Request) -> Result<Response, Error> {
         let mut untried = self.nodes.urls_in_turn().skip(1);
         let mut base = self.nodes.preferred();
         loop {
-            let sent = self.post_once(base, path, "application/json", body.clone().into()).await;
+            let sent = self.send_once(base, self.request(base, &request)).await;
             let is_down =
                 matches!(&sent, Err(Error::Unreachable { source, .. }) if source.is_connect());
             match untried.next() {
@@ -175,47 +129,25 @@ impl Client {
         }
     }
 
-    async fn post_once(
-        &self,
-        base: &Url,
-        path: &[&str],
-        media_type: &str,
-        body: Body,
-    ) -> Result<Response, Error> {
-        let request = self.request(base, &Request::new(Method::POST, path, Query::new()));
-        let sent = request.header("content-type", media_type).body(body).send().await;
-        let response = sent.map_err(|source| unreachable(base, source))?;
+    async fn send_once(&self, base: &Url, request: RequestBuilder) -> Result<Response, Error> {
+        let response = request.send().await.map_err(|source| unreachable(base, source))?;
         if response.status().is_success() {
             return Ok(response);
         }
         Err(Error::Refused(Box::new(self.refused(base, response).await)))
     }
 
-    /// Sends a POST request without a body and parses the JSON response.
-    pub async fn post<T: DeserializeOwned>(
-        &self,
-        path: &[&str],
-        query: Query<'_>,
-    ) -> Result<T, Error> {
-        self.json(&self.fetch(Request::new(Method::POST, path, query)).await?.bytes)
-    }
-
-    /// Sends a DELETE request and returns the raw body.
-    pub async fn delete(&self, path: &[&str], query: Query<'_>) -> Result<Vec<u8>, Error> {
-        Ok(self.fetch(Request::new(Method::DELETE, path, query)).await?.bytes)
-    }
-
-    /// Parses a response body from [`Client::fetch`] or [`Client::delete`].
+    /// Parses a response body from [`Client::fetch`] or [`Client::bytes`].
     pub fn json<T: DeserializeOwned>(&self, bytes: &[u8]) -> Result<T, Error> {
         serde_json::from_slice(bytes)
             .map_err(|source| Error::InvalidResponse { node: self.node().to_owned(), source })
     }
 
     /// Builds the HTTP request for one node.
-    pub(crate) fn request(&self, base: &Url, api_request: &Request<'_>) -> RequestBuilder {
+    pub(crate) fn request(&self, base: &Url, api_request: &Request) -> RequestBuilder {
         let mut url = base.clone();
         if let Ok(mut segments) = url.path_segments_mut() {
-            segments.pop_if_empty().extend(api_request.path);
+            segments.pop_if_empty().extend(&api_request.path);
         }
         if !api_request.query.is_empty() {
             url.query_pairs_mut().extend_pairs(&api_request.query);
@@ -234,7 +166,7 @@ impl Client {
             request = request.header(*name, value);
         }
         if let Some((media_type, bytes)) = &api_request.body {
-            request = request.header("content-type", *media_type).body(bytes.clone());
+            request = request.header("content-type", media_type).body(bytes.clone());
         }
         request
     }
@@ -277,10 +209,6 @@ impl Client {
         }
         refusal
     }
-}
-
-fn to_json(body: &(impl Serialize + ?Sized)) -> Result<Vec<u8>, Error> {
-    serde_json::to_vec(body).map_err(|source| Error::Serialize { source })
 }
 
 pub(crate) fn unreachable(base: &Url, source: reqwest::Error) -> Error {

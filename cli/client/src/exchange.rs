@@ -9,6 +9,7 @@ use crate::limits::{FAILOVER_TIMEOUT, PAUSE, RESPONSE_BYTES_MAX, WAIT_MAX};
 use crate::{Client, Error, Request};
 use reqwest::header::HeaderMap;
 use reqwest::{Method, Response};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -51,6 +52,9 @@ impl Nodes {
     }
 }
 
+/// A boxed future, so that the retry loop is compiled once instead of in every caller.
+type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
+
 /// A fully read response.
 #[derive(Debug)]
 pub struct BufferedResponse {
@@ -81,35 +85,33 @@ enum RoundError {
 impl Client {
     /// Sends a request and reads the whole response. Adds an idempotency key unless the method is
     /// GET.
-    pub async fn fetch(&self, mut api_request: Request<'_>) -> Result<BufferedResponse, Error> {
-        if api_request.method != Method::GET {
-            api_request.headers.push(("idempotency-key", fresh_key()?));
-        }
-        self.fetch_without_key(api_request).await
+    pub fn fetch(&self, mut api_request: Request) -> Pending<'_, BufferedResponse> {
+        Box::pin(async move {
+            if api_request.method != Method::GET {
+                api_request.headers.push(("idempotency-key", fresh_key()?));
+            }
+            self.fetch_without_key(api_request).await
+        })
     }
 
     /// Like `fetch`, without an idempotency key. For requests that are safe to repeat, such as
     /// reports.
-    pub async fn fetch_without_key(
-        &self,
-        api_request: Request<'_>,
-    ) -> Result<BufferedResponse, Error> {
-        self.exchange(api_request, async |client, base, response| {
+    pub fn fetch_without_key(&self, api_request: Request) -> Pending<'_, BufferedResponse> {
+        Box::pin(self.exchange(api_request, async |client, base, response| {
             let headers = response.headers().clone();
             let bytes = client.body(base, response, RESPONSE_BYTES_MAX).await?;
             Ok(BufferedResponse { bytes, headers })
-        })
-        .await
+        }))
     }
 
     /// Sends a read-only request and returns the response for streaming.
-    pub async fn open(&self, api_request: Request<'_>) -> Result<Response, Error> {
-        self.exchange(api_request, async |_, _, response| Ok(response)).await
+    pub fn open(&self, api_request: Request) -> Pending<'_, Response> {
+        Box::pin(self.exchange(api_request, async |_, _, response| Ok(response)))
     }
 
     async fn exchange<T>(
         &self,
-        api_request: Request<'_>,
+        api_request: Request,
         read: impl AsyncFn(&Self, &Url, Response) -> Result<T, Error>,
     ) -> Result<T, Error> {
         let (mut left, mut pause) = (self.retries, PAUSE.0);
@@ -131,7 +133,7 @@ impl Client {
     /// Tries each node once, until one succeeds.
     async fn round<T>(
         &self,
-        api_request: &Request<'_>,
+        api_request: &Request,
         read: &impl AsyncFn(&Self, &Url, Response) -> Result<T, Error>,
     ) -> Result<T, RoundError> {
         let (mut last, mut wait, mut all_absent) = (None, Duration::ZERO, true);
@@ -161,7 +163,7 @@ impl Client {
     async fn attempt<T>(
         &self,
         base: &Url,
-        api_request: &Request<'_>,
+        api_request: &Request,
         read: &impl AsyncFn(&Self, &Url, Response) -> Result<T, Error>,
     ) -> Result<T, AttemptError> {
         let sending = self.request(base, api_request).send();

@@ -9,11 +9,11 @@
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), kedge_client::Error> {
-//! use kedge_client::{Client, Options, Query};
+//! use kedge_client::{Client, Options};
 //! let mut options = Options::new("my-agent/1.0", vec!["http://127.0.0.1:8228".parse().unwrap()]);
 //! options.login = Some(("admin".to_owned(), kedge_api::anchore::users::Secret::new("password")));
 //! let client = Client::new(options)?;
-//! let user: kedge_api::anchore::users::User = client.get(&["v2", "user"], Query::new()).await?;
+//! let user = client.call(kedge_api::anchore::users::GetUser {}).await?;
 //! # Ok(())
 //! # }
 //! ```
@@ -24,10 +24,12 @@ mod exchange;
 mod limits;
 mod options;
 mod refusal;
+mod request;
 
-pub use client::{Client, Query, Request, put};
+pub use client::Client;
 pub use error::Error;
 pub use exchange::{BufferedResponse, fresh_key};
 pub use options::{Options, ProxySelector};
 pub use refusal::Refusal;
-pub use reqwest::{Body, Method, Response};
+pub use request::Request;
+pub use reqwest::{Body, Response};
