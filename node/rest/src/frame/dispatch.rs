@@ -59,7 +59,7 @@ impl<List> Handlers<List> {
     pub(crate) fn add<O, F, R, Kind>(self, function: F) -> Handlers<(List, O)>
     where
         O: Operation,
-        F: for<'a> Function<&'a App, &'a Identity, O, Reply = R>,
+        F: for<'a, 'b> Function<&'a App, &'b Identity, O, Reply = R>,
         R: Reply<O::Response, Kind>,
     {
         self.push(
