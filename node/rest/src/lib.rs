@@ -1,10 +1,21 @@
-//! The REST interface, over the use cases of `kedge-app`: one folder a face, `anchore` for `/v2` as the
-//! contract has it and `kedge` for our own `/kedge/v1`, and `frame` around them.
+//! The REST API, built on the use cases of `kedge-app`. Each API family has a directory: `anchore`
+//! for `/v2` as the contract defines it, `kedge` for the native `/kedge/v1`, and `harbor` for Harbor's
+//! scanner adapter API. `v1` translates Anchore Engine requests to `/v2`, and `frame` contains the
+//! code that all families share.
 //!
-//! A request passes, in this order: `observe` (id, span, counts, last resort), routing by the table
-//! of `kedge-api`, `guard` (concurrency limit, an up-to-date state, caller, permission, media type),
-//! and a handler, which converts between the words of the interface and those of the product and does
-//! nothing else. Only this crate names axum. It must not know stores, clusters or actors.
+//! A request passes through these stages, in order:
+//!
+//! 1. `observe` assigns the request ID, opens the span, records metrics and catches panics.
+//! 2. `table` selects the route from the operations that `kedge-api` declares.
+//! 3. `guard` checks the concurrency limit, state freshness, credentials, permission and media type.
+//! 4. `dispatch` decodes the path, query and JSON body into the operation's type, calls the handler,
+//!    and encodes the result with the route's status.
+//!
+//! Each operation has exactly one handler; a missing handler is a compile error. A handler only
+//! converts between API types and application types. It destructures its operation, query and body
+//! without `..`, so the compiler reports a parameter that the handler ignores.
+//!
+//! Only this crate uses axum. It must not access stores, the cluster or actors directly.
 
 // A handler that ignores a parameter of its operation must not compile.
 #![deny(unused_variables)]

@@ -139,7 +139,8 @@ pub struct ScanArtifact {
     /// Image tag. Images inside an image index have none.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub tag: String,
-    /// Media type of the manifest.
+    /// Media type of the manifest. Has no effect in a request, because the registry reports the
+    /// type.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub mime_type: String,
 }

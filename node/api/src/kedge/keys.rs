@@ -30,7 +30,8 @@ operations! {
 pub struct KeysQuery {
     /// Key owner (default: the caller).
     pub username: Option<String>,
-    /// The owner's account (default: the current account).
+    /// The owner's account (default: the current account). Has no effect if the owner is the
+    /// caller.
     pub account: Option<String>,
 }
 
@@ -96,7 +97,8 @@ pub struct KeyRequest {
     /// Key owner (default: the caller).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub username: Option<String>,
-    /// The owner's account (default: the current account).
+    /// The owner's account (default: the current account). Has no effect if the owner is the
+    /// caller.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub account: Option<String>,
 }

@@ -85,7 +85,8 @@ pub struct TargetList {
 #[serde(default, deny_unknown_fields)]
 #[cfg_attr(test, schema(as = NotificationTargetRequest))]
 pub struct TargetRequest {
-    /// For previews only: ID of a stored endpoint that supplies the omitted fields.
+    /// For previews only: ID of a stored endpoint that supplies the omitted fields. Has no effect
+    /// when creating or updating an endpoint.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
     /// `webhook`, `smtp`, `slack`, `teams`, `jira` or `github`. Required for a new endpoint.

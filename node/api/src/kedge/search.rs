@@ -129,9 +129,9 @@ pub struct SearchVulnerabilitiesQuery {
     #[serde(default, deserialize_with = "list")]
     #[cfg_attr(test, param(value_type = Option<String>))]
     pub id: Vec<String>,
-    /// Package name, as spelled in the scope.
+    /// Package name, as spelled in the scope. Has no effect if `purl` is set.
     pub package: Option<String>,
-    /// Package URL. If it has a version, only advisories that affect this version are returned.
+    /// Package URL. Only the package name is matched; the type and version are ignored.
     pub purl: Option<String>,
     /// Filter by scope: `debian:12`, or `debian` for all releases.
     pub scope: Option<String>,

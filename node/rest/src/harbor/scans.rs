@@ -1,6 +1,6 @@
 //! Scans that Harbor asks for.
 
-use crate::frame::answer::{Serialized, large};
+use crate::frame::answer::large;
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
 use crate::frame::extract::{parse_json, read_body, take_caller};
@@ -13,9 +13,9 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use kedge_api::harbor::scans::{
     AcceptScanRequest, GetScanReport, GetScannerMetadata, IMAGES, METADATA, Operations, SBOM,
-    SBOM_DOCUMENTS, SCAN_RESPONSE, SbomMediaTypes, ScanReportQuery, ScanResponse, Scanner,
-    ScannerCapability, ScannerMetadata, VULNERABILITIES, VULNERABILITIES_HARBOR,
-    VulnerabilityReport,
+    SBOM_DOCUMENTS, SCAN_RESPONSE, SbomMediaTypes, ScanArtifact, ScanRegistry, ScanReportQuery,
+    ScanRequest, ScanResponse, Scanner, ScannerCapability, ScannerMetadata, VULNERABILITIES,
+    VULNERABILITIES_HARBOR,
 };
 use kedge_app::App;
 use kedge_app::harbor::{ScanId, ScanRequest as Asked, Scanned};
@@ -101,18 +101,14 @@ async fn accept_scan_request(
 ) -> Result<Response, Failure> {
     let caller = &take_caller(&mut request)?;
     let bytes = read_body(request, JSON_BODY_BYTES_MAX, "JSON requests").await?;
-    let read = match parse_json::<ScanRequest>(&bytes) {
+    let ScanRequest { registry, artifact } = match parse_json(&bytes) {
         Ok(read) => read,
         Err(Failure::Malformed(what)) => return Ok(refusal(400, what)),
         Err(other) => return Err(other),
     };
-    let asked = Asked {
-        registry_url: read.registry.url,
-        authorization: read.registry.authorization,
-        repository: read.artifact.repository,
-        digest: read.artifact.digest,
-        tag: read.artifact.tag,
-    };
+    let ScanRegistry { url, authorization } = registry;
+    let ScanArtifact { repository, digest, tag, mime_type: _ } = artifact;
+    let asked = Asked { registry_url: url, authorization, repository, digest, tag };
     let id = app.begin_scan(caller, &asked).await?.write();
     typed(StatusCode::ACCEPTED, SCAN_RESPONSE, axum::Json(ScanResponse { id }))
 }
@@ -124,11 +120,12 @@ enum Wanted {
 }
 
 fn wanted(headers: &HeaderMap, query: &ScanReportQuery) -> Result<Wanted, Box<Response>> {
+    let ScanReportQuery { sbom_media_type } = query;
     let accepted = accepted(headers);
     let is = |media: &str| accepted.contains(media.split(';').next().unwrap_or(media));
     if is(SBOM) {
         let [spdx, cyclonedx] = SBOM_DOCUMENTS;
-        return match query.sbom_media_type.as_deref() {
+        return match sbom_media_type.as_deref() {
             Some(media) if media == spdx => Ok(Wanted::Sbom(spdx, SbomFormat::Spdx)),
             Some(media) if media == cyclonedx => Ok(Wanted::Sbom(cyclonedx, SbomFormat::CycloneDx)),
             Some(_) | None => {
@@ -150,7 +147,7 @@ async fn get_scan_report(
     app: &App,
     mut request: Request,
     GetScanReport { scan_request_id: id, query }: GetScanReport,
-) -> Result<Serialized<VulnerabilityReport>, Failure> {
+) -> Result<Response, Failure> {
     let caller = &take_caller(&mut request)?;
     let headers = request.headers();
     let wanted = match wanted(headers, &query) {

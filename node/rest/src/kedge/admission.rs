@@ -10,9 +10,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kedge_api::anchore::users::Secret;
 use kedge_api::kedge::admission::{
-    AdmissionRule, AdmissionWebhook, AdmissionWebhookList, DeleteAdmissionWebhook,
+    AdmissionRule, AdmissionRules, AdmissionWebhook, AdmissionWebhookList, DeleteAdmissionWebhook,
     GetAdmissionWebhook, ListAdmissionWebhooks, Operations, ParsedReview, PinAdmission,
-    PutAdmissionWebhook, ReviewAdmission, ReviewQuery, WebhookAddress, parse_review,
+    PutAdmissionWebhook, PutWebhookQuery, ReviewAdmission, ReviewQuery, WebhookAddress,
+    parse_review,
 };
 use kedge_app::App;
 use kedge_app::admission::{Mode, Outcome, Pin, Review, Reviewed, WebhookView, missing};
@@ -47,30 +48,42 @@ fn outcome(name: &str, given: &str) -> Result<Outcome, Failure> {
 }
 
 fn rule(rule: AdmissionRule) -> Result<Rule, Failure> {
-    let mode = match rule.mode.as_deref() {
+    let AdmissionRule {
+        name,
+        namespaces,
+        labels,
+        service_accounts,
+        images,
+        mode,
+        policy_id,
+        failed,
+        unknown,
+        pin,
+    } = rule;
+    let mode = match mode.as_deref() {
         None => Mode::Policy,
         Some(given) => word(("mode", given), &Mode::ALL, Mode::as_str)?,
     };
-    let failed = match rule.failed.as_deref() {
+    let failed = match failed.as_deref() {
         None => Outcome::Block,
         Some(given) => outcome("failed", given)?,
     };
-    let unknown = match rule.unknown.as_deref() {
+    let unknown = match unknown.as_deref() {
         None => failed,
         Some(given) => outcome("unknown", given)?,
     };
-    let pin = match rule.pin.as_deref() {
+    let pin = match pin.as_deref() {
         None => Pin::Off,
         Some(given) => word(("pin", given), &Pin::ALL, Pin::as_str)?,
     };
     Ok(Rule {
-        name: rule.name,
-        namespaces: rule.namespaces,
-        labels: rule.labels,
-        service_accounts: rule.service_accounts,
-        images: rule.images,
+        name,
+        namespaces,
+        labels,
+        service_accounts,
+        images,
         mode,
-        policy: rule.policy_id.unwrap_or_default(),
+        policy: policy_id.unwrap_or_default(),
         failed,
         unknown,
         pin,
@@ -135,9 +148,11 @@ async fn put_admission_webhook(
     caller: &Identity,
     PutAdmissionWebhook { webhook: name, query, body }: PutAdmissionWebhook,
 ) -> Result<AdmissionWebhook, Failure> {
-    let unmatched = outcome("unmatched", &body.unmatched)?;
-    let rules = body.rules.into_iter().map(rule).collect::<Result<Vec<_>, _>>()?;
-    let renew = query.renew.unwrap_or_default();
+    let PutWebhookQuery { renew } = query;
+    let AdmissionRules { rules, unmatched } = body;
+    let unmatched = outcome("unmatched", &unmatched)?;
+    let rules = rules.into_iter().map(rule).collect::<Result<Vec<_>, _>>()?;
+    let renew = renew.unwrap_or_default();
     let put = app.put_webhook(caller, &name, (rules, unmatched), renew).await?;
     let WebhookView { webhook: stored, key } = put;
     Ok(webhook(stored, key))
@@ -176,17 +191,17 @@ fn duration(text: &str) -> Option<Duration> {
 async fn review_admission(
     app: &App,
     request: Request,
-    ReviewAdmission { account: place, query }: ReviewAdmission,
+    ReviewAdmission { account, webhook, key, query }: ReviewAdmission,
 ) -> Result<Value, Failure> {
-    review(app, place, &query, (request, false)).await
+    review(app, (account, webhook, key), &query, (request, false)).await
 }
 
 async fn pin_admission(
     app: &App,
     request: Request,
-    PinAdmission { account: place, query }: PinAdmission,
+    PinAdmission { account, webhook, key, query }: PinAdmission,
 ) -> Result<Value, Failure> {
-    review(app, place, &query, (request, true)).await
+    review(app, (account, webhook, key), &query, (request, true)).await
 }
 
 async fn review(
@@ -195,6 +210,7 @@ async fn review(
     query: &ReviewQuery,
     (request, is_pinning): (Request, bool),
 ) -> Result<Value, Failure> {
+    let ReviewQuery { timeout } = query;
     let headers = request.headers();
     let [authorization, length] =
         [AUTHORIZATION, CONTENT_LENGTH].map(|name| headers.get(name)?.to_str().ok());
@@ -215,7 +231,7 @@ async fn review(
         ParsedReview::Complete { review, tree_bytes } => (review, reserve(tree_bytes)?),
         ParsedReview::Denied(denial) => return Ok(denial),
     };
-    let patience = query.timeout.as_deref().and_then(duration);
+    let patience = timeout.as_deref().and_then(duration);
     let place = (account.as_str(), name.as_str(), key.as_str());
     let kind = asked["kind"].as_str().unwrap_or_default().to_owned();
     match kind.as_str() {

@@ -5,7 +5,8 @@ use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
 use crate::frame::extract::time;
 use kedge_api::kedge::alerts::{
-    ALERT_STATES, Alert, AlertList, AlertUpdate, GetAlert, ListAlerts, Operations, UpdateAlert,
+    ALERT_STATES, Alert, AlertList, AlertUpdate, GetAlert, ListAlerts, ListAlertsQuery, Operations,
+    UpdateAlert,
 };
 use kedge_app::App;
 use kedge_app::alerts::{AlertFilter, AlertState, AlertView};
@@ -47,16 +48,17 @@ async fn list_alerts(
     caller: &Identity,
     ListAlerts { query }: ListAlerts,
 ) -> Result<AlertList, Failure> {
-    let word = query.state.as_deref().unwrap_or("due");
-    let digest = query.image_digest.map(|digest| ("image_digest".to_owned(), digest));
+    let ListAlertsQuery { state, text, assignee, image_digest, page, limit } = query;
+    let word = state.as_deref().unwrap_or("due");
+    let digest = image_digest.map(|digest| ("image_digest".to_owned(), digest));
     let filter = AlertFilter {
         state: AlertState::parse(word).ok_or_else(|| one_of("state", ALERT_STATES))?,
-        text: query.text,
-        assignee: query.assignee,
+        text,
+        assignee,
         labels: digest.into_iter().collect(),
         ..AlertFilter::default()
     };
-    let page = app.list_alerts(caller, filter, (query.page, query.limit), true).await?;
+    let page = app.list_alerts(caller, filter, (page, limit), true).await?;
     let alerts = page.alerts.into_iter().map(alert).collect();
     Ok(AlertList { alerts, has_more: page.has_more })
 }

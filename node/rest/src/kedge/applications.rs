@@ -127,7 +127,7 @@ async fn get_version_findings(
     app: &App,
     caller: &Identity,
     GetVersionFindings { application, version }: GetVersionFindings,
-) -> Result<Serialized<VersionFindings>, Failure> {
+) -> Result<Serialized<api::VersionFindings>, Failure> {
     let found = app.application_findings(caller, (&application, &version)).await?;
     large(move || Ok(findings(&found))).await
 }
@@ -181,8 +181,9 @@ async fn get_version_verdict(
     caller: &Identity,
     GetVersionVerdict { application, version, query }: GetVersionVerdict,
 ) -> Result<api::VersionVerdict, Failure> {
+    let api::VersionVerdictQuery { policy_id } = query;
     let names = (application.as_str(), version.as_str());
-    let judged = app.check_application(caller, names, query.policy_id.as_deref()).await?;
+    let judged = app.check_application(caller, names, policy_id.as_deref()).await?;
     Ok(verdict(&judged))
 }
 
@@ -191,8 +192,9 @@ async fn get_version_sbom(
     caller: &Identity,
     GetVersionSbom { application, version, query }: GetVersionSbom,
 ) -> Result<Response, Failure> {
+    let api::VersionSbomQuery { format } = query;
     let names = (application.as_str(), version.as_str());
-    let format = query.format.as_deref().unwrap_or("kedge-json");
+    let format = format.as_deref().unwrap_or("kedge-json");
     let (media_type, bytes) = app.application_sbom(caller, names, format).await?;
     let headers = [(CONTENT_TYPE, media_type), (CONTENT_DISPOSITION, "attachment")];
     Ok((headers, bytes).into_response())

@@ -4,10 +4,9 @@ use crate::anchore::archives::{archive_transition, terms};
 use crate::anchore::lifecycle::conditions;
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use kedge_api::anchore::lifecycle::ArtifactLifecyclePolicyConditions;
 use kedge_api::kedge::archives::{
-    ArchivePreview, ExpiredImage, LifecyclePreview, Operations, PREVIEW_IMAGES_MAX,
-    PlannedTransition, PreviewArchive, PreviewLifecycle,
+    ArchivePreview, ArchivePreviewRequest, ExpiredImage, LifecyclePreview, Operations,
+    PREVIEW_IMAGES_MAX, PlannedTransition, PreviewArchive, PreviewLifecycle,
 };
 use kedge_app::App;
 use kedge_app::identity::Identity;
@@ -23,7 +22,8 @@ async fn preview_archive(
     caller: &Identity,
     PreviewArchive { body }: PreviewArchive,
 ) -> Result<ArchivePreview, Failure> {
-    let terms = body.rule.as_ref().map(terms).transpose()?;
+    let ArchivePreviewRequest { rule } = body;
+    let terms = rule.as_ref().map(terms).transpose()?;
     let planned = app.preview_archive(caller, terms).await?;
     let count = |transition| planned.iter().filter(|it| it.transition == transition).count() as u64;
     let (archive_count, delete_count) = (count(Transition::Archive), count(Transition::Delete));

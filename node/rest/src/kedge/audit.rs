@@ -5,9 +5,9 @@ use crate::frame::errors::Failure;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kedge_api::kedge::audit::{
-    AuditCheckpoint, AuditExportPage, AuditKey, AuditPage, AuditRecord, ExportAuditRecords,
-    GetAuditKey, GetRetention, ListAuditRecords, Operations, Retention, RetentionUpdate,
-    UpdateRetention,
+    AuditCheckpoint, AuditExportPage, AuditExportQuery, AuditKey, AuditPage, AuditQuery,
+    AuditRecord, ExportAuditRecords, GetAuditKey, GetRetention, ListAuditRecords, Operations,
+    Retention, RetentionUpdate, UpdateRetention,
 };
 use kedge_app::App;
 use kedge_app::audit::SignedPage;
@@ -46,7 +46,8 @@ async fn list_audit_records(
     caller: &Identity,
     ListAuditRecords { query }: ListAuditRecords,
 ) -> Result<AuditPage, Failure> {
-    let records = app.audit_records(caller, query.after, query.limit).await?;
+    let AuditQuery { after, limit } = query;
+    let records = app.audit_records(caller, after, limit).await?;
     Ok(AuditPage { records: records.into_iter().map(record).collect() })
 }
 
@@ -55,8 +56,9 @@ async fn export_audit_records(
     caller: &Identity,
     ExportAuditRecords { query }: ExportAuditRecords,
 ) -> Result<AuditExportPage, Failure> {
+    let AuditExportQuery { after } = query;
     let SignedPage { records, checkpoint, key_id, signature } =
-        app.export_audit(caller, query.after.unwrap_or(0)).await?;
+        app.export_audit(caller, after.unwrap_or(0)).await?;
     let row::Checkpoint { cluster, at, after, last, digest, dropped_through, is_end } = checkpoint;
     let signature = STANDARD.encode(signature);
     let checkpoint = AuditCheckpoint {

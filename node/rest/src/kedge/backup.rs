@@ -3,7 +3,6 @@
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
 use crate::frame::extract::{parse_json, read_body, take_caller};
-use axum::Json;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
@@ -11,8 +10,8 @@ use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kedge_api::kedge::backup::{
-    BACKUP_BODY_BYTES_MAX, BackupRequest, CreateBackup, ListBackups, Operations, RunBackup,
-    ScheduledBackup, ScheduledBackups, TestBackup,
+    BACKUP_BODY_BYTES_MAX, BackupBase, BackupRequest, CreateBackup, ListBackups, Operations,
+    RunBackup, ScheduledBackup, ScheduledBackups, TestBackup,
 };
 use kedge_app::App;
 use kedge_app::backup::{BackupOrder, BackupStatus, StoredBackup};
@@ -22,19 +21,19 @@ pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new().add_http(create_backup).add(list_backups).add(run_backup).add(test_backup)
 }
 
-fn scheduled(standing: BackupStatus) -> Json<ScheduledBackups> {
+fn scheduled(standing: BackupStatus) -> ScheduledBackups {
     let backup = |kept: StoredBackup| ScheduledBackup {
         name: kept.name,
         created_at: kept.at.to_string(),
         bytes: kept.bytes,
         restored_at: kept.restored_at.map(|at| at.to_string()),
     };
-    Json(ScheduledBackups {
+    ScheduledBackups {
         to: Some(standing.to).filter(|to| !to.is_empty()),
         interval_minutes: standing.interval_minutes,
         backups: standing.kept.into_iter().rev().map(backup).collect(),
         error: standing.failure.map(|(_, error)| error),
-    })
+    }
 }
 
 async fn list_backups(
@@ -70,11 +69,11 @@ async fn create_backup(
     let body = read_body(request, BACKUP_BODY_BYTES_MAX, "backup requests").await?;
     let BackupRequest { passphrase, base } = parse_json(&body)?;
     drop(body);
-    let base = base.map(|base| {
-        let blobs = STANDARD.decode(base.blobs);
+    let base = base.map(|BackupBase { backup, blobs }| {
+        let blobs = STANDARD.decode(blobs);
         let blobs =
             blobs.map_err(|_| Failure::Malformed("base.blobs is not valid base64".to_owned()))?;
-        Ok::<_, Failure>((base.backup, blobs))
+        Ok::<_, Failure>((backup, blobs))
     });
     let order = BackupOrder { passphrase: passphrase.into_text(), base: base.transpose()? };
     let stream = app.create_backup(caller, order).await?;

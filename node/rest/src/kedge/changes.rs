@@ -44,8 +44,9 @@ async fn get_image_changes(
     caller: &Identity,
     GetImageChanges { image_digest: digest, query }: GetImageChanges,
 ) -> Result<api::ImageChanges, Failure> {
+    let api::ImageChangesQuery { from } = query;
     let Changes { image, from, packages, new, gone } =
-        app.image_changes(caller, &digest, &query.from).await?;
+        app.image_changes(caller, &digest, &from).await?;
     Ok(api::ImageChanges {
         image_digest: image.to_string(),
         from: from.to_string(),

@@ -164,7 +164,8 @@ async fn set_member_role(
     caller: &Identity,
     SetMemberRole { node, body }: SetMemberRole,
 ) -> Result<api::Member, Failure> {
-    let changed = app.set_node_role(caller, &node, wanted_role(body.role)).await?;
+    let api::RoleRequest { role } = body;
+    let changed = app.set_node_role(caller, &node, wanted_role(role)).await?;
     Ok(member(changed))
 }
 
@@ -189,7 +190,8 @@ async fn remove_member(
     caller: &Identity,
     RemoveMember { node, query }: RemoveMember,
 ) -> Result<api::Member, Failure> {
-    let force = query.force.unwrap_or(false);
+    let api::RemoveMemberQuery { force } = query;
+    let force = force.unwrap_or(false);
     Ok(member(app.remove_node(caller, &node, force).await?))
 }
 
@@ -207,14 +209,14 @@ async fn create_join_token(
     caller: &Identity,
     CreateJoinToken { body }: CreateJoinToken,
 ) -> Result<api::NewJoinToken, Failure> {
+    let api::JoinTokenRequest { role, replaces, valid_minutes } = body;
     let new = NewToken {
-        role: body.role.map_or(NodeRole::Voter, wanted_role),
-        replaces: body.replaces,
-        valid_minutes: body.valid_minutes.unwrap_or(api::TOKEN_MINUTES_DEFAULT),
+        role: role.map_or(NodeRole::Voter, wanted_role),
+        replaces,
+        valid_minutes: valid_minutes.unwrap_or(api::TOKEN_MINUTES_DEFAULT),
     };
     let (token, about) = app.create_join_token(caller, &new).await?;
-    let made = api::NewJoinToken { token, about: join_token(&about) };
-    Ok(made)
+    Ok(api::NewJoinToken { token, about: join_token(&about) })
 }
 
 async fn revoke_join_token(
@@ -231,7 +233,8 @@ async fn transfer_leadership(
     caller: &Identity,
     TransferLeadership { body }: TransferLeadership,
 ) -> Result<api::Leader, Failure> {
-    let (leader, term) = app.transfer_leadership(caller, body.to.as_deref()).await?;
+    let api::TransferRequest { to } = body;
+    let (leader, term) = app.transfer_leadership(caller, to.as_deref()).await?;
     Ok(api::Leader { leader: leader.map(|leader: NodeId| leader.to_string()), term })
 }
 

@@ -23,10 +23,11 @@ pub(crate) fn handlers() -> Handlers<Operations> {
 }
 
 fn subject(given: api::ExceptionSubject) -> Result<Subject, Failure> {
+    let api::ExceptionSubject { vulnerability, package, image, repository } = given;
     Ok(Subject {
-        scope: scope(given.image.as_deref(), given.repository)?,
-        vulnerability: given.vulnerability,
-        package: given.package.unwrap_or_default(),
+        scope: scope(image.as_deref(), repository)?,
+        vulnerability,
+        package: package.unwrap_or_default(),
     })
 }
 
@@ -66,11 +67,12 @@ async fn put_exception(
     caller: &Identity,
     PutException { body }: PutException,
 ) -> Result<api::Exception, Failure> {
+    let api::ExceptionRequest { subject: given, reason, owner, expires_at } = body;
     let new = NewException {
-        subject: subject(body.subject)?,
-        reason: body.reason,
-        owner: body.owner,
-        expires_at: body.expires_at.map(|text| time("expires_at", &text)).transpose()?,
+        subject: subject(given)?,
+        reason,
+        owner,
+        expires_at: expires_at.map(|text| time("expires_at", &text)).transpose()?,
     };
     let row = app.put_exception(caller, new).await?;
     Ok(exception(app, row))

@@ -14,8 +14,8 @@ use kedge_api::anchore::feeds::SyncFeedsResponse;
 use kedge_api::anchore::users::Secret;
 use kedge_api::kedge::feeds::{
     ExportFeeds, FeedDriver, FeedDriverList, FeedGeneration, GetFeedDriver, GetFeedGeneration,
-    GetFeedManifest, ImportFeeds, ListFeedDrivers, Operations, PutFeedDriver, ReadFeedSegment,
-    SyncFeedDrivers,
+    GetFeedManifest, ImportFeeds, ImportFeedsQuery, ListFeedDrivers, Operations, PutFeedDriver,
+    ReadFeedSegment, ReadSegmentQuery, SetFeedDriverRequest, SyncDriversQuery, SyncFeedDrivers,
 };
 use kedge_app::App;
 use kedge_app::feeds::{DriverUpdate, DriverView};
@@ -52,7 +52,8 @@ async fn sync_feed_drivers(
     caller: &Identity,
     SyncFeedDrivers { query }: SyncFeedDrivers,
 ) -> Result<SyncFeedsResponse, Failure> {
-    sync(app, caller, query.driver, query.force.unwrap_or(false)).await
+    let SyncDriversQuery { driver: drivers, force } = query;
+    sync(app, caller, drivers, force.unwrap_or(false)).await
 }
 
 fn driver(view: DriverView) -> FeedDriver {
@@ -104,16 +105,27 @@ async fn put_feed_driver(
     caller: &Identity,
     PutFeedDriver { driver: name, body: settings }: PutFeedDriver,
 ) -> Result<FeedDriver, Failure> {
+    let SetFeedDriverRequest {
+        reset,
+        enabled,
+        schedule,
+        base_url,
+        proxy,
+        ca_pem,
+        bytes_per_second,
+        token,
+        version,
+    } = settings;
     let wanted = DriverUpdate {
-        reset: settings.reset.unwrap_or(false),
-        enabled: settings.enabled,
-        schedule: settings.schedule,
-        base_url: settings.base_url,
-        proxy: settings.proxy,
-        ca_pem: settings.ca_pem,
-        bytes_per_second: settings.bytes_per_second,
-        token: settings.token.map(Secret::into_text),
-        expect: settings.version,
+        reset: reset.unwrap_or(false),
+        enabled,
+        schedule,
+        base_url,
+        proxy,
+        ca_pem,
+        bytes_per_second,
+        token: token.map(Secret::into_text),
+        expect: version,
     };
     Ok(driver(app.put_feed_driver(caller, &name, wanted).await?))
 }
@@ -146,16 +158,17 @@ async fn get_feed_manifest(
     app: &App,
     caller: &Identity,
     _: GetFeedManifest,
-) -> Result<Vec<u8>, Failure> {
-    Ok(app.feed_manifest(caller).await?)
+) -> Result<Response, Failure> {
+    Ok(app.feed_manifest(caller).await?.into_response())
 }
 
 async fn read_feed_segment(
     app: &App,
     caller: &Identity,
     ReadFeedSegment { digest, query }: ReadFeedSegment,
-) -> Result<Vec<u8>, Failure> {
-    Ok(app.read_feed_segment(caller, &digest, query.offset, query.length).await?)
+) -> Result<Response, Failure> {
+    let ReadSegmentQuery { offset, length } = query;
+    Ok(app.read_feed_segment(caller, &digest, offset, length).await?.into_response())
 }
 
 async fn import_feeds(
@@ -163,6 +176,7 @@ async fn import_feeds(
     mut request: Request,
     ImportFeeds { query }: ImportFeeds,
 ) -> Result<FeedGeneration, Failure> {
+    let ImportFeedsQuery { force } = query;
     let caller = &take_caller(&mut request)?;
     let mut upload = app.receive_feeds(caller).await?;
     let mut pieces = request.into_body().into_data_stream();
@@ -170,7 +184,7 @@ async fn import_feeds(
     while let Some(piece) = pieces.try_next().await.map_err(broken)? {
         upload.write(&piece).await?;
     }
-    let force = query.force.unwrap_or(false);
+    let force = force.unwrap_or(false);
     let state = app.import_feeds(caller, upload, None, force).await?;
     let active = state.active.as_ref().ok_or(Failure::Panicked)?;
     Ok(generation(active, state.previous.as_ref()))

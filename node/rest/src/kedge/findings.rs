@@ -149,11 +149,11 @@ struct Filter {
 
 impl Filter {
     fn read(query: api::FindingsQuery) -> Result<Self, Failure> {
-        let severity = query.severity.as_deref().map(|word| {
+        let api::FindingsQuery { vulnerability, package, severity } = query;
+        let severity = severity.as_deref().map(|word| {
             let words: Vec<&str> = SeverityRank::ALL.iter().map(|rank| rank.as_str()).collect();
             SeverityRank::parse(word).ok_or_else(|| unknown("severity", &words))
         });
-        let (vulnerability, package) = (query.vulnerability, query.package);
         Ok(Self { vulnerability, package, severity: severity.transpose()? })
     }
 

@@ -4,8 +4,9 @@ use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
 use crate::kedge::feeds::generation;
 use kedge_api::kedge::generations::{
-    DiffGenerations, DriverDifference, FeedAge, FeedHold, FeedProgress, FeedStatus,
-    GenerationDifference, GetFeedStatus, Operations, ReleaseFeeds, RollBackFeeds,
+    DiffGenerations, DiffGenerationsQuery, DriverDifference, FeedAge, FeedHold, FeedProgress,
+    FeedStatus, GenerationDifference, GetFeedStatus, Operations, ReleaseFeeds, RollBackFeeds,
+    RollBackRequest,
 };
 use kedge_app::App;
 use kedge_app::generations as app;
@@ -74,7 +75,8 @@ async fn roll_back_feeds(
     caller: &Identity,
     RollBackFeeds { body: request }: RollBackFeeds,
 ) -> Result<FeedStatus, Failure> {
-    Ok(status(app.roll_back_feeds(caller, &request.generation).await?))
+    let RollBackRequest { generation } = request;
+    Ok(status(app.roll_back_feeds(caller, &generation).await?))
 }
 
 async fn release_feeds(
@@ -90,8 +92,9 @@ async fn diff_generations(
     caller: &Identity,
     DiffGenerations { query }: DiffGenerations,
 ) -> Result<GenerationDifference, Failure> {
-    let from = query.from.as_deref().unwrap_or("previous");
-    let to = query.to.as_deref().unwrap_or("active");
+    let DiffGenerationsQuery { from, to } = query;
+    let from = from.as_deref().unwrap_or("previous");
+    let to = to.as_deref().unwrap_or("active");
     let (from, to, drivers) = app.diff_generations(caller, from, to).await?;
     let driver = |driver: app::DriverDifference| DriverDifference {
         driver: driver.driver,

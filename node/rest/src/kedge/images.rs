@@ -43,31 +43,44 @@ const fn order(sort: ImageOrder) -> Order {
 }
 
 fn search(query: SearchImagesQuery) -> ImageSearch {
-    let annotation = query.annotation.map(|text| match text.split_once('=') {
+    let SearchImagesQuery {
+        registry,
+        repository,
+        text,
+        analysis_status,
+        verdict,
+        distro,
+        annotation,
+        package,
+        package_type,
+        license,
+        running,
+        history,
+        sort,
+        limit,
+        after,
+    } = query;
+    let annotation = annotation.map(|text| match text.split_once('=') {
         Some((key, value)) => (key.to_owned(), Some(value.to_owned())),
         None => (text, None),
     });
     ImageSearch {
         filter: SearchFilter {
-            registry: query.registry,
-            repository: query.repository,
-            text: query.text,
-            analysis: query.analysis_status.map(analysis_state),
-            verdict: query.verdict.map(action),
-            distro: query.distro,
+            registry,
+            repository,
+            text,
+            analysis: analysis_status.map(analysis_state),
+            verdict: verdict.map(action),
+            distro,
             annotation,
-            history: query.history.unwrap_or(false),
+            history: history.unwrap_or(false),
             only: None,
         },
-        running: query.running.unwrap_or(false),
-        packages: PackageSearch {
-            package: query.package,
-            kind: query.package_type,
-            licence: query.license,
-        },
-        order: order(query.sort.unwrap_or_default()),
-        limit: query.limit,
-        after: query.after,
+        running: running.unwrap_or(false),
+        packages: PackageSearch { package, kind: package_type, licence: license },
+        order: order(sort.unwrap_or_default()),
+        limit,
+        after,
     }
 }
 

@@ -101,19 +101,20 @@ async fn import_image(
             other => return Err(unknown_part(other)),
         }
     }
-    let about = about.ok_or_else(|| missing("request"))?;
+    let ImageImportRequest { tags, digest, parent_digest, platform, annotations, force, vex_name } =
+        about.ok_or_else(|| missing("request"))?;
     if !has_sbom {
         return Err(missing("sbom"));
     }
-    let name = about.vex_name.clone().or_else(|| about.tags.first().cloned()).unwrap_or_default();
+    let name = vex_name.or_else(|| tags.first().cloned()).unwrap_or_default();
     beside.vex = vex.map(|bytes| (name, bytes));
     let new = NewImage {
-        digest: about.digest,
-        parent_digest: about.parent_digest,
-        tags: about.tags,
-        annotations: about.annotations.into_iter().collect(),
-        force: about.force,
-        platform: about.platform,
+        digest,
+        parent_digest,
+        tags,
+        annotations: annotations.into_iter().collect(),
+        force,
+        platform,
     };
     let view = app.import_image(caller, &new, (upload, beside)).await?;
     Ok(anchore_image(view))

@@ -3,7 +3,7 @@
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
 use kedge_api::kedge::jobs::{
-    CancelJob, GetJob, Job, JobList, JobState, ListJobs, Operations, RetryJob,
+    CancelJob, GetJob, Job, JobList, JobState, ListJobs, ListJobsQuery, Operations, RetryJob,
 };
 use kedge_app::App;
 use kedge_app::identity::Identity;
@@ -62,13 +62,8 @@ async fn list_jobs(
     caller: &Identity,
     ListJobs { query }: ListJobs,
 ) -> Result<JobList, Failure> {
-    let filter = JobFilter {
-        state: query.state.map(wanted_state),
-        kind: query.kind,
-        subject: query.subject,
-        limit: query.limit,
-        after: query.after,
-    };
+    let ListJobsQuery { state, kind, subject, limit, after } = query;
+    let filter = JobFilter { state: state.map(wanted_state), kind, subject, limit, after };
     let page = app.list_jobs(caller, filter).await?;
     Ok(JobList { jobs: page.jobs.into_iter().map(job).collect(), next: page.next })
 }

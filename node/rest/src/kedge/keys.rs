@@ -5,7 +5,9 @@ use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
 use crate::frame::extract::time;
 use kedge_api::anchore::users::Secret;
-use kedge_api::kedge::keys::{CreateKey, Key, KeyList, ListKeys, Operations};
+use kedge_api::kedge::keys::{
+    CreateKey, Key, KeyList, KeyRequest, KeysQuery, ListKeys, Operations,
+};
 use kedge_app::App;
 use kedge_app::identity::Identity;
 use kedge_app::keys::{KeyView, NewKey, Owner};
@@ -49,7 +51,8 @@ async fn list_keys(
     caller: &Identity,
     ListKeys { query }: ListKeys,
 ) -> Result<KeyList, Failure> {
-    let owner = owner(caller, query.username.as_ref(), query.account.as_ref());
+    let KeysQuery { username, account } = query;
+    let owner = owner(caller, username.as_ref(), account.as_ref());
     let keys = app.list_keys(caller, owner).await?;
     let keys = keys.into_iter().map(|view| key(app, view, None)).collect::<Result<_, _>>()?;
     Ok(KeyList { keys })
@@ -60,14 +63,15 @@ async fn create_key(
     caller: &Identity,
     CreateKey { body }: CreateKey,
 ) -> Result<Key, Failure> {
+    let KeyRequest { name, expires_at, description, scope, account_only, username, account } = body;
     let new = NewKey {
-        name: body.name,
-        description: body.description.unwrap_or_default(),
-        expires_at: time("expires_at", &body.expires_at)?,
-        scope: body.scope.as_deref().map(role_named).transpose()?,
-        is_account_only: body.account_only,
+        name,
+        description: description.unwrap_or_default(),
+        expires_at: time("expires_at", &expires_at)?,
+        scope: scope.as_deref().map(role_named).transpose()?,
+        is_account_only: account_only,
     };
-    let owner = owner(caller, body.username.as_ref(), body.account.as_ref());
+    let owner = owner(caller, username.as_ref(), account.as_ref());
     let (row, value) = app.create_key(caller, owner, new).await?;
-    Ok(key(app, (row, None), Some(value))?)
+    key(app, (row, None), Some(value))
 }

@@ -9,10 +9,10 @@ use kedge_api::anchore::notifications::NotificationTestResult;
 use kedge_api::anchore::users::Secret;
 use kedge_api::kedge::notifications::{
     AddNotificationTarget, DeleteNotificationTarget, GetNotification, GetNotificationTarget,
-    ListNotificationTargets, ListNotifications, MessageList, NotificationMessage, Operations, Pace,
-    Preview, PreviewNotification, RenewNotificationSecret, Selector, SendNotificationsAgain,
-    SentAgain, SigningSecret, Target, TargetList, TargetRequest, TestNotificationTarget,
-    UpdateNotificationTarget,
+    ListMessagesQuery, ListNotificationTargets, ListNotifications, MessageList,
+    NotificationMessage, Operations, Pace, Preview, PreviewNotification, RenewNotificationSecret,
+    Selector, SendAgainRequest, SendNotificationsAgain, SentAgain, SigningSecret, Target,
+    TargetList, TargetRequest, TestNotificationTarget, UpdateNotificationTarget,
 };
 use kedge_app::identity::Identity;
 use kedge_app::notifications::{DeliveryFilter, DeliveryView, EndpointInput, EndpointView};
@@ -67,21 +67,22 @@ fn clock(minutes: u16) -> String {
 }
 
 fn pace(pace: &Pace) -> Result<model::Pace, Failure> {
-    let rhythm = match &pace.every {
+    let Pace { every, at, quiet, messages_a_day } = pace;
+    let rhythm = match every {
         Some(every) => named("every", every, &Rhythm::ALL, Rhythm::as_str)?,
         None => Rhythm::default(),
     };
-    let quiet = pace.quiet.as_deref().filter(|quiet| !quiet.trim().is_empty());
+    let quiet = quiet.as_deref().filter(|quiet| !quiet.trim().is_empty());
     let quiet = quiet.map(|quiet| {
         let (from, to) = quiet.split_once('-').unwrap_or((quiet, ""));
         Ok::<_, Failure>((minutes("quiet", from)?, minutes("quiet", to)?))
     });
-    let at = pace.at.as_deref().filter(|at| !at.trim().is_empty());
+    let at = at.as_deref().filter(|at| !at.trim().is_empty());
     Ok(model::Pace {
         rhythm,
         at_minute: at.map(|at| minutes("at", at)).transpose()?.unwrap_or(0),
         quiet: quiet.transpose()?,
-        messages_a_day: pace.messages_a_day,
+        messages_a_day: *messages_a_day,
     })
 }
 
@@ -96,30 +97,41 @@ fn shown_pace(pace: &model::Pace) -> Pace {
 }
 
 fn selector(body: Selector) -> Result<model::Selector, Failure> {
+    let Selector {
+        id,
+        all_accounts,
+        event_type,
+        level,
+        resource_type,
+        severity,
+        known_exploited,
+        fixable,
+        running,
+        labels,
+    } = body;
     // What is stored stays: clients of the contract may name types that only others have.
-    if body.id.is_empty() {
-        event_types::check(&body.event_type)
+    if id.is_empty() {
+        event_types::check(&event_type)
             .map_err(|what| Failure::Malformed(format!("type: {what}")))?;
     }
-    let level = body.level.filter(|level| level != "*");
+    let level = level.filter(|level| level != "*");
     let level = level.map(|level| {
         named("level", &level, &[EventLevel::Info, EventLevel::Error], EventLevel::as_str)
     });
-    let severity = body
-        .severity
+    let severity = severity
         .map(|severity| named("severity", &severity, &SeverityRank::ALL, SeverityRank::as_str));
     Ok(model::Selector {
-        id: body.id,
-        is_global: body.all_accounts,
+        id,
+        is_global: all_accounts,
         level: level.transpose()?,
-        resource_kind: body.resource_type.unwrap_or_else(|| "*".to_owned()),
-        event: body.event_type,
+        resource_kind: resource_type.unwrap_or_else(|| "*".to_owned()),
+        event: event_type,
         condition: Condition {
             severity: severity.transpose()?,
-            only_exploited: body.known_exploited,
-            only_fixable: body.fixable,
-            only_running: body.running,
-            labels: body.labels,
+            only_exploited: known_exploited,
+            only_fixable: fixable,
+            only_running: running,
+            labels,
         },
     })
 }
@@ -171,18 +183,32 @@ fn target(view: &EndpointView) -> Target {
 }
 
 fn input(body: TargetRequest) -> Result<EndpointInput, Failure> {
-    let mut fields = fields(body.configuration);
-    fields.preset = body.preset;
-    fields.signing_secret = body.signing_secret.map(Secret::into_text);
-    let selectors = body.selectors.map(|all| all.into_iter().map(selector).collect());
+    // The handlers read `id` and `kind`, because each operation treats them differently.
+    let TargetRequest {
+        id: _,
+        kind: _,
+        configuration,
+        preset,
+        signing_secret,
+        enabled,
+        selectors,
+        pace: given_pace,
+        title_template,
+        body_template,
+        console_url,
+    } = body;
+    let mut fields = fields(configuration);
+    fields.preset = preset;
+    fields.signing_secret = signing_secret.map(Secret::into_text);
+    let selectors = selectors.map(|all| all.into_iter().map(selector).collect());
     Ok(EndpointInput {
         fields,
-        is_enabled: body.enabled,
+        is_enabled: enabled,
         selectors: selectors.transpose()?,
-        pace: body.pace.as_ref().map(pace).transpose()?,
-        title_template: body.title_template,
-        body_template: body.body_template,
-        console_url: body.console_url,
+        pace: given_pace.as_ref().map(pace).transpose()?,
+        title_template,
+        body_template,
+        console_url,
     })
 }
 
@@ -302,14 +328,15 @@ async fn list_notifications(
     caller: &Identity,
     ListNotifications { query }: ListNotifications,
 ) -> Result<MessageList, Failure> {
-    let state = query.state.filter(|state| !state.is_empty());
+    let ListMessagesQuery { state, endpoint, after, limit } = query;
+    let state = state.filter(|state| !state.is_empty());
     let state =
         state.map(|state| named("state", &state, &DeliveryState::ALL, DeliveryState::as_str));
     let filter = DeliveryFilter {
-        endpoint: query.endpoint.filter(|endpoint| !endpoint.is_empty()),
+        endpoint: endpoint.filter(|endpoint| !endpoint.is_empty()),
         state: state.transpose()?,
-        after: query.after,
-        limit: query.limit,
+        after,
+        limit,
     };
     let page = app.list_deliveries(caller, filter).await?;
     let messages = page.deliveries.into_iter().map(message).collect::<Result<_, _>>()?;
@@ -321,7 +348,7 @@ async fn get_notification(
     caller: &Identity,
     GetNotification { id }: GetNotification,
 ) -> Result<NotificationMessage, Failure> {
-    Ok(message(app.get_delivery(caller, &id)?)?)
+    message(app.get_delivery(caller, &id)?)
 }
 
 async fn send_notifications_again(
@@ -329,7 +356,8 @@ async fn send_notifications_again(
     caller: &Identity,
     SendNotificationsAgain { body }: SendNotificationsAgain,
 ) -> Result<SentAgain, Failure> {
-    let count = app.resend(caller, &body.ids, body.endpoint).await?;
+    let SendAgainRequest { ids, endpoint } = body;
+    let count = app.resend(caller, &ids, endpoint).await?;
     Ok(SentAgain { count })
 }
 

@@ -1,16 +1,13 @@
 //! Parameters: raw values with a version as their entity tag.
 
-use crate::frame::Server;
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
 use crate::frame::extract::{read_body, take_caller};
 use axum::Json;
-use axum::extract::{FromRequest, FromRequestParts, Request};
+use axum::extract::Request;
 use axum::http::header::{CONTENT_TYPE, ETAG, IF_MATCH, IF_NONE_MATCH};
-use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
-use bytes::Bytes;
 use kedge_api::kedge::parameters as api;
 use kedge_api::kedge::parameters::{
     DeleteParameter, GetParameter, ListParameters, Operations, PARAMETER_BYTES_MAX, PutParameter,
@@ -18,7 +15,6 @@ use kedge_api::kedge::parameters::{
 use kedge_app::App;
 use kedge_app::identity::Identity;
 use kedge_model::cluster::Parameter;
-use std::convert::Infallible;
 
 const PREFER: HeaderName = HeaderName::from_static("prefer");
 
@@ -69,40 +65,12 @@ fn expectation(headers: &HeaderMap) -> Result<Option<u64>, Failure> {
     }
 }
 
-/// What a request expects of the version; see [`expectation`].
-struct Expected(Option<u64>);
-
-impl FromRequestParts<Server> for Expected {
-    type Rejection = Failure;
-
-    async fn from_request_parts(parts: &mut Parts, _: &Server) -> Result<Self, Failure> {
-        expectation(&parts.headers).map(Self)
-    }
-}
-
-/// Whether the client is content with an answer without a body: `Prefer: return=minimal` (RFC 7240,
-/// section 4.2). Who writes often saves both sides a part of the work.
-struct Minimal(bool);
-
-impl FromRequestParts<Server> for Minimal {
-    type Rejection = Infallible;
-
-    async fn from_request_parts(parts: &mut Parts, _: &Server) -> Result<Self, Infallible> {
-        let wishes = parts.headers.get_all(PREFER).iter().filter_map(|value| value.to_str().ok());
-        let is_minimal = |wish: &str| wish.trim().eq_ignore_ascii_case("return=minimal");
-        Ok(Self(wishes.flat_map(|wishes| wishes.split(',')).any(is_minimal)))
-    }
-}
-
-/// The bytes of a value.
-struct Value(Bytes);
-
-impl FromRequest<Server> for Value {
-    type Rejection = Failure;
-
-    async fn from_request(request: Request, _: &Server) -> Result<Self, Failure> {
-        read_body(request, PARAMETER_BYTES_MAX, "parameters").await.map(Self)
-    }
+/// Returns true if the request has `Prefer: return=minimal` (RFC 7240, section 4.2). Omitting the
+/// response body saves work for clients that write often.
+fn prefers_minimal(headers: &HeaderMap) -> bool {
+    let wishes = headers.get_all(PREFER).iter().filter_map(|value| value.to_str().ok());
+    let is_minimal = |wish: &str| wish.trim().eq_ignore_ascii_case("return=minimal");
+    wishes.flat_map(|wishes| wishes.split(',')).any(is_minimal)
 }
 
 async fn list_parameters(
@@ -110,7 +78,8 @@ async fn list_parameters(
     caller: &Identity,
     ListParameters { query }: ListParameters,
 ) -> Result<api::ParameterList, Failure> {
-    let listed = app.list_parameters(caller, query.prefix, query.after, query.limit);
+    let api::ListParametersQuery { prefix, limit, after } = query;
+    let listed = app.list_parameters(caller, prefix, after, limit);
     let page = listed.await?;
     let parameters = page.parameters.iter().map(|row| described(row, row.value.len())).collect();
     Ok(api::ParameterList { parameters, next: page.next })
@@ -139,6 +108,9 @@ async fn put_parameter(
     PutParameter { name }: PutParameter,
 ) -> Result<Response, Failure> {
     let caller = &take_caller(&mut request)?;
+    let expect = expectation(request.headers())?;
+    let is_minimal = prefers_minimal(request.headers());
+    let value = read_body(request, PARAMETER_BYTES_MAX, "parameters").await?;
     let bytes = value.len();
     let parameter = app.put_parameter(caller, &name, value.into(), expect).await?;
     let tag = tag(parameter.version);
@@ -154,6 +126,7 @@ async fn delete_parameter(
     DeleteParameter { name }: DeleteParameter,
 ) -> Result<(), Failure> {
     let caller = &take_caller(&mut request)?;
+    let expect = expectation(request.headers())?;
     app.delete_parameter(caller, &name, expect).await?;
     Ok(())
 }

@@ -1,17 +1,19 @@
 //! What is our own about policies: a preview of what one would change.
 
 use super::images::{action, verdict};
-use crate::anchore::policies::{StoredPolicy, document_of, stored};
+use crate::anchore::policies::{document_of, stored};
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
 use crate::frame::extract::{parse_json, read_policy_body, take_caller};
+use axum::Json;
 use axum::extract::Request;
+use axum::response::{IntoResponse, Response};
 use kedge_api::kedge::policies::{
     ComparePolicyVersions, GetPolicyVersion, ListPolicyPacks, ListPolicyVersions, NewVerdicts,
     NotLookedAt, Operations, PREVIEW_PAGE, PREVIEW_PAGE_MAX, PolicyChange, PolicyChanges,
-    PolicyPreview, PolicyVersion, PolicyVersionDocument, PolicyVersionList, PreviewPolicy,
-    PreviewRequest, PreviewRule, PreviewedImages, RestorePolicyVersion, VerdictCause,
-    VerdictChange,
+    PolicyChangesQuery, PolicyPreview, PolicyVersion, PolicyVersionDocument, PolicyVersionList,
+    PreviewPolicy, PreviewRequest, PreviewRule, PreviewedImages, RestorePolicyVersion,
+    VerdictCause, VerdictChange,
 };
 use kedge_app::App;
 use kedge_app::identity::Identity;
@@ -97,7 +99,8 @@ fn answer(page: PreviewPage) -> PolicyPreview {
 }
 
 fn input(request: PreviewRequest) -> Result<PreviewInput, Failure> {
-    let candidate = match (request.policy, request.policy_id) {
+    let PreviewRequest { policy, policy_id, compare_with, verdict, limit, after } = request;
+    let candidate = match (policy, policy_id) {
         (Some(document), None) => Candidate::Document(document.get().as_bytes().to_vec()),
         (None, Some(id)) => Candidate::Id(id),
         (None, None) | (Some(_), Some(_)) => {
@@ -107,10 +110,10 @@ fn input(request: PreviewRequest) -> Result<PreviewInput, Failure> {
     };
     Ok(PreviewInput {
         candidate,
-        with: request.compare_with,
-        verdict: request.verdict.map(action),
-        limit: request.limit.unwrap_or(PREVIEW_PAGE).clamp(1, PREVIEW_PAGE_MAX),
-        after: request.after,
+        with: compare_with,
+        verdict: verdict.map(action),
+        limit: limit.unwrap_or(PREVIEW_PAGE).clamp(1, PREVIEW_PAGE_MAX),
+        after,
     })
 }
 
@@ -132,7 +135,7 @@ async fn list_policy_packs(
     app: &App,
     caller: &Identity,
     _: ListPolicyPacks,
-) -> Result<Packs, Failure> {
+) -> Result<Response, Failure> {
     let packs = app.policy_packs(caller)?.into_iter();
     let packs = packs.map(|(pack, policy)| Pack {
         id: pack.id,
@@ -140,7 +143,7 @@ async fn list_policy_packs(
         description: pack.description,
         policy,
     });
-    Ok(Packs { packs: packs.collect() })
+    Ok(Json(Packs { packs: packs.collect() }).into_response())
 }
 
 async fn preview_policy(
@@ -186,7 +189,8 @@ async fn compare_policy_versions(
     caller: &Identity,
     ComparePolicyVersions { policy_id: id, version: from, query }: ComparePolicyVersions,
 ) -> Result<PolicyChanges, Failure> {
-    let pair = (from, query.to);
+    let PolicyChangesQuery { to } = query;
+    let pair = (from, to);
     let (to, found) = app.compare_policy_versions(caller, &id, pair).await?;
     let change = |it: Difference| PolicyChange {
         change: it.change.to_owned(),
@@ -201,6 +205,6 @@ async fn restore_policy_version(
     app: &App,
     caller: &Identity,
     RestorePolicyVersion { policy_id: id, version: number }: RestorePolicyVersion,
-) -> Result<StoredPolicy, Failure> {
-    Ok(stored(app.restore_policy_version(caller, &id, number).await?)?)
+) -> Result<Response, Failure> {
+    Ok(Json(stored(app.restore_policy_version(caller, &id, number).await?)?).into_response())
 }

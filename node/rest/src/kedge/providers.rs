@@ -6,15 +6,16 @@ use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
 use axum::Json;
 use axum::extract::Request;
+use axum::http::HeaderValue;
 use axum::http::header::{CONTENT_TYPE, USER_AGENT};
-use axum::http::{HeaderName, HeaderValue};
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use kedge_api::anchore::users::Secret;
 use kedge_api::kedge::providers::{
     BeginSignOn, DeleteIdentityProvider, FinishSignOn, GetIdentityProvider,
-    GetIdentityProviderMetadata, IdentityProvider, IdentityProviderList, LdapSettings,
-    ListIdentityProviders, ListSignOn, OpenIdSettings, Operations, ProviderGroup,
-    PutIdentityProvider, SamlSettings, SignOn, SignOnBegun, SignOnList,
+    GetIdentityProviderMetadata, IdentityProvider, IdentityProviderList, IdentityProviderRequest,
+    LdapSettings, ListIdentityProviders, ListSignOn, OpenIdSettings, Operations, ProviderGroup,
+    PutIdentityProvider, SamlSettings, SignOn, SignOnBegun, SignOnList, SignOnReturned,
+    ValidateQuery,
 };
 use kedge_app::App;
 use kedge_app::identity::Identity;
@@ -39,23 +40,38 @@ type Settings = (Option<OpenIdSettings>, Option<LdapSettings>, Option<SamlSettin
 
 fn protocol((open_id, ldap, saml): Settings) -> Result<Protocol, Failure> {
     match (open_id, ldap, saml) {
-        (Some(it), None, None) => Ok(Protocol::OpenId(OpenId {
-            issuer: it.issuer,
-            client_id: it.client_id,
-            console_url: it.console_url,
-            scopes: it.scopes,
-            user_claim: it.user_claim,
-            groups_claim: it.groups_claim,
-        })),
-        (None, Some(it), None) => Ok(Protocol::Ldap(Ldap {
-            url: it.url,
-            bind_dn: it.bind_dn,
-            base: it.base,
-            filter: it.filter,
-            user_attribute: it.user_attribute,
-            groups_attribute: it.groups_attribute,
-            group_base: it.group_base,
-        })),
+        (Some(it), None, None) => {
+            let OpenIdSettings { issuer, client_id, console_url, scopes, user_claim, groups_claim } =
+                it;
+            Ok(Protocol::OpenId(OpenId {
+                issuer,
+                client_id,
+                console_url,
+                scopes,
+                user_claim,
+                groups_claim,
+            }))
+        }
+        (None, Some(it), None) => {
+            let LdapSettings {
+                url,
+                bind_dn,
+                base,
+                filter,
+                user_attribute,
+                groups_attribute,
+                group_base,
+            } = it;
+            Ok(Protocol::Ldap(Ldap {
+                url,
+                bind_dn,
+                base,
+                filter,
+                user_attribute,
+                groups_attribute,
+                group_base,
+            }))
+        }
         (None, None, Some(it)) => Ok(Protocol::Saml(read_saml(it)?)),
         _ => {
             Err(Failure::Malformed("exactly one of open_id, ldap and saml is required".to_owned()))
@@ -64,17 +80,25 @@ fn protocol((open_id, ldap, saml): Settings) -> Result<Protocol, Failure> {
 }
 
 fn read_saml(it: SamlSettings) -> Result<Saml, Failure> {
+    let SamlSettings {
+        metadata_url,
+        metadata,
+        console_url,
+        entity_id,
+        user_attribute,
+        groups_attribute,
+    } = it;
     let settings = Saml {
         issuer: String::new(),
-        metadata_url: it.metadata_url.unwrap_or_default(),
+        metadata_url: metadata_url.unwrap_or_default(),
         sign_on_url: String::new(),
         certificates: Vec::new(),
-        entity_id: it.entity_id,
-        console_url: it.console_url,
-        user_attribute: it.user_attribute,
-        groups_attribute: it.groups_attribute,
+        entity_id,
+        console_url,
+        user_attribute,
+        groups_attribute,
     };
-    Ok(saml_settings(it.metadata.as_deref(), settings)?)
+    Ok(saml_settings(metadata.as_deref(), settings)?)
 }
 
 fn settings(protocol: Protocol) -> Settings {
@@ -157,7 +181,7 @@ async fn get_identity_provider(
     caller: &Identity,
     GetIdentityProvider { provider: name }: GetIdentityProvider,
 ) -> Result<IdentityProvider, Failure> {
-    Ok(shown(app, app.get_provider(caller, &name).await?)?)
+    shown(app, app.get_provider(caller, &name).await?)
 }
 
 async fn put_identity_provider(
@@ -165,20 +189,32 @@ async fn put_identity_provider(
     caller: &Identity,
     PutIdentityProvider { provider: name, query, body }: PutIdentityProvider,
 ) -> Result<IdentityProvider, Failure> {
-    let groups = body.groups.into_iter().map(|it| (it.group, it.provider_group));
+    let ValidateQuery { validate } = query;
+    let IdentityProviderRequest {
+        label,
+        open_id,
+        ldap,
+        saml,
+        secret,
+        certificates,
+        new_users,
+        groups,
+    } = body;
+    let groups =
+        groups.into_iter().map(|ProviderGroup { group, provider_group }| (group, provider_group));
     let input = ProviderInput {
         name,
-        label: body.label,
-        protocol: protocol((body.open_id, body.ldap, body.saml))?,
-        secret: body.secret.map(Secret::into_text),
-        certificates: body.certificates,
-        new_users: body.new_users.filter(|account| !account.is_empty()),
+        label,
+        protocol: protocol((open_id, ldap, saml))?,
+        secret: secret.map(Secret::into_text),
+        certificates,
+        new_users: new_users.filter(|account| !account.is_empty()),
         groups: groups.collect(),
         requires_signed_assertion: None,
         requires_signed_response: None,
     };
-    let validate = query.validate.unwrap_or(true);
-    Ok(shown(app, app.put_provider(caller, input, validate).await?)?)
+    let validate = validate.unwrap_or(true);
+    shown(app, app.put_provider(caller, input, validate).await?)
 }
 
 async fn delete_identity_provider(
@@ -194,9 +230,9 @@ async fn get_identity_provider_metadata(
     app: &App,
     _: Request,
     GetIdentityProviderMetadata { provider: name }: GetIdentityProviderMetadata,
-) -> Result<([(HeaderName, &'static str); 1], String), Failure> {
+) -> Result<Response, Failure> {
     let text = app.saml_metadata(&name)?;
-    Ok(([(CONTENT_TYPE, "application/samlmetadata+xml")], text))
+    Ok(([(CONTENT_TYPE, "application/samlmetadata+xml")], text).into_response())
 }
 
 async fn list_sign_on(app: &App, _: Request, _: ListSignOn) -> Result<SignOnList, Failure> {
@@ -224,20 +260,21 @@ async fn finish_sign_on(
     request: Request,
     FinishSignOn { provider, body }: FinishSignOn,
 ) -> Result<Response, Failure> {
+    let SignOnReturned { pending, state, code, issuer, error, saml_response } = body;
     let headers = request.headers();
     let agent = headers.get(USER_AGENT).map(HeaderValue::to_str);
     let agent = agent.and_then(Result::ok).unwrap_or_default();
-    let returned = match body.saml_response {
+    let returned = match saml_response {
         Some(form) => Returned::Saml(form.into_text()),
         None => Returned::OpenId(openid::CallbackParams {
-            state: body.state,
-            code: body.code.map(Secret::into_text),
-            issuer: body.issuer,
-            error: body.error,
+            state,
+            code: code.map(Secret::into_text),
+            issuer,
+            error,
         }),
     };
     context::set_login(Login::Refused);
-    let pending = body.pending.expose();
+    let pending = pending.expose();
     let begun = app.finish_sign_on(&provider, pending, &returned, (source(), agent));
     let (session, account, value) = begun.await?;
     context::set_login(Login::None);

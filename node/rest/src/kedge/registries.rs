@@ -3,7 +3,8 @@
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
 use kedge_api::kedge::registries::{
-    ListRegistryTypes, Operations, RegistryStep, RegistryTypeHelp, TestRegistry,
+    ListRegistryTypes, Operations, RegistryStep, RegistryTestRequest, RegistryTypeHelp,
+    TestRegistry,
 };
 use kedge_app::App;
 use kedge_app::identity::Identity;
@@ -33,8 +34,9 @@ async fn test_registry(
     caller: &Identity,
     TestRegistry { body }: TestRegistry,
 ) -> Result<Vec<RegistryStep>, Failure> {
-    let image = body.image.as_deref();
-    let steps = app.test_registry(caller, &body.registry, image).await?;
+    let RegistryTestRequest { registry, image } = body;
+    let image = image.as_deref();
+    let steps = app.test_registry(caller, &registry, image).await?;
     let steps = steps.into_iter().map(|step| RegistryStep {
         step: step.name.as_str().to_owned(),
         result: step.result.as_str().to_owned(),

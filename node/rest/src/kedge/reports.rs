@@ -2,9 +2,7 @@
 
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use axum::Json;
 use axum::body::Body;
-use axum::http::StatusCode;
 use axum::http::header::{
     CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS,
 };
@@ -86,37 +84,50 @@ async fn list_report_templates(
     Ok(api::ReportTemplateList { templates, formats })
 }
 
-/// What was chosen, by name.
-fn filters(query: RunReportQuery) -> Vec<(String, String)> {
-    let flag = |value: Option<bool>| value.map(|value| value.to_string());
-    let all = [
-        ("registry", query.registry),
-        ("repository", query.repository),
-        ("text", query.text),
-        ("distribution", query.distribution),
-        ("verdict", query.verdict),
-        ("running", flag(query.running)),
-        ("vulnerability", query.vulnerability),
-        ("severity", query.severity),
-        ("package", query.package),
-        ("licence", query.licence),
-        ("exploited", flag(query.exploited)),
-        ("fixable", flag(query.fixable)),
-        ("days", query.days.map(|days| days.to_string())),
-    ];
-    // Forms send what was left empty, too.
-    let chosen = all.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
-    chosen.filter(|(_, value)| !value.is_empty()).collect()
-}
-
 async fn run_report(
     app: &App,
     caller: &Identity,
-    RunReport { template, mut query }: RunReport,
+    RunReport { template, query }: RunReport,
 ) -> Result<Response, Failure> {
-    let (format, limit) = (format(query.format.take())?, query.limit);
-    let columns = std::mem::take(&mut query.columns);
-    let definition = Definition { template, filters: filters(query), columns };
+    let RunReportQuery {
+        format: format_name,
+        columns,
+        limit,
+        registry,
+        repository,
+        text,
+        distribution,
+        verdict,
+        running,
+        vulnerability,
+        severity,
+        package,
+        licence,
+        exploited,
+        fixable,
+        days,
+    } = query;
+    let format = format(format_name)?;
+    let flag = |value: Option<bool>| value.map(|value| value.to_string());
+    let all = [
+        ("registry", registry),
+        ("repository", repository),
+        ("text", text),
+        ("distribution", distribution),
+        ("verdict", verdict),
+        ("running", flag(running)),
+        ("vulnerability", vulnerability),
+        ("severity", severity),
+        ("package", package),
+        ("licence", licence),
+        ("exploited", flag(exploited)),
+        ("fixable", flag(fixable)),
+        ("days", days.map(|days| days.to_string())),
+    ];
+    // Forms send what was left empty, too.
+    let chosen = all.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
+    let filters = chosen.filter(|(_, value)| !value.is_empty()).collect();
+    let definition = Definition { template, filters, columns };
     Ok(send(app.run_report(caller, definition, (format, limit)).await?))
 }
 
@@ -170,13 +181,14 @@ async fn put_report(
     caller: &Identity,
     PutReport { body }: PutReport,
 ) -> Result<api::Report, Failure> {
-    let filters = body.filters.into_iter().filter(|(_, value)| !value.is_empty()).collect();
-    let definition = Definition { template: body.template, filters, columns: body.columns };
+    let api::ReportRequest { name, template, filters, columns, schedule, keep_days } = body;
+    let filters = filters.into_iter().filter(|(_, value)| !value.is_empty()).collect();
+    let definition = Definition { template, filters, columns };
     let new = NewReport {
-        name: body.name,
+        name,
         definition,
-        schedule: body.schedule.unwrap_or_default(),
-        keep_days: body.keep_days.unwrap_or(KEEP_DAYS),
+        schedule: schedule.unwrap_or_default(),
+        keep_days: keep_days.unwrap_or(KEEP_DAYS),
     };
     Ok(saved(app.put_report(caller, new).await?))
 }
@@ -195,7 +207,8 @@ async fn run_saved_report(
     caller: &Identity,
     RunSavedReport { name, query }: RunSavedReport,
 ) -> Result<Response, Failure> {
-    let how = (format(query.format)?, None);
+    let api::SavedReportQuery { format: format_name } = query;
+    let how = (format(format_name)?, None);
     Ok(send(app.run_saved_report(caller, &name, how).await?))
 }
 
@@ -203,9 +216,8 @@ async fn keep_report(
     app: &App,
     caller: &Identity,
     KeepReport { name }: KeepReport,
-) -> Result<Response, Failure> {
-    let begun = app.keep_report(caller, &name).await?;
-    Ok((StatusCode::ACCEPTED, Json(run(begun))).into_response())
+) -> Result<api::ReportRun, Failure> {
+    Ok(run(app.keep_report(caller, &name).await?))
 }
 
 async fn get_report_result(
@@ -213,6 +225,7 @@ async fn get_report_result(
     caller: &Identity,
     GetReportResult { name, id, query }: GetReportResult,
 ) -> Result<Response, Failure> {
-    let format = format(query.format)?;
+    let api::SavedReportQuery { format: format_name } = query;
+    let format = format(format_name)?;
     Ok(send(app.report_result(caller, (&name, &id), format).await?))
 }

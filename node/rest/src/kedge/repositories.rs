@@ -2,9 +2,9 @@
 
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{QueryParams, parse_json, read_body};
+use crate::frame::extract::{parse_json, read_body};
 use crate::limits::{NOTICE_BODY_BYTES_MAX, WATCH_TAGS_SHOWN_MAX};
-use axum::extract::{FromRequestParts as _, Request};
+use axum::extract::Request;
 use axum::http::header::AUTHORIZATION;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -12,7 +12,7 @@ use kedge_api::anchore::users::Secret;
 use kedge_api::kedge::repositories::{
     CreateRegistryHook, DeleteRegistryHook, ListRepositories, NoticeAnswer, NoticeQuery,
     Operations, RegistryHook, RegistryNotice, Repository, RepositoryList, TagSelection,
-    WatchAnswer, WatchPreview, WatchRepository,
+    WatchAnswer, WatchPreview, WatchRepository, WatchRequest,
 };
 use kedge_app::App;
 use kedge_app::identity::Identity;
@@ -73,18 +73,20 @@ async fn watch_repository(
     caller: &Identity,
     WatchRepository { body }: WatchRepository,
 ) -> Result<WatchAnswer, Failure> {
-    let choice = body.tags.map(|tags| {
+    let WatchRequest { repository, follow_tags, exclude_existing_tags, tags, platforms, dry_run } =
+        body;
+    let choice = tags.map(|tags| {
         let TagSelection { include, exclude, versions, newest } = tags;
         TagChoice { include, exclude, versions, newest }
     });
     let watch = NewWatch {
-        repository: body.repository,
-        follows_tags: body.follow_tags,
-        exclude_existing: body.exclude_existing_tags,
+        repository,
+        follows_tags: follow_tags,
+        exclude_existing: exclude_existing_tags,
         choice,
-        platforms: body.platforms,
+        platforms,
     };
-    let (view, preview) = if body.dry_run {
+    let (view, preview) = if dry_run {
         let (view, preview) = app.preview_watch(caller, &watch).await?;
         let preview = WatchPreview {
             tag_count: preview.tags.len() as u64,
@@ -140,14 +142,11 @@ fn secret_of(header: &str) -> String {
 async fn registry_notice(
     app: &App,
     request: Request,
-    RegistryNotice { query: _ }: RegistryNotice,
+    RegistryNotice { query }: RegistryNotice,
 ) -> Result<NoticeAnswer, Failure> {
-    let (mut parts, body) = request.into_parts();
-    let QueryParams(query) =
-        QueryParams::<NoticeQuery>::from_request_parts(&mut parts, app).await?;
-    let header = parts.headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
-    let secret = query.secret.map(Secret::into_text).or_else(|| header.map(secret_of));
-    let request = Request::from_parts(parts, body);
+    let NoticeQuery { secret } = query;
+    let header = request.headers().get(AUTHORIZATION).and_then(|value| value.to_str().ok());
+    let secret = secret.map(Secret::into_text).or_else(|| header.map(secret_of));
     let body = read_body(request, NOTICE_BODY_BYTES_MAX, "push notifications").await?;
     let notice: Value = parse_json(&body)?;
     let noticed = app.registry_notice(&secret.unwrap_or_default(), &notice).await?;

@@ -4,8 +4,9 @@ use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
 use crate::frame::extract::time;
 use kedge_api::kedge::roles::{
-    AccessReport, DeleteRole, ExplainAccess, GrantRole, ListAccountsMembers, Member, MemberList,
-    Operations, PutRole, RoleReport, RoleRequest,
+    AccessQuery, AccessReport, DeleteRole, ExplainAccess, GrantRequest, GrantRole,
+    ListAccountsMembers, Member, MemberList, MembersQuery, Operations, PutRole, RoleReport,
+    RoleRequest,
 };
 use kedge_app::App;
 use kedge_app::identity::Identity;
@@ -48,12 +49,9 @@ async fn list_accounts_members(
     caller: &Identity,
     ListAccountsMembers { query }: ListAccountsMembers,
 ) -> Result<MemberList, Failure> {
-    query.role.as_deref().map(|name| app.any_role(name)).transpose()?;
-    let filter = MemberFilter {
-        account: query.account.map(AccountName),
-        role: query.role,
-        user: query.username,
-    };
+    let MembersQuery { account, role, username } = query;
+    role.as_deref().map(|name| app.any_role(name)).transpose()?;
+    let filter = MemberFilter { account: account.map(AccountName), role, user: username };
     let found = app.role_members(caller, filter).await?;
     Ok(MemberList { members: members(found) })
 }
@@ -63,11 +61,12 @@ async fn grant_role(
     caller: &Identity,
     GrantRole { body }: GrantRole,
 ) -> Result<Member, Failure> {
+    let GrantRequest { username, role, account, expires_at } = body;
     let new = NewMember {
-        user: body.username,
-        account: body.account.map_or_else(|| caller.account.clone(), AccountName),
-        role: body.role,
-        expires_at: body.expires_at.map(|text| time("expires_at", &text)).transpose()?,
+        user: username,
+        account: account.map_or_else(|| caller.account.clone(), AccountName),
+        role,
+        expires_at: expires_at.map(|text| time("expires_at", &text)).transpose()?,
     };
     Ok(member(app.grant_role(caller, new).await?.into()))
 }
@@ -77,9 +76,10 @@ async fn explain_access(
     caller: &Identity,
     ExplainAccess { query }: ExplainAccess,
 ) -> Result<AccessReport, Failure> {
-    let user = query.username.unwrap_or_else(|| caller.user.clone());
-    let account = query.account.map_or_else(|| caller.account.clone(), AccountName);
-    let report = app.explain_access(caller, &user, account, &query.permission).await?;
+    let AccessQuery { permission, username, account } = query;
+    let user = username.unwrap_or_else(|| caller.user.clone());
+    let account = account.map_or_else(|| caller.account.clone(), AccountName);
+    let report = app.explain_access(caller, &user, account, &permission).await?;
     Ok(AccessReport {
         username: report.user,
         permission: report.permission.as_str().to_owned(),

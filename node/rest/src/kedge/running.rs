@@ -5,7 +5,7 @@ use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
 use kedge_api::kedge::running::{
     GetRunningAnalysis, ListRunningImages, Operations, RunningAnalysis, RunningImage,
-    RunningImageList, RunningPlace, SetRunningAnalysis,
+    RunningImageList, RunningPlace, RunningQuery, SetRunningAnalysis,
 };
 use kedge_app::App;
 use kedge_app::identity::Identity;
@@ -44,12 +44,13 @@ async fn list_running_images(
     caller: &Identity,
     ListRunningImages { query }: ListRunningImages,
 ) -> Result<Serialized<RunningImageList>, Failure> {
+    let RunningQuery { cluster, namespace, image_digest, history } = query;
     let bad = |error| Failure::Malformed(format!("query parameter image_digest: {error}"));
     let filter = RunningFilter {
-        cluster: query.cluster,
-        namespace: query.namespace,
-        digest: query.image_digest.map(|text| text.parse()).transpose().map_err(bad)?,
-        history: query.history.unwrap_or_default(),
+        cluster,
+        namespace,
+        digest: image_digest.map(|text| text.parse()).transpose().map_err(bad)?,
+        history: history.unwrap_or_default(),
     };
     let found = app.running(caller, &filter).await?;
     large(move || Ok(RunningImageList { images: found.into_iter().map(image).collect() })).await

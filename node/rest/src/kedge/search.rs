@@ -29,17 +29,30 @@ async fn query_images_by_vulnerability(
     caller: &Identity,
     QueryImagesByVulnerability { query }: QueryImagesByVulnerability,
 ) -> Result<api::PaginatedVulnerableImageList, Failure> {
-    let page = Page::new(query.page, query.limit);
+    let api::QueryByVulnerabilityQuery {
+        vulnerability_id,
+        known_exploited,
+        namespace,
+        affected_package,
+        severity: minimum_severity,
+        vendor_only,
+        verdict: wanted_verdict,
+        running,
+        include_suppressed,
+        page,
+        limit,
+    } = query;
+    let page = Page::new(page, limit);
     let wanted = ByVulnerability {
-        id: query.vulnerability_id,
-        exploited: query.known_exploited.unwrap_or(false),
-        scope: query.namespace,
-        package: query.affected_package,
-        severity: severity(query.severity.as_deref())?,
-        vendor_only: query.vendor_only.unwrap_or(true),
-        verdict: query.verdict.map(action),
-        running: query.running.unwrap_or(false),
-        include_suppressed: query.include_suppressed.unwrap_or(false),
+        id: vulnerability_id,
+        exploited: known_exploited.unwrap_or(false),
+        scope: namespace,
+        package: affected_package,
+        severity: severity(minimum_severity.as_deref())?,
+        vendor_only: vendor_only.unwrap_or(true),
+        verdict: wanted_verdict.map(action),
+        running: running.unwrap_or(false),
+        include_suppressed: include_suppressed.unwrap_or(false),
     };
     let window = page.window();
     let VulnerableImages { found, verdicts, containers } =
@@ -85,33 +98,45 @@ async fn search_vulnerabilities(
     caller: &Identity,
     SearchVulnerabilities { query }: SearchVulnerabilities,
 ) -> Result<Serialized<api::VulnerabilityRecordList>, Failure> {
-    check_ids(&query.id)?;
+    let api::SearchVulnerabilitiesQuery {
+        id,
+        package,
+        purl,
+        scope,
+        severity: minimum_severity,
+        kev,
+        epss,
+        since,
+        limit,
+        after,
+    } = query;
+    check_ids(&id)?;
     let malformed =
         |name: &str, what: String| Failure::Malformed(format!("query parameter {name}: {what}"));
-    let purl = query.purl.as_deref().map(|text| {
+    let purl = purl.as_deref().map(|text| {
         kedge_artifact::purl::package(text)
             .map(|(_, name)| name)
             .ok_or_else(|| malformed("purl", "expected pkg:TYPE/NAME".to_owned()))
     });
-    let since = query.since.as_deref().map(|text| {
+    let since = since.as_deref().map(|text| {
         text.parse::<Timestamp>().map_err(|error| malformed("since", error.to_string()))
     });
-    let after = query.after.as_deref().map(|text| {
+    let after = after.as_deref().map(|text| {
         let parts = text.rsplit_once(PLACE).map(|(id, driver)| (id.to_owned(), driver.to_owned()));
         parts.ok_or_else(|| {
             malformed("after", "expected the 'next' value of an earlier page".to_owned())
         })
     });
     let search = Search {
-        ids: query.id,
-        package: purl.transpose()?.or(query.package),
-        scope: query.scope,
-        severity: severity(query.severity.as_deref())?,
-        kev: query.kev,
-        epss: query.epss,
+        ids: id,
+        package: purl.transpose()?.or(package),
+        scope,
+        severity: severity(minimum_severity.as_deref())?,
+        kev,
+        epss,
         since: since.transpose()?,
     };
-    let limit = query.limit.unwrap_or(SEARCH_PAGE_MAX).clamp(1, SEARCH_PAGE_MAX);
+    let limit = limit.unwrap_or(SEARCH_PAGE_MAX).clamp(1, SEARCH_PAGE_MAX);
     let found = app.search_vulnerabilities(caller, search, after.transpose()?, limit).await?;
     let (generation, records, is_more) = found;
     let not_checked = not_checked(&app.exploited_gap().await?);

@@ -13,7 +13,7 @@ use axum::response::{IntoResponse, Response};
 use kedge_api::anchore::users::Secret;
 use kedge_api::kedge::sessions::{
     BeginSession, EndOneSession, EndSession, GetSession, ListSessions, Operations, Session,
-    SessionList, SessionReport,
+    SessionList, SessionReport, SessionRequest, SessionsQuery,
 };
 use kedge_app::App;
 use kedge_app::identity::Identity;
@@ -48,12 +48,13 @@ async fn begin_session(
     request: Request,
     BeginSession { body }: BeginSession,
 ) -> Result<Response, Failure> {
+    let SessionRequest { username, password } = body;
     let headers = request.headers();
     let agent = headers.get(USER_AGENT).map(HeaderValue::to_str);
     let agent = agent.and_then(Result::ok).unwrap_or_default();
-    let password = body.password.expose();
-    context::set_login(Login::RefusedUser(body.username.clone()));
-    let begun = app.begin_session(&body.username, password, source(), agent);
+    let password = password.expose();
+    context::set_login(Login::RefusedUser(username.clone()));
+    let begun = app.begin_session(&username, password, source(), agent);
     let (session, account, value) = begun.await?;
     context::set_login(Login::None);
     Ok(with_cookie(Json(own(&session, account, &value)), &value))
@@ -69,7 +70,7 @@ pub(super) fn own(session: &row::Session, account: String, cookie: &str) -> Sess
 }
 
 async fn get_session(app: &App, mut request: Request, _: GetSession) -> Result<Session, Failure> {
-    let caller = &take_caller(&mut request)?;
+    let caller = take_caller(&mut request)?;
     let headers = request.headers();
     let value = cookie::read(headers).ok_or_else(not_found)?;
     let session = app.session(&value)?.filter(|session| session.user == caller.user);
@@ -89,6 +90,7 @@ async fn list_sessions(
     mut request: Request,
     ListSessions { query }: ListSessions,
 ) -> Result<SessionList, Failure> {
+    let SessionsQuery { username } = query;
     let caller = &take_caller(&mut request)?;
     let headers = request.headers();
     let own = cookie::read(headers).map(|value| app.session(&value)).transpose()?;
@@ -102,7 +104,7 @@ async fn list_sessions(
         address: session.address,
         user_agent: session.agent,
     };
-    let found = app.list_sessions(caller, query.username.as_deref()).await?;
+    let found = app.list_sessions(caller, username.as_deref()).await?;
     Ok(SessionList { sessions: found.into_iter().map(report).collect() })
 }
 
@@ -111,6 +113,7 @@ async fn end_one_session(
     caller: &Identity,
     EndOneSession { session_id: id, query }: EndOneSession,
 ) -> Result<(), Failure> {
-    app.end_session(caller, query.username.as_deref(), &id).await?;
+    let SessionsQuery { username } = query;
+    app.end_session(caller, username.as_deref(), &id).await?;
     Ok(())
 }

@@ -13,7 +13,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderName, HeaderValue};
 use axum::response::{IntoResponse, Response};
 use kedge_api::kedge::stream::{
-    AnalysisNews, ImageNews, JobNews, LayerNews, Operations, StreamEvents,
+    AnalysisNews, ImageNews, JobNews, LayerNews, Operations, StreamEvents, StreamQuery,
 };
 use kedge_app::App;
 use kedge_app::error::AppError;
@@ -40,11 +40,12 @@ async fn stream_events(
     mut request: Request,
     StreamEvents { query }: StreamEvents,
 ) -> Result<Response, Failure> {
-    let caller = &take_caller(&mut request)?;
+    let StreamQuery { after } = query;
+    let caller = take_caller(&mut request)?;
     let headers = request.headers();
     let heard = headers.get(LAST_EVENT_ID).and_then(|value| value.to_str().ok()?.parse().ok());
     let login = login(headers).ok_or(Failure::App(AppError::Unauthenticated))?;
-    let follower = app.follow(caller, (login, source()), heard.or(query.after))?;
+    let follower = app.follow(caller, (login, source()), heard.or(after))?;
     let events = futures::stream::unfold(follower, |mut follower| async move {
         let (index, news) = follower.next().await?;
         Some((Ok::<_, Infallible>(Bytes::from(event(index, news))), follower))

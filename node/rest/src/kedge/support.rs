@@ -2,7 +2,6 @@
 
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use axum::Json;
 use axum::http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use kedge_api::kedge::support as api;
@@ -47,7 +46,8 @@ async fn get_support_bundle(
     caller: &Identity,
     GetSupportBundle { query }: GetSupportBundle,
 ) -> Result<Response, Failure> {
-    let subject = Subject::read(query.scan.as_deref(), query.job.as_deref())?;
+    let api::SupportBundleQuery { scan, job } = query;
+    let subject = Subject::read(scan.as_deref(), job.as_deref())?;
     let bundle = app.support_bundle(caller, subject).await?;
     let headers = [
         (CONTENT_TYPE, "application/zip"),
@@ -57,7 +57,7 @@ async fn get_support_bundle(
     Ok((headers, bundle).into_response())
 }
 
-fn filters(answers: Vec<Answered<LogFilter>>) -> Json<api::LogFilterList> {
+fn filters(answers: Vec<Answered<LogFilter>>) -> api::LogFilterList {
     let of_node = |answer: Answered<LogFilter>| {
         let (filter, error) = match answer.result {
             Ok(log) => (Some(log.filter), None),
@@ -65,7 +65,7 @@ fn filters(answers: Vec<Answered<LogFilter>>) -> Json<api::LogFilterList> {
         };
         api::NodeLogFilter { node: answer.node.to_string(), name: answer.name, filter, error }
     };
-    Json(api::LogFilterList { nodes: answers.into_iter().map(of_node).collect() })
+    api::LogFilterList { nodes: answers.into_iter().map(of_node).collect() }
 }
 
 async fn get_log_filters(
@@ -81,6 +81,7 @@ async fn set_log_filter(
     caller: &Identity,
     SetLogFilter { body }: SetLogFilter,
 ) -> Result<api::LogFilterList, Failure> {
-    let change = LogChange { filter: body.filter, minutes: body.minutes.unwrap_or_default() };
-    Ok(filters(app.set_log_filter(caller, body.node.as_deref(), change).await?))
+    let api::LogFilterRequest { filter, minutes, node } = body;
+    let change = LogChange { filter, minutes: minutes.unwrap_or_default() };
+    Ok(filters(app.set_log_filter(caller, node.as_deref(), change).await?))
 }

@@ -7,7 +7,7 @@ use axum::extract::Request;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use kedge_api::kedge::vex::{
-    AddVexDocument, DeleteVexDocument, GetVexDocument, ListVexDocuments, Operations,
+    AddVexDocument, AddVexQuery, DeleteVexDocument, GetVexDocument, ListVexDocuments, Operations,
     UnusableStatements, VEX_BODY_BYTES_MAX, VexDocument, VexDocumentList,
 };
 use kedge_app::App;
@@ -56,11 +56,12 @@ async fn add_vex_document(
     mut request: Request,
     AddVexDocument { query }: AddVexDocument,
 ) -> Result<VexDocument, Failure> {
+    let AddVexQuery { name } = query;
     let caller = &take_caller(&mut request)?;
     let mut upload = app.receive_vex_document(caller)?;
     check_length(request.headers(), VEX_BODY_BYTES_MAX, "VEX documents")?;
     receive_body(request, &mut upload).await?;
-    let added = app.add_vex_document(caller, &query.name, upload).await?;
+    let added = app.add_vex_document(caller, &name, upload).await?;
     Ok(document(added))
 }
 

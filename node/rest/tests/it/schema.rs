@@ -1,12 +1,12 @@
 //! Holds every answer that a test gets against the document of the interface.
 
 use axum::http::StatusCode;
-use kedge_api::openapi::document;
+use kedge_api::openapi::OPENAPI_JSON;
 use kedge_api::routes::{Route, all};
 use serde_json::Value;
 use std::sync::LazyLock;
 
-static DOCUMENT: LazyLock<Value> = LazyLock::new(document);
+static DOCUMENT: LazyLock<Value> = LazyLock::new(|| serde_json::from_str(OPENAPI_JSON).unwrap());
 
 /// The row that a request is for; that without parameters first.
 fn route(method: &str, path: &str) -> Option<&'static Route> {
