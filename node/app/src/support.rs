@@ -85,6 +85,14 @@ impl App {
         let _ = self.inner.metrics.set(metrics);
     }
 
+    /// Scrapes this node's metrics. The text is empty until [`Self::set_metrics`] is called.
+    pub async fn metrics_text(&self) -> String {
+        match self.inner.metrics.get() {
+            Some(metrics) => metrics(self.clone()).await,
+            None => String::new(),
+        }
+    }
+
     async fn answer(&self, question: &Question) -> Result<Vec<u8>, String> {
         match question {
             Question::LogFilter => encoded(&logging::current()),

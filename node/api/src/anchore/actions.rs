@@ -54,14 +54,14 @@ pub struct ActionPlan {
     pub subject: String,
     /// Notification body.
     pub message: String,
-    /// Plan ID. Set by the server.
+    /// Plan ID. Set by the server. Has no effect in requests.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub uuid: String,
-    /// Creation time. Set by the server.
+    /// Creation time. Set by the server. Has no effect in requests.
     #[serde(skip_serializing_if = "String::is_empty")]
     #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: String,
-    /// Same as `created_at`.
+    /// Same as `created_at`. Has no effect in requests.
     #[serde(skip_serializing_if = "String::is_empty")]
     #[cfg_attr(test, schema(format = DateTime))]
     pub last_updated: String,

@@ -121,22 +121,22 @@ pub const ANNOTATION_JUSTIFICATIONS: &[&str] = &[
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct VulnerabilityAnnotation {
-    /// Annotation ID. Set by the server.
+    /// Annotation ID. Set by the server. Has no effect in requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uuid: Option<String>,
     pub vulnerability_id: String,
-    /// User who last updated the annotation. Set by the server.
+    /// User who last updated the annotation. Set by the server. Has no effect in requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub author: Option<String>,
-    /// Creation time. Set by the server.
+    /// Creation time. Set by the server. Has no effect in requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: Option<String>,
-    /// Time of the last update. Set by the server.
+    /// Time of the last update. Set by the server. Has no effect in requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(format = DateTime))]
     pub updated_at: Option<String>,
-    /// Revision number. Set by the server.
+    /// Revision number. Set by the server. Has no effect in requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u32>,
     /// One of [`ANNOTATION_STATUSES`].
@@ -158,7 +158,8 @@ pub struct VulnerabilityAnnotation {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(format = DateTime))]
     pub kedge_expires_at: Option<String>,
-    /// The tag's previous image, from which the annotation was carried over.
+    /// The tag's previous image, from which the annotation was carried over. Has no effect in
+    /// requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kedge_carried_from: Option<String>,
 }

@@ -220,7 +220,7 @@ pub struct AnalysisArchiveTransitionRule {
     /// Tags that the rule applies to (default: all).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub selector: Option<ImageSelector>,
-    /// Rule ID. Set by the server.
+    /// Rule ID. Set by the server. Has no effect in requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rule_id: Option<String>,
     /// Matches a tag that has pointed to at least this many newer images since this image (default:
@@ -235,11 +235,11 @@ pub struct AnalysisArchiveTransitionRule {
     /// Whether the rule applies to all accounts. Administrators only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub system_global: Option<bool>,
-    /// Set by the server.
+    /// Set by the server. Has no effect in requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: Option<String>,
-    /// Set by the server.
+    /// Set by the server. Has no effect in requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(format = DateTime))]
     pub last_updated: Option<String>,

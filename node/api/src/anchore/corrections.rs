@@ -49,7 +49,7 @@ pub struct CorrectionsQuery {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct Correction {
-    /// Correction ID. Set by the server.
+    /// Correction ID. Set by the server. Has no effect in requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uuid: Option<String>,
     /// Always `package`.
@@ -61,11 +61,11 @@ pub struct Correction {
     pub matches: CorrectionMatch,
     /// Fields to replace: `purl`, `cpes`, `package` or `version`.
     pub replace: Vec<CorrectionFieldMatch>,
-    /// Creation time. Set by the server.
+    /// Creation time. Set by the server. Has no effect in requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: Option<String>,
-    /// Time of the last update. Set by the server.
+    /// Time of the last update. Set by the server. Has no effect in requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(format = DateTime))]
     pub last_updated: Option<String>,

@@ -152,7 +152,7 @@ pub struct ToggleFeedQuery {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(IntoParams))]
 pub struct FeedVersionQuery {
-    /// Version of the data format.
+    /// Version of the data format. Has no effect, because there is only one format.
     pub version: String,
 }
 
@@ -160,9 +160,9 @@ pub struct FeedVersionQuery {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(IntoParams))]
 pub struct UploadFeedQuery {
-    /// Version of the data format.
+    /// Version of the data format. Has no effect, because there is only one format.
     pub version: String,
-    /// When the data was built, RFC 3339.
+    /// When the data was built, RFC 3339. Has no effect, but must be valid.
     #[cfg_attr(test, param(format = DateTime))]
     pub built: String,
     /// Digest of the upload.

@@ -318,15 +318,17 @@ pub struct ListImagesQuery {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(IntoParams))]
 pub struct AddImageQuery {
-    /// Analyze the image again, even if it is already analyzed.
+    /// Analyze the image again, even if it is already analyzed. Has no effect with an `archive`
+    /// source.
     #[serde(default, deserialize_with = "flag")]
     pub force: Option<bool>,
-    /// Watch the tag for updates.
+    /// Has no effect. To watch the tag for updates, create a `tag_update` subscription.
     #[serde(default, deserialize_with = "flag")]
     pub auto_subscribe: Option<bool>,
     /// Platforms to analyze from an image index: a comma-separated list of
     /// `os/architecture[/variant]`, or `all`. The response is the image that the tag resolves to.
-    /// All added images share its `parent_digest`.
+    /// All added images share its `parent_digest`. Has no effect with an `archive` or `import`
+    /// source.
     #[serde(default, deserialize_with = "list", skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(test, param(style = Form, explode = false))]
     pub kedge_platforms: Vec<String>,
@@ -362,7 +364,7 @@ pub struct ImageAnalysisRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_type: Option<String>,
     /// Key-value pairs to set. The value `null`, or the string `"null"`, removes a key. Other
-    /// values are converted to strings.
+    /// values are converted to strings. Has no effect with an `archive` source.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "annotations")]
     #[cfg_attr(test, schema(value_type = Option<Object>))]
     pub annotations: Option<BTreeMap<String, Option<String>>>,

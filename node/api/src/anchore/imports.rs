@@ -279,6 +279,7 @@ pub struct SourceImportMetadata {
     pub revision: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub change_author: Option<String>,
+    /// The uploaded documents. Has no effect in a single-request import, which includes the SBOM.
     pub contents: SourceImportContents,
 }
 
@@ -302,7 +303,7 @@ pub struct ImageImportManifest {
     /// Digest of the image index that contains the manifest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parent_digest: Option<String>,
-    /// Image ID in the local container engine.
+    /// Image ID in the local container engine. Has no effect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub local_image_id: Option<String>,
     /// Import ID.

@@ -87,7 +87,7 @@ pub struct IntegrationRegister {
     pub version: String,
     #[serde(default)]
     pub started_at: Option<String>,
-    /// Uptime in seconds.
+    /// Uptime in seconds. Has no effect, because health reports provide the uptime.
     #[serde(default)]
     pub uptime: Option<f64>,
     /// User that the agent authenticates as.
@@ -187,10 +187,11 @@ pub struct IntegrationList {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct HealthReport {
-    /// Report ID.
+    /// Report ID. Has no effect.
     pub uuid: String,
+    /// Has no effect.
     pub protocol_version: u32,
-    /// Time at which the report was created.
+    /// Time at which the report was created. Has no effect.
     #[cfg_attr(test, schema(format = DateTime))]
     pub timestamp: String,
     /// Uptime in seconds.
@@ -204,10 +205,10 @@ pub struct HealthReport {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct HealthData {
-    /// Agent type, such as `k8s_inventory_agent`.
+    /// Agent type, such as `k8s_inventory_agent`. Has no effect.
     #[serde(rename = "type")]
     pub kind: String,
-    /// Format version.
+    /// Format version. Has no effect.
     pub version: u32,
     #[serde(default)]
     pub errors: Option<Vec<String>>,
@@ -220,7 +221,7 @@ pub struct HealthData {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct SentInventory {
-    /// Whether any batch failed.
+    /// Whether any batch failed. Has no effect, because errors are read from `batches`.
     #[serde(default)]
     pub has_errors: bool,
     #[serde(default)]

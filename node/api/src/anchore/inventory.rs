@@ -140,7 +140,8 @@ pub struct DeleteNamespacesQuery {
 #[cfg_attr(test, derive(ToSchema))]
 pub struct KubernetesInventory {
     pub cluster_name: String,
-    /// Time at which the inventory was collected.
+    /// Time at which the inventory was collected. Has no effect, because the server records the
+    /// time of receipt.
     #[cfg_attr(test, schema(format = DateTime))]
     pub timestamp: String,
     /// Namespaces whose complete inventory is in this report.
@@ -177,12 +178,17 @@ pub struct KubernetesInventoryNode {
     pub name: String,
     pub labels: Labels,
     pub annotations: Labels,
+    /// Has no effect.
     pub kernel_version: String,
-    /// CPU architecture.
+    /// CPU architecture. Has no effect.
     pub arch: String,
+    /// Has no effect.
     pub container_runtime_version: String,
+    /// Has no effect.
     pub kube_proxy_version: String,
+    /// Has no effect.
     pub kubelet_version: String,
+    /// Has no effect.
     pub operating_system: String,
 }
 
@@ -221,7 +227,8 @@ pub struct KubernetesInventoryContainer {
 #[cfg_attr(test, derive(ToSchema))]
 pub struct EcsInventory {
     pub cluster_arn: String,
-    /// Time at which the inventory was collected.
+    /// Time at which the inventory was collected. Has no effect, because the server records the
+    /// time of receipt.
     #[cfg_attr(test, schema(format = DateTime))]
     pub timestamp: String,
     #[serde(default)]

@@ -80,19 +80,22 @@ pub struct ApiKey {
     /// Expiration time.
     #[cfg_attr(test, schema(format = DateTime))]
     pub expires_at: String,
+    /// Has no effect in requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: Option<String>,
+    /// Has no effect in requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(format = DateTime))]
     pub updated_at: Option<String>,
-    /// Version of the key format.
+    /// Version of the key format. Has no effect in requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-    /// The secret value. Returned only when the key is created.
+    /// The secret value. Returned only when the key is created. Has no effect in requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(value_type = Option<String>))]
     pub value: Option<Secret>,
+    /// Has no effect in requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<ApiKeyStatus>,
 }

@@ -67,7 +67,7 @@ pub enum LifecycleArtifactType {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct ArtifactLifecyclePolicyConditions {
-    /// Set by the server.
+    /// Set by the server. Has no effect in requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<i64>,
     /// Include running images.

@@ -117,6 +117,7 @@ pub struct NotificationEndpoint {
 #[cfg_attr(test, derive(ToSchema))]
 pub struct NotificationEndpointEnabledStatus {
     pub enabled: bool,
+    /// Has no effect in requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(format = DateTime))]
     pub last_updated: Option<String>,
@@ -127,7 +128,7 @@ pub struct NotificationEndpointEnabledStatus {
 #[cfg_attr(test, derive(ToSchema))]
 #[serde(default)]
 pub struct NotificationConfiguration {
-    /// Endpoint ID.
+    /// Endpoint ID. Has no effect in requests.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub uuid: Option<String>,
     /// Display name.
@@ -139,9 +140,11 @@ pub struct NotificationConfiguration {
     /// Webhook alias for `verify_tls`, used if `verify_tls` is omitted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub verify_ssl: Option<bool>,
+    /// Has no effect in requests.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: Option<String>,
+    /// Has no effect in requests.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(format = DateTime))]
     pub last_updated: Option<String>,
@@ -225,10 +228,10 @@ pub struct NotificationTestResult {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct NotificationSelector {
-    /// Selector ID.
+    /// Selector ID. Has no effect in requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uuid: Option<String>,
-    /// Endpoint ID.
+    /// Endpoint ID. Has no effect in requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub configuration_uuid: Option<String>,
     /// `account`, or `global` for events of all accounts. `global` is allowed only in the `admin`

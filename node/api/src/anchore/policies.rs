@@ -91,26 +91,26 @@ pub struct PolicyUpdateRequest {
     pub policy_id: String,
     /// Make this the active policy.
     pub active: bool,
-    /// Ignored. A policy cannot be moved to another account.
+    /// Has no effect. A policy cannot be moved to another account.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub account_name: Option<String>,
-    /// Ignored.
+    /// Has no effect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policy_source: Option<String>,
-    /// Ignored. The name is taken from the document.
+    /// Has no effect. The name is taken from the document.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// Ignored. The description is taken from the document.
+    /// Has no effect. The description is taken from the document.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
     /// New policy document. Unchanged if omitted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(value_type = Option<Policy>))]
     pub policy: Option<Box<RawValue>>,
-    /// Ignored.
+    /// Has no effect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub created_at: Option<String>,
-    /// Ignored.
+    /// Has no effect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_updated: Option<String>,
 }

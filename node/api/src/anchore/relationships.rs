@@ -94,10 +94,10 @@ pub struct ArtifactReference {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct ArtifactRelationship {
-    /// Relationship ID. Ignored in requests.
+    /// Relationship ID. Has no effect in requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub relationship_id: Option<String>,
-    /// Creation time. Ignored in requests.
+    /// Creation time. Has no effect in requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: Option<String>,

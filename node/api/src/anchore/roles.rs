@@ -95,7 +95,7 @@ pub struct RoleMember {
     /// Account in which the role applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub domain_name: Option<String>,
-    /// Time at which the role was granted. Ignored in requests.
+    /// Time at which the role was granted. Has no effect in requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: Option<String>,

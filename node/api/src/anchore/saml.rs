@@ -62,7 +62,7 @@ operations! {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct SamlConfiguration {
-    /// Provider name. Used in URLs.
+    /// Provider name. Used in URLs. Has no effect in an update, which uses the name in the path.
     pub name: String,
     /// Always `true`. To disable a provider, delete it.
     pub enabled: bool,
@@ -106,13 +106,16 @@ pub struct SamlConfiguration {
     /// Whether only existing users can log in.
     #[serde(default)]
     pub require_existing_users: bool,
+    /// Has no effect in requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(value_type = Option<String>, format = DateTime))]
     pub created_at: Option<String>,
+    /// Has no effect in requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(value_type = Option<String>, format = DateTime))]
     pub last_updated: Option<String>,
-    /// User groups whose membership the provider controls.
+    /// User groups whose membership the provider controls. Has no effect in requests; use
+    /// `user-group-mappings` instead.
     #[serde(default)]
     pub user_groups: Vec<SamlUserGroup>,
 }

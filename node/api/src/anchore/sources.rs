@@ -8,11 +8,11 @@ use crate::anchore::images::AnalysisStatus;
 use crate::anchore::policies::{Policy, SourceMappingRule};
 use crate::anchore::vulnerabilities::ImagePackageVulnerability;
 use crate::kedge::findings::NotChecked;
-use crate::query::flag;
+use crate::query::{flag, parse_flag};
 use crate::routes::Access::InAccount;
 use crate::routes::{ApiFamily, Reads};
 use kedge_model::permission::Permission;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 #[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
@@ -155,8 +155,13 @@ pub struct SourceManifestMetadataRecord {
 #[cfg_attr(test, derive(IntoParams))]
 pub struct DeleteSourceQuery {
     /// Has no effect, because a source repository can always be deleted.
-    #[serde(default, deserialize_with = "flag")]
+    #[serde(default, deserialize_with = "lenient_flag")]
     pub force: Option<bool>,
+}
+
+/// Treats a value that is not a boolean as omitted, because the route accepts any value.
+fn lenient_flag<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<bool>, D::Error> {
+    Ok(Option::<String>::deserialize(deserializer)?.as_deref().and_then(parse_flag))
 }
 
 /// Query of `GET /v2/sources/{source_id}/check`.

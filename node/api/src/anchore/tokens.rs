@@ -33,7 +33,7 @@ pub struct RevokeTokenRequest {
     /// The refresh token to revoke.
     #[cfg_attr(test, schema(value_type = String))]
     pub token: Secret,
-    /// Ignored. The type is determined from the token.
+    /// Has no effect. The type is determined from the token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token_type_hint: Option<String>,
 }
@@ -53,7 +53,7 @@ pub struct TokenRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(value_type = Option<String>, format = Password))]
     pub password: Option<Secret>,
-    /// Ignored.
+    /// Has no effect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_id: Option<String>,
     /// The `refresh_token` from an earlier response.

@@ -132,10 +132,10 @@ pub enum Architecture {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(IntoParams))]
 pub struct AnchorectlQuery {
-    /// Target operating system.
+    /// Target operating system. Has no effect, because kedge does not distribute anchorectl.
     #[cfg_attr(test, param(inline))]
     pub operating_system: OperatingSystem,
-    /// Target CPU architecture.
+    /// Target CPU architecture. Has no effect, because kedge does not distribute anchorectl.
     #[cfg_attr(test, param(inline))]
     pub architecture: Architecture,
 }

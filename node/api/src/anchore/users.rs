@@ -251,7 +251,7 @@ pub struct CredentialRequest {
     /// The new password.
     #[cfg_attr(test, schema(value_type = String, format = Password, min_length = 6, max_length = 128))]
     pub value: Secret,
-    /// Ignored. Accepted because clients send back the object that they retrieved.
+    /// Has no effect. Accepted because clients send back the object that they retrieved.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub created_at: Option<String>,
 }

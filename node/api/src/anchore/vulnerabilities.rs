@@ -51,7 +51,7 @@ pub const NO_SCORE: f64 = -1.0;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(IntoParams))]
 pub struct VulnerabilitiesQuery {
-    /// Run matching again instead of using a stored result.
+    /// Has no effect, because results always reflect the current feed data.
     #[serde(default, deserialize_with = "flag")]
     pub force_refresh: Option<bool>,
     /// Include `description` in the response.

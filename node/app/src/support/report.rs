@@ -56,10 +56,7 @@ impl App {
             let _ = writeln!(status, "task {}: {:?}", task.name, task.last);
         }
         let _ = writeln!(status, "\n{}", machine());
-        let metrics = match self.inner.metrics.get() {
-            Some(metrics) => metrics(self.clone()).await,
-            None => String::new(),
-        };
+        let metrics = self.metrics_text().await;
         let files = [
             ("status.txt", status),
             ("settings.toml", self.options().settings.clone()),

@@ -3,8 +3,9 @@
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
 use kedge_api::anchore::accounts::{
-    Account, AccountKind, AccountState, AccountStatus, CreateAccount, DeleteAccount, GetAccount,
-    GetUsersAccount, ListAccounts, Operations, UpdateAccount, UpdateAccountState,
+    Account, AccountCreationRequest, AccountInfo, AccountKind, AccountState, AccountStatus,
+    CreateAccount, DeleteAccount, GetAccount, GetUsersAccount, ListAccounts, ListAccountsQuery,
+    Operations, UpdateAccount, UpdateAccountState,
 };
 use kedge_app::App;
 use kedge_app::identity::Identity;
@@ -65,7 +66,8 @@ async fn list_accounts(
     caller: &Identity,
     ListAccounts { query }: ListAccounts,
 ) -> Result<Vec<Account>, Failure> {
-    let accounts = app.list_accounts(caller, query.state.map(wanted_state)).await?;
+    let ListAccountsQuery { state } = query;
+    let accounts = app.list_accounts(caller, state.map(wanted_state)).await?;
     Ok(accounts.into_iter().map(account).collect())
 }
 
@@ -74,7 +76,8 @@ async fn create_account(
     caller: &Identity,
     CreateAccount { body }: CreateAccount,
 ) -> Result<Account, Failure> {
-    let made = app.create_account(caller, &body.name, body.email.as_deref()).await?;
+    let AccountCreationRequest { name, email } = body;
+    let made = app.create_account(caller, &name, email.as_deref()).await?;
     Ok(account(made))
 }
 
@@ -91,7 +94,8 @@ async fn update_account(
     caller: &Identity,
     UpdateAccount { account_name: name, body }: UpdateAccount,
 ) -> Result<Account, Failure> {
-    Ok(account(app.update_account(caller, &name, body.email.as_deref()).await?))
+    let AccountInfo { email } = body;
+    Ok(account(app.update_account(caller, &name, email.as_deref()).await?))
 }
 
 async fn delete_account(
@@ -108,6 +112,7 @@ async fn update_account_state(
     caller: &Identity,
     UpdateAccountState { account_name: name, body }: UpdateAccountState,
 ) -> Result<AccountStatus, Failure> {
-    let row = app.set_account_state(caller, &name, wanted_state(body.state)).await?;
+    let AccountStatus { state } = body;
+    let row = app.set_account_state(caller, &name, wanted_state(state)).await?;
     Ok(AccountStatus { state: state_word(row.state) })
 }

@@ -46,18 +46,32 @@ fn plan(plan: action_plan::ActionPlan) -> ActionPlan {
 }
 
 fn draft(plan: ActionPlan) -> Draft {
+    let ActionPlan {
+        kind,
+        image_tag,
+        image_digest,
+        policy_id,
+        resolutions,
+        endpoint,
+        configuration_id,
+        subject,
+        message,
+        uuid: _,
+        created_at: _,
+        last_updated: _,
+    } = plan;
     let resolution =
         |ActionPlanResolution { trigger_ids, content }| Resolution { trigger_ids, content };
     Draft {
-        kind: plan.kind,
-        image_tag: plan.image_tag,
-        image_digest: plan.image_digest,
-        policy_id: plan.policy_id,
-        resolutions: plan.resolutions.into_iter().map(resolution).collect(),
-        endpoint: plan.endpoint,
-        configuration_id: plan.configuration_id,
-        subject: plan.subject,
-        message: plan.message,
+        kind,
+        image_tag,
+        image_digest,
+        policy_id,
+        resolutions: resolutions.into_iter().map(resolution).collect(),
+        endpoint,
+        configuration_id,
+        subject,
+        message,
     }
 }
 

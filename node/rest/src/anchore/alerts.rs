@@ -3,7 +3,8 @@
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
 use kedge_api::anchore::alerts::{
-    ALERT_TYPE, AlertSummary, ComplianceResource, ComplianceViolationAlert, GetAlertSummaries,
+    ALERT_TYPE, AlertSummariesQuery, AlertSummary, AlertsQuery, ComplianceResource,
+    ComplianceViolationAlert, ComplianceViolationAlertState, GetAlertSummaries,
     GetComplianceViolationAlert, GetComplianceViolationAlerts, Operations, ResourceLabel,
     UpdateComplianceViolationAlertState,
 };
@@ -96,21 +97,32 @@ async fn get_compliance_violation_alerts(
     caller: &Identity,
     GetComplianceViolationAlerts { query }: GetComplianceViolationAlerts,
 ) -> Result<Vec<ComplianceViolationAlert>, Failure> {
+    let AlertsQuery {
+        page,
+        limit,
+        state,
+        created_after,
+        created_before,
+        resource_image_digest,
+        resource_image_tag,
+        resource_registry,
+        resource_repository,
+    } = query;
     let labels = [
-        ("image_digest", query.resource_image_digest),
-        ("tag", query.resource_image_tag),
-        ("registry", query.resource_registry),
-        ("repository", query.resource_repository),
+        ("image_digest", resource_image_digest),
+        ("tag", resource_image_tag),
+        ("registry", resource_registry),
+        ("repository", resource_repository),
     ];
     let labels = labels.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
     let filter = AlertFilter {
-        state: wanted(query.state.as_deref())?,
-        after: query.created_after,
-        before: query.created_before,
+        state: wanted(state.as_deref())?,
+        after: created_after,
+        before: created_before,
         labels: labels.collect(),
         ..AlertFilter::default()
     };
-    let page = app.list_alerts(caller, filter, (query.page, query.limit), true).await?;
+    let page = app.list_alerts(caller, filter, (page, limit), true).await?;
     Ok(page.alerts.into_iter().map(violation).collect())
 }
 
@@ -127,7 +139,8 @@ async fn update_compliance_violation_alert_state(
     caller: &Identity,
     UpdateComplianceViolationAlertState { uuid, body }: UpdateComplianceViolationAlertState,
 ) -> Result<ComplianceViolationAlert, Failure> {
-    let edit = match body.state.as_str() {
+    let ComplianceViolationAlertState { state } = body;
+    let edit = match state.as_str() {
         "open" => Edit::Open,
         "closed" => Edit::Close("closed manually".to_owned()),
         _ => return Err(one_of("state", &STATES[1..])),
@@ -140,7 +153,16 @@ async fn get_alert_summaries(
     caller: &Identity,
     GetAlertSummaries { query }: GetAlertSummaries,
 ) -> Result<Vec<AlertSummary>, Failure> {
-    if query.kind.as_deref().is_some_and(|kind| !["all", ALERT_TYPE].contains(&kind)) {
+    let AlertSummariesQuery {
+        page,
+        limit,
+        kind,
+        state,
+        created_after,
+        created_before,
+        resource_label,
+    } = query;
+    if kind.as_deref().is_some_and(|kind| !["all", ALERT_TYPE].contains(&kind)) {
         return Err(one_of("type", &["all", ALERT_TYPE]));
     }
     let label = |text: &String| {
@@ -149,14 +171,14 @@ async fn get_alert_summaries(
             Failure::Malformed(format!("resource_label '{text}': expected key=value"))
         })
     };
-    let labels: Result<Vec<_>, Failure> = query.resource_label.iter().map(label).collect();
+    let labels: Result<Vec<_>, Failure> = resource_label.iter().map(label).collect();
     let filter = AlertFilter {
-        state: wanted(query.state.as_deref())?,
-        after: query.created_after,
-        before: query.created_before,
+        state: wanted(state.as_deref())?,
+        after: created_after,
+        before: created_before,
         labels: labels?,
         ..AlertFilter::default()
     };
-    let page = app.list_alerts(caller, filter, (query.page, query.limit), false).await?;
+    let page = app.list_alerts(caller, filter, (page, limit), false).await?;
     Ok(page.alerts.iter().map(|view| summary(&view.alert)).collect())
 }

@@ -1,10 +1,9 @@
 //! What people say about vulnerabilities of an image.
 
 use crate::anchore::alerts::one_of;
-use crate::frame::Server;
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{Caller, time};
+use crate::frame::extract::time;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use kedge_api::anchore::annotations::{
@@ -62,21 +61,37 @@ fn shown(annotation: Annotation) -> PackageVulnerabilityAnnotation {
 }
 
 fn statement(body: VulnerabilityAnnotation) -> Result<Statement, Failure> {
-    let status = status(&body.status).ok_or_else(|| one_of("status", ANNOTATION_STATUSES))?;
-    let justification = body.justification.unwrap_or_default();
+    let VulnerabilityAnnotation {
+        uuid: _,
+        vulnerability_id,
+        author: _,
+        created_at: _,
+        updated_at: _,
+        version: _,
+        status: word,
+        status_notes,
+        justification,
+        impact_statement,
+        action_statement,
+        additional_details,
+        kedge_expires_at,
+        kedge_carried_from: _,
+    } = body;
+    let status = status(&word).ok_or_else(|| one_of("status", ANNOTATION_STATUSES))?;
+    let justification = justification.unwrap_or_default();
     if !justification.is_empty() && !ANNOTATION_JUSTIFICATIONS.contains(&justification.as_str()) {
         return Err(one_of("justification", ANNOTATION_JUSTIFICATIONS));
     }
-    let end = body.kedge_expires_at.filter(|end| !end.is_empty());
+    let end = kedge_expires_at.filter(|end| !end.is_empty());
     Ok(Statement {
-        vulnerability: body.vulnerability_id,
+        vulnerability: vulnerability_id,
         said: AnnotationStatement {
             status,
-            notes: body.status_notes.unwrap_or_default(),
+            notes: status_notes.unwrap_or_default(),
             justification,
-            impact: body.impact_statement.unwrap_or_default(),
-            action: body.action_statement.unwrap_or_default(),
-            details: body.additional_details.unwrap_or_default(),
+            impact: impact_statement.unwrap_or_default(),
+            action: action_statement.unwrap_or_default(),
+            details: additional_details.unwrap_or_default(),
         },
         expires_at: end.map(|end| time("kedge_expires_at", &end)).transpose()?,
     })
@@ -100,8 +115,10 @@ async fn create_image_vuln_annotation(
     caller: &Identity,
     CreateImageVulnAnnotation { image_digest: digest, body }: CreateImageVulnAnnotation,
 ) -> Result<PackageVulnerabilityAnnotation, Failure> {
-    let package = body.package_identifier.map(|it| (it.name, it.version, it.kind));
-    let statement = statement(body.annotation)?;
+    let PackageVulnerabilityAnnotation { annotation, package_identifier } = body;
+    let package =
+        package_identifier.map(|PackageIdentifier { name, version, kind }| (name, version, kind));
+    let statement = statement(annotation)?;
     let made = app.add_annotation(caller, &digest, package, statement).await?;
     Ok(shown(made))
 }
@@ -109,7 +126,10 @@ async fn create_image_vuln_annotation(
 async fn get_image_vuln_annotation(
     app: &App,
     caller: &Identity,
-    GetImageVulnAnnotation { image_digest: digest, vuln_annotation_uuid: uuid }: GetImageVulnAnnotation,
+    GetImageVulnAnnotation {
+        image_digest: digest,
+        vuln_annotation_uuid: uuid,
+    }: GetImageVulnAnnotation,
 ) -> Result<PackageVulnerabilityAnnotation, Failure> {
     Ok(shown(app.get_annotation(caller, &digest, &uuid).await?))
 }
@@ -117,7 +137,11 @@ async fn get_image_vuln_annotation(
 async fn update_image_vuln_annotation(
     app: &App,
     caller: &Identity,
-    UpdateImageVulnAnnotation { image_digest: digest, vuln_annotation_uuid: uuid, body }: UpdateImageVulnAnnotation,
+    UpdateImageVulnAnnotation {
+        image_digest: digest,
+        vuln_annotation_uuid: uuid,
+        body,
+    }: UpdateImageVulnAnnotation,
 ) -> Result<PackageVulnerabilityAnnotation, Failure> {
     let statement = statement(body)?;
     let changed = app.update_annotation(caller, (&digest, &uuid), statement).await?;
@@ -127,15 +151,18 @@ async fn update_image_vuln_annotation(
 async fn delete_image_vuln_annotation(
     app: &App,
     caller: &Identity,
-    DeleteImageVulnAnnotation { image_digest: digest, vuln_annotation_uuid: uuid }: DeleteImageVulnAnnotation,
+    DeleteImageVulnAnnotation {
+        image_digest: digest,
+        vuln_annotation_uuid: uuid,
+    }: DeleteImageVulnAnnotation,
 ) -> Result<(), Failure> {
     app.delete_annotation(caller, &digest, &uuid).await?;
     Ok(())
 }
 
 async fn vex(
-    server: Server,
-    Caller(caller): Caller,
+    app: &App,
+    caller: &Identity,
     digest: &str,
     (format, media): (VexFormat, &'static str),
 ) -> Result<Response, Failure> {

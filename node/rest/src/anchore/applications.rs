@@ -75,7 +75,8 @@ async fn get_applications(
     caller: &Identity,
     GetApplications { query }: GetApplications,
 ) -> Result<Vec<api::Application>, Failure> {
-    let with_versions = query.include_versions.unwrap_or(false);
+    let api::ApplicationsQuery { include_versions } = query;
+    let with_versions = include_versions.unwrap_or(false);
     let all = app.list_applications(caller, with_versions)?;
     Ok(all.into_iter().map(view).collect())
 }
@@ -85,11 +86,12 @@ async fn add_application(
     caller: &Identity,
     AddApplication { body }: AddApplication,
 ) -> Result<api::Application, Failure> {
-    let name = body.name.ok_or_else(|| {
+    let api::ApplicationRequest { name, description } = body;
+    let name = name.ok_or_else(|| {
         // The contract's words for a missing property.
         Failure::Malformed("'name' is a required property".to_owned())
     })?;
-    let description = body.description.unwrap_or_default();
+    let description = description.unwrap_or_default();
     let made = app.create_application(caller, name, description).await?;
     Ok(application(made, None))
 }
@@ -99,7 +101,8 @@ async fn get_application(
     caller: &Identity,
     GetApplication { application_id: id, query }: GetApplication,
 ) -> Result<api::Application, Failure> {
-    let with_versions = query.include_versions.unwrap_or(false);
+    let api::ApplicationsQuery { include_versions } = query;
+    let with_versions = include_versions.unwrap_or(false);
     Ok(view(app.get_application(caller, &id, with_versions)?))
 }
 
@@ -108,7 +111,8 @@ async fn update_application(
     caller: &Identity,
     UpdateApplication { application_id: id, body }: UpdateApplication,
 ) -> Result<api::Application, Failure> {
-    let change = (body.name, body.description);
+    let api::ApplicationRequest { name, description } = body;
+    let change = (name, description);
     Ok(application(app.update_application(caller, &id, change).await?, None))
 }
 
@@ -135,14 +139,18 @@ async fn add_application_version(
     caller: &Identity,
     AddApplicationVersion { application_id: id, body }: AddApplicationVersion,
 ) -> Result<api::ApplicationVersion, Failure> {
-    let made = app.create_application_version(caller, &id, body.version_name).await?;
+    let api::ApplicationVersionRequest { version_name } = body;
+    let made = app.create_application_version(caller, &id, version_name).await?;
     Ok(version(made))
 }
 
 async fn get_application_version(
     app: &App,
     caller: &Identity,
-    GetApplicationVersion { application_id: id, application_version_id: name }: GetApplicationVersion,
+    GetApplicationVersion {
+        application_id: id,
+        application_version_id: name,
+    }: GetApplicationVersion,
 ) -> Result<api::ApplicationVersion, Failure> {
     Ok(version(app.get_application_version(caller, (&id, &name))?.1))
 }
@@ -150,17 +158,25 @@ async fn get_application_version(
 async fn update_application_version(
     app: &App,
     caller: &Identity,
-    UpdateApplicationVersion { application_id: id, application_version_id: name, body }: UpdateApplicationVersion,
+    UpdateApplicationVersion {
+        application_id: id,
+        application_version_id: name,
+        body,
+    }: UpdateApplicationVersion,
 ) -> Result<api::ApplicationVersion, Failure> {
+    let api::ApplicationVersionRequest { version_name } = body;
     let names = (id.as_str(), name.as_str());
-    let renamed = app.rename_application_version(caller, names, body.version_name).await?;
+    let renamed = app.rename_application_version(caller, names, version_name).await?;
     Ok(version(renamed))
 }
 
 async fn delete_application_version(
     app: &App,
     caller: &Identity,
-    DeleteApplicationVersion { application_id: id, application_version_id: name }: DeleteApplicationVersion,
+    DeleteApplicationVersion {
+        application_id: id,
+        application_version_id: name,
+    }: DeleteApplicationVersion,
 ) -> Result<(), Failure> {
     app.delete_application_version(caller, (&id, &name)).await?;
     Ok(())
@@ -198,7 +214,7 @@ const KINDS: [&str; 2] = ["source", "image"];
 
 impl Kinds {
     fn read(query: &api::ArtifactsQuery) -> Result<Self, Failure> {
-        let asked = &query.artifact_types;
+        let api::ArtifactsQuery { artifact_types: asked } = query;
         if asked.iter().any(|word| !KINDS.contains(&word.as_str())) {
             return Err(unknown("artifact type", &KINDS));
         }
@@ -236,8 +252,9 @@ async fn list_artifacts(
 
 /// What a request names.
 fn artifact(body: &api::ArtifactAssociationRequest) -> Result<ArtifactName, Failure> {
-    let key = |name: &str| body.artifact_keys.get(name)?.as_str().map(str::to_owned);
-    let found = match body.artifact_type {
+    let api::ArtifactAssociationRequest { artifact_type, artifact_keys } = body;
+    let key = |name: &str| artifact_keys.get(name)?.as_str().map(str::to_owned);
+    let found = match artifact_type {
         api::ArtifactType::Image => key("image_digest")
             .map(ArtifactName::Image)
             .or_else(|| key("tag").map(ArtifactName::Tag)),
@@ -252,7 +269,11 @@ fn artifact(body: &api::ArtifactAssociationRequest) -> Result<ArtifactName, Fail
 async fn add_artifact_to_application_version(
     app: &App,
     caller: &Identity,
-    AddArtifactToApplicationVersion { application_id: id, application_version_id: name, body }: AddArtifactToApplicationVersion,
+    AddArtifactToApplicationVersion {
+        application_id: id,
+        application_version_id: name,
+        body,
+    }: AddArtifactToApplicationVersion,
 ) -> Result<api::ArtifactAssociationResponse, Failure> {
     let wanted = artifact(&body)?;
     let add = std::slice::from_ref(&wanted);
@@ -291,7 +312,11 @@ async fn remove_artifact_from_application_version(
 async fn get_application_version_sbom(
     app: &App,
     caller: &Identity,
-    GetApplicationVersionSbom { application_id: id, application_version_id: name, query }: GetApplicationVersionSbom,
+    GetApplicationVersionSbom {
+        application_id: id,
+        application_version_id: name,
+        query,
+    }: GetApplicationVersionSbom,
 ) -> Result<Serialized<api::ApplicationVersionSbom>, Failure> {
     let kinds = Kinds::read(&query)?;
     let (composition, sboms) = app.application_sboms(caller, (&id, &name)).await?;
@@ -328,8 +353,9 @@ async fn get_application_version_vulnerabilities(
         query,
     }: GetApplicationVersionVulnerabilities,
 ) -> Result<Serialized<api::ApplicationVersionVulnerabilityReport>, Failure> {
+    let api::VersionVulnerabilitiesQuery { will_not_fix } = query;
     let found = app.application_findings(caller, (&id, &name)).await?;
-    let with_unfixed = query.will_not_fix.unwrap_or(false);
+    let with_unfixed = will_not_fix.unwrap_or(false);
     large(move || Ok(report(&found, with_unfixed))).await
 }
 

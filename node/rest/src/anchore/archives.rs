@@ -7,8 +7,9 @@ use kedge_api::anchore::archives::{
     AnalysisArchiveTransitionRule, AnalysisArchiveTransitionRuleExclude, ArchiveAddStatus,
     ArchiveImageAnalysis, ArchiveStatus, ArchiveSummary, ArchiveTagEntry, ArchiveTransition,
     ArchivedAnalysis, CreateAnalysisArchiveRule, DeleteAnalysisArchiveRule, DeleteArchivedAnalysis,
-    GetAnalysisArchiveRule, GetArchivedAnalysis, ImageSelector, ListAnalysisArchive,
-    ListAnalysisArchiveRules, ListArchives, Operations,
+    DeleteArchivedQuery, GetAnalysisArchiveRule, GetArchivedAnalysis, ImageAnalysisReferences,
+    ImageSelector, ListAnalysisArchive, ListAnalysisArchiveRules, ListArchiveRulesQuery,
+    ListArchives, Operations,
 };
 use kedge_app::App;
 use kedge_app::identity::Identity;
@@ -96,46 +97,57 @@ fn count(name: &str, value: i64) -> Result<u32, Failure> {
 
 /// Which tags are meant; what is empty or absent stands for all.
 fn selector(given: &ImageSelector) -> Selector {
+    let ImageSelector { registry, repository, tag } = given;
     let pattern = |text: &Option<String>| {
         let text = text.as_deref().filter(|text| !text.is_empty());
         text.unwrap_or("*").to_owned()
     };
-    Selector {
-        registry: pattern(&given.registry),
-        repository: pattern(&given.repository),
-        tag: pattern(&given.tag),
-    }
+    Selector { registry: pattern(registry), repository: pattern(repository), tag: pattern(tag) }
 }
 
 /// What a rule in a request says.
 pub(crate) fn terms(body: &AnalysisArchiveTransitionRule) -> Result<Terms, Failure> {
-    let (age, newer) = (body.analysis_age_days, body.tag_versions_newer);
-    if age.is_none() && newer.is_none() && body.max_images_per_account.is_none() {
+    let AnalysisArchiveTransitionRule {
+        selector: selected,
+        rule_id: _,
+        tag_versions_newer: newer,
+        analysis_age_days: age,
+        transition,
+        system_global,
+        created_at: _,
+        last_updated: _,
+        exclude,
+        max_images_per_account: images_max,
+    } = body;
+    if age.is_none() && newer.is_none() && images_max.is_none() {
         let text = "the rule would match every image; set 'analysis_age_days', 'tag_versions_newer' or \
              'max_images_per_account'";
         return Err(Failure::Malformed(text.to_owned()));
     }
-    let given = body.exclude.clone().unwrap_or_default();
+    let AnalysisArchiveTransitionRuleExclude {
+        selector: excluded,
+        expiration_days,
+        last_seen_in_days,
+    } = exclude.clone().unwrap_or_default();
     let is_said = |it: &ImageSelector| {
         let texts = [&it.registry, &it.repository, &it.tag];
         texts.into_iter().flatten().any(|text| !text.is_empty())
     };
-    let last_seen = given.last_seen_in_days.filter(|days| *days > 0);
+    let last_seen = last_seen_in_days.filter(|days| *days > 0);
     let exclude = Exclude {
-        selector: given.selector.as_ref().filter(|it| is_said(it)).map(selector),
-        expiration_days: given.expiration_days.and_then(|days| u32::try_from(days).ok()),
+        selector: excluded.as_ref().filter(|it| is_said(it)).map(selector),
+        expiration_days: expiration_days.and_then(|days| u32::try_from(days).ok()),
         last_seen_days: last_seen.map(|days| count("last_seen_in_days", days)).transpose()?,
     };
-    let images_max = body.max_images_per_account;
     Ok(Terms {
-        transition: match body.transition {
+        transition: match transition {
             ArchiveTransition::Archive => Transition::Archive,
             ArchiveTransition::Delete => Transition::Delete,
         },
-        selector: selector(&body.selector.clone().unwrap_or_default()),
+        selector: selector(&selected.clone().unwrap_or_default()),
         age_days: count("analysis_age_days", age.unwrap_or_default())?,
         versions_newer: count("tag_versions_newer", newer.unwrap_or_default())?,
-        is_global: body.system_global.unwrap_or_default(),
+        is_global: system_global.unwrap_or_default(),
         images_max: images_max.map(|max| count("max_images_per_account", max)).transpose()?,
         exclude,
     })
@@ -174,9 +186,10 @@ async fn list_analysis_archive(
 async fn archive_image_analysis(
     app: &App,
     caller: &Identity,
-    ArchiveImageAnalysis { body: digests }: ArchiveImageAnalysis,
+    ArchiveImageAnalysis { body }: ArchiveImageAnalysis,
 ) -> Result<Vec<AnalysisArchiveAddResult>, Failure> {
-    let results = app.archive_images(caller, &digests.0).await?.into_iter();
+    let ImageAnalysisReferences(digests) = body;
+    let results = app.archive_images(caller, &digests).await?.into_iter();
     let result = results.map(|it| AnalysisArchiveAddResult {
         digest: it.digest,
         status: match it.refusal {
@@ -201,7 +214,8 @@ async fn delete_archived_analysis(
     caller: &Identity,
     DeleteArchivedAnalysis { image_digest: digest, query }: DeleteArchivedAnalysis,
 ) -> Result<(), Failure> {
-    app.delete_archived(caller, &digest, query.force.unwrap_or_default()).await?;
+    let DeleteArchivedQuery { force } = query;
+    app.delete_archived(caller, &digest, force.unwrap_or_default()).await?;
     Ok(())
 }
 
@@ -210,7 +224,8 @@ async fn list_analysis_archive_rules(
     caller: &Identity,
     ListAnalysisArchiveRules { query }: ListAnalysisArchiveRules,
 ) -> Result<Vec<AnalysisArchiveTransitionRule>, Failure> {
-    let rules = app.list_archive_rules(caller, query.system_global.unwrap_or(true))?;
+    let ListArchiveRulesQuery { system_global } = query;
+    let rules = app.list_archive_rules(caller, system_global.unwrap_or(true))?;
     Ok(rules.into_iter().map(rule).collect())
 }
 

@@ -5,7 +5,7 @@ use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
 use crate::kedge::findings::not_checked;
 use kedge_api::anchore::checks::{
-    GetImagePolicyCheckByDigest, Operations, PolicyAction, PolicyEvaluation,
+    CheckQuery, GetImagePolicyCheckByDigest, Operations, PolicyAction, PolicyEvaluation,
     PolicyEvaluationDetails, PolicyEvaluationFinding, PolicyEvaluationRemediation,
     PolicyEvaluationRemediationSuggestion, PolicyEvaluationResult, PolicyFindingAllowlistMatch,
     PolicyStatus,
@@ -150,19 +150,28 @@ async fn get_image_policy_check_by_digest(
     caller: &Identity,
     GetImagePolicyCheckByDigest { image_digest: digest, query }: GetImagePolicyCheckByDigest,
 ) -> Result<Serialized<PolicyEvaluation>, Failure> {
+    let CheckQuery {
+        policy_id,
+        tag,
+        detail,
+        history,
+        interactive,
+        base_digest,
+        kedge_allow_incomplete,
+    } = query;
     let input = CheckInput {
-        policy_id: query.policy_id,
-        tag: query.tag,
-        history: query.history.unwrap_or(false),
-        interactive: query.interactive.unwrap_or(false),
-        base: query.base_digest,
+        policy_id,
+        tag,
+        history: history.unwrap_or(false),
+        interactive: interactive.unwrap_or(false),
+        base: base_digest,
     };
     // Given back when the answer is written.
     let memory = app.verdict_memory();
-    let requires_feeds = requires_feeds(app, query.kedge_allow_incomplete)?;
+    let requires_feeds = requires_feeds(app, kedge_allow_incomplete)?;
     let mut checked = app.check_image(caller, &digest, &input, &memory).await?;
     if let Some(newest) = checked.evaluations.first_mut().filter(|_| requires_feeds) {
         newest.detail.stop_if_feeds_are_missing();
     }
-    large(move || evaluation(checked, query.detail.unwrap_or(true))).await
+    large(move || evaluation(checked, detail.unwrap_or(true))).await
 }

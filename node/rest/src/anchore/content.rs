@@ -1,10 +1,8 @@
 //! What is inside an image: packages, files, metadata, SBOM documents.
 
-use crate::frame::Server;
 use crate::frame::answer::{Serialized, large};
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::{Failure, unknown};
-use crate::frame::extract::Caller;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
@@ -59,9 +57,9 @@ async fn list_image_content(
     app: &App,
     caller: &Identity,
     ListImageContent { image_digest: digest }: ListImageContent,
-) -> Result<&'static [&'static str], Failure> {
+) -> Result<Vec<String>, Failure> {
     app.get_image(caller, &digest).await?;
-    Ok(CONTENT_TYPES)
+    Ok(CONTENT_TYPES.iter().map(ToString::to_string).collect())
 }
 
 pub(crate) fn display_name(content_type: &str) -> &str {
@@ -259,9 +257,9 @@ async fn list_image_metadata(
     app: &App,
     caller: &Identity,
     ListImageMetadata { image_digest: digest }: ListImageMetadata,
-) -> Result<&'static [&'static str], Failure> {
+) -> Result<Vec<String>, Failure> {
     app.get_image(caller, &digest).await?;
-    Ok(METADATA_TYPES)
+    Ok(METADATA_TYPES.iter().map(ToString::to_string).collect())
 }
 
 async fn get_image_metadata_by_type(
@@ -277,8 +275,8 @@ async fn get_image_metadata_by_type(
 }
 
 async fn sbom(
-    server: Server,
-    Caller(caller): Caller,
+    app: &App,
+    caller: &Identity,
     digest: &str,
     format: SbomFormat,
 ) -> Result<Response, Failure> {

@@ -5,7 +5,7 @@ use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
 use kedge_api::anchore::corrections::{
     AddCorrection, CORRECTION_TYPE, Correction, CorrectionFieldMatch, CorrectionMatch,
-    DeleteCorrectionByUuid, GetCorrectionByUuid, GetCorrections, Operations,
+    CorrectionsQuery, DeleteCorrectionByUuid, GetCorrectionByUuid, GetCorrections, Operations,
     UpdateCorrectionByUuid,
 };
 use kedge_app::App;
@@ -44,15 +44,26 @@ fn shown(correction: correction::Correction) -> Correction {
 }
 
 fn rule(body: Correction) -> Result<Rule, Failure> {
-    check(&body.kind)?;
+    let Correction {
+        uuid: _,
+        kind: correction_type,
+        description,
+        matches,
+        replace,
+        created_at: _,
+        last_updated: _,
+    } = body;
+    check(&correction_type)?;
+    let CorrectionMatch { kind, field_matches } = matches;
     let fields = |fields: Vec<CorrectionFieldMatch>| {
-        fields.into_iter().map(|it| (it.field_name, it.field_value)).collect()
+        let field = |CorrectionFieldMatch { field_name, field_value }| (field_name, field_value);
+        fields.into_iter().map(field).collect()
     };
     Ok(Rule {
-        description: body.description.unwrap_or_default(),
-        kind: body.matches.kind,
-        fields: fields(body.matches.field_matches),
-        replace: fields(body.replace),
+        description: description.unwrap_or_default(),
+        kind,
+        fields: fields(field_matches),
+        replace: fields(replace),
     })
 }
 
@@ -61,7 +72,8 @@ async fn get_corrections(
     caller: &Identity,
     GetCorrections { query }: GetCorrections,
 ) -> Result<Vec<Correction>, Failure> {
-    query.correction_type.as_deref().map_or(Ok(()), check)?;
+    let CorrectionsQuery { correction_type } = query;
+    correction_type.as_deref().map_or(Ok(()), check)?;
     Ok(app.list_corrections(caller)?.into_iter().map(shown).collect())
 }
 

@@ -2,11 +2,10 @@
 
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use axum::Json;
 use kedge_api::anchore::events::{
-    DeleteEvent, DeleteEvents, Event, EventCategory, EventDescription, EventResource,
-    EventResponse, EventSource, EventSubcategory, EventsList, GetEvent, ListEventTypes, ListEvents,
-    Operations,
+    DeleteEvent, DeleteEvents, DeleteEventsQuery, Event, EventCategory, EventDescription,
+    EventResource, EventResponse, EventSource, EventSubcategory, EventsList, GetEvent,
+    ListEventTypes, ListEvents, ListEventsQuery, Operations,
 };
 use kedge_app::App;
 use kedge_app::event_types::{EVENT_TYPES, category_description};
@@ -84,8 +83,12 @@ fn event_types() -> Vec<EventCategory> {
     categories
 }
 
-async fn list_event_types(_: &App, _: &Identity, _: ListEventTypes) -> Json<Vec<EventCategory>> {
-    Json(event_types())
+async fn list_event_types(
+    _: &App,
+    _: &Identity,
+    _: ListEventTypes,
+) -> Result<Vec<EventCategory>, Failure> {
+    Ok(event_types())
 }
 
 async fn list_events(
@@ -93,17 +96,29 @@ async fn list_events(
     caller: &Identity,
     ListEvents { query }: ListEvents,
 ) -> Result<EventsList, Failure> {
+    let ListEventsQuery {
+        source_service_name,
+        source_host_id,
+        event_type,
+        resource_type,
+        resource_id,
+        level,
+        since,
+        before,
+        page,
+        limit,
+    } = query;
     let filter = EventFilter {
-        service: query.source_service_name,
-        node: query.source_host_id,
-        kind: query.event_type,
-        resource_kind: query.resource_type,
-        resource_id: query.resource_id,
-        level: query.level,
-        since: query.since,
-        before: query.before,
+        service: source_service_name,
+        node: source_host_id,
+        kind: event_type,
+        resource_kind: resource_type,
+        resource_id,
+        level,
+        since,
+        before,
     };
-    let page = app.list_events(caller, filter, query.page, query.limit).await?;
+    let page = app.list_events(caller, filter, page, limit).await?;
     let base_url = &app.options().base_url;
     let results: Vec<_> = page.events.into_iter().map(|record| event(record, base_url)).collect();
     Ok(EventsList {
@@ -119,12 +134,8 @@ async fn delete_events(
     caller: &Identity,
     DeleteEvents { query }: DeleteEvents,
 ) -> Result<Vec<String>, Failure> {
-    let filter = EventFilter {
-        before: query.before,
-        since: query.since,
-        level: query.level,
-        ..Default::default()
-    };
+    let DeleteEventsQuery { before, since, level } = query;
+    let filter = EventFilter { before, since, level, ..Default::default() };
     Ok(app.delete_events(caller, filter).await?)
 }
 

@@ -5,9 +5,9 @@ use crate::frame::errors::{Failure, unknown};
 use crate::frame::extract::take_caller;
 use axum::extract::{FromRequest as _, Multipart, Request};
 use kedge_api::anchore::feeds::{
-    DATASETS, FailedDriver, FeedDataRecord, FeedGroupMetadata, FeedMetadata, GetSystemFeed,
-    GetSystemFeeds, Operations, PostSystemFeeds, SyncFeedsResponse, ToggleFeedEnabled,
-    UploadSystemFeed,
+    DATASETS, FailedDriver, FeedDataRecord, FeedGroupMetadata, FeedMetadata, FeedVersionQuery,
+    GetSystemFeed, GetSystemFeeds, Operations, PostSystemFeeds, SyncFeedsQuery, SyncFeedsResponse,
+    ToggleFeedEnabled, ToggleFeedQuery, UploadFeedQuery, UploadSystemFeed,
 };
 use kedge_app::App;
 use kedge_app::feeds::{Dataset, FeedView, Group, Missing, SyncOutcome};
@@ -112,7 +112,8 @@ async fn post_system_feeds(
     caller: &Identity,
     PostSystemFeeds { query }: PostSystemFeeds,
 ) -> Result<SyncFeedsResponse, Failure> {
-    sync(app, caller, Vec::new(), query.force_sync.unwrap_or(false)).await
+    let SyncFeedsQuery { force_sync } = query;
+    sync(app, caller, Vec::new(), force_sync.unwrap_or(false)).await
 }
 
 async fn toggle_feed_enabled(
@@ -120,16 +121,18 @@ async fn toggle_feed_enabled(
     caller: &Identity,
     ToggleFeedEnabled { feed: name, query }: ToggleFeedEnabled,
 ) -> Result<FeedMetadata, Failure> {
+    let ToggleFeedQuery { enabled } = query;
     let missing = || Failure::Malformed("Missing query parameter 'enabled'".to_owned());
-    let enabled = query.enabled.ok_or_else(missing)?;
+    let enabled = enabled.ok_or_else(missing)?;
     Ok(feed(app.toggle_feed(caller, &name, enabled).await?))
 }
 
 async fn get_system_feed(
     app: &App,
     caller: &Identity,
-    GetSystemFeed { feed: name, query: _ }: GetSystemFeed,
+    GetSystemFeed { feed: name, query }: GetSystemFeed,
 ) -> Result<FeedDataRecord, Failure> {
+    let FeedVersionQuery { version: _ } = query;
     if !DATASETS.contains(&name.as_str()) {
         return Err(unknown("feed", DATASETS));
     }
@@ -155,6 +158,7 @@ async fn upload_system_feed(
     mut request: Request,
     UploadSystemFeed { feed: name, query }: UploadSystemFeed,
 ) -> Result<(), Failure> {
+    let UploadFeedQuery { version: _, built, checksum } = query;
     let caller = &take_caller(&mut request)?;
     if !DATASETS.contains(&name.as_str()) {
         return Err(unknown("feed", DATASETS));
@@ -164,11 +168,11 @@ async fn upload_system_feed(
             format!("upload all data as one file to the feed {}", Dataset::Vulnerabilities.name());
         return Err(Failure::Malformed(text));
     }
-    if let Err(error) = query.built.parse::<Timestamp>() {
+    if let Err(error) = built.parse::<Timestamp>() {
         return Err(Failure::Malformed(format!("query parameter built: {error}")));
     }
     let upload = receive_file(app, caller, request).await?;
-    app.import_feeds(caller, upload, Some(&query.checksum), false).await?;
+    app.import_feeds(caller, upload, Some(&checksum), false).await?;
     Ok(())
 }
 

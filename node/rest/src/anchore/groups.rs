@@ -5,8 +5,10 @@ use crate::frame::errors::Failure;
 use kedge_api::anchore::groups::{
     AddUserGroupRoles, AddUserGroupUsers, CreateUserGroup, DeleteUserGroup, DeleteUserGroupRole,
     DeleteUserGroupUsers, GetUserGroup, GroupRole, ListMyUserGroups, ListUserGroupRoles,
-    ListUserGroupUsers, ListUserGroups, Operations, UpdateUserGroup, UserGroup, UserGroupRole,
-    UserGroupRoles, UserGroupUser, UserGroupUsers,
+    ListUserGroupUsers, ListUserGroups, MemberName, Operations, RoleName, UpdateUserGroup,
+    UserGroup, UserGroupPatch, UserGroupPost, UserGroupRole, UserGroupRolePost, UserGroupRoles,
+    UserGroupRolesQuery, UserGroupUser, UserGroupUsers, UserGroupUsersPost, UserGroupUsersQuery,
+    UserGroupsQuery,
 };
 use kedge_app::App;
 use kedge_app::groups::{GroupFilter, group_text};
@@ -73,11 +75,9 @@ async fn list_user_groups(
     caller: &Identity,
     ListUserGroups { query }: ListUserGroups,
 ) -> Result<Vec<UserGroup>, Failure> {
-    let filter = GroupFilter {
-        name: query.user_group_name,
-        user: query.contains_user,
-        account: query.contains_account,
-    };
+    let UserGroupsQuery { contains_user, user_group_name, contains_account } = query;
+    let filter =
+        GroupFilter { name: user_group_name, user: contains_user, account: contains_account };
     let groups = app.list_groups(caller, filter).await?;
     Ok(groups.into_iter().map(shown).collect())
 }
@@ -87,7 +87,8 @@ async fn create_user_group(
     caller: &Identity,
     CreateUserGroup { body }: CreateUserGroup,
 ) -> Result<UserGroup, Failure> {
-    let group = app.create_group(caller, body.name, body.description).await?;
+    let UserGroupPost { name, description } = body;
+    let group = app.create_group(caller, name, description).await?;
     Ok(shown(group))
 }
 
@@ -104,7 +105,8 @@ async fn update_user_group(
     caller: &Identity,
     UpdateUserGroup { group_uuid: id, body }: UpdateUserGroup,
 ) -> Result<UserGroup, Failure> {
-    Ok(shown(app.describe_group(caller, &id, body.description).await?))
+    let UserGroupPatch { description } = body;
+    Ok(shown(app.describe_group(caller, &id, description).await?))
 }
 
 async fn delete_user_group(
@@ -129,9 +131,10 @@ async fn add_user_group_roles(
     caller: &Identity,
     AddUserGroupRoles { group_uuid: id, body }: AddUserGroupRoles,
 ) -> Result<UserGroupRoles, Failure> {
+    let UserGroupRolePost { for_account, domain_name, roles: names } = body;
     let missing = || Failure::Malformed("'domain_name' is a required property".to_owned());
-    let account = body.domain_name.or(body.for_account).ok_or_else(missing)?;
-    let wanted = body.roles.into_iter().map(|role| role.role).collect();
+    let account = domain_name.or(for_account).ok_or_else(missing)?;
+    let wanted = names.into_iter().map(|RoleName { role }| role).collect();
     let group = app.add_group_roles(caller, &id, AccountName(account), wanted).await?;
     Ok(roles(&group))
 }
@@ -141,11 +144,12 @@ async fn delete_user_group_role(
     caller: &Identity,
     DeleteUserGroupRole { group_uuid: id, query }: DeleteUserGroupRole,
 ) -> Result<(), Failure> {
+    let UserGroupRolesQuery { membership_id, all_roles_for_account } = query;
     let wrong =
         |_| Failure::Malformed("membership_id is not a valid role membership ID".to_owned());
-    let ids = query.membership_id.iter().map(|id| id.parse::<u64>());
+    let ids = membership_id.iter().map(|id| id.parse::<u64>());
     let ids = ids.collect::<Result<Vec<_>, _>>().map_err(wrong)?;
-    let accounts = query.all_roles_for_account.into_iter().map(AccountName).collect();
+    let accounts = all_roles_for_account.into_iter().map(AccountName).collect();
     app.remove_group_roles(caller, &id, ids, accounts).await?;
     Ok(())
 }
@@ -167,7 +171,7 @@ async fn list_user_group_users(
     caller: &Identity,
     ListUserGroupUsers { group_uuid: id }: ListUserGroupUsers,
 ) -> Result<UserGroupUsers, Failure> {
-    Ok(members(app, caller, &id).await?)
+    members(app, caller, &id).await
 }
 
 async fn add_user_group_users(
@@ -175,9 +179,10 @@ async fn add_user_group_users(
     caller: &Identity,
     AddUserGroupUsers { group_uuid: id, body }: AddUserGroupUsers,
 ) -> Result<UserGroupUsers, Failure> {
-    let names = body.usernames.into_iter().map(|it| it.username).collect();
+    let UserGroupUsersPost { usernames } = body;
+    let names = usernames.into_iter().map(|MemberName { username }| username).collect();
     app.add_group_users(caller, &id, names).await?;
-    Ok(members(app, caller, &id).await?)
+    members(app, caller, &id).await
 }
 
 async fn delete_user_group_users(
@@ -185,6 +190,7 @@ async fn delete_user_group_users(
     caller: &Identity,
     DeleteUserGroupUsers { group_uuid: id, query }: DeleteUserGroupUsers,
 ) -> Result<(), Failure> {
-    app.remove_group_users(caller, &id, query.username).await?;
+    let UserGroupUsersQuery { username } = query;
+    app.remove_group_users(caller, &id, username).await?;
     Ok(())
 }

@@ -7,11 +7,14 @@ use crate::frame::errors::Failure;
 use crate::kedge::findings::not_checked;
 use kedge_api::anchore::ancestors::{ImageAncestor, ImageAncestorBasis};
 use kedge_api::anchore::images::{
-    AddImage, AddImageQuery, AnalysisCompleteness, AnalysisStatus, AnchoreImage, AnchoreImageList,
-    DeleteImage, DeleteImageResponse, DeleteImagesAsync, DeleteStatus, DockerfileMode, GetImage,
+    AddImage, AddImageQuery, AnalysisArchiveSource, AnalysisCompleteness, AnalysisStatus,
+    AnchoreImage, AnchoreImageList, DeleteImage, DeleteImageQuery, DeleteImageResponse,
+    DeleteImagesAsync, DeleteImagesQuery, DeleteStatus, DockerfileMode, GetImage,
     GetImageAncestors, ImageAnalysisRequest, ImageContent, ImageContentMetadata, ImageDetail,
-    ImageSource, ImageStatus, ImageStatusFilter, ListImages, Operations,
+    ImageSource, ImageStatus, ImageStatusFilter, ListImages, ListImagesQuery, Operations,
+    RegistryDigestSource, RegistryTagSource,
 };
+use kedge_api::anchore::imports::ImageImportManifest;
 use kedge_app::App;
 use kedge_app::identity::Identity;
 use kedge_app::images::{
@@ -123,34 +126,31 @@ pub(crate) fn anchore_image(view: ImageView) -> AnchoreImage {
     }
 }
 
-fn new_image(body: ImageAnalysisRequest, query: AddImageQuery) -> Result<NewImage, Failure> {
+/// Returns the registry source of a request and its Dockerfile.
+fn registry_source(
+    image_type: Option<&str>,
+    source: Option<ImageSource>,
+) -> Result<(Source, Option<String>), Failure> {
     let bad = |text: &str| Failure::Malformed(text.to_owned());
-    if body.image_type.as_deref().is_some_and(|kind| kind != "docker") {
+    if image_type.is_some_and(|kind| kind != "docker") {
         return Err(bad("'image_type' must be docker"));
     }
-    let given = body.source.ok_or_else(|| bad("'source' is a required property"))?;
-    let (source, dockerfile) = match given {
+    match source.ok_or_else(|| bad("'source' is a required property"))? {
         ImageSource { tag: Some(tag), digest: None, archive: None, import: None } => {
-            (Source::Tag { pull_string: tag.pull_string }, tag.dockerfile)
+            let RegistryTagSource { pull_string, dockerfile } = tag;
+            Ok((Source::Tag { pull_string }, dockerfile))
         }
         ImageSource { tag: None, digest: Some(digest), archive: None, import: None } => {
-            let source = Source::Digest {
-                pull_string: digest.pull_string,
-                tag: digest.tag,
-                created_at: digest.creation_timestamp_override,
-            };
-            (source, digest.dockerfile)
+            let RegistryDigestSource { pull_string, tag, creation_timestamp_override, dockerfile } =
+                digest;
+            let created_at = creation_timestamp_override;
+            Ok((Source::Digest { pull_string, tag, created_at }, dockerfile))
         }
         ImageSource { tag: None, digest: None, archive: None, import: None } => {
-            return Err(bad("'source' must have one of tag, digest, archive, import"));
+            Err(bad("'source' must have one of tag, digest, archive, import"))
         }
-        ImageSource { .. } => {
-            return Err(bad("only one of the properties of 'source' may be set"));
-        }
-    };
-    let annotations = body.annotations.unwrap_or_default().into_iter().collect();
-    let (force, platforms) = (query.force.unwrap_or(false), query.kedge_platforms);
-    Ok(NewImage { source, dockerfile, annotations, force, platforms })
+        ImageSource { .. } => Err(bad("only one of the properties of 'source' may be set")),
+    }
 }
 
 async fn list_images(
@@ -158,13 +158,21 @@ async fn list_images(
     caller: &Identity,
     ListImages { query }: ListImages,
 ) -> Result<Serialized<AnchoreImageList>, Failure> {
+    let ListImagesQuery {
+        image_id,
+        history,
+        full_tag,
+        image_status,
+        analysis_status,
+        analyzed_since,
+    } = query;
     let filter = ImageFilter {
-        image_id: query.image_id,
-        history: query.history.unwrap_or(false),
-        full_tag: query.full_tag,
-        deleting: query.image_status == Some(ImageStatusFilter::Deleting),
-        analysis: query.analysis_status.map(analysis_state),
-        analyzed_since: query.analyzed_since,
+        image_id,
+        history: history.unwrap_or(false),
+        full_tag,
+        deleting: image_status == Some(ImageStatusFilter::Deleting),
+        analysis: analysis_status.map(analysis_state),
+        analyzed_since,
     };
     let views = app.list_images(caller, &filter).await?;
     let items = move || views.into_iter().map(anchore_image).collect();
@@ -176,23 +184,35 @@ async fn add_image(
     caller: &Identity,
     AddImage { query, body }: AddImage,
 ) -> Result<AnchoreImage, Failure> {
+    let AddImageQuery { force, auto_subscribe: _, kedge_platforms: platforms } = query;
+    let ImageAnalysisRequest { image_type, annotations, source } = body;
+    let force = force.unwrap_or(false);
+    let annotations = annotations.unwrap_or_default().into_iter().collect();
     if let Some(ImageSource { tag: None, digest: None, archive: Some(archive), import: None }) =
-        &body.source
+        &source
     {
-        return Ok(anchore_image(app.restore_image(caller, &archive.digest).await?));
+        let AnalysisArchiveSource { digest } = archive;
+        return Ok(anchore_image(app.restore_image(caller, digest).await?));
     }
     if let Some(ImageSource { tag: None, digest: None, archive: None, import: Some(import) }) =
-        &body.source
+        &source
     {
-        let force = query.force.unwrap_or(false);
-        let annotations = body.annotations.clone().unwrap_or_default().into_iter().collect();
-        let (id, new) = (import.operation_uuid.as_str(), imports::new_image(import));
+        let ImageImportManifest {
+            contents,
+            tags,
+            digest,
+            parent_digest,
+            local_image_id: _,
+            operation_uuid: id,
+        } = import;
+        let new = imports::new_image(digest, parent_digest.as_deref(), tags);
         let new = kedge_app::imports::NewImage { annotations, force, ..new };
-        let sent = imports::named(import);
+        let sent = imports::named(contents);
         let view = app.finish_image_import(caller, (id, &sent), &new).await?;
         return Ok(anchore_image(view));
     }
-    let new = new_image(body, query)?;
+    let (source, dockerfile) = registry_source(image_type.as_deref(), source)?;
+    let new = NewImage { source, dockerfile, annotations, force, platforms };
     Ok(anchore_image(app.add_image(caller, &new).await?))
 }
 
@@ -210,8 +230,9 @@ async fn delete_images_async(
     caller: &Identity,
     DeleteImagesAsync { query }: DeleteImagesAsync,
 ) -> Result<Vec<DeleteImageResponse>, Failure> {
-    let force = query.force.unwrap_or(false);
-    let deletions = app.delete_images(caller, &query.image_digests, force).await?;
+    let DeleteImagesQuery { image_digests, force } = query;
+    let force = force.unwrap_or(false);
+    let deletions = app.delete_images(caller, &image_digests, force).await?;
     Ok(deletions.into_iter().map(deletion).collect())
 }
 
@@ -239,7 +260,8 @@ async fn delete_image(
     caller: &Identity,
     DeleteImage { image_digest: digest, query }: DeleteImage,
 ) -> Result<DeleteImageResponse, Failure> {
-    let force = query.force.unwrap_or(false);
+    let DeleteImageQuery { force } = query;
+    let force = force.unwrap_or(false);
     let deletions = app.delete_images(caller, std::slice::from_ref(&digest), force).await?;
     let none = Deletion { digest, outcome: DeletionOutcome::NotFound };
     Ok(deletion(deletions.into_iter().next().unwrap_or(none)))

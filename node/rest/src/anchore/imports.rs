@@ -1,21 +1,22 @@
 //! Imports: SBOMs that were made elsewhere, in parts.
 
 use crate::anchore::sources::manifest;
-use crate::frame::Server;
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::frame::extract::{
-    Caller, PathParams, check_length, read_body, receive_body, take_caller, time,
-};
+use crate::frame::extract::{check_length, read_body, receive_body, take_caller, time};
 use crate::limits::{IMPORT_PART_BYTES_MAX, SBOM_BODY_BYTES_MAX};
-use axum::Json;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use kedge_api::anchore::imports::{
     CreateOperation, CreateSourcesOperation, FinalizeOperation, GetImportSourcesSbom, GetOperation,
-    GetSourcesOperation, ImageImportContentResponse, ImageImportManifest, ImageImportOperation,
-    ImportImageSbom, ImportOperationStatus, InvalidateOperation, InvalidateSourcesOperation,
-    ListOperations, ListSourcesOperations, Operations, SourceImportContentResponse,
-    SourceImportMetadata, SourceImportOperation, UploadImportSourcesSbom,
+    GetSourcesOperation, ImageImportContentResponse, ImageImportOperation, ImportContentDigests,
+    ImportContentSearches, ImportFileContents, ImportImageConfig, ImportImageDockerfile,
+    ImportImageManifest, ImportImagePackages, ImportImageParentManifest, ImportImageSbom,
+    ImportOperationStatus, ImportSecretSearches, InvalidateOperation, InvalidateSourcesOperation,
+    ListImportContentSearches, ListImportDockerfiles, ListImportFileContents,
+    ListImportImageConfigs, ListImportImageManifests, ListImportPackages,
+    ListImportParentManifests, ListImportSecretSearches, ListOperations, ListSourcesOperations,
+    Operations, SourceImportContentResponse, SourceImportContents, SourceImportMetadata,
+    SourceImportOperation, UploadImportSourcesSbom,
 };
 use kedge_api::anchore::sources::SourceManifest;
 use kedge_app::App;
@@ -58,29 +59,23 @@ pub(crate) fn handlers() -> Handlers<Operations> {
 }
 
 /// Answers which documents of a kind were sent.
-fn sent(kind: PartKind) -> Handler {
-    let list = move |State(app): State<Server>,
-                     Caller(caller): Caller,
-                     PathParams(id): PathParams<String>| async move {
-        let import = app.get_import(caller, Subject::Image, &id)?;
-        let parts = import.parts.iter().filter(|part| part.kind == kind);
-        let digests: Vec<String> = parts.map(|part| part.digest.to_string()).collect();
-        Ok::<_, Failure>(Json(digests))
-    };
-    handler(list)
+fn sent(app: &App, caller: &Identity, id: &str, kind: PartKind) -> Result<Vec<String>, Failure> {
+    let import = app.get_import(caller, Subject::Image, id)?;
+    let parts = import.parts.iter().filter(|part| part.kind == kind);
+    Ok(parts.map(|part| part.digest.to_string()).collect())
 }
 
 /// Takes a document of a kind.
-fn part(kind: PartKind) -> Handler {
-    let take = move |State(app): State<Server>,
-                     Caller(caller): Caller,
-                     PathParams(id): PathParams<String>,
-                     request: Request| async move {
-        let bytes = read_body(request, IMPORT_PART_BYTES_MAX, "import documents").await?;
-        let part = app.add_import_part(caller, &id, (kind, bytes.to_vec())).await?;
-        Ok::<_, Failure>(Json(taken(app, part)))
-    };
-    handler(take)
+async fn add_part(
+    app: &App,
+    mut request: Request,
+    id: &str,
+    kind: PartKind,
+) -> Result<ImageImportContentResponse, Failure> {
+    let caller = &take_caller(&mut request)?;
+    let bytes = read_body(request, IMPORT_PART_BYTES_MAX, "import documents").await?;
+    let part = app.add_import_part(caller, id, (kind, bytes.to_vec())).await?;
+    Ok(taken(app, part))
 }
 
 fn taken(app: &App, part: Part) -> ImageImportContentResponse {
@@ -165,44 +160,189 @@ pub(crate) async fn receive_sbom(
     Ok(upload)
 }
 
-async fn import_image_sbom(
+async fn add_sbom(
     app: &App,
     mut request: Request,
-    ImportImageSbom { operation_id: id }: ImportImageSbom,
+    subject: Subject,
+    id: &str,
 ) -> Result<ImageImportContentResponse, Failure> {
     let caller = &take_caller(&mut request)?;
-    let subject = Subject::Image;
-    app.get_import(caller, subject, &id)?;
+    app.get_import(caller, subject, id)?;
     let upload = receive_sbom(app, caller, subject, request).await?;
-    let part = app.add_import_sbom(caller, (subject, &id), upload).await?;
+    let part = app.add_import_sbom(caller, (subject, id), upload).await?;
     Ok(taken(app, part))
 }
 
+async fn list_import_packages(
+    app: &App,
+    caller: &Identity,
+    ListImportPackages { operation_id: id }: ListImportPackages,
+) -> Result<Vec<String>, Failure> {
+    sent(app, caller, &id, PartKind::Sbom)
+}
+
+async fn import_image_packages(
+    app: &App,
+    request: Request,
+    ImportImagePackages { operation_id: id }: ImportImagePackages,
+) -> Result<ImageImportContentResponse, Failure> {
+    add_sbom(app, request, Subject::Image, &id).await
+}
+
+async fn import_image_sbom(
+    app: &App,
+    request: Request,
+    ImportImageSbom { operation_id: id }: ImportImageSbom,
+) -> Result<ImageImportContentResponse, Failure> {
+    add_sbom(app, request, Subject::Image, &id).await
+}
+
+async fn list_import_image_manifests(
+    app: &App,
+    caller: &Identity,
+    ListImportImageManifests { operation_id: id }: ListImportImageManifests,
+) -> Result<Vec<String>, Failure> {
+    sent(app, caller, &id, PartKind::Manifest)
+}
+
+async fn import_image_manifest(
+    app: &App,
+    request: Request,
+    ImportImageManifest { operation_id: id }: ImportImageManifest,
+) -> Result<ImageImportContentResponse, Failure> {
+    add_part(app, request, &id, PartKind::Manifest).await
+}
+
+async fn list_import_parent_manifests(
+    app: &App,
+    caller: &Identity,
+    ListImportParentManifests { operation_id: id }: ListImportParentManifests,
+) -> Result<Vec<String>, Failure> {
+    sent(app, caller, &id, PartKind::ParentManifest)
+}
+
+async fn import_image_parent_manifest(
+    app: &App,
+    request: Request,
+    ImportImageParentManifest { operation_id: id }: ImportImageParentManifest,
+) -> Result<ImageImportContentResponse, Failure> {
+    add_part(app, request, &id, PartKind::ParentManifest).await
+}
+
+async fn list_import_image_configs(
+    app: &App,
+    caller: &Identity,
+    ListImportImageConfigs { operation_id: id }: ListImportImageConfigs,
+) -> Result<Vec<String>, Failure> {
+    sent(app, caller, &id, PartKind::Config)
+}
+
+async fn import_image_config(
+    app: &App,
+    request: Request,
+    ImportImageConfig { operation_id: id }: ImportImageConfig,
+) -> Result<ImageImportContentResponse, Failure> {
+    add_part(app, request, &id, PartKind::Config).await
+}
+
+async fn list_import_dockerfiles(
+    app: &App,
+    caller: &Identity,
+    ListImportDockerfiles { operation_id: id }: ListImportDockerfiles,
+) -> Result<Vec<String>, Failure> {
+    sent(app, caller, &id, PartKind::Dockerfile)
+}
+
+async fn import_image_dockerfile(
+    app: &App,
+    request: Request,
+    ImportImageDockerfile { operation_id: id }: ImportImageDockerfile,
+) -> Result<ImageImportContentResponse, Failure> {
+    add_part(app, request, &id, PartKind::Dockerfile).await
+}
+
+async fn list_import_content_searches(
+    app: &App,
+    caller: &Identity,
+    ListImportContentSearches { operation_id: id }: ListImportContentSearches,
+) -> Result<Vec<String>, Failure> {
+    sent(app, caller, &id, PartKind::ContentSearches)
+}
+
+async fn import_content_searches(
+    app: &App,
+    request: Request,
+    ImportContentSearches { operation_id: id }: ImportContentSearches,
+) -> Result<ImageImportContentResponse, Failure> {
+    add_part(app, request, &id, PartKind::ContentSearches).await
+}
+
+async fn list_import_secret_searches(
+    app: &App,
+    caller: &Identity,
+    ListImportSecretSearches { operation_id: id }: ListImportSecretSearches,
+) -> Result<Vec<String>, Failure> {
+    sent(app, caller, &id, PartKind::SecretSearches)
+}
+
+async fn import_secret_searches(
+    app: &App,
+    request: Request,
+    ImportSecretSearches { operation_id: id }: ImportSecretSearches,
+) -> Result<ImageImportContentResponse, Failure> {
+    add_part(app, request, &id, PartKind::SecretSearches).await
+}
+
+async fn list_import_file_contents(
+    app: &App,
+    caller: &Identity,
+    ListImportFileContents { operation_id: id }: ListImportFileContents,
+) -> Result<Vec<String>, Failure> {
+    sent(app, caller, &id, PartKind::FileContents)
+}
+
+async fn import_file_contents(
+    app: &App,
+    request: Request,
+    ImportFileContents { operation_id: id }: ImportFileContents,
+) -> Result<ImageImportContentResponse, Failure> {
+    add_part(app, request, &id, PartKind::FileContents).await
+}
+
 /// The documents that a request to add an image names, by their kinds.
-pub(crate) fn named(manifest: &ImageImportManifest) -> Vec<(PartKind, String)> {
-    let contents = &manifest.contents;
+pub(crate) fn named(contents: &ImportContentDigests) -> Vec<(PartKind, String)> {
+    let ImportContentDigests {
+        packages,
+        image_config,
+        manifest,
+        parent_manifest,
+        dockerfile,
+        secret_searches,
+        content_searches,
+        file_contents,
+    } = contents;
     let others = [
-        (PartKind::Manifest, &contents.manifest),
-        (PartKind::ParentManifest, &contents.parent_manifest),
-        (PartKind::Config, &contents.image_config),
-        (PartKind::Dockerfile, &contents.dockerfile),
-        (PartKind::ContentSearches, &contents.content_searches),
-        (PartKind::SecretSearches, &contents.secret_searches),
-        (PartKind::FileContents, &contents.file_contents),
+        (PartKind::Manifest, manifest),
+        (PartKind::ParentManifest, parent_manifest),
+        (PartKind::Config, image_config),
+        (PartKind::Dockerfile, dockerfile),
+        (PartKind::ContentSearches, content_searches),
+        (PartKind::SecretSearches, secret_searches),
+        (PartKind::FileContents, file_contents),
     ];
     let others = others.into_iter().filter_map(|(kind, digest)| {
         Some((kind, digest.clone().filter(|digest| !digest.is_empty())?))
     });
-    std::iter::once((PartKind::Sbom, contents.packages.clone())).chain(others).collect()
+    std::iter::once((PartKind::Sbom, packages.clone())).chain(others).collect()
 }
 
 /// The image that a request names.
-pub(crate) fn new_image(manifest: &ImageImportManifest) -> NewImage {
-    let text = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
+pub(crate) fn new_image(digest: &str, parent_digest: Option<&str>, tags: &[String]) -> NewImage {
+    let text = |text: &str| Some(text.to_owned()).filter(|text| !text.is_empty());
     NewImage {
-        digest: text(&manifest.digest),
-        parent_digest: manifest.parent_digest.as_ref().and_then(text),
-        tags: manifest.tags.clone(),
+        digest: text(digest),
+        parent_digest: parent_digest.and_then(text),
+        tags: tags.to_vec(),
         ..NewImage::default()
     }
 }
@@ -257,31 +397,37 @@ async fn get_import_sources_sbom(
 
 async fn upload_import_sources_sbom(
     app: &App,
-    mut request: Request,
+    request: Request,
     UploadImportSourcesSbom { operation_id: id }: UploadImportSourcesSbom,
 ) -> Result<SourceImportContentResponse, Failure> {
-    let caller = &take_caller(&mut request)?;
-    let subject = Subject::Source;
-    app.get_import(caller, subject, &id)?;
-    let upload = receive_sbom(app, caller, subject, request).await?;
-    let part = app.add_import_sbom(caller, (subject, &id), upload).await?;
-    let ImageImportContentResponse { digest, created_at } = taken(app, part);
+    let ImageImportContentResponse { digest, created_at } =
+        add_sbom(app, request, Subject::Source, &id).await?;
     Ok(SourceImportContentResponse { digest, created_at })
 }
 
 /// The source repository that a request describes, and the build behind it.
 pub(crate) fn new_source(about: SourceImportMetadata) -> Result<NewSource, Failure> {
-    let ran_at = about.ci_workflow_execution_time.as_deref();
+    // Only `finalize_operation` uses `contents`.
+    let SourceImportMetadata {
+        ci_workflow_name,
+        ci_workflow_execution_time,
+        host,
+        repository_name: repository,
+        branch_name,
+        revision,
+        change_author,
+        contents: _,
+    } = about;
+    let ran_at = ci_workflow_execution_time.as_deref();
     let ran_at = ran_at.map(|text| time("ci_workflow_execution_time", text)).transpose()?;
     let build = Build {
-        workflow: about.ci_workflow_name.unwrap_or_default(),
+        workflow: ci_workflow_name.unwrap_or_default(),
         ran_at,
-        branch: about.branch_name.unwrap_or_default(),
-        author: about.change_author.unwrap_or_default(),
+        branch: branch_name.unwrap_or_default(),
+        author: change_author.unwrap_or_default(),
     };
     let texts = [&build.workflow, &build.branch, &build.author];
     let is_told = build.ran_at.is_some() || texts.iter().any(|text| !text.is_empty());
-    let (host, repository, revision) = (about.host, about.repository_name, about.revision);
     let name = SourceName { host, repository, revision };
     Ok(NewSource { name, build: is_told.then_some(build) })
 }
@@ -291,7 +437,7 @@ async fn finalize_operation(
     caller: &Identity,
     FinalizeOperation { operation_id: id, body }: FinalizeOperation,
 ) -> Result<SourceManifest, Failure> {
-    let sbom = body.contents.sbom.clone();
+    let SourceImportContents { sbom } = body.contents.clone();
     let new = new_source(body)?;
     let source = app.finish_source_import(caller, (&id, &sbom), new).await?;
     Ok(manifest(source))

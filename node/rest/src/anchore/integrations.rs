@@ -7,8 +7,10 @@ use axum::Json;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use kedge_api::anchore::integrations::{
-    DeleteIntegration, GetIntegrationById, HandleHealthReport, INTEGRATION_TYPES, IntegrationList,
-    IntegrationState, ListIntegrations, Operations, RegisterIntegration,
+    DeleteIntegration, DeleteIntegrationQuery, GetIntegrationById, HandleHealthReport, HealthData,
+    HealthReport, INTEGRATION_TYPES, Integration, IntegrationList, IntegrationRegister,
+    IntegrationState, IntegrationsQuery, ListIntegrations, Operations, RegisterIntegration,
+    SentBatch, SentInventory,
 };
 use kedge_app::App;
 use kedge_app::identity::Identity;
@@ -87,25 +89,42 @@ async fn register_integration(
     caller: &Identity,
     RegisterIntegration { body }: RegisterIntegration,
 ) -> Result<Response, Failure> {
-    if !INTEGRATION_TYPES.contains(&body.kind.as_str()) {
+    let IntegrationRegister {
+        registration_id,
+        registration_instance_id,
+        kind,
+        name,
+        description,
+        version,
+        started_at,
+        uptime: _,
+        username,
+        explicitly_account_bound,
+        namespaces,
+        configuration,
+        cluster_name,
+        namespace,
+        health_report_interval,
+    } = body;
+    if !INTEGRATION_TYPES.contains(&kind.as_str()) {
         return Err(one_of("type", INTEGRATION_TYPES));
     }
-    let configuration = without_secrets(body.configuration.unwrap_or_default());
+    let configuration = without_secrets(configuration.unwrap_or_default());
     let about = AgentRegistration {
-        registration_id: body.registration_id,
-        instance_id: body.registration_instance_id,
-        kind: body.kind,
-        name: body.name,
-        description: body.description,
-        version: body.version,
-        started_at: body.started_at.and_then(|text| text.parse().ok()),
-        username: body.username,
-        accounts: body.explicitly_account_bound.unwrap_or_default(),
-        namespaces: body.namespaces.unwrap_or_default(),
+        registration_id,
+        instance_id: registration_instance_id,
+        kind,
+        name,
+        description,
+        version,
+        started_at: started_at.and_then(|text| text.parse().ok()),
+        username,
+        accounts: explicitly_account_bound.unwrap_or_default(),
+        namespaces: namespaces.unwrap_or_default(),
         configuration: Value::Object(configuration).to_string(),
-        cluster: body.cluster_name,
-        namespace: body.namespace,
-        interval_s: body.health_report_interval,
+        cluster: cluster_name,
+        namespace,
+        interval_s: health_report_interval,
     };
     let (known, is_new) = app.register_integration(caller, about).await?;
     let status = if is_new { StatusCode::CREATED } else { StatusCode::OK };
@@ -118,16 +137,25 @@ async fn handle_health_report(
     caller: &Identity,
     HandleHealthReport { integration_uuid: uuid, body }: HandleHealthReport,
 ) -> Result<(), Failure> {
-    let sent = body.health_data.account_k8s_inventory_reports.unwrap_or_default();
-    let mut errors = body.health_data.errors.unwrap_or_default();
-    for (account, report) in &sent {
-        let batches = report.batches.iter().flatten();
-        let failed = batches.filter(|batch| !batch.error.is_empty());
-        errors.extend(failed.map(|batch| format!("account {account}: {}", batch.error)));
+    let HealthReport {
+        uuid: _,
+        protocol_version: _,
+        timestamp: _,
+        uptime,
+        health_report_interval,
+        health_data,
+    } = body;
+    let HealthData { kind: _, version: _, errors, account_k8s_inventory_reports } = health_data;
+    let sent = account_k8s_inventory_reports.unwrap_or_default();
+    let mut errors = errors.unwrap_or_default();
+    for (account, SentInventory { has_errors: _, batches }) in &sent {
+        let batches = batches.iter().flatten().map(|SentBatch { error }| error);
+        let failed = batches.filter(|error| !error.is_empty());
+        errors.extend(failed.map(|error| format!("account {account}: {error}")));
     }
     let accounts = sent.into_keys().collect();
-    let health = Health { uptime_ms: milliseconds(body.uptime), errors, accounts };
-    app.report_health(caller, &uuid, (body.health_report_interval, health)).await?;
+    let health = Health { uptime_ms: milliseconds(uptime), errors, accounts };
+    app.report_health(caller, &uuid, (health_report_interval, health)).await?;
     Ok(())
 }
 
@@ -136,10 +164,11 @@ async fn list_integrations(
     caller: &Identity,
     ListIntegrations { query }: ListIntegrations,
 ) -> Result<IntegrationList, Failure> {
+    let IntegrationsQuery { only_degraded } = query;
     let now = app.system().now();
     let known = app.list_integrations(caller)?.into_iter();
     let mut items: Vec<Integration> = known.map(|known| integration(known, now)).collect();
-    if query.only_degraded.unwrap_or_default() {
+    if only_degraded.unwrap_or_default() {
         items.retain(|it| {
             let is_ill = it.reported_status.as_ref().is_some_and(|own| own.state == "unhealthy");
             is_ill || it.integration_status.state == "inactive"
@@ -162,7 +191,8 @@ async fn delete_integration(
     caller: &Identity,
     DeleteIntegration { integration_uuid: uuid, query }: DeleteIntegration,
 ) -> Result<(), Failure> {
-    let force = query.force.unwrap_or_default();
+    let DeleteIntegrationQuery { force } = query;
+    let force = force.unwrap_or_default();
     app.delete_integration(caller, &uuid, force).await?;
     Ok(())
 }

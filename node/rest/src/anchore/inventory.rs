@@ -5,17 +5,18 @@ use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
 use crate::frame::extract::{check_length, parse_json, receive_body, take_caller};
 use crate::limits::{INVENTORY_BODY_BYTES_MAX, INVENTORY_PAGE_DEFAULT};
-use axum::Json;
 use axum::extract::Request;
 use kedge_api::anchore::inventory::{
-    DeleteInventory, DeleteKubernetesNamespaces, EcsContainer, EcsContainers, EcsInventory,
-    EcsService, EcsServices, EcsTask, EcsTasks, GetEcsContainers, GetEcsServices, GetEcsTasks,
-    GetImageInventory, GetKubernetesContainers, GetKubernetesNamespace, GetKubernetesNamespaces,
-    GetKubernetesNode, GetKubernetesNodes, GetKubernetesPod, GetKubernetesPods, InventoriesQuery,
-    InventoryItem, InventoryItems, InventoryPageQuery, KubernetesContainer, KubernetesContainers,
-    KubernetesInventory, KubernetesNamespace, KubernetesNamespaces, KubernetesNode,
-    KubernetesNodes, KubernetesPod, KubernetesPods, Operations, PostEcsInventory,
-    PostKubernetesInventory,
+    DeleteInventory, DeleteInventoryQuery, DeleteKubernetesNamespaces, DeleteNamespacesQuery,
+    EcsContainer, EcsContainers, EcsInventory, EcsInventoryContainer, EcsInventoryService,
+    EcsInventoryTask, EcsService, EcsServices, EcsTask, EcsTasks, GetEcsContainers, GetEcsServices,
+    GetEcsTasks, GetImageInventory, GetKubernetesContainers, GetKubernetesNamespace,
+    GetKubernetesNamespaces, GetKubernetesNode, GetKubernetesNodes, GetKubernetesPod,
+    GetKubernetesPods, InventoriesQuery, InventoryItem, InventoryItems, InventoryPageQuery,
+    KubernetesContainer, KubernetesContainers, KubernetesInventory, KubernetesInventoryContainer,
+    KubernetesInventoryNamespace, KubernetesInventoryNode, KubernetesInventoryPod,
+    KubernetesNamespace, KubernetesNamespaces, KubernetesNode, KubernetesNodes, KubernetesPod,
+    KubernetesPods, Operations, PostEcsInventory, PostKubernetesInventory,
 };
 use kedge_app::App;
 use kedge_app::error::AppError;
@@ -68,40 +69,42 @@ async fn post_kubernetes_inventory(
     _: PostKubernetesInventory,
 ) -> Result<(), Failure> {
     let caller = &take_caller(&mut request)?;
-    let sent: KubernetesInventory = report(app, request).await?;
-    let namespaces = sent.namespaces.into_iter().map(|it| Namespace {
-        uid: it.uid,
-        name: it.name,
-        labels: it.labels,
-        annotations: it.annotations,
+    let KubernetesInventory { cluster_name, timestamp: _, namespaces, nodes, pods, containers } =
+        report(app, request).await?;
+    let namespaces = namespaces.into_iter().map(|it| {
+        let KubernetesInventoryNamespace { uid, name, labels, annotations } = it;
+        Namespace { uid, name, labels, annotations }
     });
-    let nodes = sent.nodes.into_iter().map(|it| Node {
-        uid: it.uid,
-        name: it.name,
-        labels: it.labels,
-        annotations: it.annotations,
-        seen_hour: 0,
+    let nodes = nodes.into_iter().map(|it| {
+        let KubernetesInventoryNode {
+            uid,
+            name,
+            labels,
+            annotations,
+            kernel_version: _,
+            arch: _,
+            container_runtime_version: _,
+            kube_proxy_version: _,
+            kubelet_version: _,
+            operating_system: _,
+        } = it;
+        Node { uid, name, labels, annotations, seen_hour: 0 }
     });
-    let pods = sent.pods.into_iter().map(|it| Pod {
-        uid: it.uid,
-        name: it.name,
-        namespace_uid: it.namespace_uid,
-        node_uid: it.node_uid,
-        labels: it.labels,
-        annotations: it.annotations,
+    let pods = pods.into_iter().map(|it| {
+        let KubernetesInventoryPod { uid, name, namespace_uid, node_uid, labels, annotations } = it;
+        Pod { uid, name, namespace_uid, node_uid, labels, annotations }
     });
-    let containers = sent
-        .containers
-        .into_iter()
-        .map(|it| container(it.id, it.name, it.pod_uid, (it.image_tag, it.image_digest)));
+    let containers = containers.into_iter().map(|it| {
+        let KubernetesInventoryContainer { id, name, image_tag, image_digest, pod_uid } = it;
+        container(id, name, pod_uid, (image_tag, image_digest))
+    });
     let document = Document {
         nodes: nodes.collect(),
         pods: pods.collect(),
         containers: containers.collect(),
         ..Document::default()
     };
-    let (cluster, namespaces) = (sent.cluster_name, namespaces.collect());
-    app.report_kubernetes(caller, &cluster, document, namespaces).await?;
+    app.report_kubernetes(caller, &cluster_name, document, namespaces.collect()).await?;
     Ok(())
 }
 
@@ -111,29 +114,27 @@ async fn post_ecs_inventory(
     _: PostEcsInventory,
 ) -> Result<(), Failure> {
     let caller = &take_caller(&mut request)?;
-    let sent: EcsInventory = report(app, request).await?;
-    let services = sent.services.unwrap_or_default().into_iter();
-    let tasks = sent.tasks.unwrap_or_default().into_iter();
-    let containers = sent
-        .containers
-        .into_iter()
-        .map(|it| container(it.arn, String::new(), it.task_arn, (it.image_tag, it.image_digest)));
+    let EcsInventory { cluster_arn, timestamp: _, tasks, containers, services } =
+        report(app, request).await?;
+    let services = services.unwrap_or_default().into_iter().map(|it| {
+        let EcsInventoryService { arn, tags } = it;
+        Service { arn, tags: tags.unwrap_or_default() }
+    });
+    let tasks = tasks.unwrap_or_default().into_iter().map(|it| {
+        let EcsInventoryTask { arn, service_arn, task_definition_arn, tags } = it;
+        Task { arn, service_arn, task_definition_arn, tags: tags.unwrap_or_default() }
+    });
+    let containers = containers.into_iter().map(|it| {
+        let EcsInventoryContainer { arn, task_arn, image_tag, image_digest } = it;
+        container(arn, String::new(), task_arn, (image_tag, image_digest))
+    });
     let document = Document {
-        services: services
-            .map(|it| Service { arn: it.arn, tags: it.tags.unwrap_or_default() })
-            .collect(),
-        tasks: tasks
-            .map(|it| Task {
-                arn: it.arn,
-                service_arn: it.service_arn,
-                task_definition_arn: it.task_definition_arn,
-                tags: it.tags.unwrap_or_default(),
-            })
-            .collect(),
+        services: services.collect(),
+        tasks: tasks.collect(),
         containers: containers.collect(),
         ..Document::default()
     };
-    app.report_ecs(caller, &sent.cluster_arn, document).await?;
+    app.report_ecs(caller, &cluster_arn, document).await?;
     Ok(())
 }
 
@@ -148,19 +149,25 @@ async fn get_image_inventory(
     caller: &Identity,
     GetImageInventory { query }: GetImageInventory,
 ) -> Result<Serialized<InventoryItems>, Failure> {
-    let wanted = query.inventory_type.as_deref().map(runtime).transpose()?;
+    let InventoriesQuery { inventory_type, image_digest, context } = query;
+    let wanted = inventory_type.as_deref().map(runtime).transpose()?;
     let permission = Permission::ListRuntimeInventories;
     let is_wanted =
         |it: &kedge_model::inventory::Inventory| wanted.is_none_or(|runtime| it.runtime == runtime);
     let contexts = app.contexts(caller, permission, is_wanted).await?;
-    large(move || Ok(InventoryItems { items: items(&contexts, &query) })).await
+    let items = move || items(&contexts, context.as_deref(), image_digest.as_deref());
+    large(move || Ok(InventoryItems { items: items() })).await
 }
 
-fn items(contexts: &[Context], query: &InventoriesQuery) -> Vec<InventoryItem> {
+fn items(
+    contexts: &[Context],
+    context_name: Option<&str>,
+    image_digest: Option<&str>,
+) -> Vec<InventoryItem> {
     let mut items = Vec::new();
     for context in contexts {
         let name = context.name();
-        if query.context.as_ref().is_some_and(|wanted| *wanted != name) {
+        if context_name.is_some_and(|wanted| wanted != name) {
             continue;
         }
         let images: BTreeMap<(&str, &str), ()> = context
@@ -171,7 +178,7 @@ fn items(contexts: &[Context], query: &InventoriesQuery) -> Vec<InventoryItem> {
             .collect();
         let last_seen = context.inventory.last_seen.to_string();
         for (tag, digest) in images.into_keys() {
-            if query.image_digest.as_deref().is_none_or(|wanted| wanted == digest) {
+            if image_digest.is_none_or(|wanted| wanted == digest) {
                 items.push(InventoryItem {
                     inventory_type: context.inventory.runtime.as_str().to_owned(),
                     context: name.clone(),
@@ -192,9 +199,10 @@ async fn delete_inventory(
     caller: &Identity,
     DeleteInventory { query }: DeleteInventory,
 ) -> Result<(), Failure> {
-    let runtime = runtime(&query.inventory_type)?;
-    let image = query.image_digest.as_deref();
-    app.delete_context(caller, runtime, &query.context, image).await?;
+    let DeleteInventoryQuery { inventory_type, context, image_digest } = query;
+    let runtime = runtime(&inventory_type)?;
+    let image = image_digest.as_deref();
+    app.delete_context(caller, runtime, &context, image).await?;
     Ok(())
 }
 
@@ -203,7 +211,8 @@ async fn delete_kubernetes_namespaces(
     caller: &Identity,
     DeleteKubernetesNamespaces { query }: DeleteKubernetesNamespaces,
 ) -> Result<(), Failure> {
-    app.delete_namespaces(caller, query.cluster_name.as_deref()).await?;
+    let DeleteNamespacesQuery { cluster_name } = query;
+    app.delete_namespaces(caller, cluster_name.as_deref()).await?;
     Ok(())
 }
 
@@ -223,8 +232,9 @@ fn page<T>(
     query: &InventoryPageQuery,
     list: impl Fn(&Context) -> Vec<T>,
 ) -> Vec<T> {
-    let size = query.page_size.unwrap_or(INVENTORY_PAGE_DEFAULT).min(INVENTORY_PAGE_DEFAULT);
-    let skip = (query.page as usize - 1).saturating_mul(size as usize);
+    let InventoryPageQuery { page, page_size } = *query;
+    let size = page_size.unwrap_or(INVENTORY_PAGE_DEFAULT).min(INVENTORY_PAGE_DEFAULT);
+    let skip = (page as usize - 1).saturating_mul(size as usize);
     contexts.iter().flat_map(list).skip(skip).take(size as usize).collect()
 }
 
@@ -277,7 +287,7 @@ fn one<T>(
         let text = "no inventory item with this ID was found";
         Failure::App(AppError::not_found("inventory_not_found", text))
     };
-    contexts.iter().flat_map(list).find(|it| is_it(it)).map(Json).ok_or_else(missing)
+    contexts.iter().flat_map(list).find(|it| is_it(it)).ok_or_else(missing)
 }
 
 async fn get_kubernetes_namespaces(

@@ -1,11 +1,8 @@
 //! API keys of users.
 
-use crate::frame::Server;
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
 use crate::frame::extract::time;
-use axum::Json;
-use axum::http::StatusCode;
 use kedge_api::anchore::keys::{
     ApiKey, ApiKeyList, ApiKeyPatch, ApiKeyStatus, CreateApiKey, CreateUserApiKey, DeleteApiKey,
     DeleteUserApiKey, GetApiKey, GetUserApiKey, ListApiKeys, ListUserApiKeys, Operations,
@@ -55,32 +52,42 @@ fn key(app: &App, row: row::ApiKey, value: Option<String>) -> ApiKey {
     }
 }
 
-async fn list(server: Server, caller: Identity, owner: Owner<'_>) -> Result<ApiKeyList, Failure> {
+async fn list(app: &App, caller: &Identity, owner: Owner<'_>) -> Result<ApiKeyList, Failure> {
     let keys = app.list_keys(caller, owner).await?;
     let items = keys.into_iter().map(|(row, _)| key(app, row, None)).collect();
     Ok(ApiKeyList { items })
 }
 
 async fn create(
-    server: Server,
-    caller: Identity,
+    app: &App,
+    caller: &Identity,
     owner: Owner<'_>,
     body: ApiKey,
-) -> Result<(StatusCode, Json<ApiKey>), Failure> {
+) -> Result<ApiKey, Failure> {
+    let ApiKey {
+        name,
+        description,
+        expires_at,
+        created_at: _,
+        updated_at: _,
+        version: _,
+        value: _,
+        status: _,
+    } = body;
     let new = NewKey {
-        name: body.name,
-        description: body.description.unwrap_or_default(),
-        expires_at: time("expires_at", &body.expires_at)?,
+        name,
+        description: description.unwrap_or_default(),
+        expires_at: time("expires_at", &expires_at)?,
         scope: None,
         is_account_only: false,
     };
     let (row, value) = app.create_key(caller, owner, new).await?;
-    Ok((StatusCode::CREATED, Json(key(app, row, Some(value)))))
+    Ok(key(app, row, Some(value)))
 }
 
 async fn get(
-    server: Server,
-    caller: Identity,
+    app: &App,
+    caller: &Identity,
     owner: Owner<'_>,
     name: &str,
 ) -> Result<ApiKey, Failure> {
@@ -89,12 +96,13 @@ async fn get(
 }
 
 async fn patch(
-    server: Server,
-    caller: Identity,
+    app: &App,
+    caller: &Identity,
     (owner, name): (Owner<'_>, &str),
     body: ApiKeyPatch,
 ) -> Result<ApiKey, Failure> {
-    let change = match (body.name, body.description, body.status) {
+    let ApiKeyPatch { name: new_name, description, status } = body;
+    let change = match (new_name, description, status) {
         (Some(name), None, None) => KeyChange::Name(name),
         (None, Some(text), None) => KeyChange::Description(text),
         (None, None, Some(ApiKeyStatus::Revoked)) => KeyChange::Revoke,
@@ -107,14 +115,9 @@ async fn patch(
     Ok(key(app, row, None))
 }
 
-async fn delete(
-    server: Server,
-    caller: Identity,
-    owner: Owner<'_>,
-    name: &str,
-) -> Result<StatusCode, Failure> {
+async fn delete(app: &App, caller: &Identity, owner: Owner<'_>, name: &str) -> Result<(), Failure> {
     app.delete_key(caller, owner, name).await?;
-    Ok(StatusCode::NO_CONTENT)
+    Ok(())
 }
 
 async fn list_api_keys(
@@ -129,7 +132,7 @@ async fn create_api_key(
     app: &App,
     caller: &Identity,
     CreateApiKey { body }: CreateApiKey,
-) -> Result<(StatusCode, Json<ApiKey>), Failure> {
+) -> Result<ApiKey, Failure> {
     create(app, caller, Owner::Own, body).await
 }
 
@@ -153,7 +156,7 @@ async fn delete_api_key(
     app: &App,
     caller: &Identity,
     DeleteApiKey { key_name: name }: DeleteApiKey,
-) -> Result<StatusCode, Failure> {
+) -> Result<(), Failure> {
     delete(app, caller, Owner::Own, &name).await
 }
 
@@ -169,7 +172,7 @@ async fn create_user_api_key(
     app: &App,
     caller: &Identity,
     CreateUserApiKey { account_name: account, username: user, body }: CreateUserApiKey,
-) -> Result<(StatusCode, Json<ApiKey>), Failure> {
+) -> Result<ApiKey, Failure> {
     create(app, caller, Owner::Of(&account, &user), body).await
 }
 
@@ -184,7 +187,12 @@ async fn get_user_api_key(
 async fn patch_user_api_key(
     app: &App,
     caller: &Identity,
-    PatchUserApiKey { account_name: account, username: user, key_name: name, body }: PatchUserApiKey,
+    PatchUserApiKey {
+        account_name: account,
+        username: user,
+        key_name: name,
+        body,
+    }: PatchUserApiKey,
 ) -> Result<ApiKey, Failure> {
     patch(app, caller, (Owner::Of(&account, &user), &name), body).await
 }
@@ -193,6 +201,6 @@ async fn delete_user_api_key(
     app: &App,
     caller: &Identity,
     DeleteUserApiKey { account_name: account, username: user, key_name: name }: DeleteUserApiKey,
-) -> Result<StatusCode, Failure> {
+) -> Result<(), Failure> {
     delete(app, caller, Owner::Of(&account, &user), &name).await
 }

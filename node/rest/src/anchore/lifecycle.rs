@@ -6,7 +6,7 @@ use kedge_api::anchore::lifecycle::{
     ArtifactLifecyclePolicy, ArtifactLifecyclePolicyConditions, ArtifactLifecyclePolicyList,
     ArtifactLifecyclePolicyResponse, CreateArtifactLifecyclePolicy, DeleteArtifactLifecyclePolicy,
     GetArtifactLifecyclePolicy, GetArtifactLifecyclePolicyByVersion, LifecycleAction,
-    LifecycleArtifactType, ListArtifactLifecyclePolicies, Operations,
+    LifecycleArtifactType, LifecycleVersionQuery, ListArtifactLifecyclePolicies, Operations,
     UpdateArtifactLifecyclePolicy,
 };
 use kedge_app::App;
@@ -47,23 +47,38 @@ fn shown(policy: LifecyclePolicy) -> ArtifactLifecyclePolicyResponse {
 
 /// What the conditions of a request mean.
 pub(crate) fn conditions(body: &ArtifactLifecyclePolicyConditions) -> Conditions {
+    let ArtifactLifecyclePolicyConditions {
+        version: _,
+        even_if_exists_in_runtime_inventory,
+        days_since_analyzed,
+        include_base_images,
+        include_failed_analysis,
+        artifact_type: LifecycleArtifactType::Image,
+    } = *body;
     Conditions {
         version: 0,
-        includes_running: body.even_if_exists_in_runtime_inventory,
+        includes_running: even_if_exists_in_runtime_inventory,
         // The contract ignores what is not positive.
-        days: u32::try_from(body.days_since_analyzed.max(0)).unwrap_or(u32::MAX),
-        includes_bases: body.include_base_images.unwrap_or_default(),
-        includes_failed: body.include_failed_analysis.unwrap_or_default(),
+        days: u32::try_from(days_since_analyzed.max(0)).unwrap_or(u32::MAX),
+        includes_bases: include_base_images.unwrap_or_default(),
+        includes_failed: include_failed_analysis.unwrap_or_default(),
     }
 }
 
 fn wanted(body: ArtifactLifecyclePolicy) -> (Settings, Conditions) {
+    let ArtifactLifecyclePolicy {
+        action: LifecycleAction::Delete,
+        name,
+        description,
+        policy_conditions,
+        enabled,
+    } = body;
     let settings = Settings {
-        name: body.name,
-        description: body.description.unwrap_or_default(),
-        is_enabled: body.enabled.unwrap_or_default(),
+        name,
+        description: description.unwrap_or_default(),
+        is_enabled: enabled.unwrap_or_default(),
     };
-    (settings, conditions(&body.policy_conditions))
+    (settings, conditions(&policy_conditions))
 }
 
 async fn list_artifact_lifecycle_policies(
@@ -95,13 +110,17 @@ async fn get_artifact_lifecycle_policy(
 async fn get_artifact_lifecycle_policy_by_version(
     app: &App,
     caller: &Identity,
-    GetArtifactLifecyclePolicyByVersion { policy_uuid: id, query }: GetArtifactLifecyclePolicyByVersion,
+    GetArtifactLifecyclePolicyByVersion {
+        policy_uuid: id,
+        query,
+    }: GetArtifactLifecyclePolicyByVersion,
 ) -> Result<ArtifactLifecyclePolicyResponse, Failure> {
+    let LifecycleVersionQuery { version, latest } = query;
     let mut policy = shown(app.get_lifecycle_policy(caller, &id)?);
-    if query.latest == Some(true) {
+    if latest == Some(true) {
         policy.policy_conditions.truncate(1);
     }
-    if let Some(version) = query.version {
+    if let Some(version) = version {
         policy.policy_conditions.retain(|it| it.version == Some(version));
     }
     if policy.policy_conditions.is_empty() {

@@ -60,28 +60,54 @@ pub(crate) fn console_url(headers: &HeaderMap) -> Option<String> {
 }
 
 pub(crate) fn fields(body: NotificationConfiguration) -> EndpointFields {
+    let NotificationConfiguration {
+        uuid: _,
+        description,
+        verify_tls,
+        verify_ssl,
+        created_at: _,
+        last_updated: _,
+        url,
+        username,
+        password,
+        access_token,
+        host,
+        port,
+        use_tls,
+        from,
+        to,
+        project_key,
+        issue_type,
+        priority,
+        assignee,
+        labels,
+        owner,
+        repository,
+        milestone,
+        assignees,
+    } = body;
     EndpointFields {
-        description: body.description,
-        verify_tls: body.verify_tls.or(body.verify_ssl),
-        url: body.url,
-        username: body.username,
-        password: body.password.or(body.access_token).map(Secret::into_text),
+        description,
+        verify_tls: verify_tls.or(verify_ssl),
+        url,
+        username,
+        password: password.or(access_token).map(Secret::into_text),
         preset: None,
         signing_secret: None,
-        host: body.host,
-        port: body.port,
-        use_tls: body.use_tls,
-        from: body.from,
-        to: body.to,
-        project_key: body.project_key,
-        issue_type: body.issue_type,
-        priority: body.priority,
-        assignee: body.assignee,
-        assignees: body.assignees,
-        labels: body.labels,
-        owner: body.owner,
-        repository: body.repository,
-        milestone: body.milestone,
+        host,
+        port,
+        use_tls,
+        from,
+        to,
+        project_key,
+        issue_type,
+        priority,
+        assignee,
+        assignees,
+        labels,
+        owner,
+        repository,
+        milestone,
     }
 }
 
@@ -154,14 +180,16 @@ fn selector(
     body: NotificationSelector,
     condition: Condition,
 ) -> Result<Selector, Failure> {
+    let NotificationSelector { uuid: _, configuration_uuid: _, scope, event } = body;
+    let NotificationEventSelector { level, resource_type, event_type } = event;
     let wrong =
         |name: &str, known: &str| Failure::Malformed(format!("'{name}' must be one of {known}"));
-    let is_global = match body.scope.as_str() {
+    let is_global = match scope.as_str() {
         "account" => false,
         "global" => true,
         _ => return Err(wrong("scope", "account, global")),
     };
-    let level = match body.event.level.as_str() {
+    let level = match level.as_str() {
         "*" => None,
         "info" => Some(EventLevel::Info),
         "error" => Some(EventLevel::Error),
@@ -171,8 +199,8 @@ fn selector(
         id: id.to_owned(),
         is_global,
         level,
-        resource_kind: body.event.resource_type,
-        event: body.event.event_type,
+        resource_kind: resource_type,
+        event: event_type,
         condition,
     })
 }
@@ -196,7 +224,8 @@ async fn update_endpoint_status(
     caller: &Identity,
     UpdateEndpointStatus { kind: name, body }: UpdateEndpointStatus,
 ) -> Result<NotificationEndpointEnabledStatus, Failure> {
-    let state = app.set_endpoint_kind(caller, kind(&name)?, body.enabled).await?;
+    let NotificationEndpointEnabledStatus { enabled, last_updated: _ } = body;
+    let state = app.set_endpoint_kind(caller, kind(&name)?, enabled).await?;
     Ok(NotificationEndpointEnabledStatus {
         enabled: state.is_enabled,
         last_updated: Some(state.last_updated.to_string()),
@@ -264,7 +293,10 @@ async fn get_notification_status(
 async fn test_stored_notification_configuration(
     app: &App,
     caller: &Identity,
-    TestStoredNotificationConfiguration { kind: name, uuid: id }: TestStoredNotificationConfiguration,
+    TestStoredNotificationConfiguration {
+        kind: name,
+        uuid: id,
+    }: TestStoredNotificationConfiguration,
 ) -> Result<NotificationTestResult, Failure> {
     let named = (Some(kind(&name)?), Some(id.as_str()));
     Ok(tested(app.test_endpoint(caller, named, &EndpointInput::default()).await?))
@@ -314,7 +346,11 @@ fn find(
 async fn get_notification_selector(
     app: &App,
     caller: &Identity,
-    GetNotificationSelector { kind: name, uuid: id, selector_uuid: selector }: GetNotificationSelector,
+    GetNotificationSelector {
+        kind: name,
+        uuid: id,
+        selector_uuid: selector,
+    }: GetNotificationSelector,
 ) -> Result<NotificationSelector, Failure> {
     Ok(shown(&id, &find(app, caller, (&name, &id, &selector))?))
 }
@@ -322,7 +358,12 @@ async fn get_notification_selector(
 async fn update_notification_selector(
     app: &App,
     caller: &Identity,
-    UpdateNotificationSelector { kind: name, uuid: id, selector_uuid: selector_id, body }: UpdateNotificationSelector,
+    UpdateNotificationSelector {
+        kind: name,
+        uuid: id,
+        selector_uuid: selector_id,
+        body,
+    }: UpdateNotificationSelector,
 ) -> Result<NotificationSelector, Failure> {
     let known = find(app, caller, (&name, &id, &selector_id))?;
     let selector = selector(&selector_id, body, known.condition)?;
@@ -333,7 +374,11 @@ async fn update_notification_selector(
 async fn delete_notification_selector(
     app: &App,
     caller: &Identity,
-    DeleteNotificationSelector { kind: name, uuid: id, selector_uuid: selector }: DeleteNotificationSelector,
+    DeleteNotificationSelector {
+        kind: name,
+        uuid: id,
+        selector_uuid: selector,
+    }: DeleteNotificationSelector,
 ) -> Result<(), Failure> {
     app.delete_selector(caller, (kind(&name)?, &id), &selector).await?;
     Ok(())

@@ -5,9 +5,10 @@ use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
 use crate::frame::extract::{parse_json, read_policy_body, take_caller};
 use axum::extract::Request;
+use axum::response::{IntoResponse as _, Response};
 use kedge_api::anchore::policies::{
-    AddPolicy, DeletePolicy, GetPolicy, ListPolicies, Operations, PolicyRecord,
-    PolicyUpdateRequest, UpdatePolicy,
+    AddPolicy, DeletePolicy, GetPolicy, ListPolicies, Operations, PolicyDetailQuery, PolicyRecord,
+    PolicyUpdateRequest, UpdatePolicy, UpdatePolicyQuery,
 };
 use kedge_app::App;
 use kedge_app::identity::Identity;
@@ -57,48 +58,63 @@ pub(crate) fn stored(view: PolicyView) -> Result<StoredPolicy, Failure> {
     Ok(StoredPolicy { record, policy: view.document.as_deref().map(document_of).transpose()? })
 }
 
+/// Responds with the stored JSON of the document instead of the typed `Policy`.
+fn respond(view: PolicyView) -> Result<Response, Failure> {
+    Ok(Serialized::of(&stored(view)?)?.into_response())
+}
+
 async fn list_policies(
     app: &App,
     caller: &Identity,
     ListPolicies { query }: ListPolicies,
-) -> Result<Serialized<Vec<PolicyRecord>>, Failure> {
-    let views = app.list_policies(caller, query.detail.unwrap_or(false)).await?;
-    large(move || views.into_iter().map(stored).collect::<Result<Vec<_>, _>>()).await
+) -> Result<Response, Failure> {
+    let PolicyDetailQuery { detail } = query;
+    let views = app.list_policies(caller, detail.unwrap_or(false)).await?;
+    let records = move || views.into_iter().map(stored).collect::<Result<Vec<_>, _>>();
+    Ok(large(records).await?.into_response())
 }
 
-async fn add_policy(
-    app: &App,
-    mut request: Request,
-    _: AddPolicy,
-) -> Result<StoredPolicy, Failure> {
+async fn add_policy(app: &App, mut request: Request, _: AddPolicy) -> Result<Response, Failure> {
     let caller = &take_caller(&mut request)?;
     let body = read_policy_body(request).await?;
-    Ok(stored(app.add_policy(caller, &body).await?)?)
+    respond(app.add_policy(caller, &body).await?)
 }
 
 async fn get_policy(
     app: &App,
     caller: &Identity,
     GetPolicy { policy_id: id, query }: GetPolicy,
-) -> Result<StoredPolicy, Failure> {
-    let detail = query.detail.unwrap_or(true);
-    Ok(stored(app.get_policy(caller, &id, detail).await?)?)
+) -> Result<Response, Failure> {
+    let PolicyDetailQuery { detail } = query;
+    let detail = detail.unwrap_or(true);
+    respond(app.get_policy(caller, &id, detail).await?)
 }
 
 async fn update_policy(
     app: &App,
     mut request: Request,
     UpdatePolicy { policy_id: id, query }: UpdatePolicy,
-) -> Result<StoredPolicy, Failure> {
+) -> Result<Response, Failure> {
+    let UpdatePolicyQuery { active: query_active } = query;
     let caller = &take_caller(&mut request)?;
     let body = read_policy_body(request).await?;
-    let body: PolicyUpdateRequest = parse_json(&body)?;
+    let PolicyUpdateRequest {
+        policy_id,
+        active,
+        account_name: _,
+        policy_source: _,
+        name: _,
+        description: _,
+        policy,
+        created_at: _,
+        last_updated: _,
+    } = parse_json(&body)?;
     let change = PolicyChange {
-        policy_id: body.policy_id,
-        document: body.policy.map(|document| document.get().as_bytes().to_vec()),
-        active: query.active.unwrap_or(body.active),
+        policy_id,
+        document: policy.map(|document| document.get().as_bytes().to_vec()),
+        active: query_active.unwrap_or(active),
     };
-    Ok(stored(app.update_policy(caller, &id, change).await?)?)
+    respond(app.update_policy(caller, &id, change).await?)
 }
 
 async fn delete_policy(

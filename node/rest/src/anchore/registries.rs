@@ -5,6 +5,7 @@ use crate::frame::errors::Failure;
 use kedge_api::anchore::registries::{
     CreateRegistry, DeleteRegistry, GetRegistry, ListRegistries, Operations, RegistryConfiguration,
     RegistryConfigurationRequest, RegistryProblem, RegistryPullBudget, UpdateRegistry,
+    ValidateQuery,
 };
 use kedge_api::anchore::users::Secret;
 use kedge_app::App;
@@ -50,17 +51,29 @@ fn registry(app: &App, entry: RegistryEntry) -> RegistryConfiguration {
 }
 
 fn input(body: RegistryConfigurationRequest) -> RegistryInput {
+    let RegistryConfigurationRequest {
+        registry,
+        registry_name,
+        registry_user,
+        registry_pass,
+        registry_type,
+        registry_verify,
+        registry_cacert,
+        registry_token_hosts,
+        registry_mirrors,
+        registry_proxy,
+    } = body;
     RegistryInput {
-        registry: body.registry,
-        name: body.registry_name,
-        user: body.registry_user,
-        password: body.registry_pass.map(Secret::into_text),
-        kind: body.registry_type,
-        verify_tls: body.registry_verify,
-        certificates: body.registry_cacert,
-        token_hosts: body.registry_token_hosts,
-        mirrors: body.registry_mirrors,
-        proxy: body.registry_proxy,
+        registry,
+        name: registry_name,
+        user: registry_user,
+        password: registry_pass.map(Secret::into_text),
+        kind: registry_type,
+        verify_tls: registry_verify,
+        certificates: registry_cacert,
+        token_hosts: registry_token_hosts,
+        mirrors: registry_mirrors,
+        proxy: registry_proxy,
     }
 }
 
@@ -78,7 +91,8 @@ async fn create_registry(
     caller: &Identity,
     CreateRegistry { query, body }: CreateRegistry,
 ) -> Result<Vec<RegistryConfiguration>, Failure> {
-    let validate = query.validate.unwrap_or(true);
+    let ValidateQuery { validate } = query;
+    let validate = validate.unwrap_or(true);
     let row = app.create_registry(caller, input(body), validate).await?;
     Ok(vec![registry(app, row)])
 }
@@ -96,7 +110,8 @@ async fn update_registry(
     caller: &Identity,
     UpdateRegistry { registry: name, query, body }: UpdateRegistry,
 ) -> Result<Vec<RegistryConfiguration>, Failure> {
-    let validate = query.validate.unwrap_or(true);
+    let ValidateQuery { validate } = query;
+    let validate = validate.unwrap_or(true);
     let row = app.update_registry(caller, &name, input(body), validate).await?;
     Ok(vec![registry(app, row)])
 }

@@ -5,8 +5,9 @@ use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
 use kedge_api::anchore::relationships::{
     AddArtifactRelationship, ArtifactReference, ArtifactRelationship, DeleteArtifactRelationships,
-    GetArtifactRelationship, GetRelationshipSbomDiff, ListArtifactRelationships, ModifiedPackage,
-    Operations, RelatedPackage, RelatedType, RelationshipSbomDiff, RelationshipType,
+    DeleteRelationshipsQuery, GetArtifactRelationship, GetRelationshipSbomDiff,
+    ListArtifactRelationships, ListRelationshipsQuery, ModifiedPackage, Operations, RelatedPackage,
+    RelatedType, RelationshipSbomDiff, RelationshipType,
 };
 use kedge_app::App;
 use kedge_app::content::type_word;
@@ -34,7 +35,8 @@ const fn kind(kind: RelatedType) -> Kind {
 }
 
 fn side(given: ArtifactReference) -> Side {
-    Side { kind: kind(given.artifact_type), id: given.artifact_id }
+    let ArtifactReference { artifact_id, artifact_type } = given;
+    Side { kind: kind(artifact_type), id: artifact_id }
 }
 
 fn reference(side: Side) -> ArtifactReference {
@@ -65,8 +67,9 @@ async fn list_artifact_relationships(
     caller: &Identity,
     ListArtifactRelationships { query }: ListArtifactRelationships,
 ) -> Result<Serialized<Vec<ArtifactRelationship>>, Failure> {
-    let wanted = query.artifact_type.map(kind);
-    let rows = app.list_relationships(caller, wanted, query.artifact_id).await?;
+    let ListRelationshipsQuery { artifact_type, artifact_id } = query;
+    let wanted = artifact_type.map(kind);
+    let rows = app.list_relationships(caller, wanted, artifact_id).await?;
     large(move || Ok(rows.into_iter().map(relationship).collect::<Vec<_>>())).await
 }
 
@@ -75,17 +78,26 @@ async fn add_artifact_relationship(
     caller: &Identity,
     AddArtifactRelationship { body }: AddArtifactRelationship,
 ) -> Result<ArtifactRelationship, Failure> {
-    let metadata = body.user_metadata.filter(|value| !value.is_null());
+    let ArtifactRelationship {
+        relationship_id: _,
+        created_at: _,
+        source,
+        target,
+        relationship_type,
+        comment,
+        user_metadata,
+    } = body;
+    let metadata = user_metadata.filter(|value| !value.is_null());
     let new = Relationship {
         account: AccountName::from(""),
         id: String::new(),
-        source: side(body.source),
-        target: side(body.target),
-        relation: match body.relationship_type {
+        source: side(source),
+        target: side(target),
+        relation: match relationship_type {
             RelationshipType::Contains => Relation::Contains,
             RelationshipType::ContainedBy => Relation::ContainedBy,
         },
-        comment: body.comment.unwrap_or_default(),
+        comment: comment.unwrap_or_default(),
         metadata: metadata.map(|value| value.to_string()).unwrap_or_default(),
         created_at: Timestamp(0),
     };
@@ -97,8 +109,9 @@ async fn delete_artifact_relationships(
     caller: &Identity,
     DeleteArtifactRelationships { query }: DeleteArtifactRelationships,
 ) -> Result<Value, Failure> {
-    let deleted = json!({"deleted": query.relationship_ids});
-    app.delete_relationships(caller, query.relationship_ids).await?;
+    let DeleteRelationshipsQuery { relationship_ids } = query;
+    let deleted = json!({"deleted": relationship_ids});
+    app.delete_relationships(caller, relationship_ids).await?;
     Ok(deleted)
 }
 

@@ -1,9 +1,7 @@
 //! Results of scheduled reports.
 
-use crate::frame::Server;
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use axum::Json;
 use kedge_api::anchore::reporting::{
     GetGlobalQueryResult, GetQueryResult, Operations, QueryResultQuery,
 };
@@ -38,12 +36,13 @@ fn written(page: ResultPage, number: u64) -> Value {
 }
 
 async fn answer(
-    server: Server,
-    caller: Identity,
+    app: &App,
+    caller: &Identity,
     (id, is_global): (String, bool),
     query: QueryResultQuery,
-) -> Result<Json<Value>, Failure> {
-    let number = query.page.unwrap_or(1);
+) -> Result<Value, Failure> {
+    let QueryResultQuery { page } = query;
+    let number = page.unwrap_or(1);
     let page = app.report_page(caller, (&id, is_global), number).await?;
     Ok(written(page, number))
 }

@@ -4,8 +4,9 @@ use super::accounts::account;
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
 use kedge_api::anchore::roles::{
-    AccountRole, AddRoleUser, DeleteRoleUser, GetRole, ListRoleMembers, ListRoles, ListUserRoles,
-    MyRoles, Operations, Role, RoleMember, RoleMembership, RolePermission, RoleSummary,
+    AccountRole, AddRoleUser, DeleteMemberQuery, DeleteRoleUser, DomainQuery, GetRole,
+    ListRoleMembers, ListRoles, ListUserRoles, MyRoles, Operations, Role, RoleMember,
+    RoleMembership, RolePermission, RoleSummary, UserRolesQuery,
 };
 use kedge_app::App;
 use kedge_app::identity::Identity;
@@ -91,7 +92,8 @@ async fn list_role_members(
     caller: &Identity,
     ListRoleMembers { role_name: name, query }: ListRoleMembers,
 ) -> Result<Vec<RoleMember>, Failure> {
-    let account = domain(query.domain_name, query.for_account);
+    let DomainQuery { for_account, domain_name } = query;
+    let account = domain(domain_name, for_account);
     app.any_role(&name)?;
     let filter = MemberFilter { account, role: Some(name), user: None };
     let members = app.role_members(caller, filter).await?;
@@ -103,8 +105,9 @@ async fn add_role_user(
     caller: &Identity,
     AddRoleUser { role_name: name, body }: AddRoleUser,
 ) -> Result<RoleMember, Failure> {
-    let account = needed(domain(body.domain_name, body.for_account))?;
-    let new = NewMember { user: body.username, account, role: name, expires_at: None };
+    let RoleMember { username, for_account, domain_name, created_at: _ } = body;
+    let account = needed(domain(domain_name, for_account))?;
+    let new = NewMember { user: username, account, role: name, expires_at: None };
     Ok(member(app.grant_role(caller, new).await?))
 }
 
@@ -113,8 +116,9 @@ async fn delete_role_user(
     caller: &Identity,
     DeleteRoleUser { role_name: name, query }: DeleteRoleUser,
 ) -> Result<(), Failure> {
-    let account = needed(domain(query.domain_name, query.for_account))?;
-    app.revoke_role(caller, &query.username, account, &name).await?;
+    let DeleteMemberQuery { username, for_account, domain_name } = query;
+    let account = needed(domain(domain_name, for_account))?;
+    app.revoke_role(caller, &username, account, &name).await?;
     Ok(())
 }
 
@@ -123,8 +127,8 @@ async fn list_user_roles(
     caller: &Identity,
     ListUserRoles { username, query }: ListUserRoles,
 ) -> Result<Vec<RoleMembership>, Failure> {
-    let account = domain(query.domain_name, query.for_account);
-    let role = query.role;
+    let UserRolesQuery { for_account, domain_name, role } = query;
+    let account = domain(domain_name, for_account);
     role.as_deref().map(|name| app.any_role(name)).transpose()?;
     let filter = MemberFilter { account, role, user: None };
     let membership = |HeldRole { member: row, .. }: HeldRole| RoleMembership {

@@ -5,10 +5,11 @@ use crate::frame::errors::Failure;
 use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::http::header::LOCATION;
+use axum::response::{IntoResponse as _, Response};
 use kedge_api::anchore::saml::{
     AddIdp, AddIdpUserGroups, DeleteIdp, DeleteIdpUserGroup, GetIdp, GetIdpUserGroups,
-    IdpUserGroup, ListIdps, Operations, SamlConfiguration, SamlLogin, SamlSso, SamlUserGroup,
-    UpdateIdp,
+    IdpUserGroup, IdpUserGroupPost, IdpUserGroupsQuery, ListIdps, Operations, SamlConfiguration,
+    SamlLogin, SamlSso, SamlUserGroup, UpdateIdp,
 };
 use kedge_app::App;
 use kedge_app::error::AppError;
@@ -37,14 +38,34 @@ fn given(text: Option<String>) -> Option<String> {
 
 /// What is asked for, as settings of ours.
 fn input(body: SamlConfiguration) -> Result<ProviderInput, Failure> {
+    let SamlConfiguration {
+        name,
+        enabled,
+        sp_entity_id,
+        acs_url,
+        idp_metadata_url,
+        idp_metadata_xml,
+        idp_username_attribute,
+        idp_account_attribute,
+        idp_role_attribute,
+        idp_groups_attribute,
+        default_account,
+        default_role,
+        require_signed_assertions,
+        require_signed_response,
+        require_existing_users,
+        created_at: _,
+        last_updated: _,
+        user_groups: _,
+    } = body;
     let unsupported = [
-        (!body.enabled, "enabled: delete the identity provider to disable it"),
+        (!enabled, "enabled: delete the identity provider to disable it"),
         (
-            given(body.idp_account_attribute).is_some(),
+            given(idp_account_attribute).is_some(),
             "idp_account_attribute: users belong to default_account",
         ),
         (
-            given(body.idp_role_attribute).or(given(body.default_role)).is_some(),
+            given(idp_role_attribute).or(given(default_role)).is_some(),
             "idp_role_attribute, default_role: roles come from user groups; add them under \
              user-group-mappings",
         ),
@@ -54,26 +75,26 @@ fn input(body: SamlConfiguration) -> Result<ProviderInput, Failure> {
     }
     let settings = Saml {
         issuer: String::new(),
-        metadata_url: body.idp_metadata_url.unwrap_or_default(),
+        metadata_url: idp_metadata_url.unwrap_or_default(),
         sign_on_url: String::new(),
         certificates: Vec::new(),
-        entity_id: body.sp_entity_id,
-        console_url: console_of(&body.acs_url)?,
-        user_attribute: body.idp_username_attribute.unwrap_or_default(),
-        groups_attribute: given(body.idp_groups_attribute).unwrap_or_else(|| "memberOf".to_owned()),
+        entity_id: sp_entity_id,
+        console_url: console_of(&acs_url)?,
+        user_attribute: idp_username_attribute.unwrap_or_default(),
+        groups_attribute: given(idp_groups_attribute).unwrap_or_else(|| "memberOf".to_owned()),
     };
-    let settings = saml_settings(given(body.idp_metadata_xml).as_deref(), settings)?;
-    let new_users = given(body.default_account).filter(|_| !body.require_existing_users);
+    let settings = saml_settings(given(idp_metadata_xml).as_deref(), settings)?;
+    let new_users = given(default_account).filter(|_| !require_existing_users);
     Ok(ProviderInput {
-        name: body.name,
+        name,
         label: String::new(),
         protocol: Protocol::Saml(settings),
         secret: None,
         certificates: String::new(),
         new_users,
         groups: Vec::new(),
-        requires_signed_assertion: body.require_signed_assertions,
-        requires_signed_response: body.require_signed_response,
+        requires_signed_assertion: require_signed_assertions,
+        requires_signed_response: require_signed_response,
     })
 }
 
@@ -166,7 +187,7 @@ async fn get_idp_user_groups(
     GetIdpUserGroups { name }: GetIdpUserGroups,
 ) -> Result<Vec<IdpUserGroup>, Failure> {
     let provider = app.get_saml_provider(caller, &name).await?;
-    Ok(mapped(app, &provider)?)
+    mapped(app, &provider)
 }
 
 async fn add_idp_user_groups(
@@ -174,9 +195,10 @@ async fn add_idp_user_groups(
     caller: &Identity,
     AddIdpUserGroups { name, body }: AddIdpUserGroups,
 ) -> Result<Vec<IdpUserGroup>, Failure> {
-    let groups = (body.user_group_uuids.as_slice(), [].as_slice());
+    let IdpUserGroupPost { user_group_uuids } = body;
+    let groups = (user_group_uuids.as_slice(), [].as_slice());
     let provider = app.map_saml_groups(caller, &name, groups).await?;
-    Ok(mapped(app, &provider)?)
+    mapped(app, &provider)
 }
 
 async fn delete_idp_user_group(
@@ -184,7 +206,8 @@ async fn delete_idp_user_group(
     caller: &Identity,
     DeleteIdpUserGroup { name, query }: DeleteIdpUserGroup,
 ) -> Result<(), Failure> {
-    let groups = ([].as_slice(), query.user_group.as_slice());
+    let IdpUserGroupsQuery { user_group } = query;
+    let groups = ([].as_slice(), user_group.as_slice());
     app.map_saml_groups(caller, &name, groups).await?;
     Ok(())
 }
@@ -193,8 +216,8 @@ async fn saml_login(
     app: &App,
     _: Request,
     SamlLogin { idp_name: name }: SamlLogin,
-) -> Result<(StatusCode, [(axum::http::HeaderName, String); 1]), Failure> {
-    Ok((StatusCode::SEE_OTHER, [(LOCATION, app.saml_login_url(&name)?)]))
+) -> Result<Response, Failure> {
+    Ok((StatusCode::SEE_OTHER, [(LOCATION, app.saml_login_url(&name)?)]).into_response())
 }
 
 async fn saml_sso(_: &App, _: Request, SamlSso { idp_name: _ }: SamlSso) -> Result<(), Failure> {

@@ -10,7 +10,8 @@ use crate::kedge::findings::not_checked;
 use crate::limits::SBOM_BODY_BYTES_MAX;
 use axum::extract::Request;
 use kedge_api::anchore::scans::{
-    Operations, SbomVulnerabilitiesResponse, ScanResponse, StatelessScan, VulnerabilityScanSbom,
+    Operations, SbomVulnerabilitiesResponse, ScanQuery, ScanResponse, StatelessScan,
+    VulnerabilityScanQuery, VulnerabilityScanSbom,
 };
 use kedge_app::App;
 use kedge_app::identity::Identity;
@@ -54,11 +55,12 @@ async fn stateless_scan(
     mut request: Request,
     StatelessScan { query }: StatelessScan,
 ) -> Result<Serialized<ScanResponse>, Failure> {
+    let ScanQuery { policy_id, tag, extended_support } = query;
     let caller = &take_caller(&mut request)?;
     let upload = receive(app, caller, Permission::GetImageEvaluation, request).await?;
     // Given back when the answer is written.
     let memory = app.verdict_memory();
-    let wanted = (query.tag.as_str(), query.policy_id.as_deref(), query.extended_support);
+    let wanted = (tag.as_str(), policy_id.as_deref(), extended_support);
     let requires_feeds = requires_feeds(app, None)?;
     let (scanned, mut checked) = app.scan_and_judge(caller, upload, wanted, &memory).await?;
     if let Some(verdict) = checked.evaluations.first_mut().filter(|_| requires_feeds) {
@@ -76,9 +78,10 @@ async fn vulnerability_scan_sbom(
     mut request: Request,
     VulnerabilityScanSbom { query }: VulnerabilityScanSbom,
 ) -> Result<Serialized<SbomVulnerabilitiesResponse>, Failure> {
+    let VulnerabilityScanQuery { include_vuln_description, extended_support } = query;
     let caller = &take_caller(&mut request)?;
     let upload = receive(app, caller, Permission::GetImage, request).await?;
-    let scanned = app.scan_sbom(caller, upload, query.extended_support).await?;
-    let described = query.include_vuln_description.unwrap_or(false);
+    let scanned = app.scan_sbom(caller, upload, extended_support).await?;
+    let described = include_vuln_description.unwrap_or(false);
     large(move || Ok(report(&scanned, described))).await
 }

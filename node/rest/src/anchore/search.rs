@@ -80,8 +80,9 @@ async fn query_images_by_package(
     caller: &Identity,
     QueryImagesByPackage { query }: QueryImagesByPackage,
 ) -> Result<api::PaginatedImageList, Failure> {
-    let page = Page::new(query.page, query.limit);
-    let wanted = ByPackage { name: query.name, kind: query.package_type, version: query.version };
+    let api::QueryByPackageQuery { name, package_type, version, page, limit } = query;
+    let page = Page::new(page, limit);
+    let wanted = ByPackage { name, kind: package_type, version };
     let found = app.images_by_package(caller, &wanted, page.window()).await?;
     let package = |package: &Package| api::PackageReference {
         name: package.name.clone(),
@@ -177,9 +178,17 @@ async fn query_vulnerabilities(
     caller: &Identity,
     QueryVulnerabilities { query }: QueryVulnerabilities,
 ) -> Result<Serialized<api::PaginatedVulnerabilityList>, Failure> {
-    let page = Page::new(query.page, query.limit);
-    check_ids(&query.id)?;
-    let search = Search { ids: query.id, ..Search::default() };
+    let api::QueryVulnerabilitiesQuery {
+        id: ids,
+        affected_package: package,
+        affected_package_version: version,
+        page,
+        limit,
+        namespace: namespaces,
+    } = query;
+    let page = Page::new(page, limit);
+    check_ids(&ids)?;
+    let search = Search { ids, ..Search::default() };
     let (_, records, is_more) =
         app.search_vulnerabilities(caller, search, None, RECORDS_MAX).await?;
     if is_more {
@@ -187,8 +196,6 @@ async fn query_vulnerabilities(
         return Err(Failure::Malformed(text));
     }
     let kedge_not_checked = not_checked(&app.exploited_gap().await?);
-    let (package, version) = (query.affected_package, query.affected_package_version);
-    let namespaces = query.namespace;
     large(move || {
         let mut items: Vec<_> =
             records.iter().flat_map(|record| standalone(record, &namespaces)).collect();

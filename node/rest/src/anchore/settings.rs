@@ -5,7 +5,7 @@ use crate::frame::errors::Failure;
 use kedge_api::anchore::settings::{
     ConfigurationSource, DeleteConfiguration, GetConfiguration, GetConfigurationSchema,
     ListConfigurations, LoggingLevel, Operations, PatchConfiguration, PutConfiguration,
-    SetNewLogLevel, SystemConfiguration, SystemConfigurationList,
+    SetNewLogLevel, SystemConfiguration, SystemConfigurationList, SystemConfigurationPut,
 };
 use kedge_app::App;
 use kedge_app::identity::Identity;
@@ -72,7 +72,8 @@ async fn patch_configuration(
     caller: &Identity,
     PatchConfiguration { body }: PatchConfiguration,
 ) -> Result<SystemConfigurationList, Failure> {
-    let changes: Vec<_> = body.into_iter().map(|it| (it.key, Some(it.value))).collect();
+    let changes: Vec<_> =
+        body.into_iter().map(|SystemConfigurationPut { key, value }| (key, Some(value))).collect();
     app.change_settings(caller, &changes).await?;
     list(app, caller)
 }
@@ -112,11 +113,12 @@ async fn put_configuration(
     caller: &Identity,
     PutConfiguration { config_key: key, body }: PutConfiguration,
 ) -> Result<SystemConfiguration, Failure> {
-    if body.key != key {
+    let SystemConfigurationPut { key: body_key, value } = body;
+    if body_key != key {
         let text = format!("'key' must match the key in the path, '{key}'");
         return Err(Failure::Malformed(text));
     }
-    app.change_settings(caller, &[(body.key, Some(body.value))]).await?;
+    app.change_settings(caller, &[(body_key, Some(value))]).await?;
     Ok(configuration(app.get_setting(caller, &key)?))
 }
 
@@ -134,7 +136,8 @@ async fn set_new_log_level(
     caller: &Identity,
     SetNewLogLevel { body }: SetNewLogLevel,
 ) -> Result<Vec<LoggingLevel>, Failure> {
-    app.set_service_log(caller, &body.service_name, &body.logging_level).await?;
+    let LoggingLevel { service_name, logging_level } = &body;
+    app.set_service_log(caller, service_name, logging_level).await?;
     Ok(vec![body])
 }
 

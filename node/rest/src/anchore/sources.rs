@@ -3,24 +3,23 @@
 use crate::anchore::checks::{action, findings, requires_feeds};
 use crate::anchore::content::{display_name, package};
 use crate::anchore::vulnerabilities::{unchecked, vulnerability};
-use crate::frame::Server;
 use crate::frame::answer::{Serialized, convert, large};
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::{Failure, unknown};
-use crate::frame::extract::{Caller, PathParams};
 use crate::kedge::findings::not_checked;
-use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
-use axum::response::IntoResponse;
+use axum::response::{IntoResponse, Response};
 use kedge_api::anchore::checks::PolicyStatus;
 use kedge_api::anchore::content::{CONTENT_TYPES, ContentCount, ImageContentSummary};
 use kedge_api::anchore::images::AnalysisStatus;
 use kedge_api::anchore::sources::{
-    DeleteSource, GetSource, GetSourceContentByType, GetSourceContentSummary,
-    GetSourceContentTypes, GetSourcePolicyCheck, GetSourceVulnerabilities,
-    GetSourceVulnerabilityTypes, ListSources, Operations, Source, SourceContentPackageResponse,
-    SourceManifest, SourceManifestMetadataRecord, SourcePackageVulnerabilityResponse,
-    SourcePolicyEvaluation, SourceStatus, SourcesList,
+    CheckSourceQuery, DeleteSource, DeleteSourceQuery, GetSource, GetSourceContentByType,
+    GetSourceContentSummary, GetSourceContentTypes, GetSourcePolicyCheck,
+    GetSourceSbomCyclonedxJson, GetSourceSbomNativeJson, GetSourceSbomSpdxJson,
+    GetSourceVulnerabilities, GetSourceVulnerabilityTypes, ListSources, Operations, Source,
+    SourceContentPackageResponse, SourceManifest, SourceManifestMetadataRecord,
+    SourcePackageVulnerabilityResponse, SourcePolicyEvaluation, SourceStatus,
+    SourceVulnerabilitiesQuery, SourcesList,
 };
 use kedge_api::anchore::vulnerabilities::VULNERABILITY_TYPES;
 use kedge_app::App;
@@ -99,8 +98,9 @@ async fn get_source(
 async fn delete_source(
     app: &App,
     caller: &Identity,
-    DeleteSource { source_id: id, query: _ }: DeleteSource,
+    DeleteSource { source_id: id, query }: DeleteSource,
 ) -> Result<(), Failure> {
+    let DeleteSourceQuery { force: _ } = query;
     app.delete_source(caller, &id).await?;
     Ok(())
 }
@@ -110,8 +110,9 @@ async fn get_source_policy_check(
     caller: &Identity,
     GetSourcePolicyCheck { source_id: id, query }: GetSourcePolicyCheck,
 ) -> Result<Serialized<SourcePolicyEvaluation>, Failure> {
-    let policy = query.policy_id.as_deref();
-    let requires_feeds = requires_feeds(app, query.kedge_allow_incomplete)?;
+    let CheckSourceQuery { policy_id, kedge_allow_incomplete } = query;
+    let policy = policy_id.as_deref();
+    let requires_feeds = requires_feeds(app, kedge_allow_incomplete)?;
     let (source, mut verdict) = app.check_source(caller, &id, policy).await?;
     if requires_feeds {
         verdict.detail.stop_if_feeds_are_missing();
@@ -152,9 +153,9 @@ async fn get_source_content_types(
     app: &App,
     caller: &Identity,
     GetSourceContentTypes { source_id: id }: GetSourceContentTypes,
-) -> Result<Vec<&'static str>, Failure> {
+) -> Result<Vec<String>, Failure> {
     app.get_source(caller, &id)?;
-    Ok(package_types().collect())
+    Ok(package_types().map(str::to_owned).collect())
 }
 
 async fn get_source_content_summary(
@@ -195,23 +196,47 @@ async fn get_source_content_by_type(
 }
 
 /// Answers the SBOM in a format.
-fn sbom(format: SbomFormat) -> Handler {
-    let answer = move |State(app): State<Server>,
-                       Caller(caller): Caller,
-                       PathParams(id): PathParams<String>| async move {
-        let bytes = app.source_sbom(caller, &id, format).await?;
-        Ok::<_, Failure>(([(CONTENT_TYPE, "application/json")], bytes).into_response())
-    };
-    handler(answer)
+async fn sbom(
+    app: &App,
+    caller: &Identity,
+    id: &str,
+    format: SbomFormat,
+) -> Result<Response, Failure> {
+    let bytes = app.source_sbom(caller, id, format).await?;
+    Ok(([(CONTENT_TYPE, "application/json")], bytes).into_response())
+}
+
+async fn get_source_sbom_native_json(
+    app: &App,
+    caller: &Identity,
+    GetSourceSbomNativeJson { source_id: id }: GetSourceSbomNativeJson,
+) -> Result<Response, Failure> {
+    sbom(app, caller, &id, SbomFormat::Native).await
+}
+
+async fn get_source_sbom_cyclonedx_json(
+    app: &App,
+    caller: &Identity,
+    GetSourceSbomCyclonedxJson { source_id: id }: GetSourceSbomCyclonedxJson,
+) -> Result<Response, Failure> {
+    sbom(app, caller, &id, SbomFormat::CycloneDx).await
+}
+
+async fn get_source_sbom_spdx_json(
+    app: &App,
+    caller: &Identity,
+    GetSourceSbomSpdxJson { source_id: id }: GetSourceSbomSpdxJson,
+) -> Result<Response, Failure> {
+    sbom(app, caller, &id, SbomFormat::Spdx).await
 }
 
 async fn get_source_vulnerability_types(
     app: &App,
     caller: &Identity,
     GetSourceVulnerabilityTypes { source_id: id }: GetSourceVulnerabilityTypes,
-) -> Result<Vec<&'static str>, Failure> {
+) -> Result<Vec<String>, Failure> {
     app.get_source(caller, &id)?;
-    Ok(VULNERABILITY_TYPES.to_vec())
+    Ok(VULNERABILITY_TYPES.iter().map(ToString::to_string).collect())
 }
 
 async fn get_source_vulnerabilities(
@@ -219,16 +244,18 @@ async fn get_source_vulnerabilities(
     caller: &Identity,
     GetSourceVulnerabilities { source_id: id, vuln_type, query }: GetSourceVulnerabilities,
 ) -> Result<Serialized<SourcePackageVulnerabilityResponse>, Failure> {
+    let SourceVulnerabilitiesQuery { force_refresh: _, include_vuln_description, will_not_fix } =
+        query;
     let class = Class::parse(&vuln_type)
         .ok_or_else(|| unknown("vulnerability type", VULNERABILITY_TYPES))?;
     let selection = Selection { class, vendor_only: false, base: None };
     let report = app.source_findings(caller, &id, &selection).await?;
-    let described = query.include_vuln_description.unwrap_or(false);
+    let described = include_vuln_description.unwrap_or(false);
     let response = move || {
         let all = &report.matches.findings;
         let item = |chosen: &Chosen| vulnerability(&all[chosen.index], *chosen, described);
         let is_unfixed = |chosen: &Chosen| all[chosen.index].fix.state == FixState::WontFix;
-        let keeps = |chosen: &&Chosen| query.will_not_fix.is_none_or(|it| it == is_unfixed(chosen));
+        let keeps = |chosen: &&Chosen| will_not_fix.is_none_or(|it| it == is_unfixed(chosen));
         let mut vulnerabilities: Vec<_> = report.chosen.iter().filter(keeps).map(item).collect();
         if vulnerabilities.is_empty() {
             vulnerabilities.extend(unchecked(&report.not_checked, report.source.last_updated));
@@ -241,4 +268,18 @@ async fn get_source_vulnerabilities(
         })
     };
     large(response).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use axum::extract::Query;
+
+    #[test]
+    fn deletion_accepts_any_value_of_force() {
+        for (uri, force) in [("/", None), ("/?force=True", Some(true)), ("/?force=maybe", None)] {
+            let query = Query::<DeleteSourceQuery>::try_from_uri(&uri.parse().unwrap()).unwrap();
+            assert_eq!(query.force, force, "{uri}");
+        }
+    }
 }

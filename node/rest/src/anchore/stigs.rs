@@ -4,9 +4,7 @@ use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
 use crate::frame::extract::take_caller;
 use crate::limits::STIG_BODY_BYTES_MAX;
-use axum::Json;
 use axum::extract::{FromRequest as _, Multipart, Request};
-use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use kedge_api::anchore::stigs::{
@@ -81,22 +79,22 @@ async fn post_image_stig(
     app: &App,
     mut request: Request,
     PostImageStig { image_digest: digest }: PostImageStig,
-) -> Result<Response, Failure> {
+) -> Result<StigMetadataResponse, Failure> {
     let caller = &take_caller(&mut request)?;
     let (profile, file) = read_form(app, request).await?;
     let row = app.put_stig(caller, (&digest, None), profile, file).await?;
-    Ok((StatusCode::CREATED, Json(metadata(row))).into_response())
+    Ok(metadata(row))
 }
 
 async fn put_image_stig(
     app: &App,
     mut request: Request,
     PutImageStig { image_digest: digest, evaluation_uuid: id }: PutImageStig,
-) -> Result<Response, Failure> {
+) -> Result<StigMetadataResponse, Failure> {
     let caller = &take_caller(&mut request)?;
     let (profile, file) = read_form(app, request).await?;
     let row = app.put_stig(caller, (&digest, Some(&id)), profile, file).await?;
-    Ok((StatusCode::CREATED, Json(metadata(row))).into_response())
+    Ok(metadata(row))
 }
 
 async fn delete_image_stig(

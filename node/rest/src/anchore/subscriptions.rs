@@ -3,8 +3,9 @@
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
 use kedge_api::anchore::subscriptions::{
-    AddRepository, AddSubscription, DeleteSubscription, GetSubscription, ListSubscriptions,
-    Operations, Subscription, UpdateSubscription,
+    AddRepository, AddRepositoryQuery, AddSubscription, DeleteSubscription, GetSubscription,
+    ListSubscriptions, ListSubscriptionsQuery, Operations, Subscription, SubscriptionRequest,
+    SubscriptionUpdate, UpdateSubscription,
 };
 use kedge_app::App;
 use kedge_app::identity::Identity;
@@ -41,7 +42,8 @@ async fn list_subscriptions(
     caller: &Identity,
     ListSubscriptions { query }: ListSubscriptions,
 ) -> Result<Vec<Subscription>, Failure> {
-    let (key, kind) = (query.subscription_key.as_deref(), query.subscription_type.as_deref());
+    let ListSubscriptionsQuery { subscription_key, subscription_type } = query;
+    let (key, kind) = (subscription_key.as_deref(), subscription_type.as_deref());
     let views = app.list_subscriptions(caller, key, kind).await?;
     Ok(views.into_iter().map(|view| subscription(caller, view)).collect())
 }
@@ -51,8 +53,9 @@ async fn add_subscription(
     caller: &Identity,
     AddSubscription { body }: AddSubscription,
 ) -> Result<Vec<Subscription>, Failure> {
-    let named = (body.subscription_type.as_str(), body.subscription_key.as_str());
-    let value = body.subscription_value.as_deref();
+    let SubscriptionRequest { subscription_key, subscription_value, subscription_type } = body;
+    let named = (subscription_type.as_str(), subscription_key.as_str());
+    let value = subscription_value.as_deref();
     let view = app.add_subscription(caller, named, value).await?;
     Ok(vec![subscription(caller, view)])
 }
@@ -71,8 +74,9 @@ async fn update_subscription(
     caller: &Identity,
     UpdateSubscription { subscription_id: id, body }: UpdateSubscription,
 ) -> Result<Vec<Subscription>, Failure> {
-    let value = body.subscription_value.as_deref();
-    let view = app.update_subscription(caller, &id, body.active, value).await?;
+    let SubscriptionUpdate { subscription_value, active } = body;
+    let value = subscription_value.as_deref();
+    let view = app.update_subscription(caller, &id, active, value).await?;
     Ok(vec![subscription(caller, view)])
 }
 
@@ -90,14 +94,15 @@ async fn add_repository(
     caller: &Identity,
     AddRepository { query }: AddRepository,
 ) -> Result<Vec<Subscription>, Failure> {
+    let AddRepositoryQuery { repository, auto_subscribe, dry_run, exclude_existing_tags } = query;
     let watch = NewWatch {
-        repository: query.repository,
-        follows_tags: query.auto_subscribe,
-        exclude_existing: query.exclude_existing_tags,
+        repository,
+        follows_tags: auto_subscribe,
+        exclude_existing: exclude_existing_tags,
         choice: None,
         platforms: None,
     };
-    let view = match query.dry_run.unwrap_or_default() {
+    let view = match dry_run.unwrap_or_default() {
         true => app.preview_watch(caller, &watch).await?.0,
         false => app.watch_repository(caller, &watch).await?,
     };

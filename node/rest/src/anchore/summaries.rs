@@ -7,7 +7,8 @@ use crate::frame::errors::Failure;
 use kedge_api::anchore::images::{AnalysisStatus, ImageStatus};
 use kedge_api::anchore::summaries::{
     AnchoreImageSummaryCounts, AnchoreImageTagSummary, AnchoreImageTagSummaryList,
-    IMAGE_TAGS_PAGE_MAX, ImageTagsQuery, Operations, SummaryImageCounts, SummaryImageTags,
+    IMAGE_TAGS_PAGE_MAX, ImageCountsQuery, ImageTagsQuery, Operations, SummaryImageCounts,
+    SummaryImageTags,
 };
 use kedge_api::query::parse_flag;
 use kedge_app::App;
@@ -67,10 +68,10 @@ fn analyses(words: &[String]) -> Result<Vec<AnalysisState>, Failure> {
     read.collect()
 }
 
-fn order(query: &ImageTagsQuery) -> Result<Vec<(TagColumn, bool)>, Failure> {
+fn order(order_by: &[String], descending: &[String]) -> Result<Vec<(TagColumn, bool)>, Failure> {
     let known: Vec<&str> = COLUMNS.iter().map(|(name, _)| *name).collect();
-    let mut descending = query.order_by_descending.iter();
-    let read = query.order_by.iter().map(|name| {
+    let mut descending = descending.iter();
+    let read = order_by.iter().map(|name| {
         let found = COLUMNS.iter().find(|(known, _)| known == name);
         let (_, column) = found.ok_or_else(|| unknown("order_by", name, &known))?;
         let is_descending = match descending.next() {
@@ -102,21 +103,36 @@ async fn summary_image_tags(
     caller: &Identity,
     SummaryImageTags { query }: SummaryImageTags,
 ) -> Result<Serialized<AnchoreImageTagSummaryList>, Failure> {
-    let (is_active, order) = (wants_active(&query.image_status)?, order(&query)?);
+    let ImageTagsQuery {
+        image_status,
+        analysis_status,
+        analyzed_since,
+        registry,
+        repository,
+        tag,
+        runtime,
+        order_by,
+        order_by_descending,
+        filter,
+        limit,
+        page,
+    } = query;
+    let (is_active, order) =
+        (wants_active(&image_status)?, order(&order_by, &order_by_descending)?);
     let search = TagSearch {
-        analysis: analyses(&query.analysis_status)?,
-        analyzed_since: query.analyzed_since,
-        registry: query.registry,
-        repository: query.repository,
-        tag: query.tag,
-        running: query.runtime,
-        text: query.filter,
+        analysis: analyses(&analysis_status)?,
+        analyzed_since,
+        registry,
+        repository,
+        tag,
+        running: runtime,
+        text: filter,
         order,
     };
     let mut rows = app.image_tags(caller, search).await?;
     rows.retain(|_| is_active);
-    let limit = query.limit.unwrap_or(IMAGE_TAGS_PAGE_MAX).min(IMAGE_TAGS_PAGE_MAX) as usize;
-    let skip = (query.page.unwrap_or(1) as usize - 1).saturating_mul(limit);
+    let limit = limit.unwrap_or(IMAGE_TAGS_PAGE_MAX).min(IMAGE_TAGS_PAGE_MAX) as usize;
+    let skip = (page.unwrap_or(1) as usize - 1).saturating_mul(limit);
     large(move || {
         let total_rows = rows.len() as u64;
         let items = rows.into_iter().skip(skip).take(limit).map(summary).collect();
@@ -130,8 +146,9 @@ async fn summary_image_counts(
     caller: &Identity,
     SummaryImageCounts { query }: SummaryImageCounts,
 ) -> Result<AnchoreImageSummaryCounts, Failure> {
-    let is_active = wants_active(&query.image_status)?;
-    let counts = app.image_counts(caller, query.registry, query.repo).await?;
+    let ImageCountsQuery { image_status, registry, repo } = query;
+    let is_active = wants_active(&image_status)?;
+    let counts = app.image_counts(caller, registry, repo).await?;
     if !is_active {
         return Ok(AnchoreImageSummaryCounts::default());
     }

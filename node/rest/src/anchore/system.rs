@@ -4,16 +4,17 @@ use crate::frame::answer::convert;
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
 use crate::frame::metrics::MEDIA_TYPE;
-use axum::Json;
 use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use kedge_api::anchore::system::{
     API_VERSION, ApiRelease, CONTRACT_RELEASE, DbRelease, DeleteService, DescribeErrorCodes,
-    DescribePolicy, GateSpec, GetServiceDetail, GetServicesByName, GetServicesByNameAndHost,
-    GetStatus, ListServices, Livez, Metrics, Operations, Ping, Readyz, ReadyzWrite, SERVICE_NAMES,
-    Service, ServiceRelease, ServiceVersion, StatusResponse, SystemStatusResponse,
+    DescribePolicy, GateSpec, GetOpenapi, GetServiceDetail, GetServicesByName,
+    GetServicesByNameAndHost, GetStatus, GetSwagger, HealthCheck, HealthCheckRoot, HealthReady,
+    ListServices, Livez, Metrics, Operations, Ping, PingRoot, Readyz, ReadyzWrite, SERVICE_NAMES,
+    Service, ServiceRelease, ServiceVersion, StatusResponse, SystemStatusResponse, VersionCheck,
+    VersionCheckRoot,
 };
 use kedge_api::error::{AnchoreErrorCode, error_codes};
 use kedge_api::openapi::OPENAPI_JSON;
@@ -54,36 +55,68 @@ pub(crate) fn handlers() -> Handlers<Operations> {
         .add(delete_service)
 }
 
-async fn ping(_: &App, _: Request, _: Ping) -> Json<&'static str> {
-    Json(PREFIX)
+async fn ping_root(_: &App, _: Request, _: PingRoot) -> Result<String, Failure> {
+    Ok(PREFIX.to_owned())
 }
 
-async fn health() -> StatusCode {
-    StatusCode::OK
+async fn ping(_: &App, _: Request, _: Ping) -> Result<String, Failure> {
+    Ok(PREFIX.to_owned())
 }
 
-async fn version() -> Json<ServiceVersion> {
-    Json(ServiceVersion {
+async fn health_check_root(_: &App, _: Request, _: HealthCheckRoot) -> Result<(), Failure> {
+    Ok(())
+}
+
+async fn health_check(_: &App, _: Request, _: HealthCheck) -> Result<(), Failure> {
+    Ok(())
+}
+
+fn version() -> ServiceVersion {
+    ServiceVersion {
         service: ServiceRelease { version: CONTRACT_RELEASE.to_owned() },
         api: ApiRelease { version: API_VERSION.to_owned() },
         db: DbRelease { schema_version: DB_VERSION.to_owned() },
-    })
+    }
 }
 
-async fn openapi() -> Response {
+async fn version_check_root(
+    _: &App,
+    _: Request,
+    _: VersionCheckRoot,
+) -> Result<ServiceVersion, Failure> {
+    Ok(version())
+}
+
+async fn version_check(_: &App, _: Request, _: VersionCheck) -> Result<ServiceVersion, Failure> {
+    Ok(version())
+}
+
+fn openapi() -> Response {
     ([(CONTENT_TYPE, "application/json")], OPENAPI_JSON).into_response()
 }
 
-async fn livez(_: &App, _: Request, _: Livez) -> &'static str {
-    "ok"
+async fn get_swagger(_: &App, _: Request, _: GetSwagger) -> Result<Response, Failure> {
+    Ok(openapi())
 }
 
-async fn readyz(app: &App, request: Request, _: Readyz) -> Response {
-    readiness(&app.probe(), query.as_deref())
+async fn get_openapi(_: &App, _: Request, _: GetOpenapi) -> Result<Response, Failure> {
+    Ok(openapi())
 }
 
-async fn readyz_write(app: &App, request: Request, _: ReadyzWrite) -> Response {
-    readiness(&app.write_probe(), query.as_deref())
+async fn livez(_: &App, _: Request, _: Livez) -> Result<Response, Failure> {
+    Ok("ok".into_response())
+}
+
+async fn health_ready(app: &App, request: Request, _: HealthReady) -> Result<Response, Failure> {
+    Ok(readiness(&app.probe(), request.uri().query()))
+}
+
+async fn readyz(app: &App, request: Request, _: Readyz) -> Result<Response, Failure> {
+    Ok(readiness(&app.probe(), request.uri().query()))
+}
+
+async fn readyz_write(app: &App, request: Request, _: ReadyzWrite) -> Result<Response, Failure> {
+    Ok(readiness(&app.write_probe(), request.uri().query()))
 }
 
 fn readiness(checks: &[Check], query: Option<&str>) -> Response {
@@ -105,9 +138,9 @@ fn is_verbose(pair: &str) -> bool {
     matches!(pair, "verbose" | "verbose=" | "verbose=1" | "verbose=true")
 }
 
-async fn metrics(app: &App, _: Request, _: Metrics) -> Response {
-    let text = server.metrics.scrape(app).await;
-    ([(CONTENT_TYPE, MEDIA_TYPE)], text).into_response()
+async fn metrics(app: &App, _: Request, _: Metrics) -> Result<Response, Failure> {
+    let text = app.metrics_text().await;
+    Ok(([(CONTENT_TYPE, MEDIA_TYPE)], text).into_response())
 }
 
 fn status_response(status: &NodeStatus) -> StatusResponse {
@@ -157,8 +190,8 @@ async fn describe_error_codes(
     _: &App,
     _: &Identity,
     _: DescribeErrorCodes,
-) -> Json<Vec<AnchoreErrorCode>> {
-    Json(error_codes())
+) -> Result<Vec<AnchoreErrorCode>, Failure> {
+    Ok(error_codes())
 }
 
 async fn describe_policy(
@@ -167,7 +200,7 @@ async fn describe_policy(
     _: DescribePolicy,
 ) -> Result<Vec<GateSpec>, Failure> {
     let spec: Value = app.policy_spec(caller)?;
-    Ok(convert(&spec)?)
+    convert(&spec)
 }
 
 async fn list_services(

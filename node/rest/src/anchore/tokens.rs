@@ -2,7 +2,7 @@
 
 use crate::frame::context::{self, Login, source};
 use crate::frame::dispatch::Handlers;
-use crate::frame::errors::{app_failure, status};
+use crate::frame::errors::{Failure, app_failure, status};
 use crate::frame::extract::read_body;
 use crate::frame::guard::{credentials, refused_login};
 use crate::limits::FORM_BYTES_MAX;
@@ -59,12 +59,13 @@ fn read_form(bytes: &[u8]) -> TokenRequest {
 async fn exchange(app: &App, request: Request) -> Result<Tokens, Response> {
     let header = credentials(request.headers());
     let body = read_body(request, FORM_BYTES_MAX, "forms").await;
-    let form = read_form(&body.map_err(IntoResponse::into_response)?);
+    let TokenRequest { grant_type, username, password, client_id: _, refresh_token } =
+        read_form(&body.map_err(IntoResponse::into_response)?);
     let wrong = "the user name, password, API key or refresh token is invalid or expired";
     let mut login = Login::Refused;
-    let issued = match form.grant_type.as_deref().unwrap_or("password") {
+    let issued = match grant_type.as_deref().unwrap_or("password") {
         "password" => {
-            let given = form.username.zip(form.password);
+            let given = username.zip(password);
             let given =
                 given.map(|(user, password)| Credentials::Basic(user, password.into_text()));
             let Some(credentials) = given.or(header) else {
@@ -73,7 +74,7 @@ async fn exchange(app: &App, request: Request) -> Result<Tokens, Response> {
             login = refused_login(&credentials);
             app.issue_tokens(&credentials, source()).await
         }
-        "refresh_token" => match &form.refresh_token {
+        "refresh_token" => match &refresh_token {
             Some(token) => app.refresh_tokens(token.expose()),
             None => return Err(refused("invalid_request", "refresh_token is required")),
         },
@@ -91,8 +92,12 @@ async fn exchange(app: &App, request: Request) -> Result<Tokens, Response> {
     })
 }
 
-async fn get_oauth_token(app: &App, request: Request, _: GetOauthToken) -> Response {
-    match exchange(app, request).await {
+async fn get_oauth_token(
+    app: &App,
+    request: Request,
+    _: GetOauthToken,
+) -> Result<Response, Failure> {
+    Ok(match exchange(app, request).await {
         Ok(tokens) => Json(TokenResponse {
             access_token: Secret::new(tokens.access),
             expires_in: tokens.access_life.as_secs(),
@@ -101,19 +106,20 @@ async fn get_oauth_token(app: &App, request: Request, _: GetOauthToken) -> Respo
         })
         .into_response(),
         Err(refusal) => refusal,
-    }
+    })
 }
 
-async fn revoke_oauth_token(app: &App, request: Request, _: RevokeOauthToken) -> Response {
-    let body = match read_body(request, FORM_BYTES_MAX, "forms").await {
-        Ok(body) => body,
-        Err(failure) => return failure.into_response(),
-    };
+async fn revoke_oauth_token(
+    app: &App,
+    request: Request,
+    _: RevokeOauthToken,
+) -> Result<Response, Failure> {
+    let body = read_body(request, FORM_BYTES_MAX, "forms").await?;
     let mut fields = url::form_urlencoded::parse(&body);
     let Some((_, token)) = fields.find(|(name, _)| name == "token") else {
-        return refused("invalid_request", "token is required");
+        return Ok(refused("invalid_request", "token is required"));
     };
-    match app.revoke_token(&token).await {
+    Ok(match app.revoke_token(&token).await {
         Ok(()) => StatusCode::OK.into_response(),
         Err(AppError::Unauthenticated) => {
             let text = "Revocation of the provided token type is not supported";
@@ -121,12 +127,16 @@ async fn revoke_oauth_token(app: &App, request: Request, _: RevokeOauthToken) ->
             (StatusCode::UNAUTHORIZED, Json(body)).into_response()
         }
         Err(error) => app_failure(&error, error_body),
-    }
+    })
 }
 
-async fn get_oauth_token_v1(app: &App, request: Request, _: GetOauthTokenV1) -> Response {
-    match exchange(app, request).await {
+async fn get_oauth_token_v1(
+    app: &App,
+    request: Request,
+    _: GetOauthTokenV1,
+) -> Result<Response, Failure> {
+    Ok(match exchange(app, request).await {
         Ok(tokens) => Json(TokenResponseV1 { token: Secret::new(tokens.access) }).into_response(),
         Err(refusal) => refusal,
-    }
+    })
 }

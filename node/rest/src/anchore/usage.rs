@@ -2,10 +2,9 @@
 
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use axum::Json;
-use axum::http::StatusCode;
+use axum::response::Response;
 use kedge_api::anchore::usage::{
-    DeploymentHistory, DeploymentHistoryList, Feature, FeatureList, GetAnchorectl,
+    AnchorectlQuery, DeploymentHistory, DeploymentHistoryList, Feature, FeatureList, GetAnchorectl,
     GetDeploymentHistory, GetResourceLimits, GetStigEntitlement, GetSystemStatistics, Operations,
     SystemResourceLimit, SystemResourceLimitsList, SystemStatistics, SystemStatisticsList,
 };
@@ -84,18 +83,23 @@ async fn get_deployment_history(
     Ok(DeploymentHistoryList { items: installed.into_iter().map(deployment).collect() })
 }
 
-async fn get_stig_entitlement(_: &App, _: &Identity, _: GetStigEntitlement) -> Json<FeatureList> {
+async fn get_stig_entitlement(
+    _: &App,
+    _: &Identity,
+    _: GetStigEntitlement,
+) -> Result<FeatureList, Failure> {
     // Evaluations are kept and judged; making them in a running container is the work of other tools.
     let items = [("static_stig", true), ("runtime_stig", false)];
     let feature = |(name, enabled): (&str, bool)| Feature { name: name.to_owned(), enabled };
-    Json(FeatureList { items: items.into_iter().map(feature).collect() })
+    Ok(FeatureList { items: items.into_iter().map(feature).collect() })
 }
 
 async fn get_anchorectl(
     _: &App,
     _: &Identity,
-    GetAnchorectl { query: _ }: GetAnchorectl,
-) -> Result<StatusCode, Failure> {
+    GetAnchorectl { query }: GetAnchorectl,
+) -> Result<Response, Failure> {
+    let AnchorectlQuery { operating_system: _, architecture: _ } = query;
     let text = "anchorectl is not distributed with kedge; use kedgectl instead";
     Err(Failure::App(AppError::not_found("program_not_found", text)))
 }

@@ -4,9 +4,10 @@ use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
 use kedge_api::anchore::users::{
     AccessCredential, AddCredential, CreateUser, CreateUserCredential, CredentialKind,
-    CredentialResponse, DeleteUser, DeleteUserCredential, GetAccountUser, GetCredentials, GetUser,
-    GrantType, ListAllSystemUsers, ListUserCredentials, ListUsers, ListUsersWithRoles, MASKED,
-    Operations, Secret, UnifiedRole, User, UserKind, Users,
+    CredentialRequest, CredentialResponse, DeleteCredentialQuery, DeleteUser, DeleteUserCredential,
+    GetAccountUser, GetCredentials, GetUser, GrantType, ListAllSystemUsers, ListUserCredentials,
+    ListUsers, ListUsersWithRoles, MASKED, Operations, Secret, UnifiedRole, User,
+    UserCreationRequest, UserKind, Users,
 };
 use kedge_app::App;
 use kedge_app::identity::Identity;
@@ -114,7 +115,8 @@ async fn add_credential(
     caller: &Identity,
     AddCredential { body }: AddCredential,
 ) -> Result<CredentialResponse, Failure> {
-    Ok(credential_response(app.set_own_password(caller, body.value.into_text()).await?))
+    let CredentialRequest { kind: CredentialKind::Password, value, created_at: _ } = body;
+    Ok(credential_response(app.set_own_password(caller, value.into_text()).await?))
 }
 
 async fn list_all_system_users(
@@ -138,17 +140,17 @@ async fn create_user(
     caller: &Identity,
     CreateUser { account_name: account, body }: CreateUser,
 ) -> Result<User, Failure> {
+    let UserCreationRequest { username, password, user_type, idp_name } = body;
     // Generated clients send what they have no value for as an empty text.
-    let idp_name = body.idp_name.filter(|name| !name.is_empty());
-    let provider = match (body.user_type, idp_name) {
+    let idp_name = idp_name.filter(|name| !name.is_empty());
+    let provider = match (user_type, idp_name) {
         (Some(UserKind::Saml), None) => {
             let text = "'idp_name' is a required property of users of an identity provider";
             return Err(Failure::Malformed(text.to_owned()));
         }
         (_, name) => name,
     };
-    let new =
-        NewUser { name: body.username, password: body.password.map(Secret::into_text), provider };
+    let new = NewUser { name: username, password: password.map(Secret::into_text), provider };
     Ok(user(app.create_user(caller, &account, new).await?))
 }
 
@@ -190,7 +192,8 @@ async fn create_user_credential(
     caller: &Identity,
     CreateUserCredential { account_name: account, username: name, body }: CreateUserCredential,
 ) -> Result<CredentialResponse, Failure> {
-    let password = body.value.into_text();
+    let CredentialRequest { kind: CredentialKind::Password, value, created_at: _ } = body;
+    let password = value.into_text();
     Ok(credential_response(app.set_password(caller, &account, &name, password).await?))
 }
 
@@ -199,7 +202,7 @@ async fn delete_user_credential(
     caller: &Identity,
     DeleteUserCredential { account_name: account, username: name, query }: DeleteUserCredential,
 ) -> Result<(), Failure> {
-    let CredentialKind::Password = query.credential_type;
+    let DeleteCredentialQuery { credential_type: CredentialKind::Password } = query;
     app.remove_password(caller, &account, &name).await?;
     Ok(())
 }

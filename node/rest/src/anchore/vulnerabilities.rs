@@ -1,20 +1,18 @@
 //! Vulnerabilities in the contract's shape: complete items, missing text as `None`.
 
-use crate::frame::Server;
 use crate::frame::answer::{Serialized, large};
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::{Failure, unknown};
-use crate::frame::extract::{Caller, PathParams, QueryParams};
 use crate::kedge::findings::{fix_word, not_checked};
 use crate::kedge::generations::feed_age;
-use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
-use axum::response::IntoResponse;
+use axum::response::{IntoResponse, Response};
 use kedge_api::anchore::vulnerabilities::{
     BaseImageProblem, CvssKind, CvssScores, GetImageVulnerabilitiesByDigest,
+    GetImageVulnerabilitiesByDigestCyclonedxJson, GetImageVulnerabilitiesByDigestCyclonedxXml,
     GetImageVulnerabilityTypes, ImagePackageVulnerability, ImagePackageVulnerabilityResponse,
     NOT_CHECKED, NvdDataObject, Operations, PackageEpss, VULNERABILITY_TYPES, VendorDataObject,
-    VulnerabilityDocumentQuery,
+    VulnerabilitiesQuery, VulnerabilityDocumentQuery,
 };
 use kedge_api::{NONE_TEXT, text_or_none};
 use kedge_app::content::type_word;
@@ -45,9 +43,9 @@ async fn get_image_vulnerability_types(
     app: &App,
     caller: &Identity,
     GetImageVulnerabilityTypes { image_digest: digest }: GetImageVulnerabilityTypes,
-) -> Result<Vec<&'static str>, Failure> {
+) -> Result<Vec<String>, Failure> {
     app.get_image(caller, &digest).await?;
-    Ok(VULNERABILITY_TYPES.to_vec())
+    Ok(VULNERABILITY_TYPES.iter().map(ToString::to_string).collect())
 }
 
 pub(crate) fn scores(scores: Option<Scores>) -> CvssScores {
@@ -226,40 +224,85 @@ pub(crate) fn unchecked(
     })
 }
 
+/// The parameters of the two CycloneDX operations.
+struct DocumentRequest {
+    digest: String,
+    vuln_type: String,
+    query: VulnerabilityDocumentQuery,
+    is_xml: bool,
+}
+
 /// Answers the SBOM with its vulnerabilities.
-fn document(is_xml: bool) -> Handler {
+async fn document(
+    app: &App,
+    caller: &Identity,
+    request: DocumentRequest,
+) -> Result<Response, Failure> {
+    let DocumentRequest { digest, vuln_type, query, is_xml } = request;
+    let VulnerabilityDocumentQuery {
+        force_refresh: _,
+        include_vuln_description,
+        include_annotation_detail,
+        vendor_only,
+    } = query;
     let media = if is_xml { "application/xml" } else { "application/json" };
-    let answer =
-        move |State(app): State<Server>,
-              Caller(caller): Caller,
-              PathParams((digest, vuln_type)): PathParams<(String, String)>,
-              QueryParams(query): QueryParams<VulnerabilityDocumentQuery>| async move {
-            let class = Class::parse(&vuln_type)
-                .ok_or_else(|| unknown("vulnerability type", VULNERABILITY_TYPES))?;
-            let vendor_only = query.vendor_only.unwrap_or(true);
-            let selection = Selection { class, vendor_only, base: None };
-            let told = FindingDetails {
-                texts: query.include_vuln_description.unwrap_or(false),
-                remarks: query.include_annotation_detail.unwrap_or(false),
-            };
-            let document =
-                app.vulnerability_document(caller, &digest, &selection, (told, is_xml)).await?;
-            Ok::<_, Failure>(([(CONTENT_TYPE, media)], document).into_response())
-        };
-    handler(answer)
+    let class = Class::parse(&vuln_type)
+        .ok_or_else(|| unknown("vulnerability type", VULNERABILITY_TYPES))?;
+    let vendor_only = vendor_only.unwrap_or(true);
+    let selection = Selection { class, vendor_only, base: None };
+    let told = FindingDetails {
+        texts: include_vuln_description.unwrap_or(false),
+        remarks: include_annotation_detail.unwrap_or(false),
+    };
+    let document = app.vulnerability_document(caller, &digest, &selection, (told, is_xml)).await?;
+    Ok(([(CONTENT_TYPE, media)], document).into_response())
+}
+
+async fn get_image_vulnerabilities_by_digest_cyclonedx_json(
+    app: &App,
+    caller: &Identity,
+    GetImageVulnerabilitiesByDigestCyclonedxJson {
+        image_digest: digest,
+        vuln_type,
+        query,
+    }: GetImageVulnerabilitiesByDigestCyclonedxJson,
+) -> Result<Response, Failure> {
+    document(app, caller, DocumentRequest { digest, vuln_type, query, is_xml: false }).await
+}
+
+async fn get_image_vulnerabilities_by_digest_cyclonedx_xml(
+    app: &App,
+    caller: &Identity,
+    GetImageVulnerabilitiesByDigestCyclonedxXml {
+        image_digest: digest,
+        vuln_type,
+        query,
+    }: GetImageVulnerabilitiesByDigestCyclonedxXml,
+) -> Result<Response, Failure> {
+    document(app, caller, DocumentRequest { digest, vuln_type, query, is_xml: true }).await
 }
 
 async fn get_image_vulnerabilities_by_digest(
     app: &App,
     caller: &Identity,
-    GetImageVulnerabilitiesByDigest { image_digest: digest, vuln_type, query }: GetImageVulnerabilitiesByDigest,
+    GetImageVulnerabilitiesByDigest {
+        image_digest: digest,
+        vuln_type,
+        query,
+    }: GetImageVulnerabilitiesByDigest,
 ) -> Result<Serialized<ImagePackageVulnerabilityResponse>, Failure> {
+    let VulnerabilitiesQuery {
+        force_refresh: _,
+        include_vuln_description,
+        vendor_only,
+        base_digest,
+    } = query;
     let class = Class::parse(&vuln_type)
         .ok_or_else(|| unknown("vulnerability type", VULNERABILITY_TYPES))?;
-    let vendor_only = query.vendor_only.unwrap_or(true);
-    let selection = Selection { class, vendor_only, base: query.base_digest };
+    let vendor_only = vendor_only.unwrap_or(true);
+    let selection = Selection { class, vendor_only, base: base_digest };
     let report = app.vulnerabilities(caller, &digest, &selection).await?;
-    let described = query.include_vuln_description.unwrap_or(false);
+    let described = include_vuln_description.unwrap_or(false);
     let problem = |details: String| {
         vec![BaseImageProblem { problem_type: "base_image_not_usable".to_owned(), details }]
     };
