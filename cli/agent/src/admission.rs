@@ -25,8 +25,10 @@ use crate::limits::{
 use crate::nodes::FailureLog;
 use cache_key::cache_key;
 use http::StatusCode;
-use kedge_api::kedge::admission::{ParsedReview, ROOT, WebhookAddress, parse_review};
-use kedge_client::{Client, Error, Method, Query, Request, put};
+use kedge_api::kedge::admission::{
+    ParsedReview, PinAdmission, ReviewAdmission, ReviewQuery, WebhookAddress, parse_review,
+};
+use kedge_client::{Client, Error, Request};
 use parking_lot::Mutex;
 use quick_cache::sync::Cache;
 use serde_json::{Value, json};
@@ -168,19 +170,18 @@ impl AdmissionHandler {
         if is_cooling_down {
             return NodeReply::Unavailable("the last request to the nodes failed".to_owned());
         }
-        let WebhookAddress { account, name, key } = &target.address;
-        let mut path = ROOT.to_vec();
-        path.extend([account.as_str(), name.as_str(), key.as_str()]);
-        path.extend(target.is_pinning.then_some("pin"));
-        let mut query = Query::new();
+        let WebhookAddress { account, name: webhook, key } = target.address.clone();
         // Always send a timeout, even if Kubernetes did not, so the nodes respond before the
         // agent's deadline.
         let timeout = deadline.saturating_duration_since(Instant::now()) + REVIEW_TIMEOUT_MARGIN;
-        put(&mut query, "timeout", Some(format!("{}ms", timeout.as_millis())));
-        let body = Some(("application/json", body.to_vec()));
-        let request = Request { body, ..Request::new(Method::POST, &path, query) };
+        let query = ReviewQuery { timeout: Some(format!("{}ms", timeout.as_millis())) };
+        let request = match target.is_pinning {
+            true => Request::new(PinAdmission { account, webhook, key, query }),
+            false => Request::new(ReviewAdmission { account, webhook, key, query }),
+        };
+        let request = request.with_body("application/json", body.to_vec());
         // Redact the key: a proxy's error may quote the path, and kubectl users see these messages.
-        let redacted = |text: &str| text.replace(key.as_str(), "[key]");
+        let redacted = |text: &str| text.replace(target.address.key.as_str(), "[key]");
         let why = match timeout_at(deadline, self.0.client.fetch_without_key(request)).await {
             Ok(Ok(answer)) => {
                 self.0.trouble.lock().record_success();

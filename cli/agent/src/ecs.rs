@@ -13,6 +13,7 @@ use crate::{Logger, Nodes, now};
 use amazon::{Account, Amazon};
 use kedge_api::anchore::inventory::{
     EcsInventory, EcsInventoryContainer, EcsInventoryService, EcsInventoryTask, Labels,
+    PostEcsInventory,
 };
 use serde::Deserialize;
 use serde_json::json;
@@ -242,7 +243,7 @@ async fn poll_target(
             continue;
         }
         let report = EcsInventory { timestamp: now(), ..inventory.clone() };
-        match nodes.report(to, "ecs-inventory", bytes(&report)).await {
+        match nodes.report(to, PostEcsInventory {}, bytes(&report)).await {
             Ok(()) => {
                 reporting.record_success();
                 known.insert(cluster, LastReport { inventory, at: Instant::now() });

@@ -5,9 +5,10 @@ use crate::limits::{HEALTH_INTERVAL_S, PAUSE};
 use crate::nodes::FailureLog;
 use crate::{Logger, Nodes, now};
 use kedge_api::anchore::integrations::{
-    HealthData, HealthReport, Integration, IntegrationRegister, SentBatch, SentInventory,
+    HandleHealthReport, HealthData, HealthReport, IntegrationRegister, RegisterIntegration,
+    SentBatch, SentInventory,
 };
-use kedge_client::{Error, Method, Query, Request};
+use kedge_client::Error;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -84,10 +85,7 @@ async fn register(
         namespace: about.namespace.clone(),
         health_report_interval: HEALTH_INTERVAL_S,
     };
-    let place = ["v2", "system", "integrations", "registration"];
-    let client = client.without_retries();
-    let known: Integration = client.send_json(Method::POST, &place, Query::new(), &body).await?;
-    Ok(known.uuid)
+    Ok(client.without_retries().call(RegisterIntegration { body }).await?.uuid)
 }
 
 /// Sends a health report. Returns the registration ID, or `None` if the nodes no longer have the
@@ -121,11 +119,9 @@ async fn report(
             account_k8s_inventory_reports: Some(sent),
         },
     };
-    let path = ["v2", "system", "integrations", uuid, "health-report"];
-    let body = Some(("application/json", crate::nodes::bytes(&report)));
-    let request = Request { body, ..Request::new(Method::POST, &path, Query::new()) };
-    match client.without_retries().fetch(request).await {
-        Ok(_) => Ok(Some(uuid.to_owned())),
+    let operation = HandleHealthReport { integration_uuid: uuid.to_owned(), body: report };
+    match client.without_retries().send(operation).await {
+        Ok(()) => Ok(Some(uuid.to_owned())),
         Err(Error::Refused(refusal)) if refusal.status == 404 => Ok(None),
         Err(error) => Err(error),
     }

@@ -2,7 +2,8 @@
 
 use crate::Logger;
 use crate::limits::{PROBLEMS_MAX, REPORT_TIMEOUT};
-use kedge_client::{Client, Method, Query, Request};
+use kedge_api::operation::Operation;
+use kedge_client::{Client, Request};
 use parking_lot::Mutex;
 use serde::Serialize;
 use std::sync::Arc;
@@ -34,13 +35,11 @@ impl Nodes {
     pub(crate) async fn report(
         &self,
         to: usize,
-        path: &str,
+        operation: impl Operation,
         report: Vec<u8>,
     ) -> Result<(), String> {
         let Some((_, client)) = self.clients.get(to) else { return Ok(()) };
-        let path = ["v2", path];
-        let body = Some(("application/json", report));
-        let request = Request { body, ..Request::new(Method::POST, &path, Query::new()) };
+        let request = Request::new(operation).with_body("application/json", report);
         let client = client.without_retries();
         let sent = tokio::time::timeout(REPORT_TIMEOUT, client.fetch_without_key(request)).await;
         let sent = sent.map_err(|_| {

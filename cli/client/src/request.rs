@@ -46,7 +46,7 @@ impl Request {
 }
 
 impl From<operation::Request> for Request {
-    fn from(operation::Request { route, path, query, body }: operation::Request) -> Self {
+    fn from(operation::Request { route, mut path, query, body }: operation::Request) -> Self {
         let method = match route.method {
             routes::Method::Get => Method::GET,
             routes::Method::Post => Method::POST,
@@ -54,6 +54,12 @@ impl From<operation::Request> for Request {
             routes::Method::Patch => Method::PATCH,
             routes::Method::Delete => Method::DELETE,
         };
+        // The last parameter of a `tail` route spans segments, so its slashes must not be escaped.
+        if route.tail
+            && let Some(last) = path.pop()
+        {
+            path.extend(last.split('/').map(str::to_owned));
+        }
         let body = body.map(|bytes| (JSON.to_owned(), bytes));
         Self { method, path, query, body, headers: Vec::new() }
     }

@@ -7,9 +7,10 @@ use crate::output::table::{Cell, Tone};
 use crate::text;
 use clap::{Args, Subcommand};
 use kedge_api::anchore::accounts::{
-    Account, AccountCreationRequest, AccountKind, AccountState, AccountStatus,
+    Account, AccountCreationRequest, AccountKind, AccountState, AccountStatus, CreateAccount,
+    DeleteAccount, GetAccount, ListAccounts, UpdateAccountState,
 };
-use kedge_client::{Client, Method};
+use kedge_client::Client;
 
 /// Manage accounts, which own images, policies and credentials
 #[derive(Debug, Subcommand)]
@@ -57,7 +58,7 @@ pub(crate) async fn run(session: &Session, command: AccountCommand) -> Result<Ex
     let client = session.client()?;
     match command {
         AccountCommand::List(output) => {
-            let rows: Vec<Account> = client.get(&["v2", "accounts"], Vec::new()).await?;
+            let rows = client.call(ListAccounts { query: Default::default() }).await?;
             let columns = [
                 column("NAME", |row: &Account| row.name.as_str().into()),
                 column("TYPE", |row: &Account| kind(row.kind).into()),
@@ -69,12 +70,11 @@ pub(crate) async fn run(session: &Session, command: AccountCommand) -> Result<Ex
         }
         AccountCommand::Add(args) => {
             let body = AccountCreationRequest { name: args.name, email: args.email };
-            let account: Account =
-                client.send_json(Method::POST, &["v2", "accounts"], Vec::new(), &body).await?;
+            let account = client.call(CreateAccount { body }).await?;
             show(session, &args.output, &account)?;
         }
         AccountCommand::Get(args) => {
-            let account: Account = client.get(&["v2", "accounts", &args.name], Vec::new()).await?;
+            let account = client.call(GetAccount { account_name: args.name }).await?;
             show(session, &args.output, &account)?;
         }
         AccountCommand::Enable(args) => {
@@ -85,7 +85,7 @@ pub(crate) async fn run(session: &Session, command: AccountCommand) -> Result<Ex
         }
         AccountCommand::Delete(args) => {
             session.confirm(&format!("delete account {} and all its data?", args.name))?;
-            client.delete(&["v2", "accounts", &args.name], Vec::new()).await?;
+            client.send(DeleteAccount { account_name: args.name.clone() }).await?;
             session.ui.note(&format!("account {} is being deleted", args.name));
         }
     }
@@ -98,10 +98,9 @@ async fn switch(
     args: &NameArgs,
     state: AccountState,
 ) -> Result<(), Failure> {
-    let place = ["v2", "accounts", &args.name, "state"];
     let body = AccountStatus { state };
-    let _: AccountStatus = client.send_json(Method::PUT, &place, Vec::new(), &body).await?;
-    let account: Account = client.get(&["v2", "accounts", &args.name], Vec::new()).await?;
+    client.call(UpdateAccountState { account_name: args.name.clone(), body }).await?;
+    let account = client.call(GetAccount { account_name: args.name.clone() }).await?;
     show(session, &args.output, &account)
 }
 

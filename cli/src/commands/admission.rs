@@ -12,9 +12,10 @@ use crate::output::list::{Column, ListOutput, column};
 use crate::text;
 use clap::{Args, Subcommand, ValueEnum};
 use kedge_api::kedge::admission::{
-    AdmissionRule, AdmissionRules, AdmissionWebhook, AdmissionWebhookList,
+    AdmissionRule, AdmissionRules, AdmissionWebhook, DeleteAdmissionWebhook, GetAdmissionWebhook,
+    ListAdmissionWebhooks, PutAdmissionWebhook, PutWebhookQuery,
 };
-use kedge_client::{Client, Method, Query, put};
+use kedge_client::Client;
 use manifest::ManifestArgs;
 use rule::{RuleArgs, RuleCommand};
 
@@ -109,15 +110,8 @@ pub(crate) struct NameArgs {
     webhook: String,
 }
 
-const BASE_PATH: [&str; 3] = ["kedge", "v1", "admission"];
-
-fn path(webhook: &str) -> [&str; 4] {
-    let [first, second, third] = BASE_PATH;
-    [first, second, third, webhook]
-}
-
 async fn get(client: &Client, webhook: &str) -> Result<AdmissionWebhook, Failure> {
-    Ok(client.get(&path(webhook), Query::new()).await?)
+    Ok(client.call(GetAdmissionWebhook { webhook: webhook.to_owned() }).await?)
 }
 
 async fn store(
@@ -127,10 +121,9 @@ async fn store(
     unmatched: String,
     renew: bool,
 ) -> Result<AdmissionWebhook, Failure> {
-    let mut query = Query::new();
-    put(&mut query, "renew", renew.then_some(true));
+    let query = PutWebhookQuery { renew: renew.then_some(true) };
     let body = AdmissionRules { rules, unmatched };
-    Ok(client.send_json(Method::PUT, &path(webhook), query, &body).await?)
+    Ok(client.call(PutAdmissionWebhook { webhook: webhook.to_owned(), query, body }).await?)
 }
 
 pub(crate) async fn run(session: &Session, command: AdmissionCommand) -> Result<Exit, Failure> {
@@ -138,7 +131,7 @@ pub(crate) async fn run(session: &Session, command: AdmissionCommand) -> Result<
     match command {
         AdmissionCommand::Add(args) => create(session, &client, *args).await?,
         AdmissionCommand::List(output) => {
-            let list: AdmissionWebhookList = client.get(&BASE_PATH, Query::new()).await?;
+            let list = client.call(ListAdmissionWebhooks {}).await?;
             output.list(session.out, "AdmissionWebhookList", &list.webhooks, &columns())?;
         }
         AdmissionCommand::Get(args) => {
@@ -160,7 +153,7 @@ pub(crate) async fn run(session: &Session, command: AdmissionCommand) -> Result<
         AdmissionCommand::Delete(args) => {
             let question = format!("delete admission webhook {}?", args.webhook);
             session.confirm(&question)?;
-            client.delete(&path(&args.webhook), Query::new()).await?;
+            client.send(DeleteAdmissionWebhook { webhook: args.webhook.clone() }).await?;
             session.ui.note(&format!("deleted admission webhook {}", args.webhook));
         }
     }

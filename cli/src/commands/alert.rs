@@ -6,9 +6,12 @@ use crate::output::list::{Column, ListOutput, column, whole, wide, wraps};
 use crate::output::table::{Cell, Tone};
 use crate::text;
 use clap::{Args, Subcommand};
-use kedge_api::anchore::actions::{ActionPlan, ActionPlanResolution};
-use kedge_api::kedge::alerts::{Alert, AlertList, AlertUpdate};
-use kedge_client::{Method, Query, put};
+use kedge_api::anchore::actions::{
+    ActionPlan, ActionPlanResolution, ActionPlansQuery, AddActionPlan, GetActionPlans,
+};
+use kedge_api::kedge::alerts::{
+    Alert, AlertUpdate, GetAlert, ListAlerts, ListAlertsQuery, UpdateAlert,
+};
 
 const NOTES: &str = "\
 An alert opens when a tag's image fails the active policy and closes automatically when it passes.
@@ -113,8 +116,6 @@ pub(crate) struct PlansArgs {
     output: ListOutput,
 }
 
-const BASE_PATH: [&str; 3] = ["kedge", "v1", "alerts"];
-
 pub(crate) async fn run(session: &Session, command: AlertCommand) -> Result<Exit, Failure> {
     match command {
         AlertCommand::List(args) => {
@@ -158,9 +159,8 @@ pub(crate) async fn run(session: &Session, command: AlertCommand) -> Result<Exit
         }
         AlertCommand::Plan(args) => plan(session, *args).await?,
         AlertCommand::Plans(args) => {
-            let mut query = Query::new();
-            put(&mut query, "image_tag", args.tag.as_deref());
-            let plans: Vec<ActionPlan> = session.client()?.get(&["v2", "actions"], query).await?;
+            let query = ActionPlansQuery { image_tag: args.tag, ..Default::default() };
+            let plans = session.client()?.call(GetActionPlans { query }).await?;
             args.output.list(session.out, "ActionPlanList", &plans, &plan_columns())?;
         }
     }
@@ -180,12 +180,14 @@ async fn find(
     let client = session.client()?;
     let mut alerts = Vec::new();
     for page in 1_u32.. {
-        let mut query = Query::new();
-        put(&mut query, "state", Some(state));
-        put(&mut query, "text", tag);
-        put(&mut query, "assignee", assignee);
-        put(&mut query, "page", Some(page));
-        let found: AlertList = client.get(&BASE_PATH, query).await?;
+        let query = ListAlertsQuery {
+            state: Some(state.to_owned()),
+            text: tag.map(str::to_owned),
+            assignee: assignee.map(str::to_owned),
+            page: Some(page),
+            ..Default::default()
+        };
+        let found = client.call(ListAlerts { query }).await?;
         alerts.extend(found.alerts);
         if !found.has_more {
             break;
@@ -197,8 +199,7 @@ async fn find(
 /// Looks up an alert by ID, or the newest alert for a tag.
 async fn resolve_alert(session: &Session, name: &str) -> Result<Alert, Failure> {
     if !name.contains(['/', ':']) {
-        let [face, version, place] = BASE_PATH;
-        return Ok(session.client()?.get(&[face, version, place, name], Vec::new()).await?);
+        return Ok(session.client()?.call(GetAlert { id: name.to_owned() }).await?);
     }
     let found = find(session, "all", Some(name), None).await?;
     let alert = found.into_iter().find(|alert| alert.tag.eq_ignore_ascii_case(name));
@@ -211,9 +212,7 @@ async fn resolve_alert(session: &Session, name: &str) -> Result<Alert, Failure> 
 
 async fn change(session: &Session, name: &str, update: AlertUpdate) -> Result<Alert, Failure> {
     let id = resolve_alert(session, name).await?.id;
-    let [face, version, place] = BASE_PATH;
-    let path = [face, version, place, &id];
-    Ok(session.client()?.send_json(Method::PATCH, &path, Vec::new(), &update).await?)
+    Ok(session.client()?.call(UpdateAlert { id, body: update }).await?)
 }
 
 async fn plan(session: &Session, args: PlanArgs) -> Result<(), Failure> {
@@ -241,9 +240,7 @@ async fn plan(session: &Session, args: PlanArgs) -> Result<(), Failure> {
         configuration_id,
         ..ActionPlan::default()
     };
-    let path = ["v2", "actions"];
-    let made: ActionPlan =
-        session.client()?.send_json(Method::POST, &path, Vec::new(), &plan).await?;
+    let made = session.client()?.call(AddActionPlan { body: plan }).await?;
     let facts = vec![
         ("id", made.uuid.as_str().into()),
         ("tag", made.image_tag.as_str().into()),

@@ -7,11 +7,12 @@ use crate::output::list::{Column, ListOutput, column, spare, whole, wide};
 use crate::text;
 use clap::{Args, Subcommand};
 use kedge_api::anchore::annotations::{
-    PackageIdentifier, PackageVulnerabilityAnnotation, PackageVulnerabilityAnnotationResponseList,
+    AnnotationsQuery, CreateImageVulnAnnotation, DeleteImageVulnAnnotation,
+    ListImageVulnAnnotations, PackageIdentifier, PackageVulnerabilityAnnotation,
     VulnerabilityAnnotation,
 };
-use kedge_api::kedge::findings::{Finding, ImageFindings};
-use kedge_client::{Client, Method, Query, put};
+use kedge_api::kedge::findings::{Finding, GetImageFindings};
+use kedge_client::Client;
 use std::collections::BTreeSet;
 
 const NOTES: &str = "\
@@ -87,17 +88,16 @@ pub(crate) async fn run(session: &Session, command: AnnotationCommand) -> Result
     match command {
         AnnotationCommand::Add(args) => add(session, *args).await?,
         AnnotationCommand::List(args) => {
-            let image = digest(session, &client, &args.image).await?;
-            let mut query = Query::new();
-            put(&mut query, "vulnerability_id", args.vulnerability.as_deref());
-            let found: PackageVulnerabilityAnnotationResponseList =
-                client.get(&["v2", "images", &image, "vuln-annotations"], query).await?;
+            let image_digest = digest(session, &client, &args.image).await?;
+            let query =
+                AnnotationsQuery { vulnerability_id: args.vulnerability, ..Default::default() };
+            let found = client.call(ListImageVulnAnnotations { image_digest, query }).await?;
             args.output.list(session.out, "AnnotationList", &found.items, &columns())?;
         }
         AnnotationCommand::Delete(args) => {
-            let image = digest(session, &client, &args.image).await?;
-            let path = ["v2", "images", &image, "vuln-annotations", &args.id];
-            client.delete(&path, Vec::new()).await?;
+            let image_digest = digest(session, &client, &args.image).await?;
+            let vuln_annotation_uuid = args.id.clone();
+            client.send(DeleteImageVulnAnnotation { image_digest, vuln_annotation_uuid }).await?;
             session.ui.note(&format!("deleted annotation {}", args.id));
         }
     }
@@ -111,8 +111,8 @@ async fn packages(
     image: &str,
     (vulnerability, name): (&str, &str),
 ) -> Result<Vec<PackageIdentifier>, Failure> {
-    let found: ImageFindings =
-        client.get(&["kedge", "v1", "images", image, "findings"], Query::new()).await?;
+    let operation = GetImageFindings { image_digest: image.to_owned(), query: Default::default() };
+    let found = client.call(operation).await?;
     let suppressed = found.suppressed.into_iter().map(|it| it.finding);
     let own = found.findings.into_iter().chain(suppressed).filter(|it| it.package.name == name);
     let is_about = |finding: &Finding| {
@@ -154,12 +154,12 @@ async fn add(session: &Session, args: AddArgs) -> Result<(), Failure> {
         }
         None => vec![None],
     };
-    let path = ["v2", "images", &image, "vuln-annotations"];
     let mut made: Vec<PackageVulnerabilityAnnotation> = Vec::new();
     for package_identifier in packages {
         let body =
             PackageVulnerabilityAnnotation { annotation: annotation.clone(), package_identifier };
-        made.push(client.send_json(Method::POST, &path, Vec::new(), &body).await?);
+        let operation = CreateImageVulnAnnotation { image_digest: image.clone(), body };
+        made.push(client.call(operation).await?);
     }
     args.output.list(session.out, "AnnotationList", &made, &columns())
 }

@@ -15,14 +15,18 @@ use crate::output::table::{Cell, Tone};
 use crate::text;
 use clap::{Args, Subcommand};
 use kedge_api::anchore::applications::{
-    Application, ApplicationRequest, ApplicationVersion, ApplicationVersionRequest,
+    AddApplication, AddApplicationVersion, Application, ApplicationRequest,
+    ApplicationVersionRequest, ApplicationsQuery, DeleteApplication, DeleteApplicationVersion,
+    GetApplication, GetApplicationVersion, GetApplications,
 };
 use kedge_api::kedge::applications::{
-    CompositionRequest, VersionComposition, VersionFinding, VersionFindings, VersionMember,
-    VersionPackage, VersionPackages, VersionVerdict,
+    ComposeVersion, CompositionRequest, GetVersionComposition, GetVersionFindings,
+    GetVersionPackages, GetVersionSbom, GetVersionVerdict, GetVersionVex, VersionComposition,
+    VersionFinding, VersionMember, VersionPackage, VersionSbomQuery, VersionVerdict,
+    VersionVerdictQuery,
 };
 use kedge_artifact::advisory::SeverityRank;
-use kedge_client::{Client, Method, Query, Request, put};
+use kedge_client::Client;
 use std::path::PathBuf;
 
 const NOTES: &str = "\
@@ -53,7 +57,7 @@ pub(crate) enum ApplicationCommand {
     Delete(DeleteArgs),
 }
 
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 pub(crate) struct Names {
     /// Application name or ID
     application: String,
@@ -159,27 +163,27 @@ pub(crate) async fn run(session: &Session, command: ApplicationCommand) -> Resul
     match command {
         ApplicationCommand::Add(args) => add(session, &client, &args).await?,
         ApplicationCommand::List(output) => {
-            let mut query = Query::new();
-            put(&mut query, "include_versions", Some(true));
-            let all: Vec<Application> = client.get(&["v2", "applications"], query).await?;
+            let query = ApplicationsQuery { include_versions: Some(true) };
+            let all = client.call(GetApplications { query }).await?;
             output.list(session.out, "ApplicationList", &all, &applications())?;
         }
         ApplicationCommand::Get(args) => {
-            let found: VersionComposition =
-                get_version_resource(&client, &args.names, "artifacts").await?;
+            let Names { application, version } = args.names;
+            let found = client.call(GetVersionComposition { application, version }).await?;
             show(session, &args.output, &found)?;
         }
         ApplicationCommand::Vuln(args) => return vuln(session, &client, &args).await,
         ApplicationCommand::Packages(args) => {
-            let found: VersionPackages =
-                get_version_resource(&client, &args.names, "packages").await?;
+            let Names { application, version } = args.names;
+            let found = client.call(GetVersionPackages { application, version }).await?;
             let (out, rows) = (session.out, &found.packages);
             args.output.list_in(out, "VersionPackages", &found, rows, &packages())?;
         }
         ApplicationCommand::Check(args) => return check(session, &client, &args).await,
         ApplicationCommand::Sbom(args) => sbom(session, &client, &args).await?,
         ApplicationCommand::Vex(args) => {
-            let document = client.bytes(&path(&args.names, "vex")).await?;
+            let Names { application, version } = args.names;
+            let document = client.bytes(GetVersionVex { application, version }).await?;
             match &args.file {
                 Some(path) => {
                     std::fs::write(path, document).map_err(|error| Failure::file(path, &error))?;
@@ -192,18 +196,6 @@ pub(crate) async fn run(session: &Session, command: ApplicationCommand) -> Resul
     Ok(Exit::Ok)
 }
 
-fn path<'a>(names: &'a Names, last: &'a str) -> [&'a str; 7] {
-    ["kedge", "v1", "applications", &names.application, "versions", &names.version, last]
-}
-
-async fn get_version_resource<T: serde::de::DeserializeOwned>(
-    client: &Client,
-    names: &Names,
-    last: &str,
-) -> Result<T, Failure> {
-    Ok(client.get(&path(names, last), Vec::new()).await?)
-}
-
 /// Creates the application and the version if they do not exist.
 async fn create_if_missing(
     session: &Session,
@@ -212,23 +204,25 @@ async fn create_if_missing(
 ) -> Result<(), Failure> {
     let is_missing = |failure: &Failure| failure.exit == Exit::NotFound;
     let AddArgs { application, version, description, .. } = args;
-    let known = client.get::<Application>(&["v2", "applications", application], Vec::new()).await;
+    let operation =
+        GetApplication { application_id: application.clone(), query: Default::default() };
+    let known = client.call(operation).await;
     if known.map_err(Failure::from).is_err_and(|failure| is_missing(&failure)) {
         let body = ApplicationRequest {
             name: Some(application.clone()),
             description: Some(description.clone()),
         };
-        let path = ["v2", "applications"];
-        let _: Application = client.send_json(Method::POST, &path, Vec::new(), &body).await?;
+        client.call(AddApplication { body }).await?;
         session.ui.note(&format!("created application {application}"));
     }
-    let path = ["v2", "applications", application, "versions", version];
-    let known = client.get::<ApplicationVersion>(&path, Vec::new()).await.map_err(Failure::from);
+    let operation = GetApplicationVersion {
+        application_id: application.clone(),
+        application_version_id: version.clone(),
+    };
+    let known = client.call(operation).await.map_err(Failure::from);
     if known.is_err_and(|failure| is_missing(&failure)) {
         let body = ApplicationVersionRequest { version_name: version.clone() };
-        let path = ["v2", "applications", application, "versions"];
-        let _: ApplicationVersion =
-            client.send_json(Method::POST, &path, Vec::new(), &body).await?;
+        client.call(AddApplicationVersion { application_id: application.clone(), body }).await?;
         session.ui.note(&format!("created version {version}"));
     }
     Ok(())
@@ -243,8 +237,10 @@ async fn add(session: &Session, client: &Client, args: &AddArgs) -> Result<(), F
         body.sources.push(source::id(client, name).await?);
     }
     create_if_missing(session, client, args).await?;
-    let names = Names { application: args.application.clone(), version: args.version.clone() };
-    let now: VersionComposition = get_version_resource(client, &names, "artifacts").await?;
+    let (application, version) = (args.application.clone(), args.version.clone());
+    let operation =
+        GetVersionComposition { application: application.clone(), version: version.clone() };
+    let now = client.call(operation).await?;
     for name in &args.removed {
         let is_it =
             |row: &&VersionMember| [&row.name, &row.id, &row.association_id].contains(&name);
@@ -255,8 +251,7 @@ async fn add(session: &Session, client: &Client, args: &AddArgs) -> Result<(), F
     let composed = if body == CompositionRequest::default() {
         now
     } else {
-        let path = path(&names, "artifacts");
-        client.send_json(Method::POST, &path, Vec::new(), &body).await?
+        client.call(ComposeVersion { application, version, body }).await?
     };
     show(session, &args.output, &composed)
 }
@@ -312,7 +307,8 @@ fn rank(row: &VersionFinding) -> SeverityRank {
 
 async fn vuln(session: &Session, client: &Client, args: &VulnArgs) -> Result<Exit, Failure> {
     let stage = session.ui.stage("Fetching vulnerabilities");
-    let mut found: VersionFindings = get_version_resource(client, &args.names, "findings").await?;
+    let Names { application, version } = args.names.clone();
+    let mut found = client.call(GetVersionFindings { application, version }).await?;
     drop(stage);
     found.findings.retain(|row| args.severity.is_none_or(|least| rank(row) >= least));
     let columns = [
@@ -355,10 +351,10 @@ async fn vuln(session: &Session, client: &Client, args: &VulnArgs) -> Result<Exi
 }
 
 async fn check(session: &Session, client: &Client, args: &CheckArgs) -> Result<Exit, Failure> {
-    let mut query = Query::new();
-    put(&mut query, "policy_id", args.policy.as_deref());
+    let Names { application, version } = args.names.clone();
+    let query = VersionVerdictQuery { policy_id: args.policy.clone() };
     let stage = session.ui.stage("Evaluating");
-    let evaluation: VersionVerdict = client.get(&path(&args.names, "verdict"), query).await?;
+    let evaluation = client.call(GetVersionVerdict { application, version, query }).await?;
     drop(stage);
     let rows: Vec<(VersionMember, Option<String>)> =
         evaluation.composition.members.iter().cloned().zip(actions(&evaluation)).collect();
@@ -393,27 +389,28 @@ async fn sbom(session: &Session, client: &Client, args: &SbomArgs) -> Result<(),
         let table =
             || Failure::usage("table is not an SBOM format; use 'kedgectl application packages'");
         let format = spec.format.document().ok_or_else(table)?;
-        let mut query = Query::new();
-        put(&mut query, "format", Some(format.name()));
-        let path = path(&args.names, "sbom");
-        let answer = client.fetch(Request::new(Method::GET, &path, query)).await?;
-        session.out.write(spec, &answer.bytes)?;
+        let Names { application, version } = args.names.clone();
+        let query = VersionSbomQuery { format: Some(format.name().to_owned()) };
+        let document = client.bytes(GetVersionSbom { application, version, query }).await?;
+        session.out.write(spec, &document)?;
     }
     Ok(())
 }
 
 async fn delete(session: &Session, client: &Client, args: &DeleteArgs) -> Result<(), Failure> {
     let DeleteArgs { application, version } = args;
-    let mut path = vec!["v2", "applications", application];
     let what = match version {
-        Some(version) => {
-            path.extend(["versions", version]);
-            format!("version {version} of {application}")
-        }
+        Some(version) => format!("version {version} of {application}"),
         None => format!("application {application}"),
     };
     session.confirm(&format!("delete {what}?"))?;
-    client.delete(&path, Vec::new()).await?;
+    let application_id = application.clone();
+    match version.clone() {
+        Some(application_version_id) => {
+            client.send(DeleteApplicationVersion { application_id, application_version_id }).await?
+        }
+        None => client.send(DeleteApplication { application_id }).await?,
+    }
     session.ui.note(&format!("deleted {what}"));
     Ok(())
 }

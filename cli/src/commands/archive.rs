@@ -7,13 +7,17 @@ use crate::output::list::{Column, ListOutput, column, wide};
 use crate::text;
 use clap::{Args, Subcommand, ValueEnum};
 use kedge_api::anchore::archives::{
-    AnalysisArchiveAddResult, AnalysisArchiveTransitionRule, AnalysisArchiveTransitionRuleExclude,
-    ArchiveAddStatus, ArchiveSummary, ArchiveTransition, ArchivedAnalysis, ImageSelector,
+    AnalysisArchiveTransitionRule, AnalysisArchiveTransitionRuleExclude, ArchiveAddStatus,
+    ArchiveImageAnalysis, ArchiveTransition, ArchivedAnalysis, CreateAnalysisArchiveRule,
+    DeleteAnalysisArchiveRule, DeleteArchivedAnalysis, DeleteArchivedQuery,
+    ImageAnalysisReferences, ImageSelector, ListAnalysisArchive, ListAnalysisArchiveRules,
+    ListArchives,
 };
-use kedge_api::anchore::images::{AnalysisArchiveSource, AnchoreImage};
-use kedge_api::anchore::images::{ImageAnalysisRequest, ImageSource};
-use kedge_api::kedge::archives::{ArchivePreview, ArchivePreviewRequest, PlannedTransition};
-use kedge_client::{Client, Method, Query, put};
+use kedge_api::anchore::images::{
+    AddImage, AnalysisArchiveSource, ImageAnalysisRequest, ImageSource,
+};
+use kedge_api::kedge::archives::{ArchivePreviewRequest, PlannedTransition, PreviewArchive};
+use kedge_client::Client;
 
 /// Archive and restore images
 #[derive(Debug, Subcommand)]
@@ -179,14 +183,11 @@ impl RuleArgs {
     }
 }
 
-const IMAGES: [&str; 3] = ["v2", "archives", "images"];
-const RULES: [&str; 3] = ["v2", "archives", "rules"];
-
 pub(crate) async fn run(session: &Session, command: ArchiveCommand) -> Result<Exit, Failure> {
     let client = session.client()?;
     match command {
         ArchiveCommand::Summary(output) => {
-            let summary: ArchiveSummary = client.get(&["v2", "archives"], Vec::new()).await?;
+            let summary = client.call(ListArchives {}).await?;
             let facts = vec![
                 ("images", summary.images.total_image_count.to_string().into()),
                 ("tags", summary.images.total_tag_count.to_string().into()),
@@ -205,7 +206,7 @@ async fn images(session: &Session, client: &Client, command: ImageCommand) -> Re
     match command {
         ImageCommand::Add(args) => add(session, client, args).await,
         ImageCommand::List(output) => {
-            let rows: Vec<ArchivedAnalysis> = client.get(&IMAGES, Vec::new()).await?;
+            let rows = client.call(ListAnalysisArchive {}).await?;
             output.list(session.out, "ArchivedImageList", &rows, &image_columns())
         }
         ImageCommand::Get(args) => {
@@ -218,9 +219,7 @@ async fn images(session: &Session, client: &Client, command: ImageCommand) -> Re
                 let archive = Some(AnalysisArchiveSource { digest });
                 let source = Some(ImageSource { archive, ..ImageSource::default() });
                 let body = ImageAnalysisRequest { source, ..ImageAnalysisRequest::default() };
-                let place = ["v2", "images"];
-                let _: AnchoreImage =
-                    client.send_json(Method::POST, &place, Vec::new(), &body).await?;
+                client.call(AddImage { query: Default::default(), body }).await?;
                 session.ui.note(&format!("restored {name}"));
             }
             Ok(())
@@ -232,11 +231,9 @@ async fn images(session: &Session, client: &Client, command: ImageCommand) -> Re
             }
             let count = text::count(digests.len(), "archived image");
             session.confirm(&format!("permanently delete {count}?"))?;
-            for (name, digest) in args.images.iter().zip(&digests) {
-                let mut query = Query::new();
-                put(&mut query, "force", args.force.then_some(true));
-                let [version, area, kind] = IMAGES;
-                client.delete(&[version, area, kind, digest], query).await?;
+            for (name, image_digest) in args.images.iter().zip(digests) {
+                let query = DeleteArchivedQuery { force: args.force.then_some(true) };
+                client.send(DeleteArchivedAnalysis { image_digest, query }).await?;
                 session.ui.note(&format!("deleted {name}"));
             }
             Ok(())
@@ -249,8 +246,8 @@ async fn add(session: &Session, client: &Client, args: ImagesArgs) -> Result<(),
     for name in &args.images {
         digests.push(image::digest(session, client, name).await?);
     }
-    let results: Vec<AnalysisArchiveAddResult> =
-        client.send_json(Method::POST, &IMAGES, Vec::new(), &digests).await?;
+    let body = ImageAnalysisReferences(digests);
+    let results = client.call(ArchiveImageAnalysis { body }).await?;
     let mut refused = Vec::new();
     for (name, result) in args.images.iter().zip(results) {
         match result.status {
@@ -269,7 +266,7 @@ async fn add(session: &Session, client: &Client, args: ImagesArgs) -> Result<(),
 /// Finds an archived image by digest, digest prefix or tag.
 async fn find(client: &Client, name: &str) -> Result<ArchivedAnalysis, Failure> {
     let wanted = image::ArchivedName::read(name)?;
-    let rows: Vec<ArchivedAnalysis> = client.get(&IMAGES, Vec::new()).await?;
+    let rows = client.call(ListAnalysisArchive {}).await?;
     let is_it = |row: &ArchivedAnalysis| {
         let mut tags = row.image_detail.iter().map(|detail| detail.pull_string.as_str());
         wanted.is(&row.image_digest) || tags.any(|tag| wanted.is(tag))
@@ -285,23 +282,21 @@ async fn rules(session: &Session, client: &Client, command: RuleCommand) -> Resu
     match command {
         RuleCommand::Add(args) if args.dry_run => {
             let body = ArchivePreviewRequest { rule: Some(args.rule()) };
-            preview(session, client, &body, &args.output).await
+            preview(session, client, body, &args.output).await
         }
         RuleCommand::Add(args) => {
-            let rule: AnalysisArchiveTransitionRule =
-                client.send_json(Method::POST, &RULES, Vec::new(), &args.rule()).await?;
+            let rule = client.call(CreateAnalysisArchiveRule { body: args.rule() }).await?;
             args.output.list(session.out, "ArchiveRuleList", &[rule], &rule_columns())
         }
         RuleCommand::List(output) => {
-            let rows: Vec<AnalysisArchiveTransitionRule> = client.get(&RULES, Vec::new()).await?;
+            let rows = client.call(ListAnalysisArchiveRules { query: Default::default() }).await?;
             output.list(session.out, "ArchiveRuleList", &rows, &rule_columns())
         }
         RuleCommand::Preview(output) => {
-            preview(session, client, &ArchivePreviewRequest::default(), &output).await
+            preview(session, client, ArchivePreviewRequest::default(), &output).await
         }
         RuleCommand::Delete(args) => {
-            let [version, area, kind] = RULES;
-            client.delete(&[version, area, kind, &args.id], Vec::new()).await?;
+            client.send(DeleteAnalysisArchiveRule { rule_id: args.id.clone() }).await?;
             session.ui.note(&format!("deleted archive rule {}", args.id));
             Ok(())
         }
@@ -311,11 +306,10 @@ async fn rules(session: &Session, client: &Client, command: RuleCommand) -> Resu
 async fn preview(
     session: &Session,
     client: &Client,
-    body: &ArchivePreviewRequest,
+    body: ArchivePreviewRequest,
     output: &ListOutput,
 ) -> Result<(), Failure> {
-    let place = ["kedge", "v1", "archives", "preview"];
-    let found: ArchivePreview = client.send_json(Method::POST, &place, Vec::new(), body).await?;
+    let found = client.call(PreviewArchive { body }).await?;
     let columns = [
         column("IMAGE", |row: &PlannedTransition| {
             row.tags.first().unwrap_or(&row.image_digest).as_str().into()

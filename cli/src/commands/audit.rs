@@ -9,9 +9,10 @@ use crate::output::list::{Column, ListOutput, column, wide};
 use crate::text;
 use clap::{Args, Subcommand};
 use kedge_api::kedge::audit::{
-    AuditExportPage, AuditKey, AuditPage, AuditRecord, Retention, RetentionUpdate,
+    AuditExportPage, AuditExportQuery, AuditQuery, AuditRecord, ExportAuditRecords, GetAuditKey,
+    GetRetention, ListAuditRecords, RetentionUpdate, UpdateRetention,
 };
-use kedge_client::{Client, Method, Query, put};
+use kedge_client::Client;
 use kedge_fetch::bundle::PublicKey;
 use std::path::{Path, PathBuf};
 use verify::{Line, Verifier};
@@ -72,19 +73,14 @@ pub(crate) struct RetentionArgs {
     output: ListOutput,
 }
 
-const AUDIT: [&str; 3] = ["kedge", "v1", "audit"];
-const EXPORT: [&str; 4] = ["kedge", "v1", "audit", "export"];
-const KEY: [&str; 4] = ["kedge", "v1", "audit", "key"];
-const RETENTION: [&str; 4] = ["kedge", "v1", "audit", "retention"];
 /// Records per request.
 const PAGE: u32 = 1_000;
 
 pub(crate) async fn run(session: &Session, command: AuditCommand) -> Result<Exit, Failure> {
     match command {
         AuditCommand::List(args) => {
-            let mut query = Query::new();
-            put(&mut query, "limit", Some(args.limit));
-            let mut page: AuditPage = session.client()?.get(&AUDIT, query).await?;
+            let query = AuditQuery { after: None, limit: Some(args.limit) };
+            let mut page = session.client()?.call(ListAuditRecords { query }).await?;
             page.records.reverse();
             args.output.list(session.out, "AuditRecordList", &page.records, &columns())?;
         }
@@ -146,8 +142,7 @@ async fn verify(session: &Session, args: VerifyArgs) -> Result<(), Failure> {
 }
 
 async fn node_key(session: &Session) -> Result<String, Failure> {
-    let key: AuditKey = session.client()?.get(&KEY, Query::new()).await?;
-    Ok(key.public_key)
+    Ok(session.client()?.call(GetAuditKey {}).await?.public_key)
 }
 
 async fn retention(session: &Session, args: RetentionArgs) -> Result<(), Failure> {
@@ -167,9 +162,9 @@ async fn retention(session: &Session, args: RetentionArgs) -> Result<(), Failure
         breakglass_decisions,
     };
     let client = session.client()?;
-    let kept: Retention = match update == RetentionUpdate::default() {
-        true => client.get(&RETENTION, Query::new()).await?,
-        false => client.send_json(Method::PUT, &RETENTION, Query::new(), &update).await?,
+    let kept = match update == RetentionUpdate::default() {
+        true => client.call(GetRetention {}).await?,
+        false => client.call(UpdateRetention { body: update }).await?,
     };
     let facts = [
         ("Audit records", kept.audit_records),
@@ -189,9 +184,9 @@ async fn each_signed(
 ) -> Result<(), Failure> {
     let mut after = 0;
     loop {
-        let mut query = Query::new();
-        put(&mut query, "after", Some(after));
-        let AuditExportPage { records, checkpoint } = client.get(&EXPORT, query).await?;
+        let query = AuditExportQuery { after: Some(after) };
+        let AuditExportPage { records, checkpoint } =
+            client.call(ExportAuditRecords { query }).await?;
         let (last, is_end) = (checkpoint.last, checkpoint.is_end);
         records.into_iter().map(Line::Record).try_for_each(&mut take)?;
         take(Line::Checkpoint { checkpoint })?;
@@ -214,10 +209,8 @@ async fn each_unsigned(
 ) -> Result<(), Failure> {
     let mut after = 0;
     loop {
-        let mut query = Query::new();
-        put(&mut query, "after", Some(after));
-        put(&mut query, "limit", Some(PAGE));
-        let page: AuditPage = client.get(&AUDIT, query).await?;
+        let query = AuditQuery { after: Some(after), limit: Some(PAGE) };
+        let page = client.call(ListAuditRecords { query }).await?;
         let Some(last) = page.records.last() else { return Ok(()) };
         after = last.number;
         page.records.into_iter().map(Line::Record).try_for_each(&mut take)?;

@@ -6,9 +6,9 @@ use crate::output::list::{Column, ListOutput, column, wide};
 use crate::text;
 use clap::{Args, Subcommand};
 use kedge_api::anchore::corrections::{
-    CORRECTION_TYPE, Correction, CorrectionFieldMatch, CorrectionMatch,
+    AddCorrection, CORRECTION_TYPE, Correction, CorrectionFieldMatch, CorrectionMatch,
+    DeleteCorrectionByUuid, GetCorrections,
 };
-use kedge_client::Method;
 
 const NOTES: &str = "\
 Fields to match: package, version, purl, cpes, type, location, origin, license, implementation-version,
@@ -58,8 +58,6 @@ fn field(text: &str) -> Result<CorrectionFieldMatch, String> {
     Ok(CorrectionFieldMatch { field_name: name.to_owned(), field_value: value.to_owned() })
 }
 
-const BASE_PATH: [&str; 2] = ["v2", "corrections"];
-
 pub(crate) async fn run(session: &Session, command: CorrectionCommand) -> Result<Exit, Failure> {
     let client = session.client()?;
     match command {
@@ -71,8 +69,7 @@ pub(crate) async fn run(session: &Session, command: CorrectionCommand) -> Result
                 replace: args.replace,
                 ..Correction::default()
             };
-            let made: Correction =
-                client.send_json(Method::POST, &BASE_PATH, Vec::new(), &correction).await?;
+            let made = client.call(AddCorrection { body: correction }).await?;
             let facts = vec![
                 ("id", made.uuid.as_deref().unwrap_or_default().into()),
                 ("packages", packages(&made).into()),
@@ -81,12 +78,11 @@ pub(crate) async fn run(session: &Session, command: CorrectionCommand) -> Result
             args.output.object(session.out, "Correction", &made, facts)?;
         }
         CorrectionCommand::List(output) => {
-            let list: Vec<Correction> = client.get(&BASE_PATH, Vec::new()).await?;
+            let list = client.call(GetCorrections { query: Default::default() }).await?;
             output.list(session.out, "CorrectionList", &list, &columns())?;
         }
         CorrectionCommand::Delete(args) => {
-            let [version, place] = BASE_PATH;
-            client.delete(&[version, place, &args.id], Vec::new()).await?;
+            client.send(DeleteCorrectionByUuid { uuid: args.id.clone() }).await?;
             session.ui.note(&format!("deleted correction {}", args.id));
         }
     }

@@ -4,7 +4,7 @@ use crate::Session;
 use crate::exit::{Exit, Failure};
 use crate::output::list::{Column, ListOutput, column, whole, wraps};
 use crate::output::table::{Cell, Tone};
-use kedge_api::kedge::support::{Diagnosis, Finding, FindingLevel};
+use kedge_api::kedge::support::{Finding, FindingLevel, GetDiagnosis};
 
 const DOCTOR_HELP: &str = "\
 Checks the connection to the node, the cluster, disks, feeds, jobs and backups. Exits with code 6
@@ -21,7 +21,7 @@ pub(crate) struct DoctorArgs {
 pub(crate) async fn run(session: &Session, args: &DoctorArgs) -> Result<Exit, Failure> {
     // Connection errors have their own hints.
     let client = session.client()?;
-    let diagnosis: Diagnosis = client.get(&["kedge", "v1", "system", "doctor"], Vec::new()).await?;
+    let diagnosis = client.call(GetDiagnosis {}).await?;
     args.output.list(session.out, "FindingList", &diagnosis.findings, &columns())?;
     let count = |level| diagnosis.findings.iter().filter(|finding| finding.level == level).count();
     let (failed, warned) = (count(FindingLevel::Fail), count(FindingLevel::Warn));

@@ -8,9 +8,9 @@ use crate::output::table::{Cell, Tone};
 use crate::text;
 use clap::{Args, Subcommand};
 use kedge_api::anchore::events::{
-    EVENTS_PAGE_MAX, EventCategory, EventDescription, EventResponse, EventsList,
+    DeleteEvent, DeleteEvents, DeleteEventsQuery, EVENTS_PAGE_MAX, EventDescription, EventResponse,
+    GetEvent, ListEventTypes, ListEvents, ListEventsQuery,
 };
-use kedge_client::{Query, put};
 
 /// View and delete events
 #[derive(Debug, Subcommand)]
@@ -83,8 +83,7 @@ pub(crate) async fn run(session: &Session, command: EventCommand) -> Result<Exit
     match command {
         EventCommand::List(args) => list(session, &args).await?,
         EventCommand::Get(args) => {
-            let event: EventResponse =
-                session.client()?.get(&["v2", "events", &args.id], Vec::new()).await?;
+            let event = session.client()?.call(GetEvent { event_id: args.id }).await?;
             let facts = vec![
                 ("event", event.event_id.as_str().into()),
                 ("time", event.event.timestamp.as_str().into()),
@@ -110,15 +109,17 @@ async fn list(session: &Session, args: &ListArgs) -> Result<(), Failure> {
     let mut rows: Vec<EventResponse> = Vec::new();
     let mut more = false;
     for page in 1..=PAGES_MAX {
-        let mut query = Query::new();
-        put(&mut query, "level", args.level.as_deref());
-        put(&mut query, "event_type", args.kind.as_deref());
-        put(&mut query, "resource_type", args.resource_type.as_deref());
-        put(&mut query, "since", args.since.as_deref());
-        put(&mut query, "before", args.before.as_deref());
-        put(&mut query, "page", Some(page));
-        put(&mut query, "limit", Some(EVENTS_PAGE_MAX));
-        let answer: EventsList = client.get(&["v2", "events"], query).await?;
+        let query = ListEventsQuery {
+            level: args.level.clone(),
+            event_type: args.kind.clone(),
+            resource_type: args.resource_type.clone(),
+            since: args.since.clone(),
+            before: args.before.clone(),
+            page: Some(page),
+            limit: Some(EVENTS_PAGE_MAX),
+            ..Default::default()
+        };
+        let answer = client.call(ListEvents { query }).await?;
         let empty = answer.results.is_empty();
         rows.extend(answer.results);
         more = answer.next_page && !empty;
@@ -139,24 +140,24 @@ async fn delete(session: &Session, args: &DeleteArgs) -> Result<(), Failure> {
     let client = session.client()?;
     if let Some(id) = &args.id {
         session.confirm(&format!("delete event {id}?"))?;
-        client.delete(&["v2", "events", id], Vec::new()).await?;
+        client.send(DeleteEvent { event_id: id.clone() }).await?;
         session.ui.note(&format!("deleted event {id}"));
         return Ok(());
     }
     session.confirm("delete all matching events?")?;
-    let mut query = Query::new();
-    put(&mut query, "before", args.before.as_deref());
-    put(&mut query, "since", args.since.as_deref());
-    put(&mut query, "level", args.level.as_deref());
-    let answer = client.delete(&["v2", "events"], query).await?;
+    let query = DeleteEventsQuery {
+        before: args.before.clone(),
+        since: args.since.clone(),
+        level: args.level.clone(),
+    };
+    let answer = client.bytes(DeleteEvents { query }).await?;
     let ids: Vec<String> = serde_json::from_slice(&answer).unwrap_or_default();
     session.ui.note(&format!("{} deleted", text::count(ids.len(), "event")));
     Ok(())
 }
 
 async fn types(session: &Session, output: &ListOutput) -> Result<(), Failure> {
-    let categories: Vec<EventCategory> =
-        session.client()?.get(&["v2", "event-types"], Vec::new()).await?;
+    let categories = session.client()?.call(ListEventTypes {}).await?;
     let rows: Vec<EventDescription> = categories
         .into_iter()
         .flat_map(|category| category.subcategories)

@@ -7,10 +7,10 @@ use crate::output::table::{Cell, Tone};
 use crate::text;
 use clap::{Args, Subcommand};
 use kedge_api::kedge::exceptions::{
-    Exception, ExceptionList, ExceptionPreview, ExceptionRequest, ExceptionSubject,
+    DeleteException, Exception, ExceptionRequest, ExceptionSubject, ListExceptions,
+    PreviewException, PutException,
 };
 use kedge_artifact::time::Timestamp;
-use kedge_client::Method;
 
 const NOTES: &str = "\
 Until an exception expires, its findings are excluded from 'image vuln' and from policy verdicts.
@@ -74,19 +74,16 @@ fn expiry(argument: &str) -> Result<String, String> {
     }
 }
 
-const BASE_PATH: [&str; 3] = ["kedge", "v1", "exceptions"];
-
 pub(crate) async fn run(session: &Session, command: ExceptionCommand) -> Result<Exit, Failure> {
     let client = session.client()?;
     match command {
         ExceptionCommand::Add(args) => add(session, args).await?,
         ExceptionCommand::List(output) => {
-            let list: ExceptionList = client.get(&BASE_PATH, Vec::new()).await?;
+            let list = client.call(ListExceptions {}).await?;
             output.list(session.out, "ExceptionList", &list.exceptions, &columns())?;
         }
         ExceptionCommand::Delete(args) => {
-            let [face, version, name] = BASE_PATH;
-            client.delete(&[face, version, name, &args.id], Vec::new()).await?;
+            client.send(DeleteException { id: args.id.clone() }).await?;
             session.ui.note(&format!("deleted exception {}", args.id));
         }
     }
@@ -102,10 +99,7 @@ async fn add(session: &Session, args: AddArgs) -> Result<(), Failure> {
         repository: args.repository,
     };
     if args.dry_run {
-        let [face, version, name] = BASE_PATH;
-        let path = [face, version, name, "preview"];
-        let found: ExceptionPreview =
-            client.send_json(Method::POST, &path, Vec::new(), &subject).await?;
+        let found = client.call(PreviewException { body: subject }).await?;
         let columns = [
             column("IMAGE", |found: &kedge_api::kedge::search::VulnerableImage| {
                 let tag = found.image.tag_history.first().map(|tag| tag.full_tag.as_str());
@@ -126,8 +120,8 @@ async fn add(session: &Session, args: AddArgs) -> Result<(), Failure> {
         return Ok(());
     }
     let (reason, owner, expires_at) = (args.reason, args.owner, args.expires);
-    let request = ExceptionRequest { subject, reason, owner, expires_at };
-    let made: Exception = client.send_json(Method::POST, &BASE_PATH, Vec::new(), &request).await?;
+    let body = ExceptionRequest { subject, reason, owner, expires_at };
+    let made = client.call(PutException { body }).await?;
     let facts = vec![
         ("id", made.id.as_str().into()),
         ("vulnerability", made.subject.vulnerability.as_str().into()),

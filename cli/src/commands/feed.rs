@@ -13,9 +13,11 @@ use crate::output::table::{Cell, Tone};
 use crate::receive::receive;
 use crate::text;
 use clap::{Args, Subcommand};
-use kedge_api::anchore::feeds::{FailedDriver, FeedMetadata, SyncFeedsResponse};
-use kedge_api::kedge::feeds::FeedGeneration;
-use kedge_client::{Query, put};
+use kedge_api::anchore::feeds::{FailedDriver, GetSystemFeeds};
+use kedge_api::kedge::feeds::{
+    ExportFeeds, FeedGeneration, ImportFeeds, SyncDriversQuery, SyncFeedDrivers,
+};
+use kedge_client::Request;
 use kedge_fetch::Draft;
 use kedge_fetch::bundle::{self, SigningKey};
 use serde::Serialize;
@@ -96,13 +98,10 @@ pub(crate) async fn run(session: &Session, command: FeedCommand) -> Result<Exit,
         FeedCommand::Rollback(output) => generation::roll_back(session, &output).await?,
         FeedCommand::Release(output) => generation::release(session, &output).await?,
         FeedCommand::Sync(args) => {
-            let mut query = Query::new();
-            let drivers = Some(args.drivers.join(",")).filter(|drivers| !drivers.is_empty());
-            put(&mut query, "driver", drivers);
-            put(&mut query, "force", args.force.then_some(true));
+            let query =
+                SyncDriversQuery { driver: args.drivers, force: args.force.then_some(true) };
             let stage = session.ui.stage("Syncing feeds");
-            let answer: SyncFeedsResponse =
-                session.client()?.post(&["kedge", "v1", "feeds", "sync"], query).await?;
+            let answer = session.client()?.call(SyncFeedDrivers { query }).await?;
             if !answer.kedge_failed.is_empty() {
                 drop(stage);
                 return Err(Failure::error(answer.message).code("feed_sync_failed"));
@@ -116,8 +115,7 @@ pub(crate) async fn run(session: &Session, command: FeedCommand) -> Result<Exit,
 }
 
 async fn list(session: &Session, output: &ListOutput) -> Result<(), Failure> {
-    let feeds: Vec<FeedMetadata> =
-        session.client()?.get(&["v2", "system", "feeds"], Vec::new()).await?;
+    let feeds = session.client()?.call(GetSystemFeeds {}).await?;
     let mut rows = Vec::new();
     for feed in &feeds {
         for group in &feed.groups {
@@ -158,9 +156,9 @@ fn synced(time: Option<&str>) -> Cell {
 async fn import(session: &Session, path: &Path) -> Result<(), Failure> {
     let file = tokio::fs::File::open(path).await.map_err(|error| Failure::file(path, &error))?;
     let stage = session.ui.stage(&format!("Uploading {}", path.display()));
-    let body = ("application/octet-stream", kedge_client::Body::from(file));
-    let place = ["kedge", "v1", "feeds", "bundle"];
-    let generation: FeedGeneration = session.client()?.upload(&place, body).await?;
+    let operation = ImportFeeds { query: Default::default() };
+    let generation =
+        session.client()?.upload(operation, "application/octet-stream", file.into()).await?;
     stage.done("Imported", &headline(&generation));
     Ok(())
 }
@@ -180,7 +178,7 @@ async fn export(session: &Session, args: &ExportArgs) -> Result<(), Failure> {
     let path = args.file.as_path();
     let key = args.key.as_deref().map(signing_key).transpose()?;
     let stage = session.ui.stage("Downloading");
-    let response = session.client()?.stream(&["kedge", "v1", "feeds", "bundle"]).await?;
+    let response = session.client()?.open(Request::new(ExportFeeds {})).await?;
     let failed = |error: std::io::Error| Failure::file(path, &error);
     let mut fresh = Draft::next_to(path, Draft::READABLE).map_err(failed)?;
     let count = receive(response, (&mut fresh, path), &stage, "download").await?;

@@ -6,10 +6,12 @@ use crate::exit::{Exit, Failure};
 use crate::output::list::{ListOutput, column};
 use clap::{Args, Subcommand};
 use kedge_api::anchore::groups::{
+    AddUserGroupRoles, AddUserGroupUsers, CreateUserGroup, DeleteUserGroup, DeleteUserGroupRole,
+    DeleteUserGroupUsers, GetUserGroup, ListUserGroupRoles, ListUserGroupUsers, ListUserGroups,
     MemberName, RoleName, UserGroup, UserGroupPost, UserGroupRolePost, UserGroupRoles,
-    UserGroupUser, UserGroupUsers, UserGroupUsersPost,
+    UserGroupRolesQuery, UserGroupUser, UserGroupUsersPost, UserGroupUsersQuery,
 };
-use kedge_client::{Client, Method, Query, put};
+use kedge_client::Client;
 
 /// Manage user groups and their roles
 #[derive(Debug, Subcommand)]
@@ -77,18 +79,11 @@ pub(crate) struct RoleArgs {
     account: Option<String>,
 }
 
-const GROUPS: [&str; 3] = ["v2", "system", "user-groups"];
-
-fn place<'a>(name: &'a str, part: &'a str) -> Vec<&'a str> {
-    let place = [GROUPS[0], GROUPS[1], GROUPS[2], name, part];
-    place.into_iter().filter(|part| !part.is_empty()).collect()
-}
-
 pub(crate) async fn run(session: &Session, command: GroupCommand) -> Result<Exit, Failure> {
     let client = session.client_for_own_account()?;
     match command {
         GroupCommand::List(output) => {
-            let rows: Vec<UserGroup> = client.get(&GROUPS, Query::new()).await?;
+            let rows = client.call(ListUserGroups { query: Default::default() }).await?;
             let columns = [
                 column("GROUP", |row: &UserGroup| row.name.as_str().into()),
                 column("ROLES", |row: &UserGroup| roles(&row.account_roles).into()),
@@ -97,37 +92,31 @@ pub(crate) async fn run(session: &Session, command: GroupCommand) -> Result<Exit
             output.list(session.out, "UserGroupList", &rows, &columns)?;
         }
         GroupCommand::Get(args) => {
-            let group: UserGroup = client.get(&place(&args.name, ""), Query::new()).await?;
-            let users: UserGroupUsers =
-                client.get(&place(&args.name, "users"), Query::new()).await?;
+            let group = client.call(GetUserGroup { group_uuid: args.name.clone() }).await?;
+            let users = client.call(ListUserGroupUsers { group_uuid: args.name }).await?;
             show(session, &args.output, &group, &users.items)?;
         }
         GroupCommand::Create(args) => {
             let body = UserGroupPost { name: args.name, description: args.description };
-            let group: UserGroup =
-                client.send_json(Method::POST, &GROUPS, Query::new(), &body).await?;
+            let group = client.call(CreateUserGroup { body }).await?;
             show(session, &args.output, &group, &[])?;
         }
         GroupCommand::Delete(args) => {
             session.confirm(&format!("delete user group {}?", args.name))?;
-            client.delete(&place(&args.name, ""), Query::new()).await?;
+            client.send(DeleteUserGroup { group_uuid: args.name.clone() }).await?;
             session.ui.note(&format!("deleted user group {}", args.name));
         }
         GroupCommand::Add(args) => {
             let usernames = args.users.into_iter().map(|username| MemberName { username });
             let body = UserGroupUsersPost { usernames: usernames.collect() };
-            let place = place(&args.name, "users");
-            let users: UserGroupUsers =
-                client.send_json(Method::POST, &place, Query::new(), &body).await?;
+            let users =
+                client.call(AddUserGroupUsers { group_uuid: args.name.clone(), body }).await?;
             let members = crate::text::count(users.items.len(), "member");
             session.ui.note(&format!("{} has {members}", args.name));
         }
         GroupCommand::Remove(args) => {
-            let mut query = Query::new();
-            for user in &args.users {
-                put(&mut query, "username", Some(user));
-            }
-            client.delete(&place(&args.name, "users"), query).await?;
+            let query = UserGroupUsersQuery { username: args.users.clone() };
+            client.send(DeleteUserGroupUsers { group_uuid: args.name.clone(), query }).await?;
             session.ui.note(&format!("removed {} from {}", args.users.join(", "), args.name));
         }
         GroupCommand::Grant(args) => {
@@ -137,9 +126,7 @@ pub(crate) async fn run(session: &Session, command: GroupCommand) -> Result<Exit
                 domain_name: Some(account.clone()),
                 roles: vec![RoleName { role: args.role.clone() }],
             };
-            let place = place(&args.name, "roles");
-            let _: UserGroupRoles =
-                client.send_json(Method::POST, &place, Query::new(), &body).await?;
+            client.call(AddUserGroupRoles { group_uuid: args.name.clone(), body }).await?;
             let text = format!("members of {} have the role {} in {account}", args.name, args.role);
             session.ui.note(&text);
         }
@@ -150,15 +137,15 @@ pub(crate) async fn run(session: &Session, command: GroupCommand) -> Result<Exit
 
 async fn revoke(session: &Session, client: &Client, args: RoleArgs) -> Result<(), Failure> {
     let account = account(session, client, args.account).await?;
-    let roles: UserGroupRoles = client.get(&place(&args.name, "roles"), Query::new()).await?;
+    let roles = client.call(ListUserGroupRoles { group_uuid: args.name.clone() }).await?;
     let there = roles.items.iter().filter(|item| item.domain_name == account);
     let mut there = there.flat_map(|item| &item.roles);
     let found = there.find(|role| role.role == args.role).ok_or_else(|| {
         Failure::error(format!("{} does not have the role {} in {account}", args.name, args.role))
     })?;
-    let mut query = Query::new();
-    put(&mut query, "membership_id", Some(&found.membership_id));
-    client.delete(&place(&args.name, "roles"), query).await?;
+    let membership_id = vec![found.membership_id.clone()];
+    let query = UserGroupRolesQuery { membership_id, ..Default::default() };
+    client.send(DeleteUserGroupRole { group_uuid: args.name.clone(), query }).await?;
     let text = format!("members of {} no longer have the role {}", args.name, args.role);
     session.ui.note(&format!("{text} in {account}"));
     Ok(())

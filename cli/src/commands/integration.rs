@@ -6,11 +6,14 @@ use crate::exit::{Exit, Failure};
 use crate::limits::INTEGRATION_USERS_MAX;
 use crate::text;
 use clap::{Args, Subcommand, ValueEnum};
-use kedge_api::anchore::accounts::{Account, AccountCreationRequest};
-use kedge_api::anchore::roles::RoleMember;
-use kedge_api::anchore::users::{Secret, User, UserCreationRequest};
-use kedge_api::kedge::keys::{Key, KeyRequest};
-use kedge_client::{Client, Error, Method, Query, put};
+use kedge_api::anchore::accounts::{AccountCreationRequest, CreateAccount, GetAccount};
+use kedge_api::anchore::roles::{AddRoleUser, DeleteMemberQuery, DeleteRoleUser, RoleMember};
+use kedge_api::anchore::users::{
+    CreateUser, CredentialKind, DeleteCredentialQuery, DeleteUser, DeleteUserCredential,
+    GetAccountUser, Secret, UserCreationRequest,
+};
+use kedge_api::kedge::keys::{CreateKey, Key, KeyRequest};
+use kedge_client::{Client, Error};
 
 /// Policy selectors for Anchore's admission controller. The selector matches every image, because
 /// the controller allows images that match no selector. It also names a user, because the
@@ -154,12 +157,12 @@ pub(crate) async fn create(
     let set_up = async {
         delete_password(client, &account, &name).await?;
         set_role(client, &account, &name, args.kind.role()).await?;
-        create_key(client, &body).await
+        create_key(client, body).await
     };
     let key = set_up.await;
-    let user = ["v2", "accounts", &account, "users", &name];
+    let delete_user = DeleteUser { account_name: account.clone(), username: name.clone() };
     if key.is_err()
-        && let Err(error) = client.delete(&user, Query::new()).await
+        && let Err(error) = client.send(delete_user).await
     {
         session.ui.warn(&format!("failed to delete the incomplete user {name}: {error}"));
     }
@@ -174,9 +177,8 @@ pub(crate) async fn create(
     Ok(IntegrationCredentials { account, key })
 }
 
-async fn create_key(client: &Client, body: &KeyRequest) -> Result<Key, Failure> {
-    let place = ["kedge", "v1", "api-keys"];
-    let refusal = match client.send_json(Method::POST, &place, Query::new(), body).await {
+async fn create_key(client: &Client, body: KeyRequest) -> Result<Key, Failure> {
+    let refusal = match client.call(CreateKey { body }).await {
         Ok(key) => return Ok(key),
         Err(Error::Refused(refusal)) => refusal,
         Err(error) => return Err(error.into()),
@@ -193,13 +195,12 @@ async fn create_key(client: &Client, body: &KeyRequest) -> Result<Key, Failure> 
 }
 
 async fn ensure_account(session: &Session, client: &Client, name: &str) -> Result<(), Failure> {
-    let found = client.get::<Account>(&["v2", "accounts", name], Query::new()).await;
+    let found = client.call(GetAccount { account_name: name.to_owned() }).await;
     match found {
         Ok(_) => Ok(()),
         Err(Error::Refused(refusal)) if refusal.status == 404 => {
             let body = AccountCreationRequest { name: name.to_owned(), email: None };
-            let place = ["v2", "accounts"];
-            let _: Account = client.send_json(Method::POST, &place, Query::new(), &body).await?;
+            client.call(CreateAccount { body }).await?;
             session.ui.note(&format!("created account {name}"));
             Ok(())
         }
@@ -216,8 +217,8 @@ async fn create_numbered_user(
 ) -> Result<String, Failure> {
     for number in 1..=INTEGRATION_USERS_MAX {
         let name = if number == 1 { usual.to_owned() } else { format!("{usual}-{number}") };
-        let place = ["v2", "accounts", account, "users", name.as_str()];
-        let found = client.get::<User>(&place, Query::new()).await;
+        let operation = GetAccountUser { account_name: account.to_owned(), username: name.clone() };
+        let found = client.call(operation).await;
         match found {
             Ok(_) => continue,
             Err(Error::Refused(refusal)) if refusal.status == 404 => {}
@@ -244,16 +245,15 @@ async fn create_user(client: &Client, account: &str, name: &str) -> Result<(), E
         user_type: None,
         idp_name: None,
     };
-    let place = ["v2", "accounts", account, "users"];
-    let _: User = client.send_json(Method::POST, &place, Query::new(), &body).await?;
+    client.call(CreateUser { account_name: account.to_owned(), body }).await?;
     Ok(())
 }
 
 /// Disables password login for the user.
 async fn delete_password(client: &Client, account: &str, name: &str) -> Result<(), Failure> {
-    let mut query = Query::new();
-    put(&mut query, "credential_type", Some("password"));
-    client.delete(&["v2", "accounts", account, "users", name, "credentials"], query).await?;
+    let (account_name, username) = (account.to_owned(), name.to_owned());
+    let query = DeleteCredentialQuery { credential_type: CredentialKind::Password };
+    client.send(DeleteUserCredential { account_name, username, query }).await?;
     Ok(())
 }
 
@@ -265,12 +265,12 @@ async fn set_role(client: &Client, account: &str, name: &str, role: &str) -> Res
         domain_name: Some(account.to_owned()),
         created_at: None,
     };
-    let place = ["v2", "rbac-manager", "roles", role, "members"];
-    let _: RoleMember = client.send_json(Method::POST, &place, Query::new(), &body).await?;
-    let mut query = Query::new();
-    put(&mut query, "username", Some(name));
-    put(&mut query, "domain_name", Some(account));
-    let first = ["v2", "rbac-manager", "roles", "full-control", "members"];
-    client.delete(&first, query).await?;
+    client.call(AddRoleUser { role_name: role.to_owned(), body }).await?;
+    let query = DeleteMemberQuery {
+        username: name.to_owned(),
+        for_account: None,
+        domain_name: Some(account.to_owned()),
+    };
+    client.send(DeleteRoleUser { role_name: "full-control".to_owned(), query }).await?;
     Ok(())
 }

@@ -5,9 +5,13 @@ use crate::exit::{Exit, Failure};
 use crate::output::list::{Column, ListOutput, column, wide};
 use crate::text;
 use clap::{Args, Subcommand};
-use kedge_api::anchore::integrations::{Integration, IntegrationList};
-use kedge_api::kedge::running::{RunningAnalysis, RunningImage, RunningImageList};
-use kedge_client::{Client, Method, Query, put};
+use kedge_api::anchore::integrations::{Integration, ListIntegrations};
+use kedge_api::anchore::inventory::{DeleteKubernetesNamespaces, DeleteNamespacesQuery};
+use kedge_api::kedge::running::{
+    GetRunningAnalysis, ListRunningImages, RunningAnalysis, RunningImage, RunningQuery,
+    SetRunningAnalysis,
+};
+use kedge_client::Client;
 
 const NOTES: &str = "\
 Anchore's agents work unmodified. To print their settings, run
@@ -66,26 +70,24 @@ pub(crate) async fn run(session: &Session, command: InventoryCommand) -> Result<
     let client = session.client()?;
     match command {
         InventoryCommand::List(args) => {
-            let mut query = Query::new();
-            put(&mut query, "cluster", args.cluster.as_deref());
-            put(&mut query, "namespace", args.namespace.as_deref());
-            put(&mut query, "image_digest", args.image.as_deref());
-            put(&mut query, "history", args.history.then_some(true));
-            let place = ["kedge", "v1", "running-images"];
-            let list: RunningImageList = client.get(&place, query).await?;
+            let query = RunningQuery {
+                cluster: args.cluster,
+                namespace: args.namespace,
+                image_digest: args.image,
+                history: args.history.then_some(true),
+            };
+            let list = client.call(ListRunningImages { query }).await?;
             args.output.list(session.out, "RunningImageList", &list.images, &images())?;
         }
         InventoryCommand::Agents(output) => {
-            let place = ["v2", "system", "integrations"];
-            let list: IntegrationList = client.get(&place, Query::new()).await?;
+            let list = client.call(ListIntegrations { query: Default::default() }).await?;
             output.list(session.out, "IntegrationList", &list.items, &agents())?;
         }
         InventoryCommand::Analysis(args) => analysis(session, &client, args).await?,
         InventoryCommand::Delete(args) => {
             session.confirm(&format!("delete the inventory of cluster {}?", args.cluster))?;
-            let mut query = Query::new();
-            put(&mut query, "cluster_name", Some(&args.cluster));
-            client.delete(&["v2", "kubernetes-namespaces"], query).await?;
+            let query = DeleteNamespacesQuery { cluster_name: Some(args.cluster.clone()) };
+            client.send(DeleteKubernetesNamespaces { query }).await?;
             session.ui.note(&format!("deleted the inventory of {}", args.cluster));
         }
     }
@@ -93,14 +95,13 @@ pub(crate) async fn run(session: &Session, command: InventoryCommand) -> Result<
 }
 
 async fn analysis(session: &Session, client: &Client, args: AnalysisArgs) -> Result<(), Failure> {
-    let place = ["kedge", "v1", "running-images", "analysis"];
-    let mut now: RunningAnalysis = client.get(&place, Query::new()).await?;
+    let mut now = client.call(GetRunningAnalysis {}).await?;
     if args.switch.is_some() || args.limit.is_some() {
         let wanted = RunningAnalysis {
             enabled: args.switch.map_or(now.enabled, |switch| switch == "on"),
             images_an_hour: args.limit.unwrap_or(now.images_an_hour),
         };
-        now = client.send_json(Method::PUT, &place, Query::new(), &wanted).await?;
+        now = client.call(SetRunningAnalysis { body: wanted }).await?;
     }
     let text = match now.enabled {
         true => format!(

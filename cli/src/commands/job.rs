@@ -6,8 +6,7 @@ use crate::output::list::{Column, ListOutput, column, spare, whole, wide};
 use crate::output::table::{Cell, Tone};
 use crate::text;
 use clap::{Args, Subcommand, ValueEnum};
-use kedge_api::kedge::jobs::{Job, JobList, JobState};
-use kedge_client::{Query, put};
+use kedge_api::kedge::jobs::{CancelJob, GetJob, Job, JobState, ListJobs, ListJobsQuery, RetryJob};
 
 /// List, retry and cancel background jobs
 #[derive(Debug, Subcommand)]
@@ -89,27 +88,29 @@ pub(crate) async fn run(session: &Session, command: JobCommand) -> Result<Exit, 
     let client = session.client()?;
     match command {
         JobCommand::List(args) => {
-            let mut query = Query::new();
-            put(&mut query, "state", args.state.map(|state| word(state.api())));
-            put(&mut query, "kind", args.kind.as_deref());
-            put(&mut query, "subject", args.subject.as_deref());
-            put(&mut query, "limit", Some(args.limit));
-            let list: JobList = client.get(&["kedge", "v1", "jobs"], query).await?;
+            let query = ListJobsQuery {
+                state: args.state.map(State::api),
+                kind: args.kind,
+                subject: args.subject,
+                limit: Some(args.limit),
+                after: None,
+            };
+            let list = client.call(ListJobs { query }).await?;
             args.output.list(session.out, "JobList", &list.jobs, &columns())?;
             if list.next.is_some() {
                 session.ui.note("more jobs are available; add a filter or raise --limit");
             }
         }
         JobCommand::Get(args) => {
-            let job = client.get(&["kedge", "v1", "jobs", &args.id], Vec::new()).await?;
+            let job = client.call(GetJob { job_id: args.id }).await?;
             show(session, &args.output, &job)?;
         }
         JobCommand::Retry(args) => {
-            let job = client.post(&["kedge", "v1", "jobs", &args.id, "retry"], Vec::new()).await?;
+            let job = client.call(RetryJob { job_id: args.id }).await?;
             show(session, &args.output, &job)?;
         }
         JobCommand::Cancel(args) => {
-            let job = client.post(&["kedge", "v1", "jobs", &args.id, "cancel"], Vec::new()).await?;
+            let job = client.call(CancelJob { job_id: args.id }).await?;
             show(session, &args.output, &job)?;
         }
     }

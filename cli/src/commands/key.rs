@@ -6,10 +6,12 @@ use crate::output::list::{Column, ListOutput, column, wide};
 use crate::output::table::{Cell, Tone};
 use crate::text;
 use clap::{Args, Subcommand};
-use kedge_api::anchore::keys::{ApiKey, ApiKeyPatch, ApiKeyStatus};
+use kedge_api::anchore::keys::{
+    ApiKeyPatch, ApiKeyStatus, DeleteApiKey, DeleteUserApiKey, PatchApiKey, PatchUserApiKey,
+};
 use kedge_api::anchore::users::Secret;
-use kedge_api::kedge::keys::{Key, KeyList, KeyRequest};
-use kedge_client::{Client, Method, Query, put};
+use kedge_api::kedge::keys::{CreateKey, Key, KeyRequest, KeysQuery, ListKeys};
+use kedge_client::Client;
 
 const NOTES: &str = "\
 Other clients send the key as the password of the user _api_key, or as a bearer token.";
@@ -80,32 +82,23 @@ pub(crate) struct NameArgs {
     owner: Owner,
 }
 
-const KEYS: [&str; 3] = ["kedge", "v1", "api-keys"];
-
 pub(crate) async fn run(session: &Session, command: KeyCommand) -> Result<Exit, Failure> {
     let client = session.client_for_own_account()?;
     match command {
         KeyCommand::Add(args) => create(session, &client, args).await?,
         KeyCommand::List(args) => {
-            let mut query = Query::new();
-            put(&mut query, "username", args.owner.username.as_ref());
-            put(&mut query, "account", account_of(session, &args.owner));
-            let list: KeyList = client.get(&KEYS, query).await?;
+            let account = account_of(session, &args.owner);
+            let query = KeysQuery { username: args.owner.username, account };
+            let list = client.call(ListKeys { query }).await?;
             args.output.list(session.out, "ApiKeyList", &list.keys, &columns())?;
         }
         KeyCommand::Revoke(args) => {
-            let place = place(session, &client, &args).await?;
-            let place: Vec<&str> = place.iter().map(String::as_str).collect();
-            let status = Some(ApiKeyStatus::Revoked);
-            let body = ApiKeyPatch { status, ..ApiKeyPatch::default() };
-            let _: ApiKey = client.send_json(Method::PATCH, &place, Query::new(), &body).await?;
+            revoke(session, &client, &args).await?;
             session.ui.note(&format!("revoked API key {}", args.name));
         }
         KeyCommand::Delete(args) => {
             session.confirm(&format!("delete API key {}?", args.name))?;
-            let place = place(session, &client, &args).await?;
-            let place: Vec<&str> = place.iter().map(String::as_str).collect();
-            client.delete(&place, Query::new()).await?;
+            delete(session, &client, &args).await?;
             session.ui.note(&format!("deleted API key {}", args.name));
         }
     }
@@ -116,19 +109,31 @@ fn account_of(session: &Session, owner: &Owner) -> Option<String> {
     owner.account.clone().or_else(|| session.overrides().account.clone())
 }
 
-/// Returns the API path of a key.
-async fn place(
-    session: &Session,
-    client: &Client,
-    args: &NameArgs,
-) -> Result<Vec<String>, Failure> {
-    let name = args.name.as_str();
-    let Some(user) = &args.owner.username else {
-        return Ok(["v2", "user", "api-keys", name].map(str::to_owned).to_vec());
+async fn revoke(session: &Session, client: &Client, args: &NameArgs) -> Result<(), Failure> {
+    let key_name = args.name.clone();
+    let body = ApiKeyPatch { status: Some(ApiKeyStatus::Revoked), ..ApiKeyPatch::default() };
+    match args.owner.username.clone() {
+        None => client.call(PatchApiKey { key_name, body }).await?,
+        Some(username) => {
+            let account_name =
+                super::role::account(session, client, args.owner.account.clone()).await?;
+            client.call(PatchUserApiKey { account_name, username, key_name, body }).await?
+        }
     };
-    let account = super::role::account(session, client, args.owner.account.clone()).await?;
-    let place = ["v2", "accounts", &account, "users", user, "api-keys", name];
-    Ok(place.map(str::to_owned).to_vec())
+    Ok(())
+}
+
+async fn delete(session: &Session, client: &Client, args: &NameArgs) -> Result<(), Failure> {
+    let key_name = args.name.clone();
+    match args.owner.username.clone() {
+        None => client.send(DeleteApiKey { key_name }).await?,
+        Some(username) => {
+            let account_name =
+                super::role::account(session, client, args.owner.account.clone()).await?;
+            client.send(DeleteUserApiKey { account_name, username, key_name }).await?;
+        }
+    }
+    Ok(())
 }
 
 async fn create(session: &Session, client: &Client, args: CreateArgs) -> Result<(), Failure> {
@@ -147,7 +152,7 @@ async fn create(session: &Session, client: &Client, args: CreateArgs) -> Result<
         account: account_of(session, &args.owner),
         username: args.owner.username,
     };
-    let key: Key = client.send_json(Method::POST, &KEYS, Query::new(), &body).await?;
+    let key = client.call(CreateKey { body }).await?;
     let value = key.value.as_ref().map(Secret::expose).unwrap_or_default();
     let facts = vec![
         ("key", value.into()),

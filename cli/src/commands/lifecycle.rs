@@ -7,11 +7,12 @@ use crate::output::table::{Cell, Tone};
 use crate::text;
 use clap::{Args, Subcommand};
 use kedge_api::anchore::lifecycle::{
-    ArtifactLifecyclePolicy, ArtifactLifecyclePolicyConditions, ArtifactLifecyclePolicyList,
-    ArtifactLifecyclePolicyResponse, LifecycleAction, LifecycleArtifactType,
+    ArtifactLifecyclePolicy, ArtifactLifecyclePolicyConditions, ArtifactLifecyclePolicyResponse,
+    CreateArtifactLifecyclePolicy, DeleteArtifactLifecyclePolicy, LifecycleAction,
+    LifecycleArtifactType, ListArtifactLifecyclePolicies, UpdateArtifactLifecyclePolicy,
 };
-use kedge_api::kedge::archives::{ExpiredImage, LifecyclePreview};
-use kedge_client::{Client, Method};
+use kedge_api::kedge::archives::{ExpiredImage, PreviewLifecycle};
+use kedge_client::Client;
 
 const NOTES: &str = "\
 Running images and base images are kept by default. To keep the analysis results of old images,
@@ -65,14 +66,12 @@ pub(crate) struct DeleteArgs {
     name: String,
 }
 
-const POLICIES: [&str; 3] = ["v2", "system", "artifact-lifecycle-policies"];
-
 pub(crate) async fn run(session: &Session, command: LifecycleCommand) -> Result<Exit, Failure> {
     let client = session.client()?;
     match command {
         LifecycleCommand::Add(args) => add(session, &client, args).await?,
         LifecycleCommand::List(output) => {
-            let list: ArtifactLifecyclePolicyList = client.get(&POLICIES, Vec::new()).await?;
+            let list = client.call(ListArtifactLifecyclePolicies {}).await?;
             output.list(session.out, "LifecyclePolicyList", &list.items, &columns())?;
         }
         LifecycleCommand::Delete(args) => {
@@ -82,8 +81,7 @@ pub(crate) async fn run(session: &Session, command: LifecycleCommand) -> Result<
                     args.name
                 )));
             };
-            let [version, area, kind] = POLICIES;
-            client.delete(&[version, area, kind, &id], Vec::new()).await?;
+            client.send(DeleteArtifactLifecyclePolicy { policy_uuid: id }).await?;
             session.ui.note(&format!("deleted lifecycle policy {}", args.name));
         }
     }
@@ -92,7 +90,7 @@ pub(crate) async fn run(session: &Session, command: LifecycleCommand) -> Result<
 
 /// Looks up a policy's ID by name or ID.
 async fn find(client: &Client, name: &str) -> Result<Option<String>, Failure> {
-    let list: ArtifactLifecyclePolicyList = client.get(&POLICIES, Vec::new()).await?;
+    let list = client.call(ListArtifactLifecyclePolicies {}).await?;
     Ok(list.items.into_iter().find(|it| it.name == name || it.uuid == name).map(|it| it.uuid))
 }
 
@@ -106,7 +104,7 @@ async fn add(session: &Session, client: &Client, args: AddArgs) -> Result<(), Fa
         artifact_type: LifecycleArtifactType::Image,
     };
     if args.dry_run {
-        return preview(session, client, &policy_conditions, &args.output).await;
+        return preview(session, client, policy_conditions, &args.output).await;
     }
     let body = ArtifactLifecyclePolicy {
         action: LifecycleAction::Delete,
@@ -115,26 +113,22 @@ async fn add(session: &Session, client: &Client, args: AddArgs) -> Result<(), Fa
         policy_conditions,
         enabled: Some(!args.disabled),
     };
-    let known = find(client, &args.name).await?;
-    let [version, area, kind] = POLICIES;
-    let (method, place) = match &known {
-        Some(id) => (Method::PUT, vec![version, area, kind, id]),
-        None => (Method::POST, POLICIES.to_vec()),
+    let stored = match find(client, &args.name).await? {
+        Some(policy_uuid) => {
+            client.call(UpdateArtifactLifecyclePolicy { policy_uuid, body }).await?
+        }
+        None => client.call(CreateArtifactLifecyclePolicy { body }).await?,
     };
-    let stored: ArtifactLifecyclePolicyResponse =
-        client.send_json(method, &place, Vec::new(), &body).await?;
     args.output.list(session.out, "LifecyclePolicyList", &[stored], &columns())
 }
 
 async fn preview(
     session: &Session,
     client: &Client,
-    conditions: &ArtifactLifecyclePolicyConditions,
+    conditions: ArtifactLifecyclePolicyConditions,
     output: &ListOutput,
 ) -> Result<(), Failure> {
-    let place = ["kedge", "v1", "lifecycle", "preview"];
-    let found: LifecyclePreview =
-        client.send_json(Method::POST, &place, Vec::new(), conditions).await?;
+    let found = client.call(PreviewLifecycle { body: conditions }).await?;
     let columns = [
         column("IMAGE", |row: &ExpiredImage| {
             row.tags.first().unwrap_or(&row.image_digest).as_str().into()

@@ -9,7 +9,8 @@ use crate::node;
 use crate::output::list::ListOutput;
 use base64::Engine as _;
 use clap::Args;
-use kedge_api::anchore::users::User;
+use kedge_api::anchore::system::Ping;
+use kedge_api::anchore::users::GetUser;
 use kedge_artifact::digest::Digest;
 use kedge_client::Client;
 use std::io::Write;
@@ -74,7 +75,7 @@ pub(crate) async fn login(session: &Session, args: LoginArgs) -> Result<Exit, Fa
         insecure: flags.insecure,
     };
     let client = node::client(connection, session.reliability())?;
-    let user: User = client.get(&["v2", "user"], Vec::new()).await?;
+    let user = client.call(GetUser {}).await?;
     let context = Context {
         url: join_urls(&urls),
         username: Some(username),
@@ -113,7 +114,7 @@ async fn pin(
             insecure: false,
         };
         let client = node::client(connection, session.reliability())?;
-        let known = client.without_retries().bytes(&["v2"]).await.map_err(Failure::from);
+        let known = client.without_retries().send(Ping {}).await.map_err(Failure::from);
         let is_unknown =
             |failure: &Failure| failure.message.to_ascii_lowercase().contains("certificate");
         if !known.is_err_and(|failure| is_unknown(&failure)) {
@@ -216,7 +217,7 @@ pub(crate) fn logout(session: &Session) -> Result<Exit, Failure> {
 
 pub(crate) async fn whoami(session: &Session, output: &ListOutput) -> Result<Exit, Failure> {
     let client = session.client()?;
-    let user: User = client.get(&["v2", "user"], Vec::new()).await?;
+    let user = client.call(GetUser {}).await?;
     let roles: Vec<String> = user
         .unified_roles
         .iter()

@@ -10,13 +10,13 @@ use crate::output::list::{ListOutput, column, whole, wide, wraps};
 use crate::output::table::Cell;
 use crate::text;
 use clap::{Args, Subcommand};
-use kedge_api::anchore::notifications::NotificationTestResult;
 use kedge_api::anchore::users::Secret;
 use kedge_api::kedge::notifications::{
-    MessageList, NotificationMessage, Preview, SendAgainRequest, SentAgain, SigningSecret, Target,
-    TargetList,
+    AddNotificationTarget, DeleteNotificationTarget, GetNotification, ListMessagesQuery,
+    ListNotificationTargets, ListNotifications, NotificationMessage, PreviewNotification,
+    RenewNotificationSecret, SendAgainRequest, SendNotificationsAgain, Target,
+    TestNotificationTarget, UpdateNotificationTarget,
 };
-use kedge_client::{Method, Query, put};
 use settings::{SettingsArgs, SettingsTarget};
 
 /// Send notifications by email, Slack, Teams, Jira, GitHub or webhook
@@ -128,12 +128,8 @@ pub(crate) struct SendArgs {
     all: Option<String>,
 }
 
-const ENDPOINTS: [&str; 4] = ["kedge", "v1", "notifications", "endpoints"];
-const MESSAGES: [&str; 4] = ["kedge", "v1", "notifications", "messages"];
-
 async fn endpoints(session: &Session) -> Result<Vec<Target>, Failure> {
-    let list: TargetList = session.client()?.get(&ENDPOINTS, Query::new()).await?;
-    Ok(list.endpoints)
+    Ok(session.client()?.call(ListNotificationTargets {}).await?.endpoints)
 }
 
 fn name(endpoint: &Target) -> &str {
@@ -158,11 +154,6 @@ async fn resolve_endpoint(session: &Session, wanted: &str) -> Result<Target, Fai
     })
 }
 
-/// Returns the API path of an endpoint, followed by `more`.
-fn endpoint_path<'a>(id: &'a str, more: &[&'a str]) -> Vec<&'a str> {
-    ENDPOINTS.into_iter().chain([id]).chain(more.iter().copied()).collect()
-}
-
 pub(crate) async fn run(session: &Session, command: NotificationCommand) -> Result<Exit, Failure> {
     match command {
         NotificationCommand::Endpoints(output) => list_endpoints(session, &output).await?,
@@ -174,9 +165,8 @@ pub(crate) async fn run(session: &Session, command: NotificationCommand) -> Resu
             let mut body = args.settings.request(session, SettingsTarget::New(&args.kind))?;
             body.kind = Some(args.kind);
             body.configuration.description = Some(args.name);
-            let client = session.client()?;
-            let added = client.send_json(Method::POST, &ENDPOINTS, Query::new(), &body).await;
-            let added: Target = added.map_err(settings::to_failure)?;
+            let added = session.client()?.call(AddNotificationTarget { body }).await;
+            let added = added.map_err(settings::to_failure)?;
             show(session, &args.output, &added)?;
         }
         NotificationCommand::Update(args) => {
@@ -184,17 +174,15 @@ pub(crate) async fn run(session: &Session, command: NotificationCommand) -> Resu
             let mut body = args.settings.request(session, SettingsTarget::Known(&known))?;
             body.configuration.description = args.rename;
             body.enabled = (args.enable || args.disable).then_some(args.enable);
-            let (client, path) = (session.client()?, endpoint_path(&known.id, &[]));
-            let changed = client.send_json(Method::PATCH, &path, Query::new(), &body).await;
-            let changed: Target = changed.map_err(settings::to_failure)?;
+            let operation = UpdateNotificationTarget { id: known.id, body };
+            let changed = session.client()?.call(operation).await.map_err(settings::to_failure)?;
             show(session, &args.output, &changed)?;
         }
         NotificationCommand::Test(args) => return test(session, &args).await,
         NotificationCommand::Preview(args) => preview(session, *args).await?,
         NotificationCommand::RenewSecret(args) => {
             let id = resolve_endpoint(session, &args.endpoint).await?.id;
-            let (client, path) = (session.client()?, endpoint_path(&id, &["signing-secret"]));
-            let made: SigningSecret = client.post(&path, Query::new()).await?;
+            let made = session.client()?.call(RenewNotificationSecret { id }).await?;
             let facts = vec![("signing secret", made.signing_secret.expose().into())];
             args.output.object(session.out, "SigningSecret", &made, facts)?;
         }
@@ -202,13 +190,12 @@ pub(crate) async fn run(session: &Session, command: NotificationCommand) -> Resu
             let known = resolve_endpoint(session, &args.endpoint).await?;
             session
                 .confirm(&format!("delete endpoint {} and its pending messages?", name(&known)))?;
-            session.client()?.delete(&endpoint_path(&known.id, &[]), Query::new()).await?;
+            session.client()?.send(DeleteNotificationTarget { id: known.id.clone() }).await?;
             session.ui.note(&format!("deleted endpoint {}", name(&known)));
         }
         NotificationCommand::List(args) => list_messages(session, args).await?,
         NotificationCommand::Get(args) => {
-            let path: Vec<&str> = MESSAGES.into_iter().chain([args.message.as_str()]).collect();
-            let found: NotificationMessage = session.client()?.get(&path, Query::new()).await?;
+            let found = session.client()?.call(GetNotification { id: args.message }).await?;
             args.output.object(session.out, "Notification", &found, message_facts(&found))?;
         }
         NotificationCommand::Send(args) => {
@@ -217,10 +204,7 @@ pub(crate) async fn run(session: &Session, command: NotificationCommand) -> Resu
                 None => None,
             };
             let body = SendAgainRequest { ids: args.messages, endpoint };
-            let path: Vec<&str> = MESSAGES.into_iter().chain(["send"]).collect();
-            let client = session.client()?;
-            let sent: SentAgain =
-                client.send_json(Method::POST, &path, Query::new(), &body).await?;
+            let sent = session.client()?.call(SendNotificationsAgain { body }).await?;
             let count = text::count(usize::try_from(sent.count).unwrap_or(usize::MAX), "message");
             session.ui.note(&format!("sending {count} again"));
         }
@@ -270,8 +254,7 @@ fn show(session: &Session, output: &ListOutput, endpoint: &Target) -> Result<(),
 
 async fn test(session: &Session, args: &NameArgs) -> Result<Exit, Failure> {
     let id = resolve_endpoint(session, &args.endpoint).await?.id;
-    let (client, path) = (session.client()?, endpoint_path(&id, &["test"]));
-    let result: NotificationTestResult = client.post(&path, Query::new()).await?;
+    let result = session.client()?.call(TestNotificationTarget { id }).await?;
     let facts = vec![
         ("test", result.status.as_str().into()),
         ("response", result.response.as_str().into()),
@@ -284,9 +267,7 @@ async fn preview(session: &Session, args: PreviewArgs) -> Result<(), Failure> {
     let known = resolve_endpoint(session, &args.endpoint).await?;
     let mut body = args.settings.request(session, SettingsTarget::Known(&known))?;
     body.id = Some(known.id);
-    let path = ["kedge", "v1", "notifications", "preview"];
-    let client = session.client()?;
-    let made: Preview = client.send_json(Method::POST, &path, Query::new(), &body).await?;
+    let made = session.client()?.call(PreviewNotification { body }).await?;
     let facts = vec![("title", made.title.as_str().into()), ("text", made.text.as_str().into())];
     args.output.object(session.out, "NotificationPreview", &made, facts)
 }
@@ -299,11 +280,13 @@ async fn list_messages(session: &Session, args: ListArgs) -> Result<(), Failure>
     let mut found: Vec<NotificationMessage> = Vec::new();
     let mut after: Option<String> = None;
     loop {
-        let mut query = Query::new();
-        put(&mut query, "state", args.state.as_deref());
-        put(&mut query, "endpoint", endpoint.as_deref());
-        put(&mut query, "after", after.as_deref());
-        let page: MessageList = session.client()?.get(&MESSAGES, query).await?;
+        let query = ListMessagesQuery {
+            state: args.state.clone(),
+            endpoint: endpoint.clone(),
+            after,
+            limit: None,
+        };
+        let page = session.client()?.call(ListNotifications { query }).await?;
         found.extend(page.messages);
         after = page.next;
         if after.is_none() || found.len() >= args.limit as usize {

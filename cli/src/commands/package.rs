@@ -6,8 +6,9 @@ use crate::output::list::{Column, ListOutput, column};
 use crate::text;
 use clap::{Args, Subcommand};
 use kedge_api::anchore::search::LookedAt;
-use kedge_api::kedge::packages::{PackageInImages, PackageList, containing};
-use kedge_client::{Query, put};
+use kedge_api::kedge::packages::{
+    PackageInImages, SearchPackages, SearchPackagesQuery, containing,
+};
 
 /// Search the packages of all images
 #[derive(Debug, Subcommand)]
@@ -59,13 +60,14 @@ async fn search(session: &Session, args: SearchArgs) -> Result<(), Failure> {
     let package = args.package.map(|text| if args.exact { text } else { partial(&text) });
     let (mut rows, mut after) = (Vec::new(), None);
     let looked_at = loop {
-        let mut query = Query::new();
-        put(&mut query, "package", package.as_deref());
-        put(&mut query, "type", args.kind.as_deref());
-        put(&mut query, "license", args.license.as_deref());
-        put(&mut query, "limit", Some(limit - rows.len()));
-        put(&mut query, "after", after);
-        let found: PackageList = client.get(&["kedge", "v1", "packages"], query).await?;
+        let query = SearchPackagesQuery {
+            package: package.clone(),
+            kind: args.kind.clone(),
+            license: args.license.clone(),
+            limit: Some(limit - rows.len()),
+            after,
+        };
+        let found = client.call(SearchPackages { query }).await?;
         rows.extend(found.packages);
         after = found.next;
         if after.is_none() || rows.len() >= limit {
@@ -88,6 +90,12 @@ async fn search(session: &Session, args: SearchArgs) -> Result<(), Failure> {
     }
     report_index_coverage(session, looked_at);
     Ok(())
+}
+
+/// Parses the `next_page` field of an image search, which is empty on the last page.
+pub(crate) fn next_page(text: &str) -> Result<Option<u32>, Failure> {
+    let page = (!text.is_empty()).then(|| text.parse()).transpose();
+    page.map_err(|_| Failure::error(format!("the node returned an invalid next_page: '{text}'")))
 }
 
 /// Prints a note if the result does not cover all images.
@@ -117,5 +125,12 @@ mod tests {
         ] {
             assert_eq!(partial(typed), sent);
         }
+    }
+
+    #[test]
+    fn the_next_page_is_a_number_or_empty() {
+        assert_eq!(next_page("2").unwrap(), Some(2));
+        assert_eq!(next_page("").unwrap(), None);
+        assert!(next_page("two").unwrap_err().message.contains("next_page"));
     }
 }

@@ -6,8 +6,11 @@ use crate::input;
 use crate::output::list::{Column, ListOutput, column};
 use crate::text;
 use clap::{Args, Subcommand};
-use kedge_api::kedge::parameters::{PARAMETER_BYTES_MAX, Parameter, ParameterList};
-use kedge_client::{Method, Query, Request, put};
+use kedge_api::kedge::parameters::{
+    DeleteParameter, GetParameter, ListParameters, ListParametersQuery, PARAMETER_BYTES_MAX,
+    Parameter, PutParameter,
+};
+use kedge_client::Request;
 use std::path::PathBuf;
 
 /// Manage cluster-wide key-value parameters
@@ -73,18 +76,11 @@ pub(crate) struct DeleteArgs {
     if_version: Option<u64>,
 }
 
-/// The path of a parameter, whose name may contain slashes.
-fn path(name: &str) -> Vec<&str> {
-    let mut path = vec!["kedge", "v1", "parameters"];
-    path.extend(name.split('/'));
-    path
-}
-
-fn condition(if_version: Option<u64>, if_absent: bool) -> Vec<(&'static str, String)> {
+fn with_condition(request: Request, if_version: Option<u64>, if_absent: bool) -> Request {
     match if_version {
-        Some(version) => vec![("if-match", format!("\"{version}\""))],
-        None if if_absent => vec![("if-none-match", "*".to_owned())],
-        None => Vec::new(),
+        Some(version) => request.with_header("if-match", format!("\"{version}\"")),
+        None if if_absent => request.with_header("if-none-match", "*".to_owned()),
+        None => request,
     }
 }
 
@@ -98,8 +94,8 @@ pub(crate) async fn run(session: &Session, command: ParameterCommand) -> Result<
 }
 
 async fn get(session: &Session, args: &GetArgs) -> Result<(), Failure> {
-    let place = path(&args.name);
-    let response = session.client()?.fetch(Request::new(Method::GET, &place, Vec::new())).await?;
+    let request = Request::new(GetParameter { name: args.name.clone() });
+    let response = session.client()?.fetch(request).await?;
     session.out.print(&response.bytes)?;
     if session.out.terminal && !response.bytes.ends_with(b"\n") {
         session.out.print(b"\n")?;
@@ -123,12 +119,9 @@ async fn set(session: &Session, args: SetArgs) -> Result<(), Failure> {
             value.len()
         )));
     }
-    let place = path(&args.name);
-    let request = Request {
-        body: Some(("application/octet-stream", value)),
-        headers: condition(args.if_version, args.if_absent),
-        ..Request::new(Method::PUT, &place, Vec::new())
-    };
+    let request =
+        Request::new(PutParameter { name: args.name }).with_body("application/octet-stream", value);
+    let request = with_condition(request, args.if_version, args.if_absent);
     let client = session.client()?;
     let stored: Parameter = client.json(&client.fetch(request).await?.bytes)?;
     let facts = vec![
@@ -140,10 +133,8 @@ async fn set(session: &Session, args: SetArgs) -> Result<(), Failure> {
 }
 
 async fn list(session: &Session, args: ListArgs) -> Result<(), Failure> {
-    let mut query = Query::new();
-    put(&mut query, "prefix", args.prefix);
-    put(&mut query, "limit", Some(args.limit));
-    let list: ParameterList = session.client()?.get(&["kedge", "v1", "parameters"], query).await?;
+    let query = ListParametersQuery { prefix: args.prefix, limit: Some(args.limit), after: None };
+    let list = session.client()?.call(ListParameters { query }).await?;
     args.output.list(session.out, "ParameterList", &list.parameters, &columns())?;
     if list.next.is_some() {
         session.ui.note("more parameters are available; use a longer PREFIX");
@@ -153,12 +144,8 @@ async fn list(session: &Session, args: ListArgs) -> Result<(), Failure> {
 
 async fn delete(session: &Session, args: &DeleteArgs) -> Result<(), Failure> {
     session.confirm(&format!("remove the parameter {}?", args.name))?;
-    let place = path(&args.name);
-    let request = Request {
-        headers: condition(args.if_version, false),
-        ..Request::new(Method::DELETE, &place, Vec::new())
-    };
-    session.client()?.fetch(request).await?;
+    let request = Request::new(DeleteParameter { name: args.name.clone() });
+    session.client()?.fetch(with_condition(request, args.if_version, false)).await?;
     session.ui.note(&format!("removed parameter {}", args.name));
     Ok(())
 }

@@ -16,9 +16,12 @@ use crate::output::pretty;
 use crate::output::table::{Cell, Tone};
 use crate::text;
 use clap::{Args, Subcommand};
-use kedge_api::anchore::policies::{PolicyRecord, PolicyUpdateRequest};
-use kedge_api::anchore::system::{GateSpec, TriggerParamSpec};
-use kedge_client::{Method, Query, put};
+use kedge_api::anchore::policies::{
+    AddPolicy, DeletePolicy, GetPolicy, ListPolicies, PolicyDetailQuery, PolicyRecord,
+    PolicyUpdateRequest, UpdatePolicy, UpdatePolicyQuery,
+};
+use kedge_api::anchore::system::{DescribePolicy, GateSpec, TriggerParamSpec};
+use kedge_client::Request;
 use kedge_policy::packs::Pack;
 use serde_json::value::RawValue;
 use std::path::{Path, PathBuf};
@@ -145,8 +148,7 @@ pub(crate) struct LintArgs {
 pub(crate) async fn run(session: &Session, command: PolicyCommand) -> Result<Exit, Failure> {
     match command {
         PolicyCommand::List(output) => {
-            let rows: Vec<PolicyRecord> =
-                session.client()?.get(&["v2", "policies"], Vec::new()).await?;
+            let rows = session.client()?.call(ListPolicies { query: Default::default() }).await?;
             output.list(session.out, "PolicyList", &rows, &columns())?;
         }
         PolicyCommand::Get(args) => {
@@ -166,7 +168,7 @@ pub(crate) async fn run(session: &Session, command: PolicyCommand) -> Result<Exi
         }
         PolicyCommand::Delete(args) => {
             session.confirm(&format!("delete policy {}?", args.id))?;
-            session.client()?.delete(&["v2", "policies", &args.id], Vec::new()).await?;
+            session.client()?.send(DeletePolicy { policy_id: args.id.clone() }).await?;
             session.ui.note(&format!("deleted policy {}", args.id));
         }
         PolicyCommand::Export(args) => export(session, &args).await?,
@@ -192,9 +194,8 @@ pub(crate) async fn run(session: &Session, command: PolicyCommand) -> Result<Exi
 }
 
 async fn get(session: &Session, id: &str) -> Result<PolicyRecord, Failure> {
-    let mut query = Query::new();
-    put(&mut query, "detail", Some(true));
-    Ok(session.client()?.get(&["v2", "policies", id], query).await?)
+    let query = PolicyDetailQuery { detail: Some(true) };
+    Ok(session.client()?.call(GetPolicy { policy_id: id.to_owned(), query }).await?)
 }
 
 /// Reads a document as raw JSON. The node validates it and reports every error.
@@ -242,10 +243,9 @@ async fn add(session: &Session, args: AddArgs) -> Result<(), Failure> {
     {
         session.ui.warn(&warning.to_string());
     }
-    let place = ["v2", "policies"];
+    let request = Request::new(AddPolicy {}).with_json(&document)?;
     let client = session.client()?;
-    let mut record: PolicyRecord =
-        client.send_json(Method::POST, &place, Vec::new(), &document).await?;
+    let mut record: PolicyRecord = client.json(&client.fetch(request).await?.bytes)?;
     if args.activate {
         record = replace(session, &record.policy_id, true, None).await?;
     }
@@ -269,9 +269,11 @@ async fn replace(
         created_at: None,
         last_updated: None,
     };
-    let mut query = Query::new();
-    put(&mut query, "active", Some(active));
-    Ok(session.client()?.send_json(Method::PUT, &["v2", "policies", id], query, &body).await?)
+    let query = UpdatePolicyQuery { active: Some(active) };
+    let request =
+        Request::new(UpdatePolicy { policy_id: id.to_owned(), query }).with_json(&body)?;
+    let client = session.client()?;
+    Ok(client.json(&client.fetch(request).await?.bytes)?)
 }
 
 async fn export(session: &Session, args: &ExportArgs) -> Result<(), Failure> {
@@ -331,7 +333,7 @@ async fn spec(session: &Session, args: &SpecArgs) -> Result<(), Failure> {
     let mut gates: Vec<GateSpec> = if args.local {
         serde_json::from_value(kedge_policy::spec::spec(false)).map_err(Failure::error)?
     } else {
-        session.client()?.get(&["v2", "system", "policy-spec"], Vec::new()).await?
+        session.client()?.call(DescribePolicy {}).await?
     };
     if let Some(name) = &args.gate {
         let names: Vec<String> = gates.iter().map(|gate| gate.name.clone()).collect();

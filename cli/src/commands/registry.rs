@@ -8,10 +8,15 @@ use crate::input;
 use crate::output::list::{Column, ListOutput, column, spare, whole, wide, wraps};
 use crate::text;
 use clap::{ArgAction, Args, Subcommand};
-use kedge_api::anchore::registries::{RegistryConfiguration, RegistryConfigurationRequest};
+use kedge_api::anchore::registries::{
+    CreateRegistry, DeleteRegistry, GetRegistry, ListRegistries, RegistryConfiguration,
+    RegistryConfigurationRequest, UpdateRegistry, ValidateQuery,
+};
 use kedge_api::anchore::users::Secret;
-use kedge_api::kedge::registries::{RegistryStep, RegistryTestRequest, RegistryTypeHelp};
-use kedge_client::{Method, Query, put};
+use kedge_api::kedge::registries::{
+    ListRegistryTypes, RegistryStep, RegistryTestRequest, RegistryTypeHelp, TestRegistry,
+};
+use kedge_client::Client;
 use std::path::{Path, PathBuf};
 
 const PASSWORDS: [&str; 2] = ["KEDGE_REGISTRY_PASSWORD", "ANCHORECTL_REGISTRY_PASSWORD"];
@@ -110,26 +115,25 @@ pub(crate) struct DeleteArgs {
 
 pub(crate) async fn run(session: &Session, command: RegistryCommand) -> Result<Exit, Failure> {
     match command {
-        RegistryCommand::Add(args) => store(session, args, Method::POST).await?,
-        RegistryCommand::Update(args) => store(session, args, Method::PUT).await?,
+        RegistryCommand::Add(args) => store(session, args, false).await?,
+        RegistryCommand::Update(args) => store(session, args, true).await?,
         RegistryCommand::List(output) => {
-            let rows = session.client()?.get(&["v2", "registries"], Vec::new()).await?;
+            let rows = session.client()?.call(ListRegistries {}).await?;
             show(session, &output, rows)?;
         }
         RegistryCommand::Get(args) => {
-            let rows = session.client()?.get(&path(&args.registry), Vec::new()).await?;
+            let rows = session.client()?.call(GetRegistry { registry: args.registry }).await?;
             show(session, &args.output, rows)?;
         }
         RegistryCommand::Delete(args) => {
             session.confirm(&format!("remove registry {} and its password?", args.registry))?;
-            session.client()?.delete(&path(&args.registry), Vec::new()).await?;
+            session.client()?.send(DeleteRegistry { registry: args.registry.clone() }).await?;
             session.ui.note(&format!("removed registry {}", args.registry));
         }
         RegistryCommand::Import(args) => import::run(session, args).await?,
         RegistryCommand::Test(args) => test(session, args).await?,
         RegistryCommand::Types(output) => {
-            let place = ["kedge", "v1", "registries", "types"];
-            let rows: Vec<RegistryTypeHelp> = session.client()?.get(&place, Vec::new()).await?;
+            let rows = session.client()?.call(ListRegistryTypes {}).await?;
             let columns = [
                 column("KIND", |row: &RegistryTypeHelp| row.title.as_str().into()),
                 column("TYPE", |row| row.registry_type.as_str().into()),
@@ -143,19 +147,24 @@ pub(crate) async fn run(session: &Session, command: RegistryCommand) -> Result<E
     Ok(Exit::Ok)
 }
 
-/// Returns the API path of a registry. The name may contain slashes, because the route matches the
-/// rest of the path.
-fn path(registry: &str) -> Vec<&str> {
-    ["v2", "registries"].into_iter().chain(registry.split('/')).collect()
+/// Updates the registry named `known`, or adds a registry if `known` is `None`.
+async fn save(
+    client: &Client,
+    known: Option<String>,
+    validate: bool,
+    body: RegistryConfigurationRequest,
+) -> Result<Vec<RegistryConfiguration>, Failure> {
+    let query = ValidateQuery { validate: Some(validate) };
+    Ok(match known {
+        Some(registry) => client.call(UpdateRegistry { registry, query, body }).await?,
+        None => client.call(CreateRegistry { query, body }).await?,
+    })
 }
 
 async fn test(session: &Session, args: TestArgs) -> Result<(), Failure> {
     let body = RegistryTestRequest { registry: args.registry.clone(), image: args.image };
-    let place = ["kedge", "v1", "registries", "test"];
     let stage = session.ui.stage("Testing the registry");
-    let client = session.client()?;
-    let steps: Vec<RegistryStep> =
-        client.send_json(Method::POST, &place, Query::new(), &body).await?;
+    let steps = session.client()?.call(TestRegistry { body }).await?;
     drop(stage);
     let columns = [
         column("STEP", |row: &RegistryStep| row.step.as_str().into()),
@@ -172,7 +181,7 @@ async fn test(session: &Session, args: TestArgs) -> Result<(), Failure> {
     }
 }
 
-async fn store(session: &Session, args: RegistryArgs, method: Method) -> Result<(), Failure> {
+async fn store(session: &Session, args: RegistryArgs, is_known: bool) -> Result<(), Failure> {
     let password = match &args.username {
         Some(username) if !args.password_stdin && IDENTITIES.contains(&username.as_str()) => {
             // `awsauto` is both the username and the password; the other identities have no
@@ -202,15 +211,10 @@ async fn store(session: &Session, args: RegistryArgs, method: Method) -> Result<
         registry_mirrors: args.mirrors.clone(),
         registry_proxy: args.proxy.clone(),
     };
-    let mut query = Query::new();
-    put(&mut query, "validate", Some(args.validate));
     let client = session.client()?;
-    let place =
-        if method == Method::POST { vec!["v2", "registries"] } else { path(&args.registry) };
     let stage = session.ui.stage("Checking the registry");
-    let sent = client.send_json(method, &place, query, &body).await;
-    let stored: Vec<RegistryConfiguration> = sent.map_err(|error| {
-        let failure = Failure::from(error);
+    let sent = save(&client, is_known.then(|| args.registry.clone()), args.validate, body).await;
+    let stored = sent.map_err(|failure| {
         // Suggest `--validate=false` only if validation was the cause.
         let is_tried = args.validate && failure.message.starts_with("cannot ");
         if !is_tried || failure.hint.is_some() {

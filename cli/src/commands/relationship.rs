@@ -7,9 +7,11 @@ use crate::output::list::{Column, ListOutput, column, wide, wraps};
 use crate::text;
 use clap::{Args, Subcommand, ValueEnum};
 use kedge_api::anchore::relationships::{
-    ArtifactReference, ArtifactRelationship, RelatedType, RelationshipSbomDiff, RelationshipType,
+    AddArtifactRelationship, ArtifactReference, ArtifactRelationship, DeleteArtifactRelationships,
+    DeleteRelationshipsQuery, GetRelationshipSbomDiff, ListArtifactRelationships,
+    ListRelationshipsQuery, RelatedType, RelationshipSbomDiff, RelationshipType,
 };
-use kedge_client::{Client, Method, Query, put};
+use kedge_client::Client;
 use serde::Serialize;
 
 const NOTES: &str = "\
@@ -73,8 +75,6 @@ enum Relation {
     ContainedBy,
 }
 
-const BASE_PATH: [&str; 2] = ["v2", "artifact-relationships"];
-
 /// Resolves an artifact. A UUID or a name with a commit is a source; anything else is an image.
 async fn artifact(
     session: &Session,
@@ -108,23 +108,19 @@ pub(crate) async fn run(session: &Session, command: RelationshipCommand) -> Resu
                 comment: args.comment,
                 user_metadata: None,
             };
-            let added: ArtifactRelationship =
-                client.send_json(Method::POST, &BASE_PATH, Vec::new(), &relationship).await?;
+            let added = client.call(AddArtifactRelationship { body: relationship }).await?;
             args.output.list(session.out, "RelationshipList", &[added], &columns())?;
         }
         RelationshipCommand::List(args) => {
-            let mut query = Query::new();
+            let mut query = ListRelationshipsQuery::default();
             if let Some(named) = &args.artifact {
-                let id = artifact(session, &client, named).await?.artifact_id;
-                put(&mut query, "artifact_id", Some(id));
+                query.artifact_id = Some(artifact(session, &client, named).await?.artifact_id);
             }
-            let found: Vec<ArtifactRelationship> = client.get(&BASE_PATH, query).await?;
+            let found = client.call(ListArtifactRelationships { query }).await?;
             args.output.list(session.out, "RelationshipList", &found, &columns())?;
         }
         RelationshipCommand::Diff(args) => {
-            let [version, place] = BASE_PATH;
-            let path = [version, place, &args.id, "diffs", "sbom"];
-            let found: RelationshipSbomDiff = client.get(&path, Vec::new()).await?;
+            let found = client.call(GetRelationshipSbomDiff { relationship_id: args.id }).await?;
             let columns = [
                 column("PACKAGE", |row: &Difference| row.package.as_str().into()),
                 column("SOURCE", |row| row.source.as_str().into()),
@@ -136,9 +132,8 @@ pub(crate) async fn run(session: &Session, command: RelationshipCommand) -> Resu
             session.ui.note(&format!("{same} with the same version in both artifacts"));
         }
         RelationshipCommand::Delete(args) => {
-            let mut query = Query::new();
-            put(&mut query, "relationship_ids", Some(&args.id));
-            client.delete(&BASE_PATH, query).await?;
+            let query = DeleteRelationshipsQuery { relationship_ids: vec![args.id.clone()] };
+            client.send(DeleteArtifactRelationships { query }).await?;
             session.ui.note(&format!("deleted relationship {}", args.id));
         }
     }

@@ -8,9 +8,9 @@ use crate::output::table::{Cell, Tone};
 use crate::text;
 use clap::{Args, Subcommand};
 use kedge_api::kedge::repositories::{
-    RegistryHook, Repository, RepositoryList, TagSelection, WatchAnswer, WatchPreview, WatchRequest,
+    CreateRegistryHook, DeleteRegistryHook, ListRepositories, Repository, TagSelection,
+    WatchPreview, WatchRepository, WatchRequest,
 };
-use kedge_client::Method;
 
 /// Watch repositories and analyze new tags automatically
 #[derive(Debug, Subcommand)]
@@ -94,8 +94,7 @@ pub(crate) async fn run(session: &Session, command: RepoCommand) -> Result<Exit,
     match command {
         RepoCommand::Add(args) => add(session, &args).await?,
         RepoCommand::List(output) => {
-            let list: RepositoryList =
-                session.client()?.get(&["kedge", "v1", "repositories"], Vec::new()).await?;
+            let list = session.client()?.call(ListRepositories {}).await?;
             output.list(session.out, "RepositoryList", &list.repositories, &columns())?;
         }
         RepoCommand::Watch(args) => {
@@ -136,9 +135,7 @@ async fn add(session: &Session, args: &AddArgs) -> Result<(), Failure> {
         dry_run: args.dry_run,
     };
     let stage = session.ui.stage("Reading the tags");
-    let path = ["kedge", "v1", "repositories"];
-    let client = session.client()?;
-    let answer: WatchAnswer = client.send_json(Method::POST, &path, Vec::new(), &body).await?;
+    let answer = session.client()?.call(WatchRepository { body }).await?;
     drop(stage);
     let mut facts = vec![
         ("repository", answer.repository.as_str().into()),
@@ -170,15 +167,14 @@ fn of_preview(preview: &WatchPreview) -> Vec<(&'static str, Cell)> {
 const TAGS_SHOWN: usize = 10;
 
 async fn webhook(session: &Session, args: &WebhookArgs) -> Result<(), Failure> {
-    let path = ["kedge", "v1", "registry-hook"];
     let client = session.client()?;
     if args.delete {
         session.confirm("delete the registry webhook?")?;
-        client.delete(&path, Vec::new()).await?;
+        client.send(DeleteRegistryHook {}).await?;
         session.ui.note("deleted the registry webhook");
         return Ok(());
     }
-    let hook: RegistryHook = client.post(&path, Vec::new()).await?;
+    let hook = client.call(CreateRegistryHook {}).await?;
     let facts = vec![("url", hook.url.expose().into()), ("secret", hook.secret.expose().into())];
     args.output.object(session.out, "RegistryHook", &hook, facts)?;
     session.ui.note(

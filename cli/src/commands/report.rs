@@ -13,7 +13,7 @@ use crate::Session;
 use crate::exit::{Exit, Failure};
 use crate::output::list::{Column, ListOutput, column, wide, wraps};
 use clap::{Args, Subcommand};
-use kedge_api::kedge::reports::{ReportTemplate, ReportTemplateList, RunReportQuery};
+use kedge_api::kedge::reports::{ListReportTemplates, ReportTemplate, RunReportQuery};
 use saved::{DeleteArgs, SaveArgs, ScheduleArgs, ShowArgs};
 use std::collections::BTreeMap;
 
@@ -126,13 +126,10 @@ impl Filters {
     }
 }
 
-const BASE_PATH: [&str; 3] = ["kedge", "v1", "reports"];
-const TEMPLATES: [&str; 3] = ["kedge", "v1", "report-templates"];
-
 pub(crate) async fn run(session: &Session, command: ReportCommand) -> Result<Exit, Failure> {
     match command {
         ReportCommand::Templates(output) => {
-            let list: ReportTemplateList = session.client()?.get(&TEMPLATES, Vec::new()).await?;
+            let list = session.client()?.call(ListReportTemplates {}).await?;
             output.list(session.out, "ReportTemplateList", &list.templates, &columns())?;
         }
         ReportCommand::Run(args) => run::run(session, *args).await?,

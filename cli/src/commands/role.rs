@@ -6,12 +6,15 @@ use crate::output::list::{Column, ListOutput, column, wide, wraps};
 use crate::output::table::{Cell, Tone};
 use crate::text;
 use clap::{Args, Subcommand};
-use kedge_api::anchore::roles::{Role, RoleSummary};
-use kedge_api::anchore::users::User;
-use kedge_api::kedge::roles::{
-    AccessReport, GrantRequest, Member, MemberList, RoleReport, RoleRequest,
+use kedge_api::anchore::roles::{
+    DeleteMemberQuery, DeleteRoleUser, GetRole, ListRoles, RoleSummary,
 };
-use kedge_client::{Client, Method, Query, put};
+use kedge_api::anchore::users::GetUser;
+use kedge_api::kedge::roles::{
+    AccessQuery, DeleteRole, ExplainAccess, GrantRequest, GrantRole, ListAccountsMembers, Member,
+    MembersQuery, PutRole, RoleRequest,
+};
+use kedge_client::Client;
 
 /// Manage roles and permissions (RBAC)
 #[derive(Debug, Subcommand)]
@@ -116,15 +119,12 @@ pub(crate) struct WhyArgs {
     output: ListOutput,
 }
 
-const MEMBERS: [&str; 3] = ["kedge", "v1", "role-members"];
-
 pub(crate) async fn run(session: &Session, command: RoleCommand) -> Result<Exit, Failure> {
     // The request names the account itself, so the caller does not need to switch to it.
     let client = session.client_for_own_account()?;
     match command {
         RoleCommand::List(output) => {
-            let rows: Vec<RoleSummary> =
-                client.get(&["v2", "rbac-manager", "roles"], Query::new()).await?;
+            let rows = client.call(ListRoles {}).await?;
             let columns = [
                 column("ROLE", |row: &RoleSummary| row.name.as_str().into()),
                 wraps("FOR", |row: &RoleSummary| row.description.as_str().into()),
@@ -132,8 +132,7 @@ pub(crate) async fn run(session: &Session, command: RoleCommand) -> Result<Exit,
             output.list(session.out, "RoleList", &rows, &columns)?;
         }
         RoleCommand::Get(args) => {
-            let place = ["v2", "rbac-manager", "roles", &args.role];
-            let role: Role = client.get(&place, Query::new()).await?;
+            let role = client.call(GetRole { role_name: args.role }).await?;
             let actions: Vec<&str> = role.permissions.iter().map(|it| it.action.as_str()).collect();
             let facts = vec![
                 ("role", role.name.as_str().into()),
@@ -145,21 +144,15 @@ pub(crate) async fn run(session: &Session, command: RoleCommand) -> Result<Exit,
         RoleCommand::Add(args) => create(session, &client, args).await?,
         RoleCommand::Delete(args) => {
             session.confirm(&format!("delete role {}?", args.role))?;
-            client.delete(&["kedge", "v1", "roles", &args.role], Query::new()).await?;
+            client.send(DeleteRole { role_name: args.role.clone() }).await?;
             session.ui.note(&format!("deleted role {}", args.role));
         }
         RoleCommand::Grant(args) => grant(session, &client, args).await?,
         RoleCommand::Revoke(args) => revoke(session, &client, args).await?,
         RoleCommand::Members(args) => {
-            let mut query = Query::new();
-            put(
-                &mut query,
-                "account",
-                args.account.or_else(|| session.overrides().account.clone()),
-            );
-            put(&mut query, "role", args.role);
-            put(&mut query, "username", args.username);
-            let list: MemberList = client.get(&MEMBERS, query).await?;
+            let account = args.account.or_else(|| session.overrides().account.clone());
+            let query = MembersQuery { account, role: args.role, username: args.username };
+            let list = client.call(ListAccountsMembers { query }).await?;
             args.output.list(session.out, "RoleMemberList", &list.members, &columns())?;
         }
         RoleCommand::Why(args) => why(session, &client, args).await?,
@@ -176,14 +169,12 @@ pub(crate) async fn account(
     if let Some(name) = named.or_else(|| session.overrides().account.clone()) {
         return Ok(name);
     }
-    let user: User = client.get(&["v2", "user"], Query::new()).await?;
-    Ok(user.account_name)
+    Ok(client.call(GetUser {}).await?.account_name)
 }
 
 async fn create(session: &Session, client: &Client, args: CreateArgs) -> Result<(), Failure> {
     let body = RoleRequest { description: args.description, permissions: args.allow };
-    let place = ["kedge", "v1", "roles", &args.role];
-    let role: RoleReport = client.send_json(Method::PUT, &place, Query::new(), &body).await?;
+    let role = client.call(PutRole { role_name: args.role, body }).await?;
     let facts = vec![
         ("role", role.name.as_str().into()),
         ("for", role.description.as_str().into()),
@@ -199,7 +190,7 @@ async fn grant(session: &Session, client: &Client, args: GrantArgs) -> Result<()
         account: Some(account(session, client, args.account).await?),
         expires_at: args.until.as_deref().map(text::until).transpose().map_err(Failure::usage)?,
     };
-    let member: Member = client.send_json(Method::POST, &MEMBERS, Query::new(), &body).await?;
+    let member = client.call(GrantRole { body }).await?;
     let facts = vec![
         ("user", member.username.as_str().into()),
         ("role", member.role.as_str().into()),
@@ -211,21 +202,24 @@ async fn grant(session: &Session, client: &Client, args: GrantArgs) -> Result<()
 
 async fn revoke(session: &Session, client: &Client, args: RevokeArgs) -> Result<(), Failure> {
     let account = account(session, client, args.account).await?;
-    let mut query = Query::new();
-    put(&mut query, "username", Some(&args.username));
-    put(&mut query, "domain_name", Some(&account));
-    client.delete(&["v2", "rbac-manager", "roles", &args.role, "members"], query).await?;
+    let query = DeleteMemberQuery {
+        username: args.username.clone(),
+        for_account: None,
+        domain_name: Some(account.clone()),
+    };
+    client.send(DeleteRoleUser { role_name: args.role.clone(), query }).await?;
     let RevokeArgs { username, role, .. } = args;
     session.ui.note(&format!("{username} no longer has the role {role} in {account}"));
     Ok(())
 }
 
 async fn why(session: &Session, client: &Client, args: WhyArgs) -> Result<(), Failure> {
-    let mut query = Query::new();
-    put(&mut query, "username", Some(&args.username));
-    put(&mut query, "permission", Some(&args.permission));
-    put(&mut query, "account", Some(account(session, client, args.account).await?));
-    let report: AccessReport = client.get(&["kedge", "v1", "access"], query).await?;
+    let query = AccessQuery {
+        username: Some(args.username),
+        permission: args.permission,
+        account: Some(account(session, client, args.account).await?),
+    };
+    let report = client.call(ExplainAccess { query }).await?;
     let allowed = match report.allowed {
         true => Cell::toned("yes", Tone::Good),
         false => Cell::toned("no", Tone::Bad),

@@ -5,8 +5,7 @@ use crate::exit::{Exit, Failure};
 use crate::output::list::{ListOutput, column, wide};
 use crate::text;
 use clap::{Args, Subcommand};
-use kedge_api::kedge::sessions::{SessionList, SessionReport};
-use kedge_client::{Query, put};
+use kedge_api::kedge::sessions::{EndOneSession, ListSessions, SessionReport, SessionsQuery};
 
 /// Manage browser sessions
 #[derive(Debug, Subcommand)]
@@ -36,11 +35,10 @@ pub(crate) struct EndArgs {
 
 pub(crate) async fn run(session: &Session, command: SessionCommand) -> Result<Exit, Failure> {
     let client = session.client()?;
-    let mut query = Query::new();
     match command {
         SessionCommand::List(args) => {
-            put(&mut query, "username", args.username);
-            let list: SessionList = client.get(&["kedge", "v1", "sessions"], query).await?;
+            let query = SessionsQuery { username: args.username };
+            let list = client.call(ListSessions { query }).await?;
             let columns = [
                 column("ID", |row: &SessionReport| row.id.as_str().into()),
                 column("ADDRESS", |row: &SessionReport| row.address.as_str().into()),
@@ -51,8 +49,8 @@ pub(crate) async fn run(session: &Session, command: SessionCommand) -> Result<Ex
             args.output.list(session.out, "SessionList", &list.sessions, &columns)?;
         }
         SessionCommand::End(args) => {
-            put(&mut query, "username", args.username);
-            client.delete(&["kedge", "v1", "sessions", &args.id], query).await?;
+            let query = SessionsQuery { username: args.username };
+            client.send(EndOneSession { session_id: args.id, query }).await?;
             session.ui.note("ended the session");
         }
     }

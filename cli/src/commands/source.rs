@@ -14,16 +14,19 @@ use crate::output::list::{Column, ListOutput, column, whole, wide, wraps};
 use crate::output::table::Cell;
 use crate::parts::Parts;
 use crate::text;
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, ValueEnum};
 use kedge_api::anchore::checks::PolicyStatus;
 use kedge_api::anchore::imports::SourceImportMetadata;
 use kedge_api::anchore::sources::{
-    Source, SourceManifest, SourcePackageVulnerabilityResponse, SourcePolicyEvaluation, SourcesList,
+    CheckSourceQuery, DeleteSource, GetSource, GetSourcePolicyCheck, GetSourceSbomCyclonedxJson,
+    GetSourceSbomNativeJson, GetSourceSbomSpdxJson, GetSourceVulnerabilities, ListSources, Source,
+    SourceManifest,
 };
 use kedge_api::anchore::vulnerabilities::{ImagePackageVulnerability, NOT_CHECKED};
+use kedge_api::kedge::imports::ImportSource;
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::enrichment::KEV_MISSING;
-use kedge_client::{Client, Method, Query, Request, put};
+use kedge_client::{Client, Request};
 use std::path::PathBuf;
 
 const NOTES: &str = "\
@@ -122,8 +125,18 @@ pub(crate) struct SbomArgs {
     /// HOST/REPOSITORY@COMMIT or source ID
     source: String,
     /// SBOM format
-    #[arg(short = 'o', long = "output", value_name = "FORMAT", default_value = "native-json", value_parser = ["native-json", "cyclonedx-json", "spdx-json"])]
-    format: String,
+    #[arg(short = 'o', long = "output", value_name = "FORMAT", default_value = "native-json")]
+    format: SbomFormat,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum SbomFormat {
+    #[value(name = "native-json")]
+    Native,
+    #[value(name = "cyclonedx-json")]
+    CycloneDx,
+    #[value(name = "spdx-json")]
+    Spdx,
 }
 
 pub(crate) async fn run(session: &Session, command: SourceCommand) -> Result<Exit, Failure> {
@@ -131,25 +144,31 @@ pub(crate) async fn run(session: &Session, command: SourceCommand) -> Result<Exi
     match command {
         SourceCommand::Add(args) => add(session, &client, args).await?,
         SourceCommand::List(output) => {
-            let list: SourcesList = client.get(&["v2", "sources"], Vec::new()).await?;
+            let list = client.call(ListSources {}).await?;
             output.list(session.out, "SourceList", &list.items, &columns())?;
         }
         SourceCommand::Get(args) => {
-            let id = id(&client, &args.source).await?;
-            let source: SourceManifest = client.get(&["v2", "sources", &id], Vec::new()).await?;
+            let source_id = id(&client, &args.source).await?;
+            let source = client.call(GetSource { source_id }).await?;
             show(session, &args.output, &source)?;
         }
         SourceCommand::Vuln(args) => return vuln(session, &client, &args).await,
         SourceCommand::Check(args) => return check(session, &client, &args).await,
         SourceCommand::Sbom(args) => {
-            let id = id(&client, &args.source).await?;
-            let path = ["v2", "sources", &id, "sbom", &args.format];
-            session.out.print(&client.bytes(&path).await?)?;
+            let source_id = id(&client, &args.source).await?;
+            let document = match args.format {
+                SbomFormat::Native => client.bytes(GetSourceSbomNativeJson { source_id }).await?,
+                SbomFormat::CycloneDx => {
+                    client.bytes(GetSourceSbomCyclonedxJson { source_id }).await?
+                }
+                SbomFormat::Spdx => client.bytes(GetSourceSbomSpdxJson { source_id }).await?,
+            };
+            session.out.print(&document)?;
         }
         SourceCommand::Delete(args) => {
-            let id = id(&client, &args.source).await?;
+            let source_id = id(&client, &args.source).await?;
             session.confirm(&format!("delete {}?", args.source))?;
-            client.delete(&["v2", "sources", &id], Vec::new()).await?;
+            client.send(DeleteSource { source_id, query: Default::default() }).await?;
             session.ui.note(&format!("deleted {}", args.source));
         }
     }
@@ -178,7 +197,7 @@ fn parts(text: &str) -> Result<(String, String, String), Failure> {
 /// Resolves a source's name or ID to its ID.
 pub(crate) async fn id(client: &Client, text: &str) -> Result<String, Failure> {
     let Ok((host, repository, revision)) = parts(text) else { return Ok(text.to_owned()) };
-    let list: SourcesList = client.get(&["v2", "sources"], Vec::new()).await?;
+    let list = client.call(ListSources {}).await?;
     let mut all = list.items.into_iter();
     let is_it = |row: &Source| {
         row.host == host && row.repository_name == repository && row.revision == revision
@@ -231,9 +250,7 @@ async fn add(session: &Session, client: &Client, args: AddArgs) -> Result<(), Fa
     form.put("sbom", Some(sbom));
     form.put("vex", args.vex.as_deref().map(input::document).transpose()?);
     let (media_type, bytes) = form.finish();
-    let path = ["kedge", "v1", "imports", "sources"];
-    let body = Some((media_type.as_str(), bytes));
-    let upload = Request { body, ..Request::new(Method::POST, &path, Query::new()) };
+    let upload = Request::new(ImportSource {}).with_body(&media_type, bytes);
     let added: SourceManifest = client.json(&client.fetch(upload).await?.bytes)?;
     show(session, &args.output, &added)
 }
@@ -269,9 +286,12 @@ fn columns() -> [Column<Source>; 5] {
 }
 
 async fn vuln(session: &Session, client: &Client, args: &VulnArgs) -> Result<Exit, Failure> {
-    let id = id(client, &args.source).await?;
-    let path = ["v2", "sources", &id, "vuln", "all"];
-    let answer: SourcePackageVulnerabilityResponse = client.get(&path, Vec::new()).await?;
+    let operation = GetSourceVulnerabilities {
+        source_id: id(client, &args.source).await?,
+        vuln_type: "all".to_owned(),
+        query: Default::default(),
+    };
+    let answer = client.call(operation).await?;
     let mut rows = answer.vulnerabilities;
     rows.retain(|row| row.vuln != NOT_CHECKED);
     let rank = |row: &ImagePackageVulnerability| SeverityRank::parse(&row.severity);
@@ -304,12 +324,10 @@ async fn vuln(session: &Session, client: &Client, args: &VulnArgs) -> Result<Exi
 }
 
 async fn check(session: &Session, client: &Client, args: &CheckArgs) -> Result<Exit, Failure> {
-    let id = id(client, &args.source).await?;
-    let mut query = Query::new();
-    put(&mut query, "policy_id", args.policy.as_deref());
-    put(&mut query, "kedge_allow_incomplete", Some(true));
-    let path = ["v2", "sources", &id, "check"];
-    let evaluation: SourcePolicyEvaluation = client.get(&path, query).await?;
+    let source_id = id(client, &args.source).await?;
+    let query =
+        CheckSourceQuery { policy_id: args.policy.clone(), kedge_allow_incomplete: Some(true) };
+    let evaluation = client.call(GetSourcePolicyCheck { source_id, query }).await?;
     let status = if evaluation.status == PolicyStatus::Pass { "pass" } else { "fail" };
     let facts = vec![
         ("evaluation", action_cell(status)),

@@ -6,10 +6,11 @@ use crate::input;
 use crate::output::list::{ListOutput, column};
 use clap::{Args, Subcommand};
 use kedge_api::kedge::providers::{
-    IdentityProvider, IdentityProviderList, IdentityProviderRequest, LdapSettings, OpenIdSettings,
-    ProviderGroup, SamlSettings,
+    DeleteIdentityProvider, GetIdentityProvider, IdentityProvider, IdentityProviderRequest,
+    LdapSettings, ListIdentityProviders, OpenIdSettings, ProviderGroup, PutIdentityProvider,
+    SamlSettings, ValidateQuery,
 };
-use kedge_client::{Client, Method, Query, put};
+use kedge_client::Client;
 use std::path::PathBuf;
 
 /// Variable for a provider's secret, which is separate from the login password.
@@ -181,13 +182,11 @@ fn group(text: &str) -> Result<ProviderGroup, String> {
     Ok(ProviderGroup { group: group.to_owned(), provider_group: provider_group.to_owned() })
 }
 
-const BASE_PATH: [&str; 3] = ["kedge", "v1", "identity-providers"];
-
 pub(crate) async fn run(session: &Session, command: SsoCommand) -> Result<Exit, Failure> {
     let client = session.client_for_own_account()?;
     match command {
         SsoCommand::List(output) => {
-            let list: IdentityProviderList = client.get(&BASE_PATH, Query::new()).await?;
+            let list = client.call(ListIdentityProviders {}).await?;
             let columns = [
                 column("NAME", |row: &IdentityProvider| row.name.as_str().into()),
                 column("PROTOCOL", |row: &IdentityProvider| protocol(row).into()),
@@ -199,8 +198,7 @@ pub(crate) async fn run(session: &Session, command: SsoCommand) -> Result<Exit, 
             output.list(session.out, "IdentityProviderList", &list.providers, &columns)?;
         }
         SsoCommand::Get(args) => {
-            let place = [BASE_PATH[0], BASE_PATH[1], BASE_PATH[2], &args.name];
-            let provider: IdentityProvider = client.get(&place, Query::new()).await?;
+            let provider = client.call(GetIdentityProvider { provider: args.name }).await?;
             show(session, &args.output, &provider)?;
         }
         SsoCommand::OpenId(args) => {
@@ -233,9 +231,7 @@ pub(crate) async fn run(session: &Session, command: SsoCommand) -> Result<Exit, 
         SsoCommand::Delete(args) => {
             let question = "delete identity provider {} and all its users?";
             session.confirm(&question.replace("{}", &args.name))?;
-            client
-                .delete(&[BASE_PATH[0], BASE_PATH[1], BASE_PATH[2], &args.name], Query::new())
-                .await?;
+            client.send(DeleteIdentityProvider { provider: args.name.clone() }).await?;
             session.ui.note(&format!("deleted identity provider {}", args.name));
         }
     }
@@ -267,10 +263,8 @@ async fn set(
         new_users: args.new_users,
         groups: args.groups,
     };
-    let mut query = Query::new();
-    put(&mut query, "validate", args.no_validate.then_some(false));
-    let place = [BASE_PATH[0], BASE_PATH[1], BASE_PATH[2], &args.name];
-    let provider: IdentityProvider = client.send_json(Method::PUT, &place, query, &body).await?;
+    let query = ValidateQuery { validate: args.no_validate.then_some(false) };
+    let provider = client.call(PutIdentityProvider { provider: args.name, query, body }).await?;
     show(session, &args.output, &provider)
 }
 

@@ -6,8 +6,10 @@ use crate::output::list::{Column, ListOutput, column, spare, whole, wide};
 use crate::output::table::{Cell, Tone};
 use crate::text;
 use clap::{Args, Subcommand};
-use kedge_api::anchore::subscriptions::{Subscription, SubscriptionRequest, SubscriptionUpdate};
-use kedge_client::{Method, Query, put};
+use kedge_api::anchore::subscriptions::{
+    AddSubscription, DeleteSubscription, ListSubscriptions, ListSubscriptionsQuery, Subscription,
+    SubscriptionRequest, SubscriptionUpdate, UpdateSubscription,
+};
 
 const TYPES: [&str; 5] =
     ["repo_update", "tag_update", "vuln_update", "policy_eval", "analysis_update"];
@@ -112,10 +114,11 @@ async fn find(
     key: Option<&str>,
     kind: Option<&str>,
 ) -> Result<Vec<Subscription>, Failure> {
-    let mut query = Query::new();
-    put(&mut query, "subscription_key", key);
-    put(&mut query, "subscription_type", kind);
-    Ok(session.client()?.get(&["v2", "subscriptions"], query).await?)
+    let query = ListSubscriptionsQuery {
+        subscription_key: key.map(str::to_owned),
+        subscription_type: kind.map(str::to_owned),
+    };
+    Ok(session.client()?.call(ListSubscriptions { query }).await?)
 }
 
 async fn id(session: &Session, wanted: &SubscriptionSelector) -> Result<String, Failure> {
@@ -131,11 +134,9 @@ pub(crate) async fn switch(
     wanted: &SubscriptionSelector,
     active: bool,
 ) -> Result<(), Failure> {
-    let id = id(session, wanted).await?;
+    let subscription_id = id(session, wanted).await?;
     let body = SubscriptionUpdate { active: Some(active), ..SubscriptionUpdate::default() };
-    let path = ["v2", "subscriptions", &id];
-    let changed = session.client()?.send_json(Method::PUT, &path, Vec::new(), &body).await?;
-    let _: Vec<Subscription> = changed;
+    session.client()?.call(UpdateSubscription { subscription_id, body }).await?;
     Ok(())
 }
 
@@ -148,9 +149,7 @@ async fn activate(session: &Session, wanted: &SubscriptionSelector) -> Result<()
         subscription_value: None,
         subscription_type: wanted.kind.clone(),
     };
-    let path = ["v2", "subscriptions"];
-    let added = session.client()?.send_json(Method::POST, &path, Vec::new(), &body).await?;
-    let _: Vec<Subscription> = added;
+    session.client()?.call(AddSubscription { body }).await?;
     Ok(())
 }
 
@@ -158,8 +157,8 @@ pub(crate) async fn delete(
     session: &Session,
     wanted: &SubscriptionSelector,
 ) -> Result<(), Failure> {
-    let id = id(session, wanted).await?;
-    session.client()?.delete(&["v2", "subscriptions", &id], Vec::new()).await?;
+    let subscription_id = id(session, wanted).await?;
+    session.client()?.send(DeleteSubscription { subscription_id }).await?;
     Ok(())
 }
 

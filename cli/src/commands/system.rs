@@ -18,8 +18,8 @@ use crate::output::list::{Column, ListOutput, column, spare, whole, wide, wraps}
 use crate::output::table::{Cell, Tone};
 use crate::text;
 use clap::{Args, Subcommand};
-use kedge_api::anchore::feeds::FeedMetadata;
-use kedge_api::anchore::system::{Service, ServiceVersion, SystemStatusResponse};
+use kedge_api::anchore::feeds::GetSystemFeeds;
+use kedge_api::anchore::system::{GetServiceDetail, ListServices, Readyz, Service, VersionCheck};
 use kedge_client::Client;
 use std::time::{Duration, Instant};
 
@@ -67,8 +67,8 @@ pub(crate) async fn run(session: &Session, command: SystemCommand) -> Result<Exi
         SystemCommand::Parameter(command) => parameter::run(session, command).await?,
         SystemCommand::Status(output) => {
             let client = session.client()?;
-            let version: ServiceVersion = client.get(&["v2", "version"], Vec::new()).await?;
-            let status: SystemStatusResponse = client.get(&["v2", "system"], Vec::new()).await?;
+            let version = client.call(VersionCheck {}).await?;
+            let status = client.call(GetServiceDetail {}).await?;
             session.ui.note(&format!(
                 "{} version {}, API {}, store schema {}",
                 client.node(),
@@ -85,7 +85,7 @@ pub(crate) async fn run(session: &Session, command: SystemCommand) -> Result<Exi
         }
         SystemCommand::Services(output) => {
             let client = session.client()?;
-            let rows: Vec<Service> = client.get(&["v2", "system", "services"], Vec::new()).await?;
+            let rows = client.call(ListServices {}).await?;
             output.list(session.out, "ServiceList", &rows, &columns())?;
         }
         SystemCommand::Wait(args) => wait(session, &args).await?,
@@ -113,13 +113,13 @@ async fn wait(session: &Session, args: &WaitArgs) -> Result<(), Failure> {
 
 /// Returns `None` if the node is ready, and an error if waiting cannot help.
 async fn why_not_ready(client: &Client, needs_feeds: bool) -> Result<Option<String>, Failure> {
-    if let Err(error) = client.bytes(&["readyz"]).await {
+    if let Err(error) = client.send(Readyz {}).await {
         return Ok(Some(Failure::from(error).message));
     }
     if !needs_feeds {
         return Ok(None);
     }
-    let feeds = client.get::<Vec<FeedMetadata>>(&["v2", "system", "feeds"], Vec::new()).await;
+    let feeds = client.call(GetSystemFeeds {}).await;
     match feeds.map_err(Failure::from) {
         Ok(feeds) if feeds.iter().any(|feed| feed.last_full_sync.is_some()) => Ok(None),
         Ok(_) => Ok(Some("no feed sync has finished yet; see 'kedgectl feed status'".to_owned())),

@@ -8,12 +8,13 @@ use crate::text;
 use crate::{environment, input};
 use clap::{Args, Subcommand};
 use kedge_api::anchore::users::{
-    AccessCredential, CredentialKind, CredentialRequest, Secret, User, UserCreationRequest,
-    UserKind, Users,
+    AccessCredential, AddCredential, CreateUser, CreateUserCredential, CredentialKind,
+    CredentialRequest, DeleteUser, ListAllSystemUsers, ListUsers, Secret, User,
+    UserCreationRequest, UserKind,
 };
-use kedge_api::kedge::users::NewUserRequest;
+use kedge_api::kedge::users::{CreateUserWithRole, NewUserRequest};
 use kedge_api::password::weakness;
-use kedge_client::{Client, Method};
+use kedge_client::Client;
 
 /// Variable for another user's new password, which is separate from the login password.
 const PASSWORDS: [&str; 1] = ["KEDGE_USER_PASSWORD"];
@@ -91,9 +92,8 @@ pub(crate) async fn run(session: &Session, command: UserCommand) -> Result<Exit,
         UserCommand::Add(args) => add(session, &client, args).await?,
         UserCommand::Delete(args) => {
             session.confirm(&format!("delete user {}?", args.username))?;
-            let account = account(session, &client, args.account).await?;
-            let place = ["v2", "accounts", &account, "users", &args.username];
-            client.delete(&place, Vec::new()).await?;
+            let account_name = account(session, &client, args.account).await?;
+            client.send(DeleteUser { account_name, username: args.username.clone() }).await?;
             session.ui.note(&format!("deleted user {}", args.username));
         }
         UserCommand::SetPassword(args) => set_password(session, &client, args).await?,
@@ -127,18 +127,16 @@ async fn add(session: &Session, client: &Client, args: PasswordArgs) -> Result<(
     let has_role = role.is_some();
     let read = || new_password(session, password_stdin, &username, &question, has_role);
     let password = sso.is_none().then(read).transpose()?;
-    let account = account(session, client, named).await?;
+    let account_name = account(session, client, named).await?;
     // A role needs the native route. An older node would ignore a role field on the v2 route and
     // grant full control.
-    let user: User = if has_role {
+    let user = if has_role {
         let body = NewUserRequest { username, password, idp_name: sso, role };
-        let place = ["kedge", "v1", "accounts", &account, "users"];
-        client.send_json(Method::POST, &place, Vec::new(), &body).await?
+        client.call(CreateUserWithRole { account_name, body }).await?
     } else {
         let user_type = sso.as_ref().map(|_| UserKind::Saml);
         let body = UserCreationRequest { username, password, user_type, idp_name: sso };
-        let place = ["v2", "accounts", &account, "users"];
-        client.send_json(Method::POST, &place, Vec::new(), &body).await?
+        client.call(CreateUser { account_name, body }).await?
     };
     show(session, &output, &user)?;
     session.ui.note(&granted(&user, has_role));
@@ -165,15 +163,14 @@ async fn set_password(session: &Session, client: &Client, args: SetArgs) -> Resu
     let user = args.username.as_deref().unwrap_or_default();
     let value = new_password(session, args.password_stdin, user, &question, false)?;
     let body = CredentialRequest { kind: CredentialKind::Password, value, created_at: None };
-    let account_name;
-    let place: Vec<&str> = match &args.username {
-        None => vec!["v2", "user", "credentials"],
+    let response = match args.username.clone() {
+        None => client.bytes(AddCredential { body }).await?,
         Some(username) => {
-            account_name = account(session, client, args.account).await?;
-            vec!["v2", "accounts", &account_name, "users", username, "credentials"]
+            let account_name = account(session, client, args.account).await?;
+            client.bytes(CreateUserCredential { account_name, username, body }).await?
         }
     };
-    let _: AccessCredential = client.send_json(Method::POST, &place, Vec::new(), &body).await?;
+    let _: AccessCredential = client.json(&response)?;
     session.ui.note(&format!("set the password of {whose}"));
     if args.username.is_none() {
         session.ui.note(
@@ -184,9 +181,9 @@ async fn set_password(session: &Session, client: &Client, args: SetArgs) -> Resu
 }
 
 async fn list(session: &Session, client: &Client, args: &ListArgs) -> Result<(), Failure> {
-    let rows: Vec<User> = match &args.account {
-        Some(account) => client.get(&["v2", "accounts", account, "users"], Vec::new()).await?,
-        None => client.get::<Users>(&["v2", "accounts", "users"], Vec::new()).await?.items,
+    let rows = match &args.account {
+        Some(account) => client.call(ListUsers { account_name: account.clone() }).await?,
+        None => client.call(ListAllSystemUsers {}).await?.items,
     };
     let columns = [
         column("USER", |row: &User| row.username.as_str().into()),

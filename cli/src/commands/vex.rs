@@ -6,9 +6,15 @@ use crate::exit::{Exit, Failure};
 use crate::input;
 use crate::output::list::{Column, ListOutput, column, wide};
 use crate::text;
-use clap::{Args, Subcommand};
-use kedge_api::kedge::vex::{UnusableStatements, VexDocument, VexDocumentList};
-use kedge_client::{Method, Query, Request, put};
+use clap::{Args, Subcommand, ValueEnum};
+use kedge_api::anchore::annotations::{
+    GetImageCyclonedxJson, GetImageCyclonedxXml, GetImageOpenvex,
+};
+use kedge_api::kedge::vex::{
+    AddVexDocument, AddVexQuery, DeleteVexDocument, GetVexDocument, ListVexDocuments,
+    UnusableStatements, VexDocument,
+};
+use kedge_client::Request;
 use std::path::PathBuf;
 
 const NOTES: &str = "\
@@ -53,19 +59,18 @@ pub(crate) struct ExportArgs {
     /// Image tag or digest
     image: String,
     /// Output format
-    #[arg(long, value_name = "FORMAT", default_value = "openvex",
-        value_parser = ["openvex", "cyclonedx-json", "cyclonedx-xml"])]
-    format: String,
+    #[arg(long, value_name = "FORMAT", default_value = "openvex")]
+    format: ExportFormat,
     /// Write to this file instead of standard output
     #[arg(short = 'f', long, value_name = "FILE")]
     file: Option<PathBuf>,
 }
 
-const BASE_PATH: [&str; 3] = ["kedge", "v1", "vex"];
-
-/// The path of a document, whose name may contain slashes.
-fn path(name: &str) -> Vec<&str> {
-    BASE_PATH.into_iter().chain(name.split('/')).collect()
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum ExportFormat {
+    Openvex,
+    CyclonedxJson,
+    CyclonedxXml,
 }
 
 pub(crate) async fn run(session: &Session, command: VexCommand) -> Result<Exit, Failure> {
@@ -73,13 +78,23 @@ pub(crate) async fn run(session: &Session, command: VexCommand) -> Result<Exit, 
     match command {
         VexCommand::Add(args) => add(session, args).await?,
         VexCommand::List(output) => {
-            let list: VexDocumentList = client.get(&BASE_PATH, Vec::new()).await?;
+            let list = client.call(ListVexDocuments {}).await?;
             output.list(session.out, "VexDocumentList", &list.documents, &columns())?;
         }
-        VexCommand::Get(args) => session.out.print(&client.bytes(&path(&args.name)).await?)?,
+        VexCommand::Get(args) => {
+            session.out.print(&client.bytes(GetVexDocument { name: args.name }).await?)?
+        }
         VexCommand::Export(args) => {
-            let image = digest(session, &client, &args.image).await?;
-            let document = client.bytes(&["v2", "images", &image, "vex", &args.format]).await?;
+            let image_digest = digest(session, &client, &args.image).await?;
+            let document = match args.format {
+                ExportFormat::Openvex => client.bytes(GetImageOpenvex { image_digest }).await?,
+                ExportFormat::CyclonedxJson => {
+                    client.bytes(GetImageCyclonedxJson { image_digest }).await?
+                }
+                ExportFormat::CyclonedxXml => {
+                    client.bytes(GetImageCyclonedxXml { image_digest }).await?
+                }
+            };
             match args.file {
                 Some(path) => {
                     std::fs::write(&path, document)
@@ -90,7 +105,7 @@ pub(crate) async fn run(session: &Session, command: VexCommand) -> Result<Exit, 
         }
         VexCommand::Delete(args) => {
             session.confirm(&format!("remove the VEX document {}?", args.name))?;
-            client.delete(&path(&args.name), Vec::new()).await?;
+            client.send(DeleteVexDocument { name: args.name.clone() }).await?;
             session.ui.note(&format!("removed VEX document {}", args.name));
         }
     }
@@ -101,11 +116,9 @@ async fn add(session: &Session, args: AddArgs) -> Result<(), Failure> {
     let own = args.file.file_name().map(|name| name.to_string_lossy().into_owned());
     let name = args.name.or(own.filter(|name| name != "-"));
     let name = name.ok_or_else(|| Failure::usage("the document needs a name; pass --name"))?;
-    let mut query = Query::new();
-    put(&mut query, "name", Some(&name));
-    let body = Some(("application/json", input::document(&args.file)?));
+    let request = Request::new(AddVexDocument { query: AddVexQuery { name } })
+        .with_body("application/json", input::document(&args.file)?);
     let client = session.client()?;
-    let request = Request { body, ..Request::new(Method::POST, &BASE_PATH, query) };
     let added: VexDocument = client.json(&client.fetch(request).await?.bytes)?;
     let facts = vec![
         ("name", added.name.as_str().into()),

@@ -1,7 +1,7 @@
 //! `kedgectl vuln`: queries a node's vulnerability data and finds affected images.
 
 use crate::Session;
-use crate::commands::package::report_index_coverage;
+use crate::commands::package::{next_page, report_index_coverage};
 use crate::commands::report::{ExportArgs, export};
 use crate::commands::scan::severity;
 use crate::exit::{Exit, Failure};
@@ -9,15 +9,17 @@ use crate::limits::LINKS_SHOWN;
 use crate::output::list::{Column, ListOutput, column, whole, wide, wraps};
 use crate::output::table::{Cell, Tone, plain};
 use crate::text;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{ArgAction, Args, Subcommand};
 use kedge_api::anchore::images::VerdictAction;
 use kedge_api::anchore::search::LookedAt;
 use kedge_api::kedge::search::{
-    AffectedPackage, PaginatedVulnerableImageList, VulnerabilityRecord, VulnerabilityRecordList,
-    VulnerableImage, VulnerablePackage,
+    AffectedPackage, PaginatedVulnerableImageList, QueryByVulnerabilityQuery,
+    QueryImagesByVulnerability, SearchVulnerabilities, SearchVulnerabilitiesQuery,
+    VulnerabilityRecord, VulnerableImage, VulnerablePackage,
 };
 use kedge_artifact::advisory::SeverityRank;
-use kedge_client::{Client, Query, put};
+use kedge_client::Client;
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
@@ -88,8 +90,8 @@ pub(crate) struct ImagesArgs {
     #[arg(long)]
     all: bool,
     /// Filter by the latest verdict of the active policy
-    #[arg(long, value_name = "ACTION", value_parser = ["go", "warn", "stop"])]
-    verdict: Option<String>,
+    #[arg(long, value_name = "ACTION", value_parser = verdict_parser())]
+    verdict: Option<VerdictAction>,
     /// Show only images that agents report as running
     #[arg(long)]
     running: bool,
@@ -98,17 +100,21 @@ pub(crate) struct ImagesArgs {
 }
 
 impl ImagesArgs {
-    fn choice(&self) -> Query<'static> {
-        let mut choice = Query::new();
-        put(&mut choice, "known_exploited", self.kev.then_some(true));
-        put(&mut choice, "vendor_only", Some(!self.all));
-        put(&mut choice, "verdict", self.verdict.as_deref());
-        put(&mut choice, "running", self.running.then_some(true));
-        choice
+    fn choice(&self) -> QueryByVulnerabilityQuery {
+        QueryByVulnerabilityQuery {
+            known_exploited: self.kev.then_some(true),
+            vendor_only: Some(!self.all),
+            verdict: self.verdict,
+            running: self.running.then_some(true),
+            ..Default::default()
+        }
     }
 }
 
-const BASE_PATH: [&str; 3] = ["kedge", "v1", "vulnerabilities"];
+fn verdict_parser() -> impl TypedValueParser<Value = VerdictAction> {
+    PossibleValuesParser::new(["go", "warn", "stop"])
+        .try_map(|word| serde_json::from_value::<VerdictAction>(word.into()))
+}
 
 pub(crate) async fn run(session: &Session, command: VulnCommand) -> Result<Exit, Failure> {
     match command {
@@ -123,17 +129,23 @@ pub(crate) async fn run(session: &Session, command: VulnCommand) -> Result<Exit,
 }
 
 async fn search(session: &Session, args: SearchArgs) -> Result<(), Failure> {
-    let mut query = Query::new();
-    put(&mut query, "id", Some(args.ids.join(",")).filter(|ids| !ids.is_empty()));
-    put(&mut query, "package", args.package);
-    put(&mut query, "purl", args.purl);
-    put(&mut query, "scope", args.scope);
-    put(&mut query, "severity", args.severity);
-    put(&mut query, "kev", args.kev);
-    put(&mut query, "epss", args.epss);
-    put(&mut query, "since", args.since);
-    put(&mut query, "limit", Some(args.limit));
-    let found: VulnerabilityRecordList = session.client()?.get(&BASE_PATH, query).await?;
+    // A query cannot encode NaN or infinity, so the filter would be dropped.
+    if args.epss.is_some_and(|epss| !epss.is_finite()) {
+        return Err(Failure::usage("--epss must be between 0 and 1"));
+    }
+    let query = SearchVulnerabilitiesQuery {
+        id: args.ids,
+        package: args.package,
+        purl: args.purl,
+        scope: args.scope,
+        severity: args.severity.map(|rank| rank.to_string()),
+        kev: args.kev,
+        epss: args.epss,
+        since: args.since,
+        limit: Some(args.limit as usize),
+        after: None,
+    };
+    let found = session.client()?.call(SearchVulnerabilities { query }).await?;
     args.output.list(session.out, "VulnerabilityRecordList", &found.vulnerabilities, &columns())?;
     if found.next.is_some() {
         session.ui.note("more results are available; filter with --scope, --severity or --since");
@@ -145,9 +157,8 @@ async fn search(session: &Session, args: SearchArgs) -> Result<(), Failure> {
 }
 
 async fn show(session: &Session, args: &ShowArgs) -> Result<(), Failure> {
-    let mut query = Query::new();
-    put(&mut query, "id", Some(&args.id));
-    let found: VulnerabilityRecordList = session.client()?.get(&BASE_PATH, query).await?;
+    let query = SearchVulnerabilitiesQuery { id: vec![args.id.clone()], ..Default::default() };
+    let found = session.client()?.call(SearchVulnerabilities { query }).await?;
     if found.vulnerabilities.is_empty() {
         let what = format!("no feed in use has a record of {}", args.id);
         return Err(
@@ -210,19 +221,18 @@ fn affected(row: &AffectedPackage) -> String {
 pub(crate) async fn images(
     session: &Session,
     id: Option<&str>,
-    choice: &Query<'_>,
+    choice: &QueryByVulnerabilityQuery,
     output: &ListOutput,
 ) -> Result<(), Failure> {
     let client = session.client()?;
-    let (mut rows, mut page) = (Vec::new(), "1".to_owned());
+    let (mut rows, mut page) = (Vec::new(), Some(1));
     let mut looked_at = LookedAt::default();
-    while !page.is_empty() {
-        let mut query = choice.clone();
-        put(&mut query, "vulnerability_id", id);
-        put(&mut query, "page", Some(&page));
+    while page.is_some() {
+        let vulnerability_id = id.map(str::to_owned);
+        let query = QueryByVulnerabilityQuery { vulnerability_id, page, ..choice.clone() };
         let found = images_page(session, &client, query).await?;
         rows.extend(found.images);
-        (page, looked_at) = (found.next_page, found.looked_at);
+        (page, looked_at) = (next_page(&found.next_page)?, found.looked_at);
     }
     let columns: [Column<VulnerableImage>; 8] = [
         column("TAG", |row| {
@@ -269,15 +279,13 @@ pub(crate) async fn images(
 async fn images_page(
     session: &Session,
     client: &Client,
-    query: Query<'_>,
+    query: QueryByVulnerabilityQuery,
 ) -> Result<PaginatedVulnerableImageList, Failure> {
     const PARAMETER: &str = "include_suppressed";
-    let place = ["kedge", "v1", "query", "images", "by-vulnerability"];
-    let mut extended = query.clone();
-    put(&mut extended, PARAMETER, Some(true));
-    match client.get(&place, extended).await.map_err(Failure::from) {
+    let extended = QueryByVulnerabilityQuery { include_suppressed: Some(true), ..query.clone() };
+    match client.call(QueryImagesByVulnerability { query: extended }).await.map_err(Failure::from) {
         Err(failure) if failure.message.contains(PARAMETER) => {
-            let page = client.get(&place, query).await?;
+            let page = client.call(QueryImagesByVulnerability { query }).await?;
             session.ui.warn(
                 "this node omits images with an exception or a VEX statement; upgrade the \
                      node to list them",
@@ -290,9 +298,8 @@ async fn images_page(
 
 /// Returns true if the node confirms that no feed has a record of the ID.
 async fn is_unknown(client: &Client, id: &str) -> bool {
-    let mut query = Query::new();
-    put(&mut query, "id", Some(id));
-    let found = client.get::<VulnerabilityRecordList>(&BASE_PATH, query).await;
+    let query = SearchVulnerabilitiesQuery { id: vec![id.to_owned()], ..Default::default() };
+    let found = client.call(SearchVulnerabilities { query }).await;
     found.is_ok_and(|found| found.vulnerabilities.is_empty())
 }
 

@@ -70,7 +70,7 @@ fn an_integration_prints_what_to_set_where() {
     }
     let lines: Vec<String> = stub.requests().into_iter().map(|request| request.line).collect();
     let taken =
-        "DELETE /v2/rbac-manager/roles/full-control/members?username=harbor&domain_name=harbor";
+        "DELETE /v2/rbac-manager/roles/full-control/members?domain_name=harbor&username=harbor";
     assert!(lines.iter().any(|line| line == taken), "{lines:?}");
     let ecs = home(&stub).ok(&["integration", "create", "ecs", "--in", "harbor"]).stdout;
     assert!(ecs.contains("  account: \"harbor\"\n  user: _api_key\n"), "{ecs}");

@@ -112,7 +112,8 @@ fn a_check_prints_each_gap_once() {
     let run = home(&stub).ok(&["image", "check", "app:1"]);
     assert_eq!(run.stderr.matches("no npm data").count(), 1, "{run:?}");
     assert!(run.stderr.contains("invalid pattern"), "{run:?}");
-    assert!(stub.requests().iter().any(|it| it.line.contains("check?tag=q.io%2Fapp%3A1")));
+    let target = "check?detail=false&kedge_allow_incomplete=true&tag=q.io%2Fapp%3A1";
+    assert!(stub.requests().iter().any(|it| it.line.ends_with(target)));
 }
 
 #[test]

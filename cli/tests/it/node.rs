@@ -485,7 +485,7 @@ fn a_node_that_cannot_list_accepted_findings_is_still_searched() {
     let empty = json!({"page": "1", "next_page": "", "returned_count": 0, "images": []});
     let stub = Stub::new(vec![
         (
-            "GET /kedge/v1/query/images/by-vulnerability?vendor_only=true&vulnerability_id=CVE-1&page=1&",
+            "GET /kedge/v1/query/images/by-vulnerability?include_suppressed=true&page=1&vendor_only=true&vulnerability_id=CVE-1",
             400,
             unknown,
         ),

@@ -4,7 +4,7 @@ use super::cluster::Cluster;
 use crate::limits::{PAUSE, REPORT_NAMESPACES, REPORT_PODS, REPORT_POLL_INTERVAL};
 use crate::nodes::FailureLog;
 use crate::{Logger, Nodes, now};
-use kedge_api::anchore::inventory::Labels;
+use kedge_api::anchore::inventory::{Labels, PostKubernetesInventory};
 use parking_lot::Mutex;
 use serde::Serialize;
 use std::borrow::Cow;
@@ -197,7 +197,7 @@ pub(super) async fn run(
             tokio::time::sleep(REPORT_POLL_INTERVAL).await;
             continue;
         };
-        let sent = nodes.report(to, "kubernetes-inventory", bytes).await;
+        let sent = nodes.report(to, PostKubernetesInventory {}, bytes).await;
         cluster.lock().end_report(&names, sent.is_ok());
         match sent {
             Ok(()) => {

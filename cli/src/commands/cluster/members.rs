@@ -1,6 +1,6 @@
 //! Changing members: promote, demote, drain, remove, transfer, finalize, rotate, snapshot.
 
-use super::{path, role_word};
+use super::role_word;
 use crate::Session;
 use crate::exit::Failure;
 use crate::output::list::{Column, ListOutput, column, spare, whole, wide};
@@ -8,10 +8,10 @@ use crate::output::table::{Cell, Tone};
 use crate::text;
 use clap::Args;
 use kedge_api::kedge::cluster::{
-    Accepted, ClusterLevel, Leader, Member, MemberList, NodeRole, NodeState, RoleRequest, Snapshot,
-    TransferRequest,
+    DrainMember, FinalizeUpgrade, GetMember, ListMembers, MakeSnapshot, Member, NodeRole,
+    NodeState, RemoveMember, RemoveMemberQuery, RoleRequest, RotateAuthority, SetMemberRole,
+    TransferLeadership, TransferRequest, UndrainMember,
 };
-use kedge_client::{Method, Query, put};
 
 #[derive(Debug, Args)]
 pub(crate) struct NodeArgs {
@@ -81,7 +81,7 @@ fn columns() -> [Column<Member>; 9] {
 }
 
 pub(crate) async fn list(session: &Session, output: &ListOutput) -> Result<(), Failure> {
-    let list: MemberList = session.client()?.get(&path(&["members"]), Vec::new()).await?;
+    let list = session.client()?.call(ListMembers {}).await?;
     output.list(session.out, "MemberList", &list.members, &columns())
 }
 
@@ -102,10 +102,9 @@ pub(crate) async fn set_role(
     args: &NodeArgs,
     role: NodeRole,
 ) -> Result<(), Failure> {
-    let place = path(&["members", &args.node, "role"]);
     let body = RoleRequest { role };
     let client = session.client()?;
-    let member: Member = client.send_json(Method::PUT, &place, Vec::new(), &body).await?;
+    let member = client.call(SetMemberRole { node: args.node.clone(), body }).await?;
     show(session, &args.output, &member)?;
     session.ui.note(
         "the leader applies the change in the background; follow it with 'kedgectl cluster \
@@ -114,9 +113,16 @@ pub(crate) async fn set_role(
     Ok(())
 }
 
-pub(crate) async fn drain(session: &Session, args: &NodeArgs, verb: &str) -> Result<(), Failure> {
-    let place = path(&["members", &args.node, verb]);
-    let member: Member = session.client()?.post(&place, Vec::new()).await?;
+pub(crate) async fn set_draining(
+    session: &Session,
+    args: &NodeArgs,
+    is_draining: bool,
+) -> Result<(), Failure> {
+    let (client, node) = (session.client()?, args.node.clone());
+    let member = match is_draining {
+        true => client.call(DrainMember { node }).await?,
+        false => client.call(UndrainMember { node }).await?,
+    };
     show(session, &args.output, &member)?;
     if member.state == NodeState::Draining {
         session.ui.note(
@@ -129,21 +135,18 @@ pub(crate) async fn drain(session: &Session, args: &NodeArgs, verb: &str) -> Res
 
 pub(crate) async fn remove(session: &Session, args: &RemoveArgs) -> Result<(), Failure> {
     let client = session.client()?;
-    let member: Member = client.get(&path(&["members", &args.node]), Vec::new()).await?;
+    let member = client.call(GetMember { node: args.node.clone() }).await?;
     let what = format!("{} ({}, {})", member.id, member.name, role_word(member.role));
     session.confirm(&format!("permanently remove {what} from the cluster?"))?;
-    let mut query = Query::new();
-    put(&mut query, "force", args.force.then_some("true"));
+    let query = RemoveMemberQuery { force: args.force.then_some(true) };
     // Use the ID, because the name may belong to another node by now.
-    let bytes = client.delete(&path(&["members", &member.id]), query).await?;
-    show(session, &args.output, &client.json(&bytes)?)
+    let removed = client.call(RemoveMember { node: member.id, query }).await?;
+    show(session, &args.output, &removed)
 }
 
 pub(crate) async fn transfer(session: &Session, args: &TransferArgs) -> Result<(), Failure> {
     let body = TransferRequest { to: args.to.clone() };
-    let place = path(&["transfer"]);
-    let client = session.client()?;
-    let leader: Leader = client.send_json(Method::POST, &place, Vec::new(), &body).await?;
+    let leader = session.client()?.call(TransferLeadership { body }).await?;
     let facts = vec![
         ("leader", leader.leader.clone().unwrap_or_else(|| "not known yet".to_owned()).into()),
         ("term", leader.term.to_string().into()),
@@ -153,20 +156,19 @@ pub(crate) async fn transfer(session: &Session, args: &TransferArgs) -> Result<(
 
 pub(crate) async fn finalize(session: &Session, output: &ListOutput) -> Result<(), Failure> {
     session.confirm("raise the cluster version? Older releases will no longer be able to join")?;
-    let level: ClusterLevel = session.client()?.post(&path(&["finalize"]), Vec::new()).await?;
+    let level = session.client()?.call(FinalizeUpgrade {}).await?;
     let facts = vec![("cluster version", level.level.to_string().into())];
     output.object(session.out, "ClusterLevel", &level, facts)
 }
 
 pub(crate) async fn rotate(session: &Session) -> Result<(), Failure> {
-    let accepted: Accepted =
-        session.client()?.post(&path(&["rotate-authority"]), Vec::new()).await?;
+    let accepted = session.client()?.call(RotateAuthority {}).await?;
     session.ui.note(&accepted.message);
     Ok(())
 }
 
 pub(crate) async fn snapshot(session: &Session, output: &ListOutput) -> Result<(), Failure> {
-    let snapshot: Snapshot = session.client()?.post(&path(&["snapshot"]), Vec::new()).await?;
+    let snapshot = session.client()?.call(MakeSnapshot {}).await?;
     let facts =
         vec![("node", snapshot.node.as_str().into()), ("index", snapshot.index.to_string().into())];
     output.object(session.out, "Snapshot", &snapshot, facts)

@@ -73,10 +73,6 @@ pub(crate) const fn role_word(role: NodeRole) -> &'static str {
     }
 }
 
-pub(crate) fn path<'a>(rest: &[&'a str]) -> Vec<&'a str> {
-    [&["kedge", "v1", "cluster"], rest].concat()
-}
-
 pub(crate) async fn run(session: &Session, command: ClusterCommand) -> Result<Exit, Failure> {
     match command {
         ClusterCommand::Status(args) => return status::status(session, &args).await,
@@ -90,8 +86,8 @@ pub(crate) async fn run(session: &Session, command: ClusterCommand) -> Result<Ex
         ClusterCommand::Demote(args) => {
             members::set_role(session, &args, NodeRole::Learner).await?;
         }
-        ClusterCommand::Drain(args) => members::drain(session, &args, "drain").await?,
-        ClusterCommand::Undrain(args) => members::drain(session, &args, "undrain").await?,
+        ClusterCommand::Drain(args) => members::set_draining(session, &args, true).await?,
+        ClusterCommand::Undrain(args) => members::set_draining(session, &args, false).await?,
         ClusterCommand::Remove(args) => members::remove(session, &args).await?,
         ClusterCommand::Transfer(args) => members::transfer(session, &args).await?,
         ClusterCommand::Finalize(output) => members::finalize(session, &output).await?,

@@ -1,13 +1,12 @@
 //! `cluster status` and `cluster leader`.
 
-use super::path;
 use crate::Session;
 use crate::exit::{Exit, Failure};
 use crate::output::list::{Column, ListOutput, column, spare, whole, wide};
 use crate::output::table::{Cell, Tone};
 use crate::text;
 use clap::Args;
-use kedge_api::kedge::cluster::{ClusterStatus, NodeRole, NodeState, NodeStatus};
+use kedge_api::kedge::cluster::{ClusterStatus, GetClusterStatus, NodeRole, NodeState, NodeStatus};
 use kedge_artifact::time::Timestamp;
 
 /// Show the health of each node and whether the cluster accepts writes
@@ -26,7 +25,7 @@ before writes stop. JSON and wide output add clock skew, certificate expiry and 
 Exits with code 6 if the cluster does not accept writes.";
 
 pub(crate) async fn status(session: &Session, args: &StatusArgs) -> Result<Exit, Failure> {
-    let status: ClusterStatus = session.client()?.get(&path(&["status"]), Vec::new()).await?;
+    let status = session.client()?.call(GetClusterStatus {}).await?;
     args.output.list_in(session.out, "ClusterStatus", &status, &status.nodes, &columns())?;
     session.ui.note(&quorum(&status));
     for problem in problems(&status) {
@@ -136,7 +135,7 @@ fn columns() -> [Column<NodeStatus>; 16] {
 }
 
 pub(crate) async fn leader(session: &Session, output: &ListOutput) -> Result<(), Failure> {
-    let status: ClusterStatus = session.client()?.get(&path(&["status"]), Vec::new()).await?;
+    let status = session.client()?.call(GetClusterStatus {}).await?;
     let leader = status.nodes.iter().find(|node| Some(&node.id) == status.leader.as_ref());
     let Some(leader) = leader else {
         let what = "this node does not know of a current leader";

@@ -1,6 +1,6 @@
 //! `cluster token` and `cluster replace`: single-use join tokens.
 
-use super::{Role, path, role_word};
+use super::{Role, role_word};
 use crate::Session;
 use crate::exit::Failure;
 use crate::output::list::{Column, ListOutput, column, wide};
@@ -8,10 +8,10 @@ use crate::output::table::{Cell, Tone};
 use crate::text;
 use clap::{Args, Subcommand};
 use kedge_api::kedge::cluster::{
-    ClusterStatus, JoinToken, JoinTokenList, JoinTokenRequest, Member, NewJoinToken,
+    ClusterStatus, CreateJoinToken, GetClusterStatus, GetMember, JoinToken, JoinTokenRequest,
+    ListJoinTokens, NewJoinToken, RevokeJoinToken,
 };
 use kedge_artifact::time::Timestamp;
-use kedge_client::Method;
 use std::time::Duration;
 
 /// Create a single-use join token for a new node
@@ -71,14 +71,14 @@ pub(crate) async fn run(session: &Session, args: TokenArgs) -> Result<(), Failur
                 replaces: None,
                 valid_minutes: Some(minutes(args.new.valid)?),
             };
-            create(session, &wanted, &args.new.output).await
+            create(session, wanted, &args.new.output).await
         }
         Some(TokenVerb::List(output)) => {
-            let list: JoinTokenList = session.client()?.get(&path(&["tokens"]), Vec::new()).await?;
+            let list = session.client()?.call(ListJoinTokens {}).await?;
             output.list(session.out, "JoinTokenList", &list.tokens, &columns())
         }
         Some(TokenVerb::Revoke { id }) => {
-            session.client()?.delete(&path(&["tokens", &id]), Vec::new()).await?;
+            session.client()?.send(RevokeJoinToken { token_id: id.clone() }).await?;
             session.ui.note(&format!("revoked token {id}"));
             Ok(())
         }
@@ -87,7 +87,7 @@ pub(crate) async fn run(session: &Session, args: TokenArgs) -> Result<(), Failur
 
 pub(crate) async fn replace(session: &Session, args: &ReplaceArgs) -> Result<(), Failure> {
     let client = session.client()?;
-    let old: Member = client.get(&path(&["members", &args.node]), Vec::new()).await?;
+    let old = client.call(GetMember { node: args.node.clone() }).await?;
     session.ui.note(&format!(
         "{} ({}) stays a {} until the new node has caught up and votes; the old node is then \
          removed",
@@ -100,7 +100,7 @@ pub(crate) async fn replace(session: &Session, args: &ReplaceArgs) -> Result<(),
         replaces: Some(old.id),
         valid_minutes: Some(minutes(args.valid)?),
     };
-    create(session, &wanted, &args.output).await
+    create(session, wanted, &args.output).await
 }
 
 /// Converts a lifetime to whole minutes, rounded up.
@@ -114,12 +114,11 @@ fn minutes(valid: Duration) -> Result<u32, Failure> {
 
 async fn create(
     session: &Session,
-    wanted: &JoinTokenRequest,
+    wanted: JoinTokenRequest,
     output: &ListOutput,
 ) -> Result<(), Failure> {
     let client = session.client()?;
-    let made: NewJoinToken =
-        client.send_json(Method::POST, &path(&["tokens"]), Vec::new(), wanted).await?;
+    let made = client.call(CreateJoinToken { body: wanted }).await?;
     if output.is_plain() {
         session.out.print(format!("{}\n", made.token).as_bytes())?;
     } else {
@@ -132,7 +131,7 @@ async fn create(
         output.object(session.out, "NewJoinToken", &made, facts)?;
     }
     // The address is only for the hint, so a failed status request is not an error.
-    let status: Option<ClusterStatus> = client.get(&path(&["status"]), Vec::new()).await.ok();
+    let status = client.call(GetClusterStatus {}).await.ok();
     let address = status.and_then(|status| join_address(&status));
     session.ui.note(&hint(&made, address.as_deref()));
     Ok(())

@@ -10,8 +10,9 @@ use crate::exit::{Exit, Failure};
 use crate::text;
 use clap::Args;
 use futures::future::BoxFuture;
+use kedge_api::kedge::feeds::{GetFeedManifest, ReadFeedSegment, ReadSegmentQuery};
 use kedge_artifact::reference::Reference;
-use kedge_client::{Client, Query, put};
+use kedge_client::Client;
 use kedge_feeds::dataset::{Manifest, SegmentFile};
 use kedge_fetch::Options;
 use kedge_fetch::bundle::PublicKey;
@@ -97,7 +98,7 @@ impl SharedCopy for Node {
 
     fn manifest(&self) -> BoxFuture<'_, Result<Manifest, String>> {
         Box::pin(async {
-            let bytes = self.0.bytes(&["kedge", "v1", "feeds", "manifest"]).await;
+            let bytes = self.0.bytes(GetFeedManifest {}).await;
             Manifest::parse(&bytes.map_err(|it| it.to_string())?).map_err(|it| it.to_string())
         })
     }
@@ -106,11 +107,10 @@ impl SharedCopy for Node {
         Box::pin(async move {
             let (digest, mut bytes) = (file.digest.to_string(), Vec::new());
             for offset in range.clone().step_by(NODE_READ_BYTES) {
-                let mut query = Query::new();
-                put(&mut query, "offset", Some(offset));
-                put(&mut query, "length", Some((range.end - offset).min(NODE_READ_BYTES as u64)));
-                let path = ["kedge", "v1", "feeds", "segments", &digest];
-                bytes.extend(self.0.bytes_of(&path, query).await.map_err(|it| it.to_string())?);
+                let length = (range.end - offset).min(NODE_READ_BYTES as u64);
+                let query = ReadSegmentQuery { offset, length };
+                let operation = ReadFeedSegment { digest: digest.clone(), query };
+                bytes.extend(self.0.bytes(operation).await.map_err(|it| it.to_string())?);
             }
             Ok(bytes)
         })

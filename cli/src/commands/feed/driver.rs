@@ -9,8 +9,9 @@ use crate::output::table::{Cell, Tone};
 use crate::text;
 use clap::{Args, Subcommand};
 use kedge_api::anchore::users::Secret;
-use kedge_api::kedge::feeds::{FeedDriver, FeedDriverList, SetFeedDriverRequest};
-use kedge_client::Method;
+use kedge_api::kedge::feeds::{
+    FeedDriver, GetFeedDriver, ListFeedDrivers, PutFeedDriver, SetFeedDriverRequest,
+};
 use std::path::PathBuf;
 
 /// Configure feed drivers on all nodes, without a restart
@@ -72,18 +73,11 @@ pub(crate) struct SetArgs {
     output: ListOutput,
 }
 
-const DRIVERS: [&str; 4] = ["kedge", "v1", "feeds", "drivers"];
-
-fn path(driver: &str) -> [&str; 5] {
-    let [a, b, c, d] = DRIVERS;
-    [a, b, c, d, driver]
-}
-
 pub(crate) async fn run(session: &Session, command: DriverCommand) -> Result<(), Failure> {
     match command {
         DriverCommand::List(output) => list(session, &output).await,
         DriverCommand::Get(args) => {
-            let driver = session.client()?.get(&path(&args.driver), Vec::new()).await?;
+            let driver = session.client()?.call(GetFeedDriver { driver: args.driver }).await?;
             show(session, &args.output, &driver)
         }
         DriverCommand::Enable(args) => switch(session, &args.drivers, true).await,
@@ -95,16 +89,16 @@ pub(crate) async fn run(session: &Session, command: DriverCommand) -> Result<(),
 async fn put(
     session: &Session,
     driver: &str,
-    settings: &SetFeedDriverRequest,
+    body: SetFeedDriverRequest,
 ) -> Result<FeedDriver, Failure> {
-    Ok(session.client()?.send_json(Method::PUT, &path(driver), Vec::new(), settings).await?)
+    Ok(session.client()?.call(PutFeedDriver { driver: driver.to_owned(), body }).await?)
 }
 
 async fn switch(session: &Session, drivers: &[String], enabled: bool) -> Result<(), Failure> {
     let settings =
         SetFeedDriverRequest { enabled: Some(enabled), ..SetFeedDriverRequest::default() };
     for driver in drivers {
-        put(session, driver, &settings).await?;
+        put(session, driver, settings.clone()).await?;
         let word = if enabled { "on" } else { "off; its data is removed at the next sync" };
         session.ui.note(&format!("{driver} is {word}"));
     }
@@ -135,7 +129,7 @@ async fn set(session: &Session, args: SetArgs) -> Result<(), Failure> {
             Failure::usage("no settings specified").hint("see 'kedgectl feed driver set --help'")
         );
     }
-    let driver = put(session, &args.driver, &settings).await?;
+    let driver = put(session, &args.driver, settings).await?;
     show(session, &args.output, &driver)
 }
 
@@ -164,7 +158,7 @@ fn columns() -> [Column<FeedDriver>; 11] {
 }
 
 pub(super) async fn list(session: &Session, output: &ListOutput) -> Result<(), Failure> {
-    let list: FeedDriverList = session.client()?.get(&DRIVERS, Vec::new()).await?;
+    let list = session.client()?.call(ListFeedDrivers {}).await?;
     output.list(session.out, "FeedDriverList", &list.drivers, &columns())
 }
 

@@ -8,9 +8,9 @@ use crate::text;
 use clap::Args;
 use kedge_api::kedge::feeds::FeedGeneration;
 use kedge_api::kedge::generations::{
-    DriverDifference, FeedAge, FeedStatus, GenerationDifference, RollBackRequest,
+    DiffGenerations, DiffGenerationsQuery, DriverDifference, FeedAge, FeedStatus, GetFeedStatus,
+    ReleaseFeeds, RollBackFeeds, RollBackRequest,
 };
-use kedge_client::{Method, Query, put};
 
 #[derive(Debug, Args)]
 pub(crate) struct DiffArgs {
@@ -45,8 +45,7 @@ fn short(id: &str) -> String {
 }
 
 pub(super) async fn status(session: &Session, output: &ListOutput) -> Result<(), Failure> {
-    let status: FeedStatus =
-        session.client()?.get(&["kedge", "v1", "feeds", "status"], Vec::new()).await?;
+    let status = session.client()?.call(GetFeedStatus {}).await?;
     show(session, output, &status)
 }
 
@@ -84,11 +83,8 @@ fn show(session: &Session, output: &ListOutput, status: &FeedStatus) -> Result<(
 }
 
 pub(super) async fn diff(session: &Session, args: &DiffArgs) -> Result<(), Failure> {
-    let mut query = Query::new();
-    put(&mut query, "from", Some(&args.from));
-    put(&mut query, "to", Some(&args.to));
-    let found: GenerationDifference =
-        session.client()?.get(&["kedge", "v1", "feeds", "diff"], query).await?;
+    let query = DiffGenerationsQuery { from: Some(args.from.clone()), to: Some(args.to.clone()) };
+    let found = session.client()?.call(DiffGenerations { query }).await?;
     let columns = [
         column("DRIVER", |row: &DriverDifference| row.driver.as_str().into()),
         column("BEFORE", |row: &DriverDifference| row.records_before.to_string().into()),
@@ -104,7 +100,7 @@ pub(super) async fn diff(session: &Session, args: &DiffArgs) -> Result<(), Failu
 
 pub(super) async fn roll_back(session: &Session, output: &ListOutput) -> Result<(), Failure> {
     let client = session.client()?;
-    let status: FeedStatus = client.get(&["kedge", "v1", "feeds", "status"], Vec::new()).await?;
+    let status = client.call(GetFeedStatus {}).await?;
     let missing = || Failure::not_found("the node has no vulnerability data");
     let generation = status.active.ok_or_else(missing)?.id;
     session.confirm(&format!(
@@ -112,14 +108,11 @@ pub(super) async fn roll_back(session: &Session, output: &ListOutput) -> Result<
         short(&generation)
     ))?;
     // The request names the generation, so that a repeated request cannot roll back twice.
-    let request = RollBackRequest { generation };
-    let place = ["kedge", "v1", "feeds", "rollback"];
-    let status = client.send_json(Method::POST, &place, Vec::new(), &request).await?;
+    let status = client.call(RollBackFeeds { body: RollBackRequest { generation } }).await?;
     show(session, output, &status)
 }
 
 pub(super) async fn release(session: &Session, output: &ListOutput) -> Result<(), Failure> {
-    let place = ["kedge", "v1", "feeds", "release"];
-    let status: FeedStatus = session.client()?.post(&place, Vec::new()).await?;
+    let status = session.client()?.call(ReleaseFeeds {}).await?;
     show(session, output, &status)
 }

@@ -9,12 +9,12 @@ use crate::text;
 use base64::Engine;
 use clap::Args;
 use kedge_api::anchore::images::{
-    AnalysisStatus, AnchoreImage, ImageAnalysisRequest, ImageSource, RegistryDigestSource,
-    RegistryTagSource,
+    AddImage, AddImageQuery, AnalysisStatus, AnchoreImage, GetImage, ImageAnalysisRequest,
+    ImageSource, RegistryDigestSource, RegistryTagSource,
 };
-use kedge_api::kedge::jobs::JobList;
+use kedge_api::kedge::jobs::{ListJobs, ListJobsQuery};
 use kedge_artifact::reference::Reference;
-use kedge_client::{Client, Method, Query, put};
+use kedge_client::Client;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -92,13 +92,13 @@ async fn submit(
     args: &AddArgs,
 ) -> Result<AnchoreImage, Failure> {
     let body = request(args)?;
-    let mut query = Query::new();
-    put(&mut query, "force", args.force.then_some(true));
-    let platforms = Some(args.platform.join(",")).filter(|text| !text.is_empty());
-    put(&mut query, "kedge_platforms", platforms);
+    let query = AddImageQuery {
+        force: args.force.then_some(true),
+        kedge_platforms: args.platform.clone(),
+        ..Default::default()
+    };
     let stage = session.ui.stage(&format!("Submitting {}", args.image));
-    let image: AnchoreImage =
-        client.send_json(Method::POST, &["v2", "images"], query, &body).await?;
+    let image = client.call(AddImage { query, body }).await?;
     stage.done("Submitted", &image.image_digest);
     Ok(image)
 }
@@ -167,7 +167,7 @@ async fn follow(
     let mut last = None;
     let stage = session.ui.stage("Analyzing");
     loop {
-        let image: AnchoreImage = client.get(&["v2", "images", digest], Vec::new()).await?;
+        let image = client.call(GetImage { image_digest: digest.to_owned() }).await?;
         let status = image.analysis_status;
         if last.replace(status) != Some(status) {
             stage.detail(status.as_str());
@@ -200,11 +200,13 @@ async fn follow(
 
 /// Builds the error for a failed analysis from its job's last error.
 async fn failure(client: &Client, digest: &str) -> Failure {
-    let mut query = Query::new();
-    put(&mut query, "subject", Some(digest));
-    put(&mut query, "kind", Some("analyze"));
-    put(&mut query, "limit", Some(1));
-    let jobs: Option<JobList> = client.get(&["kedge", "v1", "jobs"], query).await.ok();
+    let query = ListJobsQuery {
+        subject: Some(digest.to_owned()),
+        kind: Some("analyze".to_owned()),
+        limit: Some(1),
+        ..Default::default()
+    };
+    let jobs = client.call(ListJobs { query }).await.ok();
     let job = jobs.and_then(|list| list.jobs.into_iter().next());
     let failure = Failure::error(format!(
         "the analysis of {digest} failed: {}",

@@ -7,6 +7,7 @@ use crate::output::list::{ListOutput, column, wide};
 use crate::output::table::{Cell, Tone};
 use clap::Args;
 use kedge_api::anchore::ancestors::ImageAncestor;
+use kedge_api::anchore::images::GetImageAncestors;
 
 #[derive(Debug, Args)]
 pub(crate) struct AncestorsArgs {
@@ -19,9 +20,8 @@ pub(crate) struct AncestorsArgs {
 /// Lists the images that an image was built on and marks the chosen base image.
 pub(crate) async fn run(session: &Session, args: AncestorsArgs) -> Result<Exit, Failure> {
     let client = session.client()?;
-    let digest = digest(session, &client, &args.image).await?;
-    let path = ["v2", "images", &digest, "ancestors"];
-    let ancestors: Vec<ImageAncestor> = client.get(&path, Vec::new()).await?;
+    let image_digest = digest(session, &client, &args.image).await?;
+    let ancestors = client.call(GetImageAncestors { image_digest }).await?;
     let columns = [
         column("IMAGE", |ancestor: &ImageAncestor| {
             ancestor.tags.first().unwrap_or(&ancestor.image_digest).as_str().into()

@@ -5,8 +5,7 @@ use crate::Session;
 use crate::exit::{Exit, Failure};
 use crate::output::list::{ListOutput, column};
 use clap::Args;
-use kedge_api::kedge::changes::{FindingChange, ImageChanges, PackageChange};
-use kedge_client::{Query, put};
+use kedge_api::kedge::changes::{FindingChange, GetImageChanges, ImageChangesQuery, PackageChange};
 use serde::Serialize;
 
 #[derive(Debug, Args)]
@@ -51,10 +50,8 @@ pub(crate) async fn run(session: &Session, args: ChangesArgs) -> Result<Exit, Fa
     let client = session.client()?;
     let (image, from) =
         (digest(session, &client, &args.image).await?, digest(session, &client, &args.from).await?);
-    let mut query = Query::new();
-    put(&mut query, "from", Some(from));
-    let path = ["kedge", "v1", "images", &image, "changes"];
-    let found: ImageChanges = client.get(&path, query).await?;
+    let query = ImageChangesQuery { from };
+    let found = client.call(GetImageChanges { image_digest: image, query }).await?;
     let new = found.new_findings.into_iter().map(|it| Change::of_finding(it, "new"));
     let gone = found.gone_findings.into_iter().map(|it| Change::of_finding(it, "gone"));
     let packages = found.packages.into_iter().map(Change::of_package);

@@ -9,11 +9,15 @@ use crate::output::{Out, Spec, named};
 use base64::Engine;
 use clap::Args;
 use kedge_api::anchore::content::{
-    ContentCount, ContentFilesResponse, ContentJavaPackageResponse, ContentMalwareResponse,
-    ContentPackageResponse, FilesContent, ImageContentSummary, JavaPackageContent,
-    LicenseReviewItem, LicenseReviewResponse, MalwareScan, MetadataResponse, PackageContent,
+    ContentCount, FilesContent, GetImageContentByType, GetImageContentByTypeFiles,
+    GetImageContentByTypeJavaPackage, GetImageContentByTypeLicense, GetImageContentByTypeMalware,
+    GetImageContentSummary, GetImageMetadataByType, GetImageSbomCyclonedxJson,
+    GetImageSbomNativeJson, GetImageSbomSpdxJson, JavaPackageContent, LicenseReviewItem,
+    ListImageMetadata, MalwareScan, PackageContent,
 };
-use kedge_api::kedge::analyzers::{AccountReport, AnalyzerReport, ImageAnalyzers, SecretReport};
+use kedge_api::kedge::analyzers::{
+    AccountReport, AnalyzerReport, GetImageAnalyzers, ImageAnalyzers, SecretReport,
+};
 use std::str::FromStr;
 
 #[derive(Debug, Args)]
@@ -50,16 +54,6 @@ pub(crate) enum SbomFormat {
     Spdx,
 }
 
-impl SbomFormat {
-    const fn path(self) -> &'static str {
-        match self {
-            Self::Native => "native-json",
-            Self::CycloneDx => "cyclonedx-json",
-            Self::Spdx => "spdx-json",
-        }
-    }
-}
-
 impl FromStr for SbomFormat {
     type Err = String;
 
@@ -88,17 +82,13 @@ pub(crate) struct MetadataArgs {
 
 pub(crate) async fn content(session: &Session, args: ContentArgs) -> Result<Exit, Failure> {
     let client = session.client()?;
-    let digest = digest(session, &client, &args.image).await?;
-    let place = |last| ["v2", "images", &digest, "content", last].map(str::to_owned);
+    let image_digest = digest(session, &client, &args.image).await?;
     let stage = session.ui.stage("Fetching content");
     let (out, output) = (session.out, &args.output);
     let kind = args.kind.as_deref().unwrap_or_default();
-    let path = place(kind);
-    let path: Vec<&str> = path.iter().map(String::as_str).collect();
     match kind {
         "" => {
-            let place = ["v2", "images", &digest, "content-summary"];
-            let answer: ImageContentSummary = client.get(&place, Vec::new()).await?;
+            let answer = client.call(GetImageContentSummary { image_digest }).await?;
             drop(stage);
             let columns = [
                 column("TYPE", |row: &ContentCount| row.content_type.as_str().into()),
@@ -108,33 +98,33 @@ pub(crate) async fn content(session: &Session, args: ContentArgs) -> Result<Exit
             output.list(out, "ContentSummary", &answer.items, &columns)?;
         }
         "files" => {
-            let answer: ContentFilesResponse = client.get(&path, Vec::new()).await?;
+            let answer = client.call(GetImageContentByTypeFiles { image_digest }).await?;
             drop(stage);
             output.list(out, "FileList", &answer.content, &file_columns())?;
         }
         "java" => {
-            let answer: ContentJavaPackageResponse = client.get(&path, Vec::new()).await?;
+            let answer = client.call(GetImageContentByTypeJavaPackage { image_digest }).await?;
             drop(stage);
             output.list(out, "PackageList", &answer.content, &java_columns())?;
         }
         "secrets" | "accounts" | "analyzers" => {
-            let place = ["kedge", "v1", "images", &digest, "analyzers"];
-            let answer: ImageAnalyzers = client.get(&place, Vec::new()).await?;
+            let answer = client.call(GetImageAnalyzers { image_digest }).await?;
             drop(stage);
             analyzers(out, output, kind, &answer)?;
         }
         "malware" => {
-            let answer: ContentMalwareResponse = client.get(&path, Vec::new()).await?;
+            let answer = client.call(GetImageContentByTypeMalware { image_digest }).await?;
             drop(stage);
             output.list(out, "MalwareScanList", &answer.content, &malware_columns())?;
         }
         "licenses" => {
-            let answer: LicenseReviewResponse = client.get(&path, Vec::new()).await?;
+            let answer = client.call(GetImageContentByTypeLicense { image_digest }).await?;
             drop(stage);
             output.list(out, "LicenseList", &answer.items, &license_columns())?;
         }
         _ => {
-            let answer: ContentPackageResponse = client.get(&path, Vec::new()).await?;
+            let content_type = kind.to_owned();
+            let answer = client.call(GetImageContentByType { image_digest, content_type }).await?;
             drop(stage);
             output.list(out, "PackageList", &answer.content, &package_columns())?;
         }
@@ -249,8 +239,14 @@ pub(crate) async fn sbom(session: &Session, args: SbomArgs) -> Result<Exit, Fail
     let client = session.client()?;
     let digest = digest(session, &client, &args.image).await?;
     for spec in &args.output {
-        let place = ["v2", "images", &digest, "sboms", spec.format.path()];
-        let bytes = client.bytes(&place).await?;
+        let image_digest = digest.clone();
+        let bytes = match spec.format {
+            SbomFormat::Native => client.bytes(GetImageSbomNativeJson { image_digest }).await?,
+            SbomFormat::CycloneDx => {
+                client.bytes(GetImageSbomCyclonedxJson { image_digest }).await?
+            }
+            SbomFormat::Spdx => client.bytes(GetImageSbomSpdxJson { image_digest }).await?,
+        };
         session.out.write(spec, &bytes)?;
     }
     Ok(Exit::Ok)
@@ -259,15 +255,13 @@ pub(crate) async fn sbom(session: &Session, args: SbomArgs) -> Result<Exit, Fail
 /// Writes decoded metadata.
 pub(crate) async fn metadata(session: &Session, args: MetadataArgs) -> Result<Exit, Failure> {
     let client = session.client()?;
-    let digest = digest(session, &client, &args.image).await?;
-    let Some(kind) = &args.kind else {
-        let kinds: Vec<String> =
-            client.get(&["v2", "images", &digest, "metadata"], Vec::new()).await?;
+    let image_digest = digest(session, &client, &args.image).await?;
+    let Some(metadata_type) = args.kind else {
+        let kinds = client.call(ListImageMetadata { image_digest }).await?;
         session.out.print(format!("{}\n", kinds.join("\n")).as_bytes())?;
         return Ok(Exit::Ok);
     };
-    let place = ["v2", "images", &digest, "metadata", kind];
-    let answer: MetadataResponse = client.get(&place, Vec::new()).await?;
+    let answer = client.call(GetImageMetadataByType { image_digest, metadata_type }).await?;
     let bytes =
         base64::engine::general_purpose::STANDARD.decode(&answer.metadata).map_err(|error| {
             Failure::error(format!("the node sent metadata that is not base64: {error}"))

@@ -7,7 +7,7 @@ use crate::exit::{Exit, Failure};
 use crate::output::list::{ListOutput, column, wraps};
 use crate::output::table::plain;
 use clap::Args;
-use kedge_api::kedge::findings::{Absence, Explanation};
+use kedge_api::kedge::findings::{Absence, ExplainVulnerability, Explanation};
 use std::fmt::Write;
 
 #[derive(Debug, Args)]
@@ -23,9 +23,9 @@ pub(crate) struct ExplainArgs {
 /// Explains why a vulnerability is reported, suppressed or absent.
 pub(crate) async fn run(session: &Session, args: ExplainArgs) -> Result<Exit, Failure> {
     let client = session.client()?;
-    let digest = digest(session, &client, &args.image).await?;
-    let place = ["kedge", "v1", "images", &digest, "explain", &args.vulnerability];
-    let answer: Explanation = client.get(&place, Vec::new()).await?;
+    let image_digest = digest(session, &client, &args.image).await?;
+    let vulnerability = args.vulnerability;
+    let answer = client.call(ExplainVulnerability { image_digest, vulnerability }).await?;
     if args.output.is_plain() {
         session.out.print(text(&answer).as_bytes())?;
         return Ok(Exit::Ok);

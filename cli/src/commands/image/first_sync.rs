@@ -1,9 +1,9 @@
 //! Explains gaps that a running feed sync may close.
 
 use crate::Session;
-use kedge_api::kedge::generations::{FeedProgress, FeedStatus};
+use kedge_api::kedge::generations::{FeedProgress, GetFeedStatus};
 use kedge_artifact::not_checked::NotChecked;
-use kedge_client::{Client, Query};
+use kedge_client::Client;
 use kedge_policy::evaluation::FEED_GAPS;
 
 /// Warns if a result lacks vulnerability data while a sync is running.
@@ -12,8 +12,7 @@ pub(super) async fn warn(session: &Session, client: &Client, gaps: &[NotChecked]
         return;
     }
     // The gap is already reported, so a node without this route is not an error.
-    let status = client.get::<FeedStatus>(&["kedge", "v1", "feeds", "status"], Query::new()).await;
-    let Ok(status) = status else { return };
+    let Ok(status) = client.call(GetFeedStatus {}).await else { return };
     let progress = progress(&status.progress);
     if status.is_first_sync {
         session.ui.warn(&format!(

@@ -6,8 +6,8 @@ use crate::commands::scan::subject::Subject;
 use crate::exit::Failure;
 use kedge_api::NONE_TEXT;
 use kedge_api::anchore::vulnerabilities::ImagePackageVulnerability;
-use kedge_api::kedge::findings::ImageFindings;
-use kedge_client::{Client, Query};
+use kedge_api::kedge::findings::GetImageFindings;
+use kedge_client::Client;
 use std::collections::HashSet;
 
 /// Removes the rows that the files ignore.
@@ -24,8 +24,8 @@ pub(super) async fn remove(
     if files.is_empty() {
         return Ok(());
     }
-    let path = ["kedge", "v1", "images", digest, "findings"];
-    let all: ImageFindings = client.get(&path, Query::new()).await?;
+    let operation = GetImageFindings { image_digest: digest.to_owned(), query: Default::default() };
+    let all = client.call(operation).await?;
     let findings: Vec<_> = all.findings.iter().filter_map(Subject::remote).collect();
     let suppressed = all.suppressed.iter().filter_map(|it| Subject::remote(&it.finding));
     let suppressed: Vec<_> = suppressed.collect();

@@ -9,9 +9,9 @@ use crate::exit::Failure;
 use crate::input;
 use crate::parts::Parts;
 use kedge_api::anchore::images::AnchoreImage;
-use kedge_api::kedge::imports::ImageImportRequest;
+use kedge_api::kedge::imports::{ImageImportRequest, ImportImage};
 use kedge_artifact::reference::Reference;
-use kedge_client::{Client, Method, Query, Request};
+use kedge_client::{Client, Request};
 use kedge_source::TargetAnalysis;
 use serde_json::json;
 use std::path::Path;
@@ -97,11 +97,7 @@ pub(super) async fn send(
     parts.put("request", Some(request));
     let (media_type, bytes) = parts.finish();
     let stage = session.ui.stage(&format!("Sending {}", args.image));
-    let path = ["kedge", "v1", "imports", "images"];
-    let upload = Request {
-        body: Some((&media_type, bytes)),
-        ..Request::new(Method::POST, &path, Query::new())
-    };
+    let upload = Request::new(ImportImage {}).with_body(&media_type, bytes);
     let image: AnchoreImage = client.json(&client.fetch(upload).await?.bytes)?;
     stage.done("Sent", &image.image_digest);
     Ok(image)

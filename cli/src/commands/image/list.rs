@@ -2,15 +2,17 @@
 
 use super::{ImageName, columns, parse};
 use crate::Session;
-use crate::commands::package::report_index_coverage;
+use crate::commands::package::{next_page, report_index_coverage};
 use crate::exit::{Exit, Failure};
 use crate::output::list::{Column, ListOutput, column};
 use crate::text;
 use clap::{Args, ValueEnum};
-use kedge_api::anchore::images::{AnalysisStatus, AnchoreImageList};
-use kedge_api::anchore::search::{ImageWithPackages, LookedAt, PaginatedImageList};
-use kedge_api::kedge::images::ImagePage;
-use kedge_client::{Query, put};
+use kedge_api::anchore::images::{AnalysisStatus, ListImages, ListImagesQuery, VerdictAction};
+use kedge_api::anchore::search::{
+    ImageWithPackages, LookedAt, QueryByPackageQuery, QueryImagesByPackage,
+};
+use kedge_api::kedge::images::{ImageOrder, SearchImages, SearchImagesQuery};
+use kedge_api::kedge::search::QueryByVulnerabilityQuery;
 
 #[derive(Debug, Args)]
 pub(crate) struct ListArgs {
@@ -87,12 +89,12 @@ pub(crate) enum Status {
 }
 
 impl Status {
-    const fn word(self) -> &'static str {
+    const fn api(self) -> AnalysisStatus {
         match self {
-            Self::NotAnalyzed => AnalysisStatus::NotAnalyzed.as_str(),
-            Self::Analyzing => AnalysisStatus::Analyzing.as_str(),
-            Self::Analyzed => AnalysisStatus::Analyzed.as_str(),
-            Self::AnalysisFailed => AnalysisStatus::AnalysisFailed.as_str(),
+            Self::NotAnalyzed => AnalysisStatus::NotAnalyzed,
+            Self::Analyzing => AnalysisStatus::Analyzing,
+            Self::Analyzed => AnalysisStatus::Analyzed,
+            Self::AnalysisFailed => AnalysisStatus::AnalysisFailed,
         }
     }
 }
@@ -109,11 +111,11 @@ enum Action {
 }
 
 impl Action {
-    const fn word(self) -> &'static str {
+    const fn api(self) -> VerdictAction {
         match self {
-            Self::Go => "go",
-            Self::Warn => "warn",
-            Self::Stop => "stop",
+            Self::Go => VerdictAction::Go,
+            Self::Warn => VerdictAction::Warn,
+            Self::Stop => VerdictAction::Stop,
         }
     }
 }
@@ -130,19 +132,18 @@ enum Order {
 }
 
 impl Order {
-    const fn word(self) -> &'static str {
+    const fn api(self) -> ImageOrder {
         match self {
-            Self::Newest => "newest",
-            Self::Oldest => "oldest",
-            Self::Name => "name",
+            Self::Newest => ImageOrder::Newest,
+            Self::Oldest => ImageOrder::Oldest,
+            Self::Name => ImageOrder::Name,
         }
     }
 }
 
 pub(super) async fn run(session: &Session, args: ListArgs) -> Result<Exit, Failure> {
     if let Some(id) = &args.vulnerability {
-        let mut choice = Query::new();
-        put(&mut choice, "vendor_only", Some(false));
+        let choice = QueryByVulnerabilityQuery { vendor_only: Some(false), ..Default::default() };
         crate::commands::vuln::images(session, Some(id), &choice, &args.output).await?;
     } else if let Some(package) = &args.package {
         with_package(session, package, &args.output).await?;
@@ -155,17 +156,19 @@ pub(super) async fn run(session: &Session, args: ListArgs) -> Result<Exit, Failu
 }
 
 async fn all(session: &Session, args: ListArgs) -> Result<(), Failure> {
-    let mut query = Query::new();
-    put(&mut query, "analysis_status", args.status.map(Status::word));
     let tag = args.tag.as_deref().map(|tag| match parse(tag)? {
         ImageName::Tag(tag) => Ok(tag),
         ImageName::Digest(_) | ImageName::Short(_) => {
             Err(Failure::usage("--tag needs a tag, not a digest"))
         }
     });
-    put(&mut query, "full_tag", tag.transpose()?);
-    put(&mut query, "history", args.history.then_some(true));
-    let list: AnchoreImageList = session.client()?.get(&["v2", "images"], query).await?;
+    let query = ListImagesQuery {
+        analysis_status: args.status.map(Status::api),
+        full_tag: tag.transpose()?,
+        history: args.history.then_some(true),
+        ..Default::default()
+    };
+    let list = session.client()?.call(ListImages { query }).await?;
     args.output.list(session.out, "ImageList", &list.items, &columns())?;
     super::warn_if_outdated(session, &list.items);
     Ok(())
@@ -178,21 +181,23 @@ async fn list_filtered(session: &Session, args: ListArgs) -> Result<(), Failure>
     let (mut images, mut after, mut total) = (Vec::new(), None, 0);
     let mut looked_at = LookedAt::default();
     while images.len() < limit {
-        let mut query = Query::new();
-        put(&mut query, "analysis_status", args.status.map(Status::word));
-        put(&mut query, "history", args.history.then_some(true));
-        put(&mut query, "registry", choice.registry.as_deref());
-        put(&mut query, "repository", choice.repository.as_deref());
-        put(&mut query, "text", choice.text.as_deref());
-        put(&mut query, "verdict", choice.verdict.map(Action::word));
-        put(&mut query, "running", choice.running.then_some(true));
-        put(&mut query, "distro", choice.distro.as_deref());
-        put(&mut query, "annotation", choice.annotation.as_deref());
-        put(&mut query, "license", choice.license.as_deref());
-        put(&mut query, "sort", choice.sort.map(Order::word));
-        put(&mut query, "limit", Some((limit - images.len()).min(PAGE)));
-        put(&mut query, "after", after);
-        let page: ImagePage = client.get(&["kedge", "v1", "images"], query).await?;
+        let query = SearchImagesQuery {
+            analysis_status: args.status.map(Status::api),
+            history: args.history.then_some(true),
+            registry: choice.registry.clone(),
+            repository: choice.repository.clone(),
+            text: choice.text.clone(),
+            verdict: choice.verdict.map(Action::api),
+            running: choice.running.then_some(true),
+            distro: choice.distro.clone(),
+            annotation: choice.annotation.clone(),
+            license: choice.license.clone(),
+            sort: choice.sort.map(Order::api),
+            limit: Some((limit - images.len()).min(PAGE)),
+            after,
+            ..Default::default()
+        };
+        let page = client.call(SearchImages { query }).await?;
         images.extend(page.images);
         (after, total, looked_at) = (page.next, page.total, page.looked_at);
         if after.is_none() {
@@ -224,17 +229,18 @@ async fn with_package(
     let at = package.char_indices().skip(1).find(|(_, c)| *c == '@').map(|(at, _)| at);
     let (name, version) =
         at.map_or((package, None), |at| (&package[..at], Some(&package[at + 1..])));
-    let (mut rows, mut page) = (Vec::new(), "1".to_owned());
+    let (mut rows, mut page) = (Vec::new(), Some(1));
     let mut looked_at = LookedAt::default();
-    while !page.is_empty() {
-        let mut query = Query::new();
-        put(&mut query, "name", Some(name));
-        put(&mut query, "version", version);
-        put(&mut query, "page", Some(&page));
-        let place = ["v2", "query", "images", "by-package"];
-        let found: PaginatedImageList = client.get(&place, query).await?;
+    while page.is_some() {
+        let query = QueryByPackageQuery {
+            name: name.to_owned(),
+            version: version.map(str::to_owned),
+            page,
+            ..Default::default()
+        };
+        let found = client.call(QueryImagesByPackage { query }).await?;
         rows.extend(found.images);
-        (page, looked_at) = (found.next_page, found.kedge_looked_at);
+        (page, looked_at) = (next_page(&found.next_page)?, found.kedge_looked_at);
     }
     let columns: [Column<ImageWithPackages>; 3] = [
         column("TAG", |row| {

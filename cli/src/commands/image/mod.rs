@@ -27,13 +27,13 @@ use crate::output::table::{Cell, Tone};
 use crate::text;
 use clap::{Args, Subcommand};
 use kedge_api::anchore::images::{
-    AnalysisCompleteness, AnalysisStatus, AnchoreImage, AnchoreImageList, DeleteImageResponse,
-    DeleteStatus,
+    AnalysisCompleteness, AnalysisStatus, AnchoreImage, DeleteImage, DeleteImageQuery,
+    DeleteImageResponse, DeleteStatus, GetImage, ListImages, ListImagesQuery,
 };
-use kedge_api::kedge::running::RunningImageList;
+use kedge_api::kedge::running::{ListRunningImages, RunningImageList, RunningQuery};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::reference::Reference;
-use kedge_client::{Client, Query, put};
+use kedge_client::Client;
 
 const NOTES: &str = "\
 IMAGE is a reference (registry/repository:tag), or the digest (sha256:…) of an image, its config
@@ -198,8 +198,8 @@ async fn find_exact(client: &Client, text: &str) -> Result<AnchoreImage, Failure
     let hint = format!("add it with 'kedgectl image add {text}'");
     let missing = || short_name::not_found(text, &[]);
     match parse(text)? {
-        ImageName::Digest(digest) => {
-            let image = client.get(&["v2", "images", &digest], Vec::new()).await;
+        ImageName::Digest(image_digest) => {
+            let image = client.call(GetImage { image_digest }).await;
             image.map_err(|error| {
                 let failure = Failure::from(error);
                 let missing = failure.exit == Exit::NotFound && failure.hint.is_none();
@@ -207,9 +207,8 @@ async fn find_exact(client: &Client, text: &str) -> Result<AnchoreImage, Failure
             })
         }
         ImageName::Short(short) => {
-            let mut query = Query::new();
-            put(&mut query, "history", Some(true));
-            let list: AnchoreImageList = client.get(&["v2", "images"], query).await?;
+            let query = ListImagesQuery { history: Some(true), ..Default::default() };
+            let list = client.call(ListImages { query }).await?;
             let mut found = list.items.into_iter().filter(|i| i.image_digest.starts_with(&short));
             match (found.next(), found.next()) {
                 (Some(image), None) => Ok(image),
@@ -220,9 +219,8 @@ async fn find_exact(client: &Client, text: &str) -> Result<AnchoreImage, Failure
             }
         }
         ImageName::Tag(tag) => {
-            let mut query = Query::new();
-            put(&mut query, "full_tag", Some(&tag));
-            let list: AnchoreImageList = client.get(&["v2", "images"], query).await?;
+            let query = ListImagesQuery { full_tag: Some(tag), ..Default::default() };
+            let list = client.call(ListImages { query }).await?;
             list.items.into_iter().next().ok_or_else(missing)
         }
     }
@@ -334,9 +332,8 @@ fn warn_if_outdated(session: &Session, images: &[AnchoreImage]) {
 
 /// Describes where an image runs. Empty if it is not running or the inventory cannot be read.
 async fn running(client: &Client, digest: &str) -> String {
-    let mut query = Query::new();
-    put(&mut query, "image_digest", Some(digest));
-    let list = client.get::<RunningImageList>(&["kedge", "v1", "running-images"], query).await;
+    let query = RunningQuery { image_digest: Some(digest.to_owned()), ..Default::default() };
+    let list = client.call(ListRunningImages { query }).await;
     let Ok(RunningImageList { images }) = list else { return String::new() };
     let places = images.iter().map(|image| {
         let containers = text::count(image.container_count as usize, "container");
@@ -399,10 +396,9 @@ async fn delete(session: &Session, args: DeleteArgs) -> Result<Exit, Failure> {
     }
     session.confirm(&format!("delete {}?", text::count(digests.len(), "image")))?;
     let mut refused = Vec::new();
-    for (image, digest) in digests {
-        let mut query = Query::new();
-        put(&mut query, "force", args.force.then_some(true));
-        let answer = client.delete(&["v2", "images", &digest], query).await?;
+    for (image, image_digest) in digests {
+        let query = DeleteImageQuery { force: args.force.then_some(true) };
+        let answer = client.bytes(DeleteImage { image_digest, query }).await?;
         let answer: DeleteImageResponse =
             serde_json::from_slice(&answer).map_err(Failure::error)?;
         match answer.status {

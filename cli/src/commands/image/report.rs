@@ -19,8 +19,10 @@ pub(super) enum VulnFormat {
     Sarif,
     Gitlab,
     Junit,
-    /// A document that the node creates, with the last segment of its path.
-    CycloneDx(&'static str),
+    /// A document that the node creates.
+    CycloneDx {
+        is_xml: bool,
+    },
 }
 
 impl FromStr for VulnFormat {
@@ -29,7 +31,10 @@ impl FromStr for VulnFormat {
     fn from_str(text: &str) -> Result<Self, String> {
         let lists = Format::NAMES.map(|(name, format)| (name, Self::List(format)));
         let reports = [("sarif", Self::Sarif), ("gitlab", Self::Gitlab), ("junit", Self::Junit)];
-        let documents = ["cyclonedx-json", "cyclonedx-xml"].map(|it| (it, Self::CycloneDx(it)));
+        let documents = [
+            ("cyclonedx-json", Self::CycloneDx { is_xml: false }),
+            ("cyclonedx-xml", Self::CycloneDx { is_xml: true }),
+        ];
         named(text, &[&lists[..], &reports[..], &documents[..]].concat())
     }
 }
@@ -51,10 +56,10 @@ impl VulnOutput {
         self.output.iter().any(|spec| !matches!(spec.format, VulnFormat::List(_)))
     }
 
-    /// Returns the CycloneDX outputs, each with the last segment of the path that serves it.
-    pub(super) fn cyclonedx(&self) -> impl Iterator<Item = (&Spec<VulnFormat>, &'static str)> {
+    /// Returns the CycloneDX outputs, each with whether its format is XML.
+    pub(super) fn cyclonedx(&self) -> impl Iterator<Item = (&Spec<VulnFormat>, bool)> {
         self.output.iter().filter_map(|spec| match spec.format {
-            VulnFormat::CycloneDx(segment) => Some((spec, segment)),
+            VulnFormat::CycloneDx { is_xml } => Some((spec, is_xml)),
             VulnFormat::List(_) | VulnFormat::Sarif | VulnFormat::Gitlab | VulnFormat::Junit => {
                 None
             }
@@ -90,7 +95,7 @@ impl VulnOutput {
                 VulnFormat::Sarif => out.write(spec, &pretty(&sarif::report(&report()))?)?,
                 VulnFormat::Gitlab => out.write(spec, &pretty(&gitlab::report(&report()))?)?,
                 VulnFormat::Junit => out.write(spec, junit::report(&report()).as_bytes())?,
-                VulnFormat::CycloneDx(_) => {}
+                VulnFormat::CycloneDx { .. } => {}
             }
         }
         Ok(())

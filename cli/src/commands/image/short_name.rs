@@ -1,8 +1,8 @@
 //! Resolves the short image names that the console shows, such as `shop/web:1`, which omit the registry.
 
 use crate::exit::Failure;
-use kedge_api::kedge::images::ImagePage;
-use kedge_client::{Client, Query, put};
+use kedge_api::kedge::images::{SearchImages, SearchImagesQuery};
+use kedge_client::Client;
 use std::collections::BTreeSet;
 
 /// Maximum images per search. If more images match, a short name cannot be confirmed as unique.
@@ -49,10 +49,9 @@ pub(super) fn not_found(name: &str, similar: &[&str]) -> Failure {
 /// failed search is not an error: the exact lookup has already failed, so the name just stays
 /// unresolved.
 async fn search(client: &Client, text: &str) -> (BTreeSet<String>, bool) {
-    let mut query = Query::new();
-    put(&mut query, "text", Some(text).filter(|text| !text.is_empty()));
-    put(&mut query, "limit", Some(SEARCH_LIMIT));
-    let Ok(page) = client.get::<ImagePage>(&["kedge", "v1", "images"], query).await else {
+    let text = (!text.is_empty()).then(|| text.to_owned());
+    let query = SearchImagesQuery { text, limit: Some(SEARCH_LIMIT), ..Default::default() };
+    let Ok(page) = client.call(SearchImages { query }).await else {
         return (BTreeSet::new(), false);
     };
     let details = page.images.into_iter().flat_map(|image| image.image_detail);

@@ -7,8 +7,10 @@ use crate::output::list::{Column, ListOutput, column};
 use crate::parts::Parts;
 use crate::{input, text};
 use clap::{Args, Subcommand};
-use kedge_api::anchore::stigs::{StigMetadataResponse, StigMetadataResponseList};
-use kedge_client::{Method, Query, Request};
+use kedge_api::anchore::stigs::{
+    DeleteImageStig, GetImageStig, ListImageStig, PostImageStig, StigMetadataResponse,
+};
+use kedge_client::Request;
 use std::path::PathBuf;
 
 #[derive(Debug, Subcommand)]
@@ -57,20 +59,19 @@ pub(crate) async fn run(session: &Session, command: StigCommand) -> Result<Exit,
     match command {
         StigCommand::Add(args) => add(session, args).await?,
         StigCommand::List(args) => {
-            let image = digest(session, &client, &args.image).await?;
-            let path = ["v2", "images", &image, "stig"];
-            let list: StigMetadataResponseList = client.get(&path, Vec::new()).await?;
+            let image_digest = digest(session, &client, &args.image).await?;
+            let list = client.call(ListImageStig { image_digest }).await?;
             args.output.list(session.out, "STIGMetadataResponseList", &list.items, &columns())?;
         }
         StigCommand::Get(args) => {
-            let image = digest(session, &client, &args.image).await?;
-            let path = ["v2", "images", &image, "stig", &args.id, "file"];
-            session.out.print(&client.bytes(&path).await?)?;
+            let image_digest = digest(session, &client, &args.image).await?;
+            let operation = GetImageStig { image_digest, evaluation_uuid: args.id };
+            session.out.print(&client.bytes(operation).await?)?;
         }
         StigCommand::Delete(args) => {
-            let image = digest(session, &client, &args.image).await?;
+            let image_digest = digest(session, &client, &args.image).await?;
             session.confirm(&format!("remove the STIG result {}?", args.id))?;
-            client.delete(&["v2", "images", &image, "stig", &args.id], Vec::new()).await?;
+            client.send(DeleteImageStig { image_digest, evaluation_uuid: args.id.clone() }).await?;
             session.ui.note(&format!("removed STIG result {}", args.id));
         }
     }
@@ -79,14 +80,12 @@ pub(crate) async fn run(session: &Session, command: StigCommand) -> Result<Exit,
 
 async fn add(session: &Session, args: AddArgs) -> Result<(), Failure> {
     let client = session.client()?;
-    let image = digest(session, &client, &args.image).await?;
+    let image_digest = digest(session, &client, &args.image).await?;
     let mut parts = Parts::new()?;
     parts.put("stig_profile", Some(args.profile.into_bytes()));
     parts.put("file", Some(input::document(&args.file)?));
     let (media_type, bytes) = parts.finish();
-    let path = ["v2", "images", &image, "stig"];
-    let body = Some((media_type.as_str(), bytes));
-    let request = Request { body, ..Request::new(Method::POST, &path, Query::new()) };
+    let request = Request::new(PostImageStig { image_digest }).with_body(&media_type, bytes);
     let added: StigMetadataResponse = client.json(&client.fetch(request).await?.bytes)?;
     let facts = vec![
         ("id", added.evaluation_uuid.as_str().into()),

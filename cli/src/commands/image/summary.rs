@@ -5,7 +5,7 @@ use crate::commands::package::report_index_coverage;
 use crate::exit::{Exit, Failure};
 use crate::output::list::{ListOutput, column};
 use crate::output::table::{Cell, Tone};
-use kedge_api::kedge::summary::Summary;
+use kedge_api::kedge::summary::{GetSummary, Summary};
 use kedge_artifact::enrichment::KEV_MISSING_TEXT;
 use serde::Serialize;
 
@@ -45,7 +45,7 @@ fn rows(summary: &Summary) -> Vec<Row> {
 }
 
 pub(super) async fn run(session: &Session, output: &ListOutput) -> Result<Exit, Failure> {
-    let summary: Summary = session.client()?.get(&["kedge", "v1", "summary"], Vec::new()).await?;
+    let summary = session.client()?.call(GetSummary {}).await?;
     let columns = [
         column("SUBJECT", |row: &Row| row.subject.into()),
         column("KIND", |row| row.kind.into()),

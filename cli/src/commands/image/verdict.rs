@@ -10,12 +10,11 @@ use crate::output::list::{Column, ListOutput, column, whole, wide, wraps};
 use crate::text;
 use clap::Args;
 use kedge_api::anchore::checks::{
-    FinalActionReason, PolicyAction, PolicyEvaluation, PolicyEvaluationFinding,
-    PolicyEvaluationResult, PolicyStatus,
+    CheckQuery, FinalActionReason, GetImagePolicyCheckByDigest, PolicyAction, PolicyEvaluation,
+    PolicyEvaluationFinding, PolicyEvaluationResult, PolicyStatus,
 };
 use kedge_artifact::not_checked::NotChecked;
 use kedge_artifact::reference::Reference;
-use kedge_client::{Query, put};
 
 #[derive(Debug, Args)]
 pub(crate) struct CheckArgs {
@@ -49,15 +48,18 @@ pub(crate) async fn run(session: &Session, args: CheckArgs) -> Result<Exit, Fail
         Some(tag) => tag.clone(),
         None => tag_to_evaluate(&name, &image.image_detail.first().map(|d| d.full_tag.clone())),
     };
-    let mut query = Query::new();
-    put(&mut query, "tag", Some(&tag));
-    put(&mut query, "detail", Some(args.detail));
-    put(&mut query, "history", args.history.then_some(true));
-    put(&mut query, "policy_id", args.policy.as_deref());
-    put(&mut query, "kedge_allow_incomplete", Some(true));
+    let query = CheckQuery {
+        tag,
+        detail: Some(args.detail),
+        history: args.history.then_some(true),
+        policy_id: args.policy,
+        kedge_allow_incomplete: Some(true),
+        interactive: None,
+        base_digest: None,
+    };
     let stage = session.ui.stage("Evaluating");
-    let place = ["v2", "images", &image.image_digest, "check"];
-    let evaluation: PolicyEvaluation = client.get(&place, query).await?;
+    let image_digest = image.image_digest;
+    let evaluation = client.call(GetImagePolicyCheckByDigest { image_digest, query }).await?;
     drop(stage);
     let Some(result) = evaluation.evaluations.first() else {
         return Err(Failure::error("the node returned no evaluation"));

@@ -13,16 +13,18 @@ use crate::not_checked::{AllowedGaps, from_api, from_problems};
 use crate::text;
 use clap::{ArgAction, Args};
 use kedge_api::anchore::vulnerabilities::{
-    ImagePackageVulnerability, ImagePackageVulnerabilityResponse, NOT_CHECKED,
+    GetImageVulnerabilitiesByDigest, GetImageVulnerabilitiesByDigestCyclonedxJson,
+    GetImageVulnerabilitiesByDigestCyclonedxXml, ImagePackageVulnerability, NOT_CHECKED,
+    VulnerabilitiesQuery, VulnerabilityDocumentQuery,
 };
-use kedge_api::kedge::findings::{self as api, ImageFindings};
+use kedge_api::kedge::findings::{self as api, FindingsQuery, GetImageFindings, ImageFindings};
 use kedge_artifact::advisory::{FixState, SeverityRank};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::enrichment::KEV_MISSING;
 use kedge_artifact::finding::is_malware_id;
 use kedge_artifact::not_checked::{NotChecked, not_checked};
 use kedge_artifact::problem::Problem;
-use kedge_client::{Client, Query, put};
+use kedge_client::Client;
 use std::path::PathBuf;
 
 #[derive(Debug, Args)]
@@ -98,14 +100,16 @@ pub(crate) async fn run(session: &Session, args: VulnArgs) -> Result<Exit, Failu
             (image.image_digest, name)
         }
     };
-    let mut query = Query::new();
-    put(&mut query, "vendor_only", args.vendor_only);
-    put(&mut query, "base_digest", args.base_digest.as_deref());
-    put(&mut query, "force_refresh", args.refresh.then_some(true));
-    put(&mut query, "include_vuln_description", args.output.needs_descriptions().then_some(true));
+    let query = VulnerabilitiesQuery {
+        vendor_only: args.vendor_only,
+        base_digest: args.base_digest.clone(),
+        force_refresh: args.refresh.then_some(true),
+        include_vuln_description: args.output.needs_descriptions().then_some(true),
+    };
     let stage = session.ui.stage("Fetching vulnerabilities");
-    let answer: ImagePackageVulnerabilityResponse =
-        client.get(&["v2", "images", &digest, "vuln", &args.kind], query).await?;
+    let (image_digest, vuln_type) = (digest.clone(), args.kind.clone());
+    let answer =
+        client.call(GetImageVulnerabilitiesByDigest { image_digest, vuln_type, query }).await?;
     drop(stage);
     for problem in answer.base_image_problems.iter().flatten() {
         session.ui.warn(&format!("base image: {}", problem.details));
@@ -118,12 +122,8 @@ pub(crate) async fn run(session: &Session, args: VulnArgs) -> Result<Exit, Failu
         None => gaps_of_first_release(&client, &digest).await,
     };
     args.output.write(session.out, &name, &rows, &gaps)?;
-    for (spec, format) in args.output.cyclonedx() {
-        let mut query = Query::new();
-        put(&mut query, "vendor_only", args.vendor_only);
-        put(&mut query, "include_vuln_description", Some(true));
-        let path = ["v2", "images", &digest, "vuln", &args.kind, format];
-        session.out.write(spec, &client.bytes_of(&path, query).await?)?;
+    for (spec, is_xml) in args.output.cyclonedx() {
+        session.out.write(spec, &cyclonedx(&client, &digest, &args, is_xml).await?)?;
     }
     if !rows.is_empty() {
         session.ui.note(&summary(&rows, &gaps));
@@ -152,6 +152,29 @@ pub(crate) async fn run(session: &Session, args: VulnArgs) -> Result<Exit, Failu
         session.ui.note(&format!("no vulnerabilities found{scope}"));
     }
     gate(session, &args, &rows, &gaps)
+}
+
+async fn cyclonedx(
+    client: &Client,
+    digest: &str,
+    args: &VulnArgs,
+    is_xml: bool,
+) -> Result<Vec<u8>, Failure> {
+    let (image_digest, vuln_type) = (digest.to_owned(), args.kind.clone());
+    let query = VulnerabilityDocumentQuery {
+        vendor_only: args.vendor_only,
+        include_vuln_description: Some(true),
+        ..Default::default()
+    };
+    Ok(if is_xml {
+        let operation =
+            GetImageVulnerabilitiesByDigestCyclonedxXml { image_digest, vuln_type, query };
+        client.bytes(operation).await?
+    } else {
+        let operation =
+            GetImageVulnerabilitiesByDigestCyclonedxJson { image_digest, vuln_type, query };
+        client.bytes(operation).await?
+    })
 }
 
 /// Applies the filters, and sorts by risk. Nodes older than 0.11 return no risk score and no fix
@@ -219,10 +242,9 @@ fn gate(
 /// itself reported as a gap.
 async fn gaps_of_first_release(client: &Client, digest: &str) -> Vec<NotChecked> {
     // Only the gaps are needed; filtering by the highest severity keeps the response small.
-    let mut query = Query::new();
-    put(&mut query, "severity", Some("critical"));
-    let place = ["kedge", "v1", "images", digest, "findings"];
-    let answer = client.get::<ImageFindings>(&place, query).await.map_err(Failure::from);
+    let query = FindingsQuery { severity: Some("critical".to_owned()), ..Default::default() };
+    let operation = GetImageFindings { image_digest: digest.to_owned(), query };
+    let answer = client.call(operation).await.map_err(Failure::from);
     let message = match answer {
         Ok(findings) => return from_problems(with_nvd(findings)),
         Err(failure) if failure.exit == Exit::NotFound => {

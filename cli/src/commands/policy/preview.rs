@@ -6,8 +6,10 @@ use crate::output::list::{ListOutput, column, whole, wide, wraps};
 use crate::output::table::{Cell, Tone};
 use clap::Args;
 use kedge_api::anchore::images::VerdictAction;
-use kedge_api::kedge::policies::{PolicyPreview, PreviewRequest, VerdictCause, VerdictChange};
-use kedge_client::Method;
+use kedge_api::kedge::policies::{
+    PolicyPreview, PreviewPolicy, PreviewRequest, VerdictCause, VerdictChange,
+};
+use kedge_client::{Client, Request};
 use std::path::PathBuf;
 
 #[derive(Debug, Args)]
@@ -64,6 +66,11 @@ fn rules(change: &VerdictChange) -> Cell {
     rules.collect::<Vec<_>>().join(", ").into()
 }
 
+async fn send(client: &Client, body: &PreviewRequest) -> Result<PolicyPreview, Failure> {
+    let request = Request::new(PreviewPolicy {}).with_json(body)?;
+    Ok(client.json(&client.fetch(request).await?.bytes)?)
+}
+
 pub(crate) async fn run(session: &Session, args: PreviewArgs) -> Result<(), Failure> {
     let policy = args.file.as_deref().map(super::raw).transpose()?;
     let mut request = PreviewRequest {
@@ -74,23 +81,16 @@ pub(crate) async fn run(session: &Session, args: PreviewArgs) -> Result<(), Fail
         limit: Some(args.limit),
         after: None,
     };
-    let place = ["kedge", "v1", "policies", "preview"];
     let client = session.client()?;
-    let first = client.send_json(Method::POST, &place, Vec::new(), &request).await;
-    let mut preview: PolicyPreview = first.map_err(|error| {
-        let failure = Failure::from(error);
-        match failure.code.as_deref() {
-            Some("policy_invalid") => {
-                failure.hint("list all errors with 'kedgectl policy lint FILE'")
-            }
-            _ => failure,
-        }
+    let first = send(&client, &request).await;
+    let mut preview = first.map_err(|failure| match failure.code.as_deref() {
+        Some("policy_invalid") => failure.hint("list all errors with 'kedgectl policy lint FILE'"),
+        _ => failure,
     })?;
     while preview.changes.len() < args.limit && preview.next.is_some() {
         request.after = preview.next.take();
         request.limit = Some(args.limit - preview.changes.len());
-        let more: PolicyPreview =
-            client.send_json(Method::POST, &place, Vec::new(), &request).await?;
+        let more = send(&client, &request).await?;
         preview.changes.extend(more.changes);
         preview.next = more.next;
     }

@@ -6,8 +6,9 @@ use crate::exit::{Exit, Failure};
 use crate::output::list::{ListOutput, column, wraps};
 use crate::text;
 use clap::Args;
-use kedge_api::kedge::policies::{PolicyVersion, PolicyVersionDocument, PolicyVersionList};
-use kedge_client::Query;
+use kedge_api::kedge::policies::{
+    GetPolicyVersion, ListPolicyVersions, PolicyVersion, PolicyVersionList, RestorePolicyVersion,
+};
 use kedge_policy::PolicyDocument;
 use std::path::Path;
 
@@ -41,15 +42,14 @@ pub(crate) async fn history(session: &Session, args: &HistoryArgs) -> Result<(),
 }
 
 async fn list(session: &Session, id: &str) -> Result<PolicyVersionList, Failure> {
-    let place = ["kedge", "v1", "policies", id, "versions"];
-    Ok(session.client()?.get(&place, Query::new()).await?)
+    Ok(session.client()?.call(ListPolicyVersions { policy_id: id.to_owned() }).await?)
 }
 
 pub(crate) async fn restore(session: &Session, args: &RestoreArgs) -> Result<(), Failure> {
-    let (id, version) = (args.id.as_str(), args.version.to_string());
+    let (id, version) = (args.id.as_str(), args.version);
     session.confirm(&format!("restore policy {id} to version {version}?"))?;
-    let place = ["kedge", "v1", "policies", id, "versions", &version, "restore"];
-    let record = session.client()?.post(&place, Query::new()).await?;
+    let operation = RestorePolicyVersion { policy_id: id.to_owned(), version };
+    let record = session.client()?.call(operation).await?;
     super::show(session, &args.output, &record)
 }
 
@@ -74,7 +74,7 @@ pub(super) async fn document(session: &Session, name: &Path) -> Result<PolicyDoc
             (&text, newest.versions.first().map_or(1, |version| version.version))
         }
     };
-    let place = ["kedge", "v1", "policies", id, "versions", &number.to_string()];
-    let found: PolicyVersionDocument = session.client()?.get(&place, Query::new()).await?;
+    let operation = GetPolicyVersion { policy_id: id.to_owned(), version: number };
+    let found = session.client()?.call(operation).await?;
     serde_json::from_str(found.policy.get()).map_err(Failure::error)
 }

@@ -1,14 +1,14 @@
 //! `kedgectl registry import`: uploads the Docker or Podman credentials on this machine.
 
-use super::path;
+use super::save;
 use crate::Session;
 use crate::credentials::{self, StoredLogin};
 use crate::exit::Failure;
 use crate::output::list::{ListOutput, column, whole, wraps};
 use crate::output::table::{Cell, Tone};
 use clap::Args;
-use kedge_api::anchore::registries::{RegistryConfiguration, RegistryConfigurationRequest};
-use kedge_client::{Client, Method, Query, put};
+use kedge_api::anchore::registries::{ListRegistries, RegistryConfigurationRequest};
+use kedge_client::Client;
 use serde::Serialize;
 use std::path::PathBuf;
 
@@ -45,7 +45,7 @@ pub(super) async fn run(session: &Session, args: ImportArgs) -> Result<(), Failu
         return Err(failure.hint("log in first, or pass the file with --from-docker-config FILE"));
     }
     let client = session.client()?;
-    let known: Vec<RegistryConfiguration> = client.get(&["v2", "registries"], Vec::new()).await?;
+    let known = client.call(ListRegistries {}).await?;
     let stage = session.ui.stage("Importing credentials");
     let mut rows = Vec::new();
     for login in logins {
@@ -101,16 +101,8 @@ async fn import(
         registry_pass: Some(password),
         ..RegistryConfigurationRequest::default()
     };
-    let mut query = Query::new();
-    put(&mut query, "validate", Some(true));
-    let (method, place) = match is_known {
-        true => (Method::PUT, path(&registry)),
-        false => (Method::POST, vec!["v2", "registries"]),
-    };
-    let sent: Result<Vec<RegistryConfiguration>, _> =
-        client.send_json(method, &place, query, &body).await;
-    match sent {
+    match save(client, is_known.then(|| registry.clone()), true, body).await {
         Ok(_) => row("stored", ""),
-        Err(error) => row("failed", &Failure::from(error).message),
+        Err(failure) => row("failed", &failure.message),
     }
 }

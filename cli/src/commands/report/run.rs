@@ -1,14 +1,16 @@
 //! Runs reports and streams their output.
 
-use super::{BASE_PATH, Filters, TEMPLATES};
+use super::Filters;
 use crate::Session;
 use crate::exit::{Exit, Failure};
 use crate::output::{Spec, named};
 use crate::receive::receive;
 use crate::text;
 use clap::Args;
-use kedge_api::kedge::reports::ReportTemplateList;
-use kedge_client::{Method, Query, Request, Response};
+use kedge_api::kedge::reports::{
+    ListReportTemplates, RunReport, RunReportQuery, RunSavedReport, SavedReportQuery,
+};
+use kedge_client::{Request, Response};
 use kedge_fetch::Draft;
 use std::io::Write as _;
 use std::path::Path;
@@ -59,7 +61,7 @@ pub(crate) struct ExportArgs {
 
 pub(super) async fn run(session: &Session, args: RunArgs) -> Result<(), Failure> {
     let RunArgs { name, filters, limit, output } = args;
-    let known: ReportTemplateList = session.client()?.get(&TEMPLATES, Vec::new()).await?;
+    let known = session.client()?.call(ListReportTemplates {}).await?;
     if known.templates.iter().any(|template| template.name == name) {
         return template(session, &name, (filters, limit), &output).await;
     }
@@ -71,10 +73,9 @@ pub(super) async fn run(session: &Session, args: RunArgs) -> Result<(), Failure>
             Failure::usage(text).hint("list the templates with 'kedgectl report templates'")
         );
     }
-    let query = vec![("format", output.output.format.0.to_owned())];
-    let [face, version, reports] = BASE_PATH;
-    let path = [face, version, reports, &name, "report"];
-    let written = write(session, Request::new(Method::GET, &path, query), &output).await;
+    let query = SavedReportQuery { format: Some(output.output.format.0.to_owned()) };
+    let request = Request::new(RunSavedReport { name: name.clone(), query });
+    let written = write(session, request, &output).await;
     written.map_err(|failure| {
         let is_unknown = failure.code.as_deref() == Some(UNKNOWN);
         if is_unknown { unknown(&name) } else { failure }
@@ -101,22 +102,15 @@ async fn template(
     (filters, limit): (Filters, Option<u64>),
     output: &ReportOutput,
 ) -> Result<(), Failure> {
-    let (chosen, columns) = filters.chosen();
-    let mut query: Query<'_> = vec![("format", output.output.format.0.to_owned())];
-    if !columns.is_empty() {
-        query.push(("columns", columns.join(",")));
-    }
-    query.extend(limit.map(|limit| ("limit", limit.to_string())));
-    query.extend(chosen.iter().map(|(name, value)| (name.as_str(), value.clone())));
-    let [face, version, templates] = TEMPLATES;
-    let path = [face, version, templates, name, "report"];
-    write(session, Request::new(Method::GET, &path, query), output).await
+    let format = Some(output.output.format.0.to_owned());
+    let query = RunReportQuery { format, limit, ..filters.query() };
+    write(session, Request::new(RunReport { template: name.to_owned(), query }), output).await
 }
 
 /// Streams a report to a file or to standard output.
 pub(super) async fn write(
     session: &Session,
-    request: Request<'_>,
+    request: Request,
     ReportOutput { output }: &ReportOutput,
 ) -> Result<(), Failure> {
     if output.file.is_none() && output.format.0 == "pdf" && session.out.terminal {

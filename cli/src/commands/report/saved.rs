@@ -1,7 +1,7 @@
 //! Saved reports.
 
+use super::Filters;
 use super::run::{ReportOutput, write};
-use super::{BASE_PATH, Filters};
 use crate::Session;
 use crate::exit::Failure;
 use crate::output::Spec;
@@ -9,8 +9,11 @@ use crate::output::list::{Column, ListOutput, column, spare, wide, wraps};
 use crate::output::table::{Cell, Tone};
 use crate::text;
 use clap::Args;
-use kedge_api::kedge::reports::{Report, ReportList, ReportRequest, ReportRun};
-use kedge_client::{Method, Request};
+use kedge_api::kedge::reports::{
+    DeleteReport, GetReportResult, KeepReport, ListReports, PutReport, Report, ReportRequest,
+    ReportRun, SavedReportQuery,
+};
+use kedge_client::Request;
 
 #[derive(Debug, Args)]
 pub(crate) struct SaveArgs {
@@ -57,8 +60,7 @@ pub(crate) struct DeleteArgs {
 }
 
 async fn reports(session: &Session) -> Result<Vec<Report>, Failure> {
-    let list: ReportList = session.client()?.get(&BASE_PATH, Vec::new()).await?;
-    Ok(list.reports)
+    Ok(session.client()?.call(ListReports {}).await?.reports)
 }
 
 async fn report(session: &Session, name: &str) -> Result<Report, Failure> {
@@ -125,15 +127,13 @@ pub(super) async fn show(session: &Session, args: ShowArgs) -> Result<(), Failur
         Failure::not_found(text)
             .hint(format!("start a run with: kedgectl report schedule {name} now"))
     })?;
-    let [face, version, reports] = BASE_PATH;
-    let path = [face, version, reports, &args.name, "results", &run];
-    let query = vec![("format", output.format.0.to_owned())];
-    write(session, Request::new(Method::GET, &path, query), &ReportOutput { output }).await
+    let query = SavedReportQuery { format: Some(output.format.0.to_owned()) };
+    let request = Request::new(GetReportResult { name: args.name, id: run, query });
+    write(session, request, &ReportOutput { output }).await
 }
 
-async fn put(session: &Session, request: &ReportRequest) -> Result<(), Failure> {
-    let saved: Report =
-        session.client()?.send_json(Method::POST, &BASE_PATH, Vec::new(), request).await?;
+async fn put(session: &Session, body: ReportRequest) -> Result<(), Failure> {
+    let saved = session.client()?.call(PutReport { body }).await?;
     let when = saved
         .next_at
         .map_or_else(|| "it runs on demand".to_owned(), |next| format!("it runs next at {next}"));
@@ -146,15 +146,13 @@ pub(super) async fn save(session: &Session, args: SaveArgs) -> Result<(), Failur
     let SaveArgs { name, template, schedule, keep_days, .. } = args;
     let keep_days = Some(keep_days);
     let request = ReportRequest { name, template, filters, columns, schedule, keep_days };
-    put(session, &request).await
+    put(session, request).await
 }
 
 pub(super) async fn schedule(session: &Session, args: ScheduleArgs) -> Result<(), Failure> {
     let found = report(session, &args.name).await?;
     if args.when == "now" {
-        let [face, version, reports] = BASE_PATH;
-        let path = [face, version, reports, &args.name, "results"];
-        let run: ReportRun = session.client()?.post(&path, Vec::new()).await?;
+        let run = session.client()?.call(KeepReport { name: args.name.clone() }).await?;
         let name = text::shell(&args.name);
         let message =
             format!("run {} has started; see it with: kedgectl report get {name}", run.id);
@@ -164,12 +162,11 @@ pub(super) async fn schedule(session: &Session, args: ScheduleArgs) -> Result<()
     let Report { name, template, filters, columns, keep_days, .. } = found;
     let (schedule, keep_days) = (Some(args.when).filter(|when| when != "never"), Some(keep_days));
     let request = ReportRequest { name, template, filters, columns, schedule, keep_days };
-    put(session, &request).await
+    put(session, request).await
 }
 
 pub(super) async fn delete(session: &Session, args: &DeleteArgs) -> Result<(), Failure> {
-    let [face, version, reports] = BASE_PATH;
-    session.client()?.delete(&[face, version, reports, &args.name], Vec::new()).await?;
+    session.client()?.send(DeleteReport { name: args.name.clone() }).await?;
     session.ui.note(&format!("deleted report '{}' and its results", args.name));
     Ok(())
 }

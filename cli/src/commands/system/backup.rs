@@ -9,8 +9,9 @@ use crate::text;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kedge_api::anchore::users::Secret;
-use kedge_api::kedge::backup::{BACKUP_BODY_BYTES_MAX, BackupBase, BackupRequest};
+use kedge_api::kedge::backup::{BACKUP_BODY_BYTES_MAX, BackupBase, BackupRequest, CreateBackup};
 use kedge_backup::Contents;
+use kedge_client::Request;
 use kedge_fetch::Draft;
 use std::path::{Path, PathBuf};
 
@@ -85,7 +86,7 @@ async fn write(
 ) -> Result<Contents, Failure> {
     let client = session.client()?;
     let stage = session.ui.stage("Backing up");
-    let response = client.download(&["kedge", "v1", "backup"], request).await?;
+    let response = client.download(Request::new(CreateBackup {}).with_json(request)?).await?;
     receive(response, (&mut *draft, path), &stage, "backup").await?;
     drop(stage);
     verify::contents_of(session, draft.path(), text).await

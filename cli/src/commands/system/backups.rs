@@ -5,7 +5,7 @@ use crate::exit::Failure;
 use crate::output::list::{Column, ListOutput, column};
 use crate::text;
 use clap::Subcommand;
-use kedge_api::kedge::backup::{ScheduledBackup, ScheduledBackups};
+use kedge_api::kedge::backup::{ListBackups, RunBackup, ScheduledBackup, TestBackup};
 
 /// List, run and test scheduled backups
 #[derive(Debug, Subcommand)]
@@ -21,17 +21,15 @@ pub(crate) enum BackupsCommand {
 
 pub(super) async fn run(session: &Session, command: BackupsCommand) -> Result<(), Failure> {
     let client = session.client()?;
-    let place = ["kedge", "v1", "system", "backups"];
-    let (found, output): (ScheduledBackups, _) = match command {
-        BackupsCommand::List(output) => (client.get(&place, Vec::new()).await?, output),
+    let (found, output) = match command {
+        BackupsCommand::List(output) => (client.call(ListBackups {}).await?, output),
         BackupsCommand::Run(output) => {
             let _stage = session.ui.stage("Backing up");
-            (client.post(&place, Vec::new()).await?, output)
+            (client.call(RunBackup {}).await?, output)
         }
         BackupsCommand::Test(output) => {
             let _stage = session.ui.stage("Test-restoring the newest backup");
-            let place = ["kedge", "v1", "system", "backups", "test"];
-            (client.post(&place, Vec::new()).await?, output)
+            (client.call(TestBackup {}).await?, output)
         }
     };
     output.list_in(session.out, "ScheduledBackups", &found, &found.backups, &columns())?;

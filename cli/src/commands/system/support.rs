@@ -5,8 +5,11 @@ use crate::exit::Failure;
 use crate::output::list::{Column, ListOutput, column};
 use crate::receive::receive;
 use crate::text;
-use kedge_api::kedge::support::{LogFilterList, LogFilterRequest, NodeLogFilter};
-use kedge_client::{Method, Query, Request, put};
+use kedge_api::kedge::support::{
+    GetLogFilters, GetSupportBundle, LogFilterRequest, NodeLogFilter, SetLogFilter,
+    SupportBundleQuery,
+};
+use kedge_client::Request;
 use kedge_fetch::Draft;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -62,11 +65,9 @@ pub(super) async fn bundle(session: &Session, args: BundleArgs) -> Result<(), Fa
     let failed = |error: std::io::Error| Failure::file(path, &error);
     let client = session.client()?;
     let stage = session.ui.stage("Collecting from all nodes");
-    let place = ["kedge", "v1", "system", "support-bundle"];
-    let mut query = Query::new();
-    put(&mut query, "scan", args.scan.as_deref());
-    put(&mut query, "job", args.job);
-    let response = client.open(Request::new(Method::GET, &place, query)).await?;
+    let query =
+        SupportBundleQuery { scan: args.scan.clone(), job: args.job.map(|job| job.to_string()) };
+    let response = client.open(Request::new(GetSupportBundle { query })).await?;
     let mut draft = Draft::next_to(path, Draft::PRIVATE).map_err(failed)?;
     let count = receive(response, (&mut draft, path), &stage, "support bundle download").await?;
     drop(stage);
@@ -91,15 +92,14 @@ fn has_records(bundle: &[u8]) -> bool {
 }
 
 pub(super) async fn logging(session: &Session, args: LoggingArgs) -> Result<(), Failure> {
-    let place = ["kedge", "v1", "system", "logging"];
     let client = session.client()?;
-    let list: LogFilterList = match args.filter.is_some() || args.reset {
-        false => client.get(&place, Vec::new()).await?,
+    let list = match args.filter.is_some() || args.reset {
+        false => client.call(GetLogFilters {}).await?,
         true => {
             let minutes = args.duration.map(|time| time.as_secs().div_ceil(60));
             let minutes = minutes.map(|minutes| u32::try_from(minutes).unwrap_or(u32::MAX));
             let body = LogFilterRequest { filter: args.filter, minutes, node: args.node.clone() };
-            client.send_json(Method::PUT, &place, Vec::new(), &body).await?
+            client.call(SetLogFilter { body }).await?
         }
     };
     args.output.list(session.out, "LogFilterList", &list.nodes, &columns())
