@@ -2,13 +2,17 @@
 
 use crate::limits::{ANSWER_BYTES_MAX, SHOWN_BYTES_MAX};
 use crate::page::PageError;
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
 use http::header::{AUTHORIZATION, CONTENT_TYPE, COOKIE, HOST, SET_COOKIE, USER_AGENT};
-use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use http_body_util::{BodyExt as _, Limited};
+use kedge_api::kedge::sessions::{GetSession, Session};
+use kedge_api::operation::{Operation, Request};
 use kedge_rest::{Body, Interface, Response};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 /// Header that selects the current account.
@@ -26,8 +30,8 @@ const FORWARDED_HEADERS: [HeaderName; 7] = [
 ];
 /// CSRF header, which proves that a change was requested by a console page.
 const CSRF: HeaderName = HeaderName::from_static("x-csrf-token");
-/// API path for creating, reading and ending sessions.
-const SESSION: &str = "/kedge/v1/session";
+/// Content type of JSON bodies.
+pub(crate) const JSON: HeaderValue = HeaderValue::from_static("application/json");
 /// Cookie that stores the selected account.
 pub(crate) const ACCOUNT_COOKIE: &str = "kedge-account";
 
@@ -39,6 +43,30 @@ const SEGMENT: &AsciiSet =
 pub(crate) fn encode(text: &str) -> String {
     utf8_percent_encode(text, SEGMENT).to_string()
 }
+
+/// Returns the percent-encoded path and query of a request.
+pub(crate) fn target(request: &Request) -> String {
+    let path = request.path.iter().map(|segment| format!("/{}", encode(segment)));
+    let query = request.query.iter().enumerate().map(|(index, (name, value))| {
+        let separator = if index == 0 { '?' } else { '&' };
+        format!("{separator}{}={}", encode(name), encode(value))
+    });
+    path.chain(query).collect()
+}
+
+/// Replaces a request's query with the browser's query, which the API validates.
+pub(crate) fn forward_query(request: Request, query: Option<&str>) -> Request {
+    let query = url::form_urlencoded::parse(query.unwrap_or_default().as_bytes());
+    Request { query: query.into_owned().collect(), ..request }
+}
+
+fn method(request: &Request) -> Method {
+    request.route.method.as_str().parse().expect("routes have standard methods")
+}
+
+/// A pending API call. It is boxed, and the generic methods only encode their operation, so that
+/// the code that sends a request is compiled once.
+type Reply<'a, T> = BoxFuture<'a, Result<T, PageError>>;
 
 /// An API handle with the visitor's identifying headers.
 #[derive(Clone)]
@@ -88,93 +116,91 @@ impl Client {
         self.headers.get(ACCOUNT)?.to_str().ok()
     }
 
-    /// Sends `GET path` and parses the JSON response.
-    pub(crate) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, PageError> {
-        let answer = self.request_bytes(Method::GET, path, None).await?;
-        serde_json::from_slice(&answer).map_err(|error| unreadable(path, &error))
+    /// Sends an operation and parses its response.
+    pub(crate) fn call<O>(&self, operation: O) -> Reply<'_, O::Response>
+    where
+        O: Operation<Response: DeserializeOwned>,
+    {
+        self.parse(operation.encode())
     }
 
-    /// Sends a request with an optional JSON body and returns the parsed response.
-    pub(crate) async fn send(
-        &self,
-        method: Method,
-        path: &str,
-        body: Option<&Value>,
-    ) -> Result<Value, PageError> {
-        let answer = self.request_bytes(method, path, body.map(Value::to_string)).await?;
-        if answer.is_empty() {
-            return Ok(Value::Null);
-        }
-        serde_json::from_slice(&answer).map_err(|error| unreadable(path, &error))
+    /// Sends an operation and parses its response as `T` instead of the declared type.
+    pub(crate) fn call_as<T>(&self, operation: impl Operation) -> Reply<'_, T>
+    where
+        T: DeserializeOwned + 'static,
+    {
+        self.parse(operation.encode())
     }
 
-    /// Sends a JSON document verbatim.
-    pub(crate) async fn send_text(
+    /// Sends an operation whose raw body is JSON, and returns the JSON response.
+    pub(crate) fn call_with_json(
         &self,
-        method: Method,
-        path: &str,
-        text: String,
-    ) -> Result<(), PageError> {
-        self.request_bytes(method, path, Some(text)).await.map(drop)
+        operation: impl Operation,
+        body: &impl Serialize,
+    ) -> Reply<'_, Value> {
+        self.parse(operation.encode().with_json(body))
+    }
+
+    /// Sends an operation and ignores the body of its response.
+    pub(crate) fn send(&self, operation: impl Operation) -> Reply<'_, ()> {
+        self.send_request(operation.encode())
+    }
+
+    /// Sends an operation and returns the body of its response without parsing it.
+    pub(crate) fn bytes(&self, operation: impl Operation) -> Reply<'_, Vec<u8>> {
+        self.fetch(operation.encode())
+    }
+
+    /// Sends an operation with a raw body, which may be a stream, and ignores the response body.
+    pub(crate) fn upload(
+        &self,
+        operation: impl Operation,
+        content_type: HeaderValue,
+        body: Body,
+    ) -> Reply<'_, ()> {
+        self.upload_request(operation.encode(), content_type, body)
     }
 
     /// Sends strings as the file parts of a multipart form.
-    pub(crate) async fn send_parts(
+    pub(crate) fn send_parts(
         &self,
-        path: &str,
+        operation: impl Operation,
         parts: &[(&str, &str)],
-    ) -> Result<(), PageError> {
-        let mut own = self.clone();
-        let (kind, body) = multipart(parts);
-        own.headers.insert(CONTENT_TYPE, kind);
-        success_body(own.answer(Method::POST, path, Body::from(body)).await?).await.map(drop)
+    ) -> Reply<'_, ()> {
+        let (content_type, body) = multipart(parts);
+        self.upload(operation, content_type, Body::from(body))
     }
 
     /// Starts or ends a session and returns the `Set-Cookie` values for the browser.
-    pub(crate) async fn session(
-        &self,
-        method: Method,
-        body: Option<&Value>,
-    ) -> Result<Vec<HeaderValue>, PageError> {
-        self.session_at((method, SESSION), body).await
+    pub(crate) fn session(&self, operation: impl Operation) -> Reply<'_, Vec<HeaderValue>> {
+        self.session_request(operation.encode())
     }
 
-    /// Like `session`, but with a different route.
-    pub(crate) async fn session_at(
-        &self,
-        (method, path): (Method, &str),
-        body: Option<&Value>,
-    ) -> Result<Vec<HeaderValue>, PageError> {
-        let mut own = self.clone();
-        own.headers.remove(ACCOUNT);
-        let answer = own.send_json(method, path, body.map(Value::to_string)).await?;
-        let cookies = answer.headers().get_all(SET_COOKIE).iter().cloned().collect();
-        success_body(answer).await.map(|_| cookies)
+    /// Sends a request and returns the body of its response without parsing it.
+    pub(crate) fn fetch(&self, request: Request) -> Reply<'_, Vec<u8>> {
+        async move { success_body(self.respond(request).await?).await }.boxed()
     }
 
-    /// Sends `GET path` and returns the raw response body.
-    pub(crate) async fn file(&self, path: &str) -> Result<Vec<u8>, PageError> {
-        self.request_bytes(Method::GET, path, None).await
+    /// Sends a request and returns the streaming response if it is successful.
+    pub(crate) fn open(&self, request: Request) -> Reply<'_, Response> {
+        Box::pin(async move {
+            let answer = self.respond(request).await?;
+            if answer.status().is_success() {
+                return Ok(answer);
+            }
+            Err(success_body(answer).await.err().unwrap_or_else(PageError::not_found))
+        })
     }
 
-    /// Sends `GET path` and returns the streaming response if it is successful.
-    pub(crate) async fn open(&self, path: &str) -> Result<Response, PageError> {
-        let answer = self.answer(Method::GET, path, Body::empty()).await?;
-        if answer.status().is_success() {
-            return Ok(answer);
-        }
-        Err(success_body(answer).await.err().unwrap_or_else(PageError::not_found))
-    }
-
-    /// Returns the status and body of any response, including errors. Stops reading shortly after
-    /// `SHOWN_BYTES_MAX` bytes.
+    /// Sends a request from the API browser to any path. Returns the status and body of any
+    /// response, including errors. Stops reading shortly after `SHOWN_BYTES_MAX` bytes.
     pub(crate) async fn exchange(
         &self,
         method: Method,
         path: &str,
         body: Option<String>,
     ) -> Result<(StatusCode, Vec<u8>), PageError> {
-        let answer = self.send_json(method, path, body).await?;
+        let answer = self.send_json(method, path, body.map(String::into_bytes)).await?;
         let status = answer.status();
         let (mut body, mut bytes) = (answer.into_body(), Vec::new());
         while bytes.len() <= SHOWN_BYTES_MAX {
@@ -189,21 +215,43 @@ impl Client {
         Ok((status, bytes))
     }
 
-    /// Streams a request body to the API.
-    pub(crate) async fn upload(&self, path: &str, body: Body) -> Result<(), PageError> {
-        let mut own = self.clone();
-        own.headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
-        success_body(own.answer(Method::POST, path, body).await?).await.map(drop)
+    fn parse<T: DeserializeOwned + 'static>(&self, request: Request) -> Reply<'_, T> {
+        let (path, body) = (request.route.path, self.fetch(request));
+        Box::pin(async move {
+            serde_json::from_slice(&body.await?).map_err(|error| unreadable(path, &error))
+        })
     }
 
-    async fn request_bytes(
+    fn send_request(&self, request: Request) -> Reply<'_, ()> {
+        self.fetch(request).map(|body| body.map(drop)).boxed()
+    }
+
+    fn upload_request(
         &self,
-        method: Method,
-        path: &str,
-        body: Option<String>,
-    ) -> Result<Vec<u8>, PageError> {
-        let answer = self.send_json(method, path, body).await?;
-        success_body(answer).await
+        request: Request,
+        content_type: HeaderValue,
+        body: Body,
+    ) -> Reply<'_, ()> {
+        Box::pin(async move {
+            let mut own = self.clone();
+            own.headers.insert(CONTENT_TYPE, content_type);
+            let answer = own.answer(method(&request), &target(&request), body).await?;
+            success_body(answer).await.map(drop)
+        })
+    }
+
+    fn session_request(&self, request: Request) -> Reply<'_, Vec<HeaderValue>> {
+        Box::pin(async move {
+            let mut own = self.clone();
+            own.headers.remove(ACCOUNT);
+            let answer = own.respond(request).await?;
+            let cookies = answer.headers().get_all(SET_COOKIE).iter().cloned().collect();
+            success_body(answer).await.map(|_| cookies)
+        })
+    }
+
+    async fn respond(&self, request: Request) -> Result<Response, PageError> {
+        self.send_json(method(&request), &target(&request), request.body).await
     }
 
     /// Returns the CSRF token that the API requires for cookie-authenticated changes.
@@ -211,31 +259,32 @@ impl Client {
         if *method == Method::GET || self.headers.contains_key(AUTHORIZATION) {
             return None;
         }
-        let mut request = Request::get(SESSION).body(Body::empty()).ok()?;
+        let path = target(&GetSession {}.encode());
+        let mut request = http::Request::get(path).body(Body::empty()).ok()?;
         request.headers_mut().clone_from(&self.headers);
         // A session belongs to its user, regardless of the selected account.
         request.headers_mut().remove(ACCOUNT);
         // Without a session, the actual request is rejected later.
         let answer = success_body(self.interface.answer(request).await).await.ok()?;
-        let session: Value = serde_json::from_slice(&answer).ok()?;
-        HeaderValue::from_str(session["csrf_token"].as_str()?).ok()
+        let session: Session = serde_json::from_slice(&answer).ok()?;
+        HeaderValue::from_str(session.csrf_token.expose()).ok()
     }
 
     async fn send_json(
         &self,
         method: Method,
         path: &str,
-        body: Option<String>,
+        body: Option<Vec<u8>>,
     ) -> Result<Response, PageError> {
         let Some(body) = body else { return self.answer(method, path, Body::empty()).await };
         let mut own = self.clone();
-        own.headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+        own.headers.insert(CONTENT_TYPE, JSON);
         own.answer(method, path, Body::from(body)).await
     }
 
     async fn answer(&self, method: Method, path: &str, body: Body) -> Result<Response, PageError> {
         let token = self.csrf_token(&method).await;
-        let mut request = Request::builder().method(method).uri(path);
+        let mut request = http::Request::builder().method(method).uri(path);
         if let Some(headers) = request.headers_mut() {
             headers.clone_from(&self.headers);
             if let Some(token) = token {
@@ -313,11 +362,20 @@ fn refusal(status: StatusCode, bytes: &[u8]) -> PageError {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use kedge_api::kedge::alerts::GetAlert;
 
     #[test]
     fn texts_stay_one_segment() {
         assert_eq!(encode("docker.io/a/*?x=1&y"), "docker.io%2Fa%2F%2A%3Fx%3D1%26y");
         assert_eq!(encode("sha256:ab"), "sha256:ab");
+    }
+
+    #[test]
+    fn targets_are_percent_encoded() {
+        let request = GetAlert { id: "a/b?c".to_owned() }.encode();
+        assert_eq!(target(&request), "/kedge/v1/alerts/a%2Fb%3Fc");
+        let request = forward_query(request, Some("a%26=1+2&b=%3D"));
+        assert_eq!(target(&request), "/kedge/v1/alerts/a%2Fb%3Fc?a%26=1%202&b=%3D");
     }
 
     #[test]

@@ -50,6 +50,11 @@ impl Form {
         self.exact(name).trim()
     }
 
+    /// Returns a trimmed field, or `None` if it is missing or empty.
+    pub(crate) fn optional(&self, name: &str) -> Option<String> {
+        Some(self.text(name)).filter(|text| !text.is_empty()).map(str::to_owned)
+    }
+
     /// Returns a field without trimming, because passwords may start with a space.
     pub(crate) fn exact(&self, name: &str) -> &str {
         self.all(name).last().unwrap_or_default()

@@ -17,8 +17,10 @@ mod client;
 mod download;
 mod fields;
 mod form;
+mod links;
 mod page;
 mod pages;
+mod parse;
 mod response;
 mod severity;
 mod sign_in;
@@ -40,6 +42,7 @@ use crate::templates::Templates;
 use futures::FutureExt as _;
 use http::header::ACCEPT;
 use http::{Method, Request, StatusCode};
+use kedge_api::anchore::users::GetUser;
 use kedge_rest::{Body, Interface, PendingReads, Response, Source};
 use minijinja::Value;
 use std::panic::AssertUnwindSafe;
@@ -241,7 +244,7 @@ impl Console {
         visit: Visit,
     ) -> Response {
         // Authenticate before reading the body, which may be as large as a policy.
-        if let Err(refusal) = visit.client.get::<serde_json::Value>("/v2/user").await {
+        if let Err(refusal) = visit.client.send(GetUser {}).await {
             return match refusal {
                 PageError::SignIn => redirect(&sign_in::link(request.uri())),
                 PageError::Rejected { .. } | PageError::Redirect(_) | PageError::Draft => {

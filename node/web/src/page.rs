@@ -6,7 +6,7 @@ use crate::form::Form;
 use crate::pages::PAGES;
 use futures::future::BoxFuture;
 use http::StatusCode;
-use kedge_api::anchore::users::User;
+use kedge_api::anchore::users::GetUser;
 use minijinja::{Value, context};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -184,7 +184,7 @@ impl Visit {
         self.params.get(name).map_or("", String::as_str)
     }
 
-    /// Returns a path parameter, encoded for use in an API path.
+    /// Returns a path parameter, encoded for use in a link.
     pub(crate) fn segment(&self, name: &str) -> String {
         encode(self.param(name))
     }
@@ -192,6 +192,20 @@ impl Visit {
     /// Returns a query parameter. Empty values are treated as missing.
     pub(crate) fn query(&self, name: &str) -> Option<&str> {
         self.query.get(name).map(String::as_str)
+    }
+
+    /// Returns a copy of a query parameter, for an API operation.
+    pub(crate) fn query_text(&self, name: &str) -> Option<String> {
+        self.query.get(name).cloned()
+    }
+
+    /// Parses a query parameter with a function of [`crate::parse`].
+    pub(crate) fn query_as<T>(
+        &self,
+        name: &str,
+        parse: fn(&str, &str) -> Result<T, PageError>,
+    ) -> Result<Option<T>, PageError> {
+        self.query(name).map(|text| parse(name, text)).transpose()
     }
 
     /// Returns all query parameters, for forms and links that preserve them.
@@ -212,7 +226,7 @@ impl Visit {
     }
 
     /// Returns the requested table page, starting at 1.
-    pub(crate) fn page(&self) -> usize {
+    pub(crate) fn page(&self) -> u32 {
         self.query("page").and_then(|page| page.parse().ok()).unwrap_or(1).max(1)
     }
 }
@@ -232,7 +246,7 @@ impl Pagination {
     pub(crate) fn of<T>(visit: &Visit, rows: Vec<T>, size: usize) -> (Vec<T>, Self) {
         let total = rows.len();
         let pages = total.div_ceil(size).max(1);
-        let page = visit.page().min(pages);
+        let page = (visit.page() as usize).min(pages);
         let skipped = (page - 1) * size;
         let rows: Vec<T> = rows.into_iter().skip(skipped).take(size).collect();
         let link = |to: usize| visit.link("page", &to.to_string());
@@ -249,7 +263,7 @@ impl Pagination {
 
 /// Loads the context for the shared layout: the menu and the current user.
 pub(crate) async fn frame(page: &'static Page, visit: Visit) -> Content {
-    let user: User = visit.client.get("/v2/user").await?;
+    let user = visit.client.call(GetUser {}).await?;
     let account = visit.client.account().map_or(user.account_name.clone(), str::to_owned);
     let top = |path: &str| path.split('/').nth(1).unwrap_or_default().to_owned();
     let groups = Group::ALL.map(|group| {

@@ -9,10 +9,12 @@ use crate::templates::Templates;
 use crate::{BASE, client, sign_on};
 use http::header::SET_COOKIE;
 use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri};
-use kedge_api::anchore::users::User;
+use kedge_api::anchore::users::{
+    AddCredential, CredentialKind, CredentialRequest, GetUser, Secret,
+};
+use kedge_api::kedge::sessions::{BeginSession, EndSession, SessionRequest};
 use kedge_rest::{Body, Interface, Response};
 use minijinja::{Value, context};
-use serde_json::json;
 
 /// Path below `/console`.
 pub(crate) const PATH: &str = "/sign-in";
@@ -65,14 +67,15 @@ pub(crate) async fn answer(
             page(templates, &parts.headers, typed, Some(refusal))
         });
     }
-    let (method, body) = match form.action() {
-        "sign-out" => (Method::DELETE, None),
+    let session = match form.action() {
+        "sign-out" => client.session(EndSession {}),
         _ => {
-            let (name, password) = (form.text("username"), form.exact("password"));
-            (Method::POST, Some(json!({ "username": name, "password": password })))
+            let username = form.text("username").to_owned();
+            let body = SessionRequest { username, password: Secret::new(form.exact("password")) };
+            client.session(BeginSession { body })
         }
     };
-    match client.session(method, body.as_ref()).await {
+    match session.await {
         Ok(cookies) => {
             // Clear the selected account so that it does not carry over to the next user.
             let to = match form.action() {
@@ -93,16 +96,17 @@ pub(crate) async fn answer(
 /// Changes the current user's password and starts a new session, because the change ends all
 /// existing sessions.
 async fn change_password(client: &Client, form: &Form) -> Result<Response, PageError> {
-    let user: User = client.get("/v2/user").await?;
+    let user = client.call(GetUser {}).await?;
     let password = form.exact("password");
     if let Some(reason) = kedge_api::password::weakness(password, &user.username) {
         let text = format!("Your password was not changed: {reason}. Go back to try again.");
         return Err(PageError::new(StatusCode::BAD_REQUEST, text));
     }
-    let change = json!({ "type": "password", "value": password });
-    client.send(Method::POST, "/v2/user/credentials", Some(&change)).await?;
-    let login = json!({ "username": user.username, "password": password });
-    let cookies = client.session(Method::POST, Some(&login)).await?;
+    let value = Secret::new(password);
+    let body = CredentialRequest { kind: CredentialKind::Password, value, created_at: None };
+    client.send(AddCredential { body }).await?;
+    let body = SessionRequest { username: user.username, password: Secret::new(password) };
+    let cookies = client.session(BeginSession { body }).await?;
     Ok(with_cookies(redirect(&next(form.text("next"))), cookies))
 }
 

@@ -10,10 +10,14 @@ use crate::sign_in::{self, Page, begin, next, page};
 use crate::templates::Templates;
 use http::header::{LOCATION, SET_COOKIE};
 use http::{HeaderMap, HeaderValue, Method, Request, StatusCode};
+use kedge_api::anchore::users::Secret;
+use kedge_api::kedge::providers::{
+    BeginSignOn, FinishSignOn, GetIdentityProviderMetadata, ListSignOn, SignOnReturned,
+};
+use kedge_api::operation::Operation as _;
 use kedge_rest::{Body, Interface, Response};
 use minijinja::context;
 use percent_encoding::percent_decode_str;
-use serde_json::{Value, json};
 
 /// Path prefix below `/console`. It is followed by the provider's name and, for the callback,
 /// `/callback`.
@@ -29,8 +33,12 @@ const PENDING_SECONDS: u32 = 600;
 /// Returns the identity providers that get a button on the sign-in page.
 pub(crate) async fn choices(client: &Client) -> minijinja::Value {
     // Password login still works if this request fails.
-    let found: Value = client.get("/kedge/v1/sign-on").await.unwrap_or_default();
-    minijinja::Value::from(minijinja::value::Serde(&found["providers"]))
+    let found = client.call(ListSignOn {}).await.unwrap_or_default();
+    minijinja::Value::from(minijinja::value::Serde(found.providers))
+}
+
+fn decode(text: &str) -> String {
+    percent_decode_str(text).decode_utf8_lossy().into_owned()
 }
 
 fn query_param(request: &Request<()>, wanted: &str) -> Option<String> {
@@ -72,7 +80,7 @@ pub(crate) async fn answer(
         }
         _ if request.method() != Method::GET => Err(PageError::method_not_allowed()),
         (None, Some(provider)) => {
-            client.open(&format!("/kedge/v1/sign-on/{provider}/metadata")).await
+            client.open(GetIdentityProviderMetadata { provider: decode(provider) }.encode()).await
         }
         _ => redirect_to_provider(&client, place, request).await,
     };
@@ -91,20 +99,17 @@ async fn redirect_to_provider(
     provider: &str,
     request: &Request<()>,
 ) -> Result<Response, PageError> {
-    let place = format!("/kedge/v1/sign-on/{provider}");
-    let begun = client.send(Method::POST, &place, None).await?;
-    let text = |name: &str| begun[name].as_str().unwrap_or_default();
+    let begun = client.call(BeginSignOn { provider: decode(provider) }).await?;
     let after = next(&query_param(request, "next").unwrap_or_default());
-    let value = format!("{}.{}", text("pending"), encode(&after));
-    let sent = if begun["returns_with_form"] == true {
+    let value = format!("{}.{}", begun.pending.expose(), encode(&after));
+    let sent = if begun.returns_with_form {
         SAME_SITE_NONE
-    } else if text("console_url").starts_with("https://") {
+    } else if begun.console_url.starts_with("https://") {
         SAME_SITE_LAX_SECURE
     } else {
         SAME_SITE_LAX
     };
-    let (Ok(url), Some(cookie)) = (HeaderValue::from_str(text("url")), pending(&value, sent))
-    else {
+    let (Ok(url), Some(cookie)) = (HeaderValue::from_str(&begun.url), pending(&value, sent)) else {
         let why = "The identity provider's login URL is invalid.";
         return Err(PageError::new(StatusCode::BAD_GATEWAY, why));
     };
@@ -125,24 +130,32 @@ async fn handle_callback(
     let headers: &HeaderMap = request.headers();
     let kept = cookie(headers, PENDING).unwrap_or_default();
     let (kept, after) = kept.split_once('.').unwrap_or((kept, ""));
-    let after = begin(&percent_decode_str(after).decode_utf8_lossy());
+    let after = begin(&decode(after));
     let body = match form {
         // The form comes from the provider's site, and is valid only for the login that this
         // browser started.
         Some(form) => {
             let form = Form::read_foreign(form, SAML_FORM_BYTES_MAX).await?;
-            json!({ "pending": kept, "saml_response": form.exact("SAMLResponse") })
+            SignOnReturned {
+                pending: Secret::new(kept),
+                state: String::new(),
+                code: None,
+                issuer: None,
+                error: None,
+                saml_response: Some(Secret::new(form.exact("SAMLResponse"))),
+            }
         }
-        None => json!({
-            "pending": kept,
-            "state": query_param(request, "state").unwrap_or_default(),
-            "code": query_param(request, "code"),
-            "issuer": query_param(request, "iss"),
-            "error": query_param(request, "error_description").or_else(|| query_param(request, "error")),
-        }),
+        None => SignOnReturned {
+            pending: Secret::new(kept),
+            state: query_param(request, "state").unwrap_or_default(),
+            code: query_param(request, "code").map(Secret::new),
+            issuer: query_param(request, "iss"),
+            error: query_param(request, "error_description")
+                .or_else(|| query_param(request, "error")),
+            saml_response: None,
+        },
     };
-    let place = format!("/kedge/v1/sign-on/{provider}/session");
-    let cookies = client.session_at((Method::POST, &place), Some(&body)).await?;
+    let cookies = client.session(FinishSignOn { provider: decode(provider), body }).await?;
     let text = templates.render(TEMPLATE.0, &context! { next => after });
     let text = text.map_err(|error| {
         tracing::error!(%error, "failed to render the page after sign-in");

@@ -2,7 +2,7 @@
 
 use crate::pages::PAGES;
 use crate::severity::Counts;
-use crate::{BASE, assets, sign_in, sign_on, words};
+use crate::{BASE, assets, links, sign_in, sign_on, words};
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::Serde;
 use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior, Value};
@@ -77,6 +77,7 @@ impl Templates {
         environment.add_global("assets", assets::content_hash());
         environment.add_function("icon", icon);
         environment.add_function("bar", |counts: Serde<Counts>| counts.bar());
+        links::add_functions(&mut environment);
         environment.add_filter("ago", |text: &str| words::ago(text));
         environment.add_filter("length_of_time", words::length);
         environment.add_filter("size", words::size);

@@ -5,26 +5,26 @@ pub(super) mod own;
 pub(super) mod providers;
 pub(super) mod roles;
 
-use crate::client::encode;
 use crate::form::Form;
 use crate::page::{Content, PageError, Visit, if_allowed};
 use futures::join;
-use http::Method;
-use kedge_api::anchore::accounts::Account;
-use kedge_api::anchore::roles::RoleSummary;
-use kedge_api::anchore::users::User;
+use kedge_api::anchore::accounts::{
+    AccountCreationRequest, AccountState, AccountStatus, CreateAccount, ListAccounts,
+    ListAccountsQuery, UpdateAccountState,
+};
+use kedge_api::anchore::roles::ListRoles;
+use kedge_api::anchore::users::{DeleteUser, GetUser, ListUsers, Secret};
+use kedge_api::kedge::users::{CreateUserWithRole, NewUserRequest};
 use minijinja::context;
 use minijinja::value::Serde;
-use serde_json::json;
 
 pub(super) async fn show(visit: Visit) -> Content {
-    let own = visit.client.get::<User>("/v2/user").await?.account_name;
+    let own = visit.client.call(GetUser {}).await?.account_name;
     let account = visit.client.account().map_or(own, str::to_owned);
-    let users = format!("/v2/accounts/{}/users", encode(&account));
     let (accounts, users, roles) = join!(
-        visit.client.get::<Vec<Account>>("/v2/accounts"),
-        visit.client.get::<Vec<User>>(&users),
-        visit.client.get::<Vec<RoleSummary>>("/v2/rbac-manager/roles"),
+        visit.client.call(ListAccounts { query: ListAccountsQuery::default() }),
+        visit.client.call(ListUsers { account_name: account.clone() }),
+        visit.client.call(ListRoles {}),
     );
     Ok(context! {
         current => account,
@@ -35,27 +35,28 @@ pub(super) async fn show(visit: Visit) -> Content {
 }
 
 pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
-    let (account, user) = (encode(form.text("account")), encode(form.text("username")));
-    let (method, path, body) = match form.action() {
+    let client = &visit.client;
+    let (account_name, username) =
+        (form.text("account").to_owned(), form.text("username").to_owned());
+    match form.action() {
         "add-account" => {
-            let body = json!({ "name": form.text("account"), "email": form.text("email") });
-            (Method::POST, "/v2/accounts".to_owned(), Some(body))
+            let email = Some(form.text("email").to_owned());
+            let body = AccountCreationRequest { name: account_name, email };
+            client.send(CreateAccount { body }).await?;
         }
-        "enable" | "disable" => {
-            let state = json!({ "state": format!("{}d", form.action()) });
-            (Method::PUT, format!("/v2/accounts/{account}/state"), Some(state))
+        action @ ("enable" | "disable") => {
+            let state =
+                if action == "enable" { AccountState::Enabled } else { AccountState::Disabled };
+            client.send(UpdateAccountState { account_name, body: AccountStatus { state } }).await?;
         }
         "add-user" => {
-            let (name, password) = (form.text("username"), form.exact("password"));
-            let mut body = json!({ "username": name, "password": password });
-            if !form.text("role").is_empty() {
-                body["role"] = json!(form.text("role"));
-            }
-            (Method::POST, format!("/kedge/v1/accounts/{account}/users"), Some(body))
+            let (password, role) =
+                (Some(Secret::new(form.exact("password"))), form.optional("role"));
+            let body = NewUserRequest { username, password, idp_name: None, role };
+            client.send(CreateUserWithRole { account_name, body }).await?;
         }
-        "delete-user" => (Method::DELETE, format!("/v2/accounts/{account}/users/{user}"), None),
+        "delete-user" => client.send(DeleteUser { account_name, username }).await?,
         _ => return Err(PageError::method_not_allowed()),
-    };
-    visit.client.send(method, &path, body.as_ref()).await?;
+    }
     Ok("/access?done=saved".to_owned())
 }

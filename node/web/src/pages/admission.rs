@@ -1,27 +1,30 @@
 //! Admission decisions and webhook rules.
 
-use crate::client::encode;
 use crate::page::{Content, Visit, if_allowed};
 use futures::join;
-use kedge_api::anchore::events::EventsList;
-use kedge_api::kedge::admission::AdmissionWebhookList;
+use kedge_api::anchore::events::{ListEvents, ListEventsQuery};
+use kedge_api::kedge::admission::ListAdmissionWebhooks;
 use minijinja::context;
 use minijinja::value::Serde;
 
 /// Decisions per page.
-const ROWS: usize = 50;
+const ROWS: u32 = 50;
 
 pub(super) async fn show(visit: Visit) -> Content {
     let page = visit.page();
     let answer = visit.query("answer").unwrap_or_default();
-    let kind = encode(&format!("user.admission.{answer}"));
-    let path = format!("/v2/events?page={page}&limit={ROWS}&event_type={kind}");
+    let query = ListEventsQuery {
+        event_type: Some(format!("user.admission.{answer}")),
+        page: Some(page),
+        limit: Some(ROWS),
+        ..Default::default()
+    };
     let (decisions, webhooks) = join!(
-        visit.client.get::<EventsList>(&path),
-        visit.client.get::<AdmissionWebhookList>("/kedge/v1/admission"),
+        visit.client.call(ListEvents { query }),
+        visit.client.call(ListAdmissionWebhooks {}),
     );
     let decisions = decisions?;
-    let link = |page: usize| visit.link("page", &page.to_string());
+    let link = |page: u32| visit.link("page", &page.to_string());
     Ok(context! {
         decisions => Serde(decisions.results),
         webhooks => if_allowed(webhooks)?.map(|list| Serde(list.webhooks)),

@@ -3,33 +3,34 @@
 use crate::client::encode;
 use crate::form::Form;
 use crate::page::{Content, PageError, Visit};
-use http::Method;
 use jiff::{Timestamp, ToSpan};
-use kedge_api::anchore::actions::ActionPlan;
-use kedge_api::kedge::alerts::{Alert, AlertList, AlertUpdate};
+use kedge_api::anchore::actions::{ActionPlan, ActionPlansQuery, AddActionPlan, GetActionPlans};
+use kedge_api::kedge::alerts::{AlertUpdate, GetAlert, ListAlerts, ListAlertsQuery, UpdateAlert};
 use minijinja::context;
 use minijinja::value::Serde;
 
 /// Alerts per page.
-const ROWS: usize = 50;
+const ROWS: u32 = 50;
 
 pub(super) async fn show(visit: Visit) -> Content {
     let page = visit.page();
-    let filters = [("state", "state"), ("q", "text"), ("assignee", "assignee")];
-    let filters = filters.into_iter().filter_map(|(own, name)| {
-        let value = visit.query(own)?;
-        Some(format!("&{name}={}", encode(value)))
-    });
-    let path = format!("/kedge/v1/alerts?page={page}&limit={ROWS}{}", filters.collect::<String>());
-    let found = visit.client.get::<AlertList>(&path).await?;
+    let query = ListAlertsQuery {
+        state: visit.query_text("state"),
+        text: visit.query_text("q"),
+        assignee: visit.query_text("assignee"),
+        page: Some(page),
+        limit: Some(ROWS),
+        ..Default::default()
+    };
+    let found = visit.client.call(ListAlerts { query }).await?;
     let (mut edited, mut plans) = (None, Vec::new());
-    if let Some(id) = visit.query("alert") {
-        let alert = visit.client.get::<Alert>(&format!("/kedge/v1/alerts/{}", encode(id))).await?;
-        let path = format!("/v2/actions?image_tag={}", encode(&alert.tag));
-        plans = visit.client.get::<Vec<ActionPlan>>(&path).await?;
+    if let Some(id) = visit.query_text("alert") {
+        let alert = visit.client.call(GetAlert { id }).await?;
+        let query = ActionPlansQuery { image_tag: Some(alert.tag.clone()), ..Default::default() };
+        plans = visit.client.call(GetActionPlans { query }).await?;
         edited = Some(Serde(alert));
     }
-    let link = |page: usize| visit.link("page", &page.to_string());
+    let link = |page: u32| visit.link("page", &page.to_string());
     Ok(context! {
         alerts => Serde(found.alerts),
         edited,
@@ -69,14 +70,11 @@ pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
                 message: form.text("message").to_owned(),
                 ..ActionPlan::default()
             };
-            let body = serde_json::to_value(&plan).unwrap_or_default();
-            visit.client.send(Method::POST, "/v2/actions", Some(&body)).await?;
+            visit.client.send(AddActionPlan { body: plan }).await?;
             return Ok(format!("/alerts?alert={}", encode(form.text("id"))));
         }
         _ => return Err(PageError::method_not_allowed()),
     };
-    let path = format!("/kedge/v1/alerts/{}", encode(form.text("id")));
-    let body = serde_json::to_value(&update).unwrap_or_default();
-    visit.client.send(Method::PATCH, &path, Some(&body)).await?;
+    visit.client.send(UpdateAlert { id: form.text("id").to_owned(), body: update }).await?;
     Ok("/alerts?done=saved".to_owned())
 }

@@ -1,11 +1,10 @@
 //! Corrections, which change a package's identity before matching.
 
-use crate::client::encode;
 use crate::form::Form;
 use crate::page::{Content, PageError, Visit};
-use http::Method;
 use kedge_api::anchore::corrections::{
-    CORRECTION_TYPE, Correction, CorrectionFieldMatch, CorrectionMatch,
+    AddCorrection, CORRECTION_TYPE, Correction, CorrectionFieldMatch, CorrectionMatch,
+    CorrectionsQuery, DeleteCorrectionByUuid, GetCorrections,
 };
 use minijinja::context;
 use minijinja::value::Serde;
@@ -23,7 +22,8 @@ const FIELDS: [(&str, &str); 7] = [
 ];
 
 pub(super) async fn show(visit: Visit) -> Content {
-    let corrections = visit.client.get::<Vec<Correction>>("/v2/corrections").await?;
+    let corrections =
+        visit.client.call(GetCorrections { query: CorrectionsQuery::default() }).await?;
     Ok(context! { corrections => Serde(corrections) })
 }
 
@@ -52,13 +52,11 @@ pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
                 replace: filled(&form, true),
                 ..Correction::default()
             };
-            let body = serde_json::to_value(&correction).unwrap_or_default();
-            visit.client.send(Method::POST, "/v2/corrections", Some(&body)).await?;
+            visit.client.send(AddCorrection { body: correction }).await?;
             Ok("/corrections?done=added".to_owned())
         }
         "delete" => {
-            let path = format!("/v2/corrections/{}", encode(form.text("id")));
-            visit.client.send(Method::DELETE, &path, None).await?;
+            visit.client.send(DeleteCorrectionByUuid { uuid: form.text("id").to_owned() }).await?;
             Ok("/corrections?done=deleted".to_owned())
         }
         _ => Err(PageError::method_not_allowed()),

@@ -4,34 +4,34 @@ use crate::chart;
 use crate::page::{Content, Visit, if_allowed};
 use crate::severity::Counts;
 use futures::join;
-use kedge_api::anchore::events::EventsList;
-use kedge_api::kedge::cluster::ClusterStatus;
-use kedge_api::kedge::generations::FeedStatus;
-use kedge_api::kedge::images::ImagePage;
-use kedge_api::kedge::jobs::JobList;
-use kedge_api::kedge::summary::{DayList, Summary};
+use kedge_api::anchore::events::{ListEvents, ListEventsQuery};
+use kedge_api::kedge::cluster::GetClusterStatus;
+use kedge_api::kedge::generations::GetFeedStatus;
+use kedge_api::kedge::images::{SearchImages, SearchImagesQuery};
+use kedge_api::kedge::jobs::{JobState, ListJobs, ListJobsQuery};
+use kedge_api::kedge::summary::{GetSummary, ListDays, Summary};
 use minijinja::context;
 use minijinja::value::Serde;
 
 /// Number of recent images shown.
 const NEWEST: usize = 8;
 /// Number of events shown.
-const EVENTS: usize = 6;
+const EVENTS: u32 = 6;
 
 pub(super) async fn show(visit: Visit) -> Content {
     let client = &visit.client;
-    let (newest, errors) = (
-        format!("/kedge/v1/images?limit={NEWEST}"),
-        format!("/v2/events?level=error&limit={EVENTS}"),
-    );
+    let newest = SearchImagesQuery { limit: Some(NEWEST), ..Default::default() };
+    let parked = ListJobsQuery { state: Some(JobState::Parked), ..Default::default() };
+    let level = Some("error".to_owned());
+    let errors = ListEventsQuery { level, limit: Some(EVENTS), ..Default::default() };
     let (summary, days, newest, feeds, parked, cluster, events) = join!(
-        client.get::<Summary>("/kedge/v1/summary"),
-        client.get::<DayList>("/kedge/v1/summary/days"),
-        client.get::<ImagePage>(&newest),
-        client.get::<FeedStatus>("/kedge/v1/feeds/status"),
-        client.get::<JobList>("/kedge/v1/jobs?state=parked"),
-        client.get::<ClusterStatus>("/kedge/v1/cluster/status"),
-        client.get::<EventsList>(&errors),
+        client.call(GetSummary {}),
+        client.call(ListDays {}),
+        client.call(SearchImages { query: newest }),
+        client.call(GetFeedStatus {}),
+        client.call(ListJobs { query: parked }),
+        client.call(GetClusterStatus {}),
+        client.call(ListEvents { query: errors }),
     );
     let summary = if_allowed(summary)?.unwrap_or_default();
     let days = if_allowed(days)?.unwrap_or_default().days;

@@ -4,22 +4,22 @@ mod new;
 
 pub(super) use new::{act as accept, show as new};
 
-use crate::client::encode;
+use crate::client::JSON;
 use crate::form::Form;
 use crate::page::{Content, PageError, Visit, if_allowed};
 use futures::join;
-use http::Method;
-use kedge_api::anchore::policies::PolicyRecord;
-use kedge_api::kedge::exceptions::ExceptionList;
-use kedge_api::kedge::vex::VexDocumentList;
+use kedge_api::anchore::policies::{ListPolicies, PolicyDetailQuery};
+use kedge_api::kedge::exceptions::{DeleteException, ListExceptions};
+use kedge_api::kedge::vex::{AddVexDocument, AddVexQuery, DeleteVexDocument, ListVexDocuments};
+use kedge_rest::Body;
 use minijinja::context;
 use minijinja::value::Serde;
 
 pub(super) async fn show(visit: Visit) -> Content {
     let (exceptions, documents, policies) = join!(
-        visit.client.get::<ExceptionList>("/kedge/v1/exceptions"),
-        visit.client.get::<VexDocumentList>("/kedge/v1/vex"),
-        visit.client.get::<Vec<PolicyRecord>>("/v2/policies?detail=true"),
+        visit.client.call(ListExceptions {}),
+        visit.client.call(ListVexDocuments {}),
+        visit.client.call(ListPolicies { query: PolicyDetailQuery { detail: Some(true) } }),
     );
     let policies = if_allowed(policies)?.unwrap_or_default();
     let active = policies.into_iter().find(|policy| policy.active);
@@ -31,21 +31,20 @@ pub(super) async fn show(visit: Visit) -> Content {
 }
 
 pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
-    let name = encode(form.text("name"));
+    let name = form.text("name").to_owned();
     match form.action() {
         "add" => {
-            let document = form.text("document").to_owned();
-            let path = format!("/kedge/v1/vex?name={name}");
-            visit.client.send_text(Method::POST, &path, document).await?;
+            let document = Body::from(form.text("document").to_owned());
+            let operation = AddVexDocument { query: AddVexQuery { name } };
+            visit.client.upload(operation, JSON, document).await?;
             Ok("/exceptions?done=saved".to_owned())
         }
         "delete" => {
-            visit.client.send(Method::DELETE, &format!("/kedge/v1/vex/{name}"), None).await?;
+            visit.client.send(DeleteVexDocument { name }).await?;
             Ok("/exceptions?done=deleted".to_owned())
         }
         "delete-exception" => {
-            let path = format!("/kedge/v1/exceptions/{}", encode(form.text("id")));
-            visit.client.send(Method::DELETE, &path, None).await?;
+            visit.client.send(DeleteException { id: form.text("id").to_owned() }).await?;
             Ok("/exceptions?done=deleted".to_owned())
         }
         _ => Err(PageError::method_not_allowed()),

@@ -18,7 +18,7 @@ pub(super) use raw::show as raw;
 pub(super) use relationships::{act as relate, show as relationships};
 pub(super) use stig::{act as act_on_stig, show as stig};
 
-use crate::client::{Client, encode};
+use crate::client::Client;
 use crate::form::Form;
 use crate::limits::ROWS_MAX;
 use crate::page::{Content, PageError, Pagination, Visit, if_allowed};
@@ -27,30 +27,36 @@ use crate::severity::{Counts, SEVERITIES};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures::join;
-use http::{Method, StatusCode};
-use kedge_api::anchore::ancestors::ImageAncestor;
-use kedge_api::anchore::checks::{PolicyEvaluation, PolicyEvaluationResult};
-use kedge_api::anchore::content::{ContentFilesResponse, MetadataResponse};
-use kedge_api::anchore::feeds::FeedMetadata;
-use kedge_api::anchore::images::{AnalysisStatus, AnchoreImage};
-use kedge_api::kedge::analyzers::ImageAnalyzers;
-use kedge_api::kedge::findings::{Explanation, Finding, ImageFindings};
-use kedge_api::kedge::generations::FeedStatus;
-use kedge_api::kedge::running::RunningImageList;
+use http::StatusCode;
+use kedge_api::anchore::checks::{CheckQuery, GetImagePolicyCheckByDigest, PolicyEvaluationResult};
+use kedge_api::anchore::content::{
+    GetImageContentByTypeFiles, GetImageMetadataByType, GetImageSbomNativeJson,
+};
+use kedge_api::anchore::feeds::GetSystemFeeds;
+use kedge_api::anchore::images::{
+    AddImage, AddImageQuery, AnalysisStatus, AnchoreImage, DeleteImage, DeleteImageQuery, GetImage,
+    GetImageAncestors, ImageAnalysisRequest, ImageSource, RegistryDigestSource,
+};
+use kedge_api::kedge::analyzers::GetImageAnalyzers;
+use kedge_api::kedge::findings::{ExplainVulnerability, Finding, FindingsQuery, GetImageFindings};
+use kedge_api::kedge::generations::{FeedStatus, GetFeedStatus};
+use kedge_api::kedge::running::{ListRunningImages, RunningQuery};
 use minijinja::value::Serde;
 use minijinja::{Value, context};
-use serde_json::json;
 
-/// Returns the requested image and its API path.
-async fn image(visit: &Visit) -> Result<(AnchoreImage, String), PageError> {
-    let path = format!("/v2/images/{}", visit.segment("digest"));
-    Ok((visit.client.get(&path).await?, path))
+/// Returns the digest of the requested image.
+fn digest(visit: &Visit) -> String {
+    visit.param("digest").to_owned()
+}
+
+async fn image(visit: &Visit) -> Result<AnchoreImage, PageError> {
+    visit.client.call(GetImage { image_digest: digest(visit) }).await
 }
 
 /// Loads the header that all image pages share: the name and verdict.
-async fn head(visit: &Visit, tab: &str) -> Result<(AnchoreImage, String, Value), PageError> {
-    let (image, path) = image(visit).await?;
-    let (evaluation, feeds) = join!(evaluation(visit, &image, &path, false), first_sync(visit));
+async fn head(visit: &Visit, tab: &str) -> Result<(AnchoreImage, Value), PageError> {
+    let image = image(visit).await?;
+    let (evaluation, feeds) = join!(evaluation(visit, &image, false), first_sync(visit));
     let evaluation = evaluation?;
     let context = context! {
         tab,
@@ -59,18 +65,18 @@ async fn head(visit: &Visit, tab: &str) -> Result<(AnchoreImage, String, Value),
         image => Serde(image.clone()),
         verdict => evaluation.map(|evaluation| Serde(evaluation.final_action)),
     };
-    Ok((image, path, context))
+    Ok((image, context))
 }
 
 /// Returns the status of the feeds while their first sync is running. If a request fails, the page
 /// omits the notice about the sync.
 async fn first_sync(visit: &Visit) -> Option<FeedStatus> {
     // The status route waits for the image index, so try the cheaper route first.
-    let feeds = visit.client.get::<Vec<FeedMetadata>>("/v2/system/feeds").await.ok()?;
+    let feeds = visit.client.call(GetSystemFeeds {}).await.ok()?;
     if feeds.iter().any(|feed| feed.last_full_sync.is_some()) {
         return None;
     }
-    let status = visit.client.get::<FeedStatus>("/kedge/v1/feeds/status").await.ok()?;
+    let status = visit.client.call(GetFeedStatus {}).await.ok()?;
     status.is_first_sync.then_some(status)
 }
 
@@ -79,7 +85,6 @@ async fn first_sync(visit: &Visit) -> Option<FeedStatus> {
 async fn evaluation(
     visit: &Visit,
     image: &AnchoreImage,
-    path: &str,
     detail: bool,
 ) -> Result<Option<PolicyEvaluationResult>, PageError> {
     let newest = image.image_detail.first().map(|detail| detail.full_tag.as_str());
@@ -87,14 +92,27 @@ async fn evaluation(
     if image.analysis_status != AnalysisStatus::Analyzed {
         return Ok(None);
     }
-    let path =
-        format!("{path}/check?tag={}&detail={detail}&kedge_allow_incomplete=true", encode(tag));
-    let check = if_allowed(visit.client.get::<PolicyEvaluation>(&path).await)?;
+    let query = CheckQuery { detail: Some(detail), ..check_query(tag) };
+    let operation = GetImagePolicyCheckByDigest { image_digest: digest(visit), query };
+    let check = if_allowed(visit.client.call(operation).await)?;
     Ok(check.and_then(|check| check.evaluations.into_iter().next()))
 }
 
-fn findings_path(visit: &Visit) -> String {
-    format!("/kedge/v1/images/{}/findings", visit.segment("digest"))
+/// Returns the query for a tag's latest verdict, without details.
+fn check_query(tag: &str) -> CheckQuery {
+    CheckQuery {
+        tag: tag.to_owned(),
+        detail: Some(false),
+        kedge_allow_incomplete: Some(true),
+        policy_id: None,
+        history: None,
+        interactive: None,
+        base_digest: None,
+    }
+}
+
+fn all_findings(visit: &Visit) -> GetImageFindings {
+    GetImageFindings { image_digest: digest(visit), query: FindingsQuery::default() }
 }
 
 fn counts(findings: &[Finding]) -> Serde<Counts> {
@@ -102,18 +120,17 @@ fn counts(findings: &[Finding]) -> Serde<Counts> {
 }
 
 pub(super) async fn overview(visit: Visit) -> Content {
-    let (image, path, head) = head(&visit, "").await?;
-    let running = format!("/kedge/v1/running-images?image_digest={}", visit.segment("digest"));
-    let running = if_allowed(visit.client.get::<RunningImageList>(&running).await)?;
+    let (image, head) = head(&visit, "").await?;
+    let query = RunningQuery { image_digest: Some(digest(&visit)), ..Default::default() };
+    let running = if_allowed(visit.client.call(ListRunningImages { query }).await)?;
     let head = context! { running => running.map(|running| Serde(running.images)), ..head };
     if image.analysis_status != AnalysisStatus::Analyzed {
         return Ok(head);
     }
-    let (ancestors_path, findings_path) = (format!("{path}/ancestors"), findings_path(&visit));
     let (detailed, findings, ancestors) = join!(
-        evaluation(&visit, &image, &path, true),
-        visit.client.get::<ImageFindings>(&findings_path),
-        visit.client.get::<Vec<ImageAncestor>>(&ancestors_path),
+        evaluation(&visit, &image, true),
+        visit.client.call(all_findings(&visit)),
+        visit.client.call(GetImageAncestors { image_digest: digest(&visit) }),
     );
     let findings = findings?;
     Ok(context! {
@@ -130,8 +147,8 @@ pub(super) async fn overview(visit: Visit) -> Content {
 }
 
 pub(super) async fn vulnerabilities(visit: Visit) -> Content {
-    let (_, _, head) = head(&visit, "vulnerabilities").await?;
-    let found = visit.client.get::<ImageFindings>(&findings_path(&visit)).await?;
+    let (_, head) = head(&visit, "vulnerabilities").await?;
+    let found = visit.client.call(all_findings(&visit)).await?;
     let all = counts(&found.findings);
     let wanted = visit.query("q").unwrap_or_default().to_lowercase();
     let (severity, only) = (visit.query("severity"), visit.query("only"));
@@ -160,16 +177,16 @@ pub(super) async fn vulnerabilities(visit: Visit) -> Content {
 }
 
 pub(super) async fn why(visit: Visit) -> Content {
-    let (_, _, head) = head(&visit, "vulnerabilities").await?;
-    let (digest, id) = (visit.segment("digest"), visit.segment("id"));
-    let path = format!("/kedge/v1/images/{digest}/explain/{id}");
-    let explanation = visit.client.get::<Explanation>(&path).await?;
+    let (_, head) = head(&visit, "vulnerabilities").await?;
+    let (image_digest, vulnerability) = (digest(&visit), visit.param("id").to_owned());
+    let explanation =
+        visit.client.call(ExplainVulnerability { image_digest, vulnerability }).await?;
     Ok(context! { explanation => Serde(explanation), ..head })
 }
 
 pub(super) async fn packages(visit: Visit) -> Content {
-    let (_, path, head) = head(&visit, "packages").await?;
-    let sbom: serde_json::Value = visit.client.get(&format!("{path}/sboms/native-json")).await?;
+    let (_, head) = head(&visit, "packages").await?;
+    let sbom = visit.client.call(GetImageSbomNativeJson { image_digest: digest(&visit) }).await?;
     let packages = sbom["packages"].as_array().cloned().unwrap_or_default();
     let total = packages.len();
     let text = |package: &serde_json::Value, name: &str| {
@@ -200,8 +217,8 @@ pub(super) async fn packages(visit: Visit) -> Content {
 }
 
 pub(super) async fn policy(visit: Visit) -> Content {
-    let (image, path, head) = head(&visit, "policy").await?;
-    let evaluation = evaluation(&visit, &image, &path, true).await?;
+    let (image, head) = head(&visit, "policy").await?;
+    let evaluation = evaluation(&visit, &image, true).await?;
     let evaluation = evaluation.ok_or_else(|| {
         PageError::new(StatusCode::NOT_FOUND, "This image has not been evaluated yet.")
     })?;
@@ -209,21 +226,19 @@ pub(super) async fn policy(visit: Visit) -> Content {
 }
 
 pub(super) async fn layers(visit: Visit) -> Content {
-    let (_, path, head) = head(&visit, "layers").await?;
-    let path = format!("{path}/metadata/docker_history");
-    let history = visit.client.get::<MetadataResponse>(&path).await?;
+    let (_, head) = head(&visit, "layers").await?;
+    let (image_digest, metadata_type) = (digest(&visit), "docker_history".to_owned());
+    let history = visit.client.call(GetImageMetadataByType { image_digest, metadata_type }).await?;
     let history = STANDARD.decode(&history.metadata).unwrap_or_default();
     let layers = serde_json::from_slice::<serde_json::Value>(&history);
     Ok(context! { layers => Serde(layers.unwrap_or_default()), ..head })
 }
 
 pub(super) async fn files(visit: Visit) -> Content {
-    let (_, path, head) = head(&visit, "files").await?;
-    let files = format!("{path}/content/files");
-    let analyzers = format!("/kedge/v1/images/{}/analyzers", visit.segment("digest"));
+    let (_, head) = head(&visit, "files").await?;
     let (files, analyzers) = join!(
-        visit.client.get::<ContentFilesResponse>(&files),
-        visit.client.get::<ImageAnalyzers>(&analyzers),
+        visit.client.call(GetImageContentByTypeFiles { image_digest: digest(&visit) }),
+        visit.client.call(GetImageAnalyzers { image_digest: digest(&visit) }),
     );
     let mut files = files?.content;
     let total = files.len();
@@ -241,7 +256,7 @@ pub(super) async fn files(visit: Visit) -> Content {
 
 /// Queues an image for reanalysis.
 pub(super) async fn analyze(client: &Client, digest: &str) -> Result<(), PageError> {
-    let image: AnchoreImage = client.get(&format!("/v2/images/{}", encode(digest))).await?;
+    let image = client.call(GetImage { image_digest: digest.to_owned() }).await?;
     let detail = image.image_detail.first().ok_or_else(|| {
         PageError::new(
             StatusCode::BAD_REQUEST,
@@ -249,13 +264,20 @@ pub(super) async fn analyze(client: &Client, digest: &str) -> Result<(), PageErr
         )
     })?;
     // Use the digest, because the tag may now point to another image.
-    let digest = json!({ "pull_string": detail.full_digest, "tag": detail.full_tag });
-    let source = json!({ "source": { "digest": digest } });
-    client.send(Method::POST, "/v2/images?force=true", Some(&source)).await.map(drop)
+    let digest = Some(RegistryDigestSource {
+        pull_string: detail.full_digest.clone(),
+        tag: detail.full_tag.clone(),
+        creation_timestamp_override: None,
+        dockerfile: None,
+    });
+    let source = Some(ImageSource { digest, ..Default::default() });
+    let body = ImageAnalysisRequest { source, ..Default::default() };
+    let query = AddImageQuery { force: Some(true), ..Default::default() };
+    client.send(AddImage { query, body }).await
 }
 
 pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
-    let (image, path) = image(&visit).await?;
+    let image = image(&visit).await?;
     match form.action() {
         "analyze" => {
             analyze(&visit.client, visit.param("digest")).await?;
@@ -266,7 +288,8 @@ pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
             Ok("/archive?done=saved".to_owned())
         }
         "delete" => {
-            visit.client.send(Method::DELETE, &format!("{path}?force=true"), None).await?;
+            let query = DeleteImageQuery { force: Some(true) };
+            visit.client.send(DeleteImage { image_digest: digest(&visit), query }).await?;
             Ok("/images?done=deleted".to_owned())
         }
         _ => Err(PageError::method_not_allowed()),

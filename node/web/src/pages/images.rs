@@ -3,33 +3,34 @@
 use crate::client::{Client, encode};
 use crate::form::Form;
 use crate::page::{Content, PageError, Visit};
-use http::Method;
-use kedge_api::kedge::images::ImagePage;
+use crate::parse;
+use kedge_api::anchore::images::{
+    AddImage, AddImageQuery, DeleteImage, DeleteImageQuery, ImageAnalysisRequest, ImageSource,
+    RegistryTagSource,
+};
+use kedge_api::kedge::images::{SearchImages, SearchImagesQuery};
 use minijinja::context;
 use minijinja::value::Serde;
-use serde_json::json;
 
 /// Images per page.
 const ROWS: usize = 50;
 
-/// The page's filters and their API names.
-const FILTERS: [(&str, &str); 5] = [
-    ("q", "text"),
-    ("state", "analysis_status"),
-    ("verdict", "verdict"),
-    ("running", "running"),
-    ("after", "after"),
-];
+/// The query parameters that filter the list.
+const FILTERS: [&str; 5] = ["q", "state", "verdict", "running", "after"];
 
 pub(super) async fn show(visit: Visit) -> Content {
-    let filters = FILTERS.into_iter().filter_map(|(own, name)| {
-        let value = visit.query(own)?;
-        Some(format!("&{name}={}", encode(value)))
-    });
-    let path = format!("/kedge/v1/images?limit={ROWS}{}", filters.collect::<String>());
-    let found = visit.client.get::<ImagePage>(&path).await?;
+    let query = SearchImagesQuery {
+        text: visit.query_text("q"),
+        analysis_status: visit.query_as("state", parse::variant)?,
+        verdict: visit.query_as("verdict", parse::variant)?,
+        running: visit.query_as("running", parse::flag)?,
+        after: visit.query_text("after"),
+        limit: Some(ROWS),
+        ..Default::default()
+    };
+    let found = visit.client.call(SearchImages { query }).await?;
     let next = found.next.map(|next| visit.link("after", &next));
-    let is_filtered = FILTERS.into_iter().any(|(own, _)| visit.query(own).is_some());
+    let is_filtered = FILTERS.into_iter().any(|name| visit.query(name).is_some());
     Ok(context! { total => found.total, images => Serde(found.images), is_filtered, next })
 }
 
@@ -44,8 +45,8 @@ pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
         }
         "delete" => {
             for digest in form.all("image") {
-                let path = format!("/v2/images/{}?force=true", encode(digest));
-                visit.client.send(Method::DELETE, &path, None).await?;
+                let query = DeleteImageQuery { force: Some(true) };
+                visit.client.send(DeleteImage { image_digest: digest.to_owned(), query }).await?;
             }
             Ok("/images?done=deleted".to_owned())
         }
@@ -54,8 +55,9 @@ pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
 }
 
 pub(super) async fn add(client: &Client, reference: &str) -> Result<String, PageError> {
-    let source = json!({ "source": { "tag": { "pull_string": reference } } });
-    let image = client.send(Method::POST, "/v2/images", Some(&source)).await?;
-    let digest = image["image_digest"].as_str().unwrap_or_default();
-    Ok(format!("/images/{}", encode(digest)))
+    let tag = Some(RegistryTagSource { pull_string: reference.to_owned(), dockerfile: None });
+    let source = Some(ImageSource { tag, ..Default::default() });
+    let body = ImageAnalysisRequest { source, ..Default::default() };
+    let image = client.call(AddImage { query: AddImageQuery::default(), body }).await?;
+    Ok(format!("/images/{}", encode(&image.image_digest)))
 }

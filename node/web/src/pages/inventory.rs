@@ -1,33 +1,31 @@
 //! Running images by cluster and namespace, and the agents that report them.
 
-use crate::client::encode;
 use crate::form::Form;
 use crate::page::{Content, PageError, Visit, if_allowed};
+use crate::parse;
 use futures::join;
-use http::Method;
-use kedge_api::anchore::integrations::IntegrationList;
-use kedge_api::kedge::running::{RunningAnalysis, RunningImageList};
+use kedge_api::anchore::integrations::{IntegrationsQuery, ListIntegrations};
+use kedge_api::kedge::running::{
+    GetRunningAnalysis, ListRunningImages, RunningAnalysis, RunningQuery, SetRunningAnalysis,
+};
 use minijinja::context;
 use minijinja::value::Serde;
-use serde_json::json;
 use std::collections::BTreeSet;
-
-/// API path of the settings for automatic analysis of running images.
-const ANALYSIS: &str = "/kedge/v1/running-images/analysis";
 
 /// Maximum number of images listed.
 const ROWS: usize = 200;
 
 pub(super) async fn show(visit: Visit) -> Content {
-    let names = ["cluster", "namespace", "history"];
-    let query = names
-        .into_iter()
-        .filter_map(|name| Some(format!("&{name}={}", encode(visit.query(name)?))));
-    let path = format!("/kedge/v1/running-images?{}", query.collect::<String>());
+    let query = RunningQuery {
+        cluster: visit.query_text("cluster"),
+        namespace: visit.query_text("namespace"),
+        history: visit.query_as("history", parse::flag)?,
+        image_digest: None,
+    };
     let (running, agents, analysis) = join!(
-        visit.client.get::<RunningImageList>(&path),
-        visit.client.get::<IntegrationList>("/v2/system/integrations"),
-        visit.client.get::<RunningAnalysis>(ANALYSIS),
+        visit.client.call(ListRunningImages { query }),
+        visit.client.call(ListIntegrations { query: IntegrationsQuery::default() }),
+        visit.client.call(GetRunningAnalysis {}),
     );
     let mut running = running?.images;
     let places = || running.iter().flat_map(|image| &image.places);
@@ -55,8 +53,7 @@ pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
         "leave" => false,
         _ => return Err(PageError::method_not_allowed()),
     };
-    let known = visit.client.get::<RunningAnalysis>(ANALYSIS).await?;
-    let wanted = json!({ "enabled": enabled, "images_an_hour": known.images_an_hour });
-    visit.client.send(Method::PUT, ANALYSIS, Some(&wanted)).await?;
+    let known = visit.client.call(GetRunningAnalysis {}).await?;
+    visit.client.send(SetRunningAnalysis { body: RunningAnalysis { enabled, ..known } }).await?;
     Ok("/running".to_owned())
 }

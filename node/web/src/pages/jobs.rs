@@ -1,33 +1,34 @@
 //! Queued, running and parked jobs.
 
-use crate::client::encode;
 use crate::form::Form;
 use crate::page::{Content, PageError, Visit};
-use http::Method;
-use kedge_api::kedge::jobs::JobList;
+use crate::parse;
+use kedge_api::kedge::jobs::{CancelJob, ListJobs, ListJobsQuery, RetryJob};
 use minijinja::context;
 use minijinja::value::Serde;
 
 /// Jobs per page.
-const ROWS: usize = 50;
+const ROWS: u32 = 50;
 
 pub(super) async fn show(visit: Visit) -> Content {
-    let filters = ["state", "kind", "subject", "after"].into_iter().filter_map(|name| {
-        let value = visit.query(name)?;
-        Some(format!("&{name}={}", encode(value)))
-    });
-    let path = format!("/kedge/v1/jobs?limit={ROWS}{}", filters.collect::<String>());
-    let found = visit.client.get::<JobList>(&path).await?;
+    let query = ListJobsQuery {
+        state: visit.query_as("state", parse::variant)?,
+        kind: visit.query_text("kind"),
+        subject: visit.query_text("subject"),
+        after: visit.query_text("after"),
+        limit: Some(ROWS),
+    };
+    let found = visit.client.call(ListJobs { query }).await?;
     let next = found.next.map(|next| visit.link("after", &next));
     Ok(context! { jobs => Serde(found.jobs), next })
 }
 
 pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
-    let verb = match form.action() {
-        verb @ ("retry" | "cancel") => verb,
+    let job_id = form.text("job").to_owned();
+    match form.action() {
+        "retry" => visit.client.send(RetryJob { job_id }).await?,
+        "cancel" => visit.client.send(CancelJob { job_id }).await?,
         _ => return Err(PageError::method_not_allowed()),
-    };
-    let path = format!("/kedge/v1/jobs/{}/{verb}", encode(form.text("job")));
-    visit.client.send(Method::POST, &path, None).await?;
+    }
     Ok("/jobs?done=saved".to_owned())
 }

@@ -3,17 +3,16 @@
 use crate::client::encode;
 use crate::form::Form;
 use crate::page::{Content, PageError, Visit};
-use http::Method;
-use kedge_api::anchore::notifications::{NotificationConfiguration, NotificationTestResult};
+use kedge_api::anchore::notifications::NotificationConfiguration;
 use kedge_api::anchore::users::Secret;
 use kedge_api::kedge::notifications::{
-    MessageList, NotificationMessage, Pace, Preview, Selector, Target, TargetList, TargetRequest,
+    AddNotificationTarget, DeleteNotificationTarget, GetNotification, GetNotificationTarget,
+    ListMessagesQuery, ListNotificationTargets, ListNotifications, Pace, Preview,
+    PreviewNotification, Selector, SendAgainRequest, SendNotificationsAgain, Target, TargetRequest,
+    TestNotificationTarget, UpdateNotificationTarget,
 };
 use minijinja::context;
 use minijinja::value::Serde;
-use serde_json::{Value, json};
-
-const PLACE: &str = "/kedge/v1/notifications";
 
 /// The event checkboxes: field name, event type and level. An endpoint's other selectors are left
 /// unchanged.
@@ -52,10 +51,7 @@ const PREVIEW: &str = "preview";
 
 /// Creates an endpoint from a form. Only this response contains a webhook's signing secret.
 async fn add(visit: &Visit, form: &Form) -> Result<Target, PageError> {
-    let body = serde_json::to_value(request(form, &[])).ok();
-    let path = format!("{PLACE}/endpoints");
-    let added = visit.client.send(Method::POST, &path, body.as_ref()).await?;
-    Ok(serde_json::from_value(added).unwrap_or_default())
+    visit.client.call(AddNotificationTarget { body: request(form, &[]) }).await
 }
 
 pub(super) async fn show(visit: Visit) -> Content {
@@ -64,23 +60,25 @@ pub(super) async fn show(visit: Visit) -> Content {
         Some(form) => Some(add(&visit, form).await?),
         None => None,
     };
-    let endpoints = visit.client.get::<TargetList>(&format!("{PLACE}/endpoints")).await?.endpoints;
-    let filter = ["state", "endpoint", "after"]
-        .into_iter()
-        .filter_map(|name| visit.query(name).map(|value| format!("&{name}={}", encode(value))));
-    let path = format!("{PLACE}/messages?limit=50{}", filter.collect::<String>());
-    let sent = visit.client.get::<MessageList>(&path).await?;
+    let endpoints = visit.client.call(ListNotificationTargets {}).await?.endpoints;
+    let query = ListMessagesQuery {
+        state: visit.query_text("state"),
+        endpoint: visit.query_text("endpoint"),
+        after: visit.query_text("after"),
+        limit: Some(50),
+    };
+    let sent = visit.client.call(ListNotifications { query }).await?;
     let edited = visit.query("edit").and_then(|id| endpoints.iter().find(|it| it.id == id));
     let preview = match (draft.filter(|form| form.action() == PREVIEW), edited) {
         (Some(form), edited) => {
             let known = edited.map(|edited| &edited.selectors[..]).unwrap_or_default();
             let mut body = request(form, known);
             body.id = edited.map(|edited| edited.id.clone());
-            Some(preview(&visit, &body).await?)
+            Some(preview(&visit, body).await?)
         }
         (None, Some(edited)) => {
             let id = Some(edited.id.clone());
-            Some(preview(&visit, &TargetRequest { id, ..TargetRequest::default() }).await?)
+            Some(preview(&visit, TargetRequest { id, ..TargetRequest::default() }).await?)
         }
         (None, None) => None,
     };
@@ -88,12 +86,8 @@ pub(super) async fn show(visit: Visit) -> Content {
     let typed = visit.form().filter(|form| [ADD, PREVIEW, "edit"].contains(&form.action()));
     let shown_selectors = typed.map(|form| selectors(form, &[]));
     let shown_selectors = shown_selectors.or_else(|| edited.map(|edited| edited.selectors.clone()));
-    let tested = match visit.query("test") {
-        Some(id) => {
-            let path = format!("{PLACE}/endpoints/{}/test", encode(id));
-            let answer = visit.client.send(Method::POST, &path, None).await?;
-            Some(Serde(serde_json::from_value::<NotificationTestResult>(answer).ok()))
-        }
+    let tested = match visit.query_text("test") {
+        Some(id) => Some(Serde(visit.client.call(TestNotificationTarget { id }).await?)),
         None => None,
     };
     Ok(context! {
@@ -115,16 +109,12 @@ pub(super) async fn show(visit: Visit) -> Content {
     })
 }
 
-async fn preview(visit: &Visit, body: &TargetRequest) -> Result<Preview, PageError> {
-    let body = serde_json::to_value(body).ok();
-    let path = format!("{PLACE}/preview");
-    let answer = visit.client.send(Method::POST, &path, body.as_ref()).await?;
-    Ok(serde_json::from_value(answer).unwrap_or_default())
+async fn preview(visit: &Visit, body: TargetRequest) -> Result<Preview, PageError> {
+    visit.client.call(PreviewNotification { body }).await
 }
 
 pub(super) async fn one(visit: Visit) -> Content {
-    let path = format!("{PLACE}/messages/{}", visit.segment("id"));
-    let message = visit.client.get::<NotificationMessage>(&path).await?;
+    let message = visit.client.call(GetNotification { id: visit.param("id").to_owned() }).await?;
     Ok(context! { message => Serde(message) })
 }
 
@@ -204,42 +194,39 @@ fn request(form: &Form, known: &[Selector]) -> TargetRequest {
 }
 
 pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
-    let path = format!("{PLACE}/endpoints/{}", encode(form.text("id")));
-    let send = |method, path: String, body: Option<Value>| {
-        let client = visit.client.clone();
-        async move { client.send(method, &path, body.as_ref()).await }
-    };
+    let id = form.text("id").to_owned();
     match form.action() {
         // Validate here so that errors are shown next to the form.
         ADD | PREVIEW => {
             let mut body = request(&form, &[]);
-            body.id = Some(form.text("id").to_owned()).filter(|id| !id.is_empty());
-            preview(&visit, &body).await?;
+            body.id = form.optional("id");
+            preview(&visit, body).await?;
             Err(PageError::Draft)
         }
         "edit" => {
-            let known = visit.client.get::<Target>(&path).await?;
-            let body = serde_json::to_value(request(&form, &known.selectors)).ok();
-            send(Method::PATCH, path, body).await?;
+            let known = visit.client.call(GetNotificationTarget { id: id.clone() }).await?;
+            let body = request(&form, &known.selectors);
+            visit.client.send(UpdateNotificationTarget { id, body }).await?;
             Ok(format!("/notifications?done=saved&edit={}", encode(form.text("id"))))
         }
         "switch" => {
-            let body = json!({"enabled": form.text("enabled") == "true"});
-            send(Method::PATCH, path, Some(body)).await?;
+            let enabled = Some(form.text("enabled") == "true");
+            let body = TargetRequest { enabled, ..TargetRequest::default() };
+            visit.client.send(UpdateNotificationTarget { id, body }).await?;
             Ok("/notifications?done=saved".to_owned())
         }
         "test" => Ok(format!("/notifications?test={}", encode(form.text("id")))),
         "delete" => {
-            send(Method::DELETE, path, None).await?;
+            visit.client.send(DeleteNotificationTarget { id }).await?;
             Ok("/notifications?done=deleted".to_owned())
         }
         "again" => {
-            let ids: Vec<&str> = form.all("message").collect();
-            let body = match form.text("id") {
-                "" => json!({"ids": ids}),
-                endpoint => json!({"endpoint": endpoint}),
+            let ids = form.all("message").map(str::to_owned).collect();
+            let body = match form.optional("id") {
+                None => SendAgainRequest { ids, endpoint: None },
+                endpoint => SendAgainRequest { ids: Vec::new(), endpoint },
             };
-            send(Method::POST, format!("{PLACE}/messages/send"), Some(body)).await?;
+            visit.client.send(SendNotificationsAgain { body }).await?;
             Ok("/notifications?done=saved".to_owned())
         }
         _ => Err(PageError::method_not_allowed()),

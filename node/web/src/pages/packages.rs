@@ -1,15 +1,14 @@
 //! Package search: a package's versions and the images that contain it.
 
-use crate::client::encode;
 use crate::page::{Content, Visit};
 use futures::join;
-use kedge_api::anchore::search::PaginatedImageList;
-use kedge_api::kedge::packages::{PackageList, containing};
+use kedge_api::anchore::search::{QueryByPackageQuery, QueryImagesByPackage};
+use kedge_api::kedge::packages::{SearchPackages, SearchPackagesQuery, containing};
 use minijinja::context;
 use minijinja::value::Serde;
 
 /// Rows per page.
-const ROWS: usize = 50;
+const ROWS: u32 = 50;
 
 pub(super) async fn show(visit: Visit) -> Content {
     let typed = visit.query("q").unwrap_or_default().trim();
@@ -17,26 +16,30 @@ pub(super) async fn show(visit: Visit) -> Content {
     let name = if is_exact { typed.to_owned() } else { containing(typed) };
     let range = visit.query("version").unwrap_or_default();
     let wanted = if range.is_empty() { name.clone() } else { format!("{name}@{range}") };
-    let filter =
-        if name.is_empty() { String::new() } else { format!("&package={}", encode(&wanted)) };
-    let after = visit.query("after").map(|after| format!("&after={}", encode(after)));
-    let versions = format!("/kedge/v1/packages?limit={ROWS}{filter}{}", after.unwrap_or_default());
+    let query = SearchPackagesQuery {
+        package: (!name.is_empty()).then_some(wanted),
+        after: visit.query_text("after"),
+        limit: Some(ROWS as usize),
+        ..Default::default()
+    };
+    let versions = SearchPackages { query };
     if name.is_empty() {
-        let versions = visit.client.get::<PackageList>(&versions).await?;
+        let versions = visit.client.call(versions).await?;
         let next = versions.next.map(|next| visit.link("after", &next));
         return Ok(context! { versions => Serde(versions.packages), images => (), next });
     }
-    let version =
-        if range.is_empty() { String::new() } else { format!("&version={}", encode(range)) };
-    let (name, page) = (encode(&name), visit.page());
-    let images =
-        format!("/v2/query/images/by-package?name={name}{version}&page={page}&limit={ROWS}");
-    let (versions, images) = join!(
-        visit.client.get::<PackageList>(&versions),
-        visit.client.get::<PaginatedImageList>(&images),
-    );
+    let page = visit.page();
+    let query = QueryByPackageQuery {
+        name,
+        version: visit.query_text("version"),
+        package_type: None,
+        page: Some(page),
+        limit: Some(ROWS),
+    };
+    let (versions, images) =
+        join!(visit.client.call(versions), visit.client.call(QueryImagesByPackage { query }));
     let (versions, images) = (versions?, images?);
-    let link = |page: usize| visit.link("page", &page.to_string());
+    let link = |page: u32| visit.link("page", &page.to_string());
     Ok(context! {
         more_versions => versions.next.map(|next| visit.link("after", &next)),
         versions => Serde(versions.packages),

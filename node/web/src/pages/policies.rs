@@ -13,20 +13,16 @@ use crate::client::encode;
 use crate::form::Form;
 use crate::page::{Content, PageError, Visit};
 use futures::join;
-use http::Method;
-use kedge_api::anchore::policies::PolicyRecord;
-use kedge_api::kedge::policies::PolicyPackList;
+use kedge_api::anchore::policies::{AddPolicy, ListPolicies, PolicyDetailQuery};
+use kedge_api::kedge::policies::ListPolicyPacks;
 use minijinja::context;
 use minijinja::value::Serde;
 use serde_json::Value;
 
-/// API path of the built-in policy packs.
-const PACKS: &str = "/kedge/v1/policies/packs";
-
 pub(super) async fn list(visit: Visit) -> Content {
     let (policies, packs) = join!(
-        visit.client.get::<Vec<PolicyRecord>>("/v2/policies?detail=true"),
-        visit.client.get::<PolicyPackList>(PACKS),
+        visit.client.call(ListPolicies { query: PolicyDetailQuery { detail: Some(true) } }),
+        visit.client.call(ListPolicyPacks {}),
     );
     Ok(context! { policies => Serde(policies?), packs => Serde(packs?.packs) })
 }
@@ -34,8 +30,8 @@ pub(super) async fn list(visit: Visit) -> Content {
 /// Returns the document of a built-in policy, with an unused ID.
 async fn ready(visit: &Visit, id: &str) -> Result<Value, PageError> {
     let (packs, known) = join!(
-        visit.client.get::<Value>(PACKS),
-        visit.client.get::<Vec<PolicyRecord>>("/v2/policies"),
+        visit.client.call_as::<Value>(ListPolicyPacks {}),
+        visit.client.call(ListPolicies { query: PolicyDetailQuery::default() }),
     );
     let (packs, known) = (packs?, known?);
     let mut packs = packs["packs"].as_array().into_iter().flatten();
@@ -56,7 +52,7 @@ pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
                 (id, "") if !id.is_empty() => ready(&visit, id).await?,
                 (_, text) => draft::parse(text)?,
             };
-            let added = visit.client.send(Method::POST, "/v2/policies", Some(&document)).await?;
+            let added = visit.client.call_with_json(AddPolicy {}, &document).await?;
             Ok(format!("/policies/{}", encode(added["policy_id"].as_str().unwrap_or_default())))
         }
         _ => Err(PageError::method_not_allowed()),

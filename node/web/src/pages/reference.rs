@@ -6,12 +6,11 @@ mod trial;
 use crate::form::Form;
 use crate::page::{Content, PageError, Visit};
 use crate::words;
+use kedge_api::anchore::system::GetOpenapi;
 use minijinja::context;
 use minijinja::value::Serde;
 use serde_json::{Value, json};
 use trial::Trial;
-
-const DOCUMENT: &str = "/v2/openapi.json";
 
 fn operations(document: &Value) -> Vec<Value> {
     let paths = document["paths"].as_object().into_iter().flatten();
@@ -29,7 +28,7 @@ fn chosen(visit: &Visit, operations: &[Value]) -> Option<Value> {
 }
 
 pub(super) async fn show(visit: Visit) -> Content {
-    let document: Value = visit.client.get(DOCUMENT).await?;
+    let document = visit.client.call(GetOpenapi {}).await?;
     let mut operations = operations(&document);
     let chosen = chosen(&visit, &operations);
     let wanted = visit.query("q").unwrap_or_default().to_lowercase();
@@ -71,7 +70,7 @@ pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     if form.action() != "try" {
         return Err(PageError::method_not_allowed());
     }
-    let document: Value = visit.client.get(DOCUMENT).await?;
+    let document = visit.client.call(GetOpenapi {}).await?;
     let operation = chosen(&visit, &operations(&document)).ok_or_else(PageError::not_found)?;
     Trial::of(&operation, &form).and(Err(PageError::Draft))
 }

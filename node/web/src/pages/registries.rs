@@ -3,16 +3,18 @@
 use crate::client::encode;
 use crate::form::Form;
 use crate::page::{Content, PageError, Visit};
-use http::Method;
-use kedge_api::anchore::registries::RegistryConfiguration;
-use kedge_api::kedge::registries::RegistryTypeHelp;
+use kedge_api::anchore::registries::{
+    CreateRegistry, DeleteRegistry, ListRegistries, RegistryConfigurationRequest, UpdateRegistry,
+    ValidateQuery,
+};
+use kedge_api::anchore::users::Secret;
+use kedge_api::kedge::registries::{ListRegistryTypes, RegistryTestRequest, TestRegistry};
 use minijinja::context;
 use minijinja::value::Serde;
-use serde_json::{Value, json};
 
 pub(super) async fn show(visit: Visit) -> Content {
-    let registries = visit.client.get::<Vec<RegistryConfiguration>>("/v2/registries").await?;
-    let kinds = visit.client.get::<Vec<RegistryTypeHelp>>("/kedge/v1/registries/types").await?;
+    let registries = visit.client.call(ListRegistries {}).await?;
+    let kinds = visit.client.call(ListRegistryTypes {}).await?;
     let named = |name: &str| {
         let wanted = visit.query(name)?;
         registries.iter().find(|registry| registry.registry == wanted).cloned()
@@ -20,9 +22,9 @@ pub(super) async fn show(visit: Visit) -> Content {
     let edited = named("edit").map(Serde);
     let tried = match named("test") {
         Some(registry) => {
-            let body = json!({"registry": registry.registry, "image": visit.query("image")});
-            let path = "/kedge/v1/registries/test";
-            let steps = visit.client.send(Method::POST, path, Some(&body)).await?;
+            let image = visit.query_text("image");
+            let body = RegistryTestRequest { registry: registry.registry.clone(), image };
+            let steps = visit.client.call(TestRegistry { body }).await?;
             Some(context! { registry => registry.registry, steps => Serde(steps) })
         }
         None => None,
@@ -31,47 +33,44 @@ pub(super) async fn show(visit: Visit) -> Content {
 }
 
 /// Splits a field that contains several names.
-fn names(text: &str) -> Vec<&str> {
-    text.split([',', ' ', '\n', '\r']).filter(|name| !name.is_empty()).collect()
+fn names(text: &str) -> Vec<String> {
+    text.split([',', ' ', '\n', '\r']).filter(|name| !name.is_empty()).map(str::to_owned).collect()
 }
 
 /// Builds a registry request from a form. An empty password leaves the stored password unchanged.
-fn registry(form: &Form) -> Value {
-    let mut registry = json!({
-        "registry": form.text("registry"),
-        "registry_name": form.text("registry"),
-        "registry_type": form.text("type"),
-        "registry_user": form.text("username"),
-        "registry_verify": !form.is_checked("self_signed"),
-        "registry_cacert": form.text("cacert"),
-        "registry_token_hosts": names(form.text("token_hosts")),
-        "registry_mirrors": names(form.text("mirrors")),
-        "registry_proxy": form.text("proxy"),
-    });
-    if !form.exact("password").is_empty() {
-        registry["registry_pass"] = json!(form.exact("password"));
+fn request(form: &Form) -> RegistryConfigurationRequest {
+    let text = |name: &str| Some(form.text(name).to_owned());
+    let password = Some(form.exact("password")).filter(|text| !text.is_empty());
+    RegistryConfigurationRequest {
+        registry: text("registry"),
+        registry_name: text("registry"),
+        registry_type: text("type"),
+        registry_user: text("username"),
+        registry_pass: password.map(Secret::new),
+        registry_verify: Some(!form.is_checked("self_signed")),
+        registry_cacert: text("cacert"),
+        registry_token_hosts: Some(names(form.text("token_hosts"))),
+        registry_mirrors: Some(names(form.text("mirrors"))),
+        registry_proxy: text("proxy"),
     }
-    registry
 }
 
 pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
-    let validate = format!("?validate={}", form.is_checked("validate"));
-    let name = encode(form.text("registry"));
-    let path = format!("/v2/registries/{name}");
+    let query = ValidateQuery { validate: Some(form.is_checked("validate")) };
+    let registry = form.text("registry").to_owned();
+    let name = encode(&registry);
     match form.action() {
         "add" => {
-            let path = format!("/v2/registries{validate}");
-            visit.client.send(Method::POST, &path, Some(&registry(&form))).await?;
+            visit.client.send(CreateRegistry { query, body: request(&form) }).await?;
             Ok("/registries?done=added".to_owned())
         }
         "edit" => {
-            let path = format!("{path}{validate}");
-            visit.client.send(Method::PUT, &path, Some(&registry(&form))).await?;
+            visit.client.send(UpdateRegistry { registry, query, body: request(&form) }).await?;
             Ok("/registries?done=saved".to_owned())
         }
         "test" => Ok(format!("/registries?test={name}&image={}", encode(form.text("image")))),
         "delete" => {
-            visit.client.send(Method::DELETE, &path, None).await?;
+            visit.client.send(DeleteRegistry { registry }).await?;
             Ok("/registries?done=deleted".to_owned())
         }
         _ => Err(PageError::method_not_allowed()),

@@ -1,18 +1,20 @@
 //! Previewing, downloading, saving and scheduling reports.
 
-use crate::client::encode;
 use crate::form::Form;
 use crate::page::{Content, PageError, Visit};
+use crate::{download, parse};
 use futures::join;
-use http::Method;
-use kedge_api::kedge::reports::{ReportList, ReportRequest, ReportTemplate, ReportTemplateList};
+use kedge_api::kedge::reports::{
+    DeleteReport, KeepReport, ListReportTemplates, ListReports, PutReport, ReportRequest,
+    ReportTemplate, ReportTemplateList, RunReport, RunReportQuery,
+};
 use minijinja::value::Serde;
 use minijinja::{Value, context};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
 /// Number of rows in a preview. Downloads contain all rows.
-const ROWS: usize = 50;
+const ROWS: u64 = 50;
 
 /// The first rows of a report.
 #[derive(Debug, Default, Deserialize)]
@@ -49,9 +51,32 @@ fn chosen(visit: &Visit, template: &ReportTemplate) -> BTreeMap<String, String> 
     chosen.collect()
 }
 
-/// Formats filter values as a query string and as CLI flags.
-fn texts(chosen: &BTreeMap<String, String>) -> (String, String) {
-    let query = chosen.iter().map(|(name, value)| format!("&{name}={}", encode(value)));
+/// Converts filter values to the query of a report.
+fn query(chosen: &BTreeMap<String, String>) -> Result<RunReportQuery, PageError> {
+    let text = |name: &str| chosen.get(name).cloned();
+    let flag = |name: &str| chosen.get(name).map(|text| parse::flag(name, text)).transpose();
+    Ok(RunReportQuery {
+        format: None,
+        columns: Vec::new(),
+        limit: None,
+        registry: text("registry"),
+        repository: text("repository"),
+        text: text("text"),
+        distribution: text("distribution"),
+        verdict: text("verdict"),
+        running: flag("running")?,
+        vulnerability: text("vulnerability"),
+        severity: text("severity"),
+        package: text("package"),
+        licence: text("licence"),
+        exploited: flag("exploited")?,
+        fixable: flag("fixable")?,
+        days: text("days").map(|text| parse::number("days", &text)).transpose()?,
+    })
+}
+
+/// Formats filter values as CLI flags.
+fn flags(chosen: &BTreeMap<String, String>) -> String {
     let flags = chosen.iter().filter(|(_, value)| *value != "false").map(|(name, value)| {
         let value = value.replace('\'', r"'\''");
         match value.as_str() {
@@ -59,14 +84,12 @@ fn texts(chosen: &BTreeMap<String, String>) -> (String, String) {
             _ => format!(" --{name} '{value}'"),
         }
     });
-    (query.collect(), flags.collect())
+    flags.collect()
 }
 
 pub(super) async fn show(visit: Visit) -> Content {
-    let (templates, saved) = join!(
-        visit.client.get::<ReportTemplateList>("/kedge/v1/report-templates"),
-        visit.client.get::<ReportList>("/kedge/v1/reports"),
-    );
+    let (templates, saved) =
+        join!(visit.client.call(ListReportTemplates {}), visit.client.call(ListReports {}),);
     let (ReportTemplateList { templates, formats }, saved) = (templates?, saved?);
     let name = visit.query("template").unwrap_or_default();
     let Some(template) = templates.iter().find(|template| template.name == name) else {
@@ -76,12 +99,15 @@ pub(super) async fn show(visit: Visit) -> Content {
             template => (),
         });
     };
-    let (query, flags) = texts(&chosen(&visit, template));
-    let place = format!("/kedge/v1/report-templates/{name}/report");
-    let path = format!("{place}?format=json&limit={ROWS}{query}");
-    let preview = visit.client.get::<Preview>(&path).await?;
+    let chosen = chosen(&visit, template);
+    let (query, flags) = (query(&chosen)?, flags(&chosen));
+    let report = |format: &str, limit: Option<u64>| RunReport {
+        template: name.to_owned(),
+        query: RunReportQuery { format: Some(format.to_owned()), limit, ..query.clone() },
+    };
+    let preview = visit.client.call_as::<Preview>(report("json", Some(ROWS))).await?;
     let download = |format: &String| {
-        let path = format!("{}/download{place}?format={format}{query}", crate::BASE);
+        let path = download::link(report(format, None));
         context! { format, path }
     };
     let titles: Vec<String> = preview.columns.iter().map(|column| column.title.clone()).collect();
@@ -99,10 +125,9 @@ pub(super) async fn show(visit: Visit) -> Content {
 
 pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     let client = &visit.client;
-    let place = |name: &str| format!("/kedge/v1/reports/{}", encode(name));
     match form.action() {
         "save" => {
-            let templates: ReportTemplateList = client.get("/kedge/v1/report-templates").await?;
+            let templates = client.call(ListReportTemplates {}).await?;
             let name = visit.query("template").unwrap_or_default();
             let mut templates = templates.templates.into_iter();
             let template = templates
@@ -116,17 +141,15 @@ pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
                 schedule: Some(form.text("schedule").to_owned()).filter(|text| !text.is_empty()),
                 keep_days: form.text("keep_days").parse().ok(),
             };
-            let request = serde_json::to_value(&request).unwrap_or_default();
-            client.send(Method::POST, "/kedge/v1/reports", Some(&request)).await?;
+            client.send(PutReport { body: request }).await?;
             Ok("/reports?done=saved".to_owned())
         }
         "run" => {
-            let path = format!("{}/results", place(form.text("name")));
-            client.send(Method::POST, &path, None).await?;
+            client.send(KeepReport { name: form.text("name").to_owned() }).await?;
             Ok("/reports?done=started".to_owned())
         }
         "delete" => {
-            client.send(Method::DELETE, &place(form.text("name")), None).await?;
+            client.send(DeleteReport { name: form.text("name").to_owned() }).await?;
             Ok("/reports?done=deleted".to_owned())
         }
         _ => Err(PageError::method_not_allowed()),
@@ -141,8 +164,11 @@ mod tests {
     fn filters_become_a_query_and_flags() {
         let chosen = [("days", "7"), ("running", "true"), ("exploited", "false"), ("text", "it's")];
         let chosen = chosen.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-        let (query, flags) = texts(&chosen);
-        assert_eq!(query, "&days=7&exploited=false&running=true&text=it%27s");
-        assert_eq!(flags, r" --days '7' --running --text 'it'\''s'");
+        let link = download::link(RunReport {
+            template: "new".to_owned(),
+            query: query(&chosen).unwrap(),
+        });
+        assert!(link.ends_with("?days=7&exploited=false&running=true&text=it%27s"), "{link}");
+        assert_eq!(flags(&chosen), r" --days '7' --running --text 'it'\''s'");
     }
 }

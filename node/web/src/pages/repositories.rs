@@ -1,16 +1,18 @@
 //! Watched repositories.
 
-use crate::client::encode;
 use crate::form::Form;
 use crate::page::{Content, PageError, Visit};
-use http::Method;
-use kedge_api::kedge::repositories::{RepositoryList, WatchAnswer};
+use kedge_api::anchore::subscriptions::{
+    DeleteSubscription, SubscriptionUpdate, UpdateSubscription,
+};
+use kedge_api::kedge::repositories::{
+    ListRepositories, TagSelection, WatchRepository, WatchRequest,
+};
 use minijinja::context;
 use minijinja::value::Serde;
-use serde_json::{Value, json};
 
 pub(super) async fn show(visit: Visit) -> Content {
-    let list = visit.client.get::<RepositoryList>("/kedge/v1/repositories").await?;
+    let list = visit.client.call(ListRepositories {}).await?;
     let edited = visit.query("edit").map(str::to_owned);
     let edited = list.repositories.iter().find(|row| Some(&row.repository) == edited.as_ref());
     let edited = edited.cloned().map(Serde);
@@ -22,7 +24,7 @@ pub(super) async fn show(visit: Visit) -> Content {
 }
 
 /// Builds a watch request from a form.
-fn watch(form: &Form, dry_run: bool) -> Value {
+fn watch(form: &Form, dry_run: bool) -> WatchRepository {
     let patterns = |name: &str| -> Vec<String> {
         form.text(name)
             .split([',', ' ', '\n'])
@@ -30,36 +32,30 @@ fn watch(form: &Form, dry_run: bool) -> Value {
             .map(str::to_owned)
             .collect()
     };
-    let mut watch = json!({
-        "repository": form.text("repository"),
-        "follow_tags": form.is_checked("follow_tags"),
-        "tags": {
-            "include": patterns("include"),
-            "exclude": patterns("exclude"),
-            "versions": form.text("versions"),
-            "newest": form.text("newest").parse::<u32>().unwrap_or_default(),
-        },
-        "platforms": patterns("platforms"),
-        "dry_run": dry_run,
-    });
-    if form.is_checked("exclude_existing") {
-        watch["exclude_existing_tags"] = json!(true);
-    }
-    watch
+    let body = WatchRequest {
+        repository: form.text("repository").to_owned(),
+        follow_tags: Some(form.is_checked("follow_tags")),
+        exclude_existing_tags: form.is_checked("exclude_existing").then_some(true),
+        tags: Some(TagSelection {
+            include: patterns("include"),
+            exclude: patterns("exclude"),
+            versions: form.text("versions").to_owned(),
+            newest: form.text("newest").parse().unwrap_or_default(),
+        }),
+        platforms: Some(patterns("platforms")),
+        dry_run,
+    };
+    WatchRepository { body }
 }
 
 /// Estimates the tags and cost of the watch in a form.
 async fn preview(visit: &Visit, form: &Form) -> Result<Option<minijinja::Value>, PageError> {
-    let watch = watch(form, true);
-    let answer = visit.client.send(Method::POST, "/kedge/v1/repositories", Some(&watch)).await?;
-    let answer: Option<WatchAnswer> = serde_json::from_value(answer).ok();
-    Ok(answer
-        .and_then(|answer| answer.preview)
-        .map(|it| minijinja::Value::from(minijinja::value::Serde(it))))
+    let answer = visit.client.call(watch(form, true)).await?;
+    Ok(answer.preview.map(|it| minijinja::Value::from(Serde(it))))
 }
 
 pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
-    let subscription = format!("/v2/subscriptions/{}", encode(form.text("id")));
+    let subscription_id = form.text("id").to_owned();
     match form.action() {
         "preview" => {
             // Run the preview here too, so that an error is shown next to the form.
@@ -67,17 +63,16 @@ pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
             Err(PageError::Draft)
         }
         "add" => {
-            let watch = watch(&form, false);
-            visit.client.send(Method::POST, "/kedge/v1/repositories", Some(&watch)).await?;
+            visit.client.send(watch(&form, false)).await?;
             Ok("/repositories?done=saved".to_owned())
         }
         action @ ("watch" | "unwatch") => {
-            let active = json!({ "active": action == "watch" });
-            visit.client.send(Method::PUT, &subscription, Some(&active)).await?;
+            let body = SubscriptionUpdate { active: Some(action == "watch"), ..Default::default() };
+            visit.client.send(UpdateSubscription { subscription_id, body }).await?;
             Ok("/repositories?done=saved".to_owned())
         }
         "delete" => {
-            visit.client.send(Method::DELETE, &subscription, None).await?;
+            visit.client.send(DeleteSubscription { subscription_id }).await?;
             Ok("/repositories?done=deleted".to_owned())
         }
         _ => Err(PageError::method_not_allowed()),

@@ -4,11 +4,11 @@ use crate::client::encode;
 use crate::page::{Content, PageError, Visit, if_allowed};
 use crate::pages::PAGES;
 use futures::join;
-use kedge_api::anchore::policies::PolicyRecord;
-use kedge_api::anchore::registries::RegistryConfiguration;
-use kedge_api::anchore::users::User;
-use kedge_api::kedge::images::ImagePage;
-use kedge_api::kedge::packages::{PackageList, containing};
+use kedge_api::anchore::policies::{ListPolicies, PolicyDetailQuery};
+use kedge_api::anchore::registries::ListRegistries;
+use kedge_api::anchore::users::{GetUser, ListUsers};
+use kedge_api::kedge::images::{SearchImages, SearchImagesQuery};
+use kedge_api::kedge::packages::{SearchPackages, SearchPackagesQuery, containing};
 use minijinja::value::Serde;
 use minijinja::{Value, context};
 
@@ -55,19 +55,18 @@ pub(super) async fn show(visit: Visit) -> Content {
         return Err(PageError::Redirect(path));
     }
     let client = &visit.client;
-    let own = client.get::<User>("/v2/user").await?.account_name;
-    let account = encode(client.account().unwrap_or(&own));
-    let (images, packages) = (
-        format!("/kedge/v1/images?text={}&limit={ROWS}", encode(text)),
-        format!("/kedge/v1/packages?package={}&limit={ROWS}", encode(&containing(text))),
-    );
-    let users = format!("/v2/accounts/{account}/users");
+    let own = client.call(GetUser {}).await?.account_name;
+    let account_name = client.account().map_or(own, str::to_owned);
+    let limit = Some(ROWS);
+    let images = SearchImagesQuery { text: Some(text.to_owned()), limit, ..Default::default() };
+    let packages =
+        SearchPackagesQuery { package: Some(containing(text)), limit, ..Default::default() };
     let (images, packages, policies, registries, users) = join!(
-        client.get::<ImagePage>(&images),
-        client.get::<PackageList>(&packages),
-        client.get::<Vec<PolicyRecord>>("/v2/policies"),
-        client.get::<Vec<RegistryConfiguration>>("/v2/registries"),
-        client.get::<Vec<User>>(&users),
+        client.call(SearchImages { query: images }),
+        client.call(SearchPackages { query: packages }),
+        client.call(ListPolicies { query: PolicyDetailQuery::default() }),
+        client.call(ListRegistries {}),
+        client.call(ListUsers { account_name }),
     );
     let images = if_allowed(images)?.unwrap_or_default();
     // An invalid package name simply has no results.

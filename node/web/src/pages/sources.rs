@@ -4,9 +4,9 @@ use crate::form::Form;
 use crate::page::{Content, PageError, Visit, if_allowed};
 use crate::severity::Counts;
 use futures::join;
-use http::Method;
 use kedge_api::anchore::sources::{
-    SourceManifest, SourcePackageVulnerabilityResponse, SourcePolicyEvaluation, SourcesList,
+    CheckSourceQuery, DeleteSource, DeleteSourceQuery, GetSource, GetSourcePolicyCheck,
+    GetSourceVulnerabilities, ListSources, SourceVulnerabilitiesQuery,
 };
 use kedge_api::anchore::vulnerabilities::NOT_CHECKED;
 use minijinja::context;
@@ -16,7 +16,7 @@ use minijinja::value::Serde;
 const ROWS: usize = 200;
 
 pub(super) async fn list(visit: Visit) -> Content {
-    let mut sources = visit.client.get::<SourcesList>("/v2/sources").await?.items;
+    let mut sources = visit.client.call(ListSources {}).await?.items;
     if let Some(wanted) = visit.query("name") {
         let has = |text: &str| text.to_lowercase().contains(&wanted.to_lowercase());
         sources
@@ -28,13 +28,17 @@ pub(super) async fn list(visit: Visit) -> Content {
 }
 
 pub(super) async fn one(visit: Visit) -> Content {
-    let place = format!("/v2/sources/{}", visit.segment("id"));
-    let (found, check) =
-        (format!("{place}/vuln/all"), format!("{place}/check?kedge_allow_incomplete=true"));
+    let id = || visit.param("id").to_owned();
+    let found = GetSourceVulnerabilities {
+        source_id: id(),
+        vuln_type: "all".to_owned(),
+        query: SourceVulnerabilitiesQuery::default(),
+    };
+    let query = CheckSourceQuery { policy_id: None, kedge_allow_incomplete: Some(true) };
     let (source, found, evaluation) = join!(
-        visit.client.get::<SourceManifest>(&place),
-        visit.client.get::<SourcePackageVulnerabilityResponse>(&found),
-        visit.client.get::<SourcePolicyEvaluation>(&check),
+        visit.client.call(GetSource { source_id: id() }),
+        visit.client.call(found),
+        visit.client.call(GetSourcePolicyCheck { source_id: id(), query }),
     );
     let found = found?;
     let mut rows = found.vulnerabilities;
@@ -56,8 +60,8 @@ pub(super) async fn one(visit: Visit) -> Content {
 pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     match form.action() {
         "delete" => {
-            let path = format!("/v2/sources/{}", visit.segment("id"));
-            visit.client.send(Method::DELETE, &path, None).await?;
+            let (source_id, query) = (visit.param("id").to_owned(), DeleteSourceQuery::default());
+            visit.client.send(DeleteSource { source_id, query }).await?;
             Ok("/sources?done=deleted".to_owned())
         }
         _ => Err(PageError::method_not_allowed()),

@@ -1,20 +1,21 @@
 //! The setup page. Every sign-in leads here until the account has an image.
 
-use crate::client::encode;
 use crate::form::Form;
 use crate::page::{Content, PageError, Visit, if_allowed};
 use crate::pages::images;
 use futures::join;
-use http::Method;
-use kedge_api::anchore::registries::RegistryConfiguration;
-use kedge_api::anchore::users::User;
-use kedge_api::kedge::feeds::FeedDriverList;
-use kedge_api::kedge::generations::FeedStatus;
-use kedge_api::kedge::images::ImagePage;
-use kedge_api::kedge::roles::AccessReport;
+use kedge_api::anchore::registries::{
+    CreateRegistry, ListRegistries, RegistryConfigurationRequest, ValidateQuery,
+};
+use kedge_api::anchore::users::{GetUser, Secret, User};
+use kedge_api::kedge::feeds::{
+    ListFeedDrivers, PutFeedDriver, SetFeedDriverRequest, SyncDriversQuery, SyncFeedDrivers,
+};
+use kedge_api::kedge::generations::GetFeedStatus;
+use kedge_api::kedge::images::{SearchImages, SearchImagesQuery};
+use kedge_api::kedge::roles::{AccessQuery, ExplainAccess};
 use minijinja::context;
 use minijinja::value::Serde;
-use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -30,14 +31,18 @@ fn has_initial_password(user: &User) -> bool {
 
 pub(super) async fn show(visit: Visit) -> Content {
     let client = &visit.client;
+    let query = SearchImagesQuery { limit: Some(1), history: Some(true), ..Default::default() };
+    let access = |permission: &str| ExplainAccess {
+        query: AccessQuery { permission: permission.to_owned(), username: None, account: None },
+    };
     let (user, images, registries, status, drivers, may_add, may_sync) = join!(
-        client.get::<User>("/v2/user"),
-        client.get::<ImagePage>("/kedge/v1/images?limit=1&history=true"),
-        client.get::<Vec<RegistryConfiguration>>("/v2/registries"),
-        client.get::<FeedStatus>("/kedge/v1/feeds/status"),
-        client.get::<FeedDriverList>("/kedge/v1/feeds/drivers"),
-        client.get::<AccessReport>("/kedge/v1/access?permission=createImage"),
-        client.get::<AccessReport>("/kedge/v1/access?permission=updateFeeds"),
+        client.call(GetUser {}),
+        client.call(SearchImages { query }),
+        client.call(ListRegistries {}),
+        client.call(GetFeedStatus {}),
+        client.call(ListFeedDrivers {}),
+        client.call(access("createImage")),
+        client.call(access("updateFeeds")),
     );
     let user = user?;
     let has_images = if_allowed(images)?.is_none_or(|images| images.total > 0);
@@ -59,23 +64,23 @@ pub(super) async fn show(visit: Visit) -> Content {
 pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     match form.action() {
         "registry" => {
-            let registry = json!({
-                "registry": form.text("registry"),
-                "registry_name": form.text("registry"),
-                "registry_type": "docker_v2",
-                "registry_user": form.text("username"),
-                "registry_pass": form.exact("password"),
-                "registry_verify": !form.is_checked("self_signed"),
-            });
-            visit
-                .client
-                .send(Method::POST, "/v2/registries?validate=true", Some(&registry))
-                .await?;
+            let text = |name: &str| Some(form.text(name).to_owned());
+            let body = RegistryConfigurationRequest {
+                registry: text("registry"),
+                registry_name: text("registry"),
+                registry_type: Some("docker_v2".to_owned()),
+                registry_user: text("username"),
+                registry_pass: Some(Secret::new(form.exact("password"))),
+                registry_verify: Some(!form.is_checked("self_signed")),
+                ..Default::default()
+            };
+            let query = ValidateQuery { validate: Some(true) };
+            visit.client.send(CreateRegistry { query, body }).await?;
             Ok("/start?done=added".to_owned())
         }
         "feeds" => {
             choose(&visit, &form).await?;
-            let sync = visit.client.send(Method::POST, "/kedge/v1/feeds/sync", None);
+            let sync = visit.client.send(SyncFeedDrivers { query: SyncDriversQuery::default() });
             // After the timeout, the page shows the sync's progress.
             if let Ok(Err(refusal)) = tokio::time::timeout(SYNC_WAIT, sync).await {
                 return Err(refusal);
@@ -90,12 +95,12 @@ pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
 /// Enables and disables feeds according to the checkboxes.
 async fn choose(visit: &Visit, form: &Form) -> Result<(), PageError> {
     let wanted: BTreeSet<&str> = form.all("feed").collect();
-    let known = visit.client.get::<FeedDriverList>("/kedge/v1/feeds/drivers").await?;
+    let known = visit.client.call(ListFeedDrivers {}).await?;
     for driver in known.drivers {
         let enabled = wanted.contains(driver.name.as_str());
         if enabled != driver.enabled {
-            let path = format!("/kedge/v1/feeds/drivers/{}", encode(&driver.name));
-            visit.client.send(Method::PUT, &path, Some(&json!({ "enabled": enabled }))).await?;
+            let body = SetFeedDriverRequest { enabled: Some(enabled), ..Default::default() };
+            visit.client.send(PutFeedDriver { driver: driver.name, body }).await?;
         }
     }
     Ok(())

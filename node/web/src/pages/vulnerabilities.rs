@@ -1,15 +1,17 @@
 //! Advisories for a vulnerability, and the affected images.
 
-use crate::client::encode;
 use crate::page::{Content, PageError, Visit, if_allowed};
+use crate::parse;
 use crate::severity::SEVERITIES;
 use futures::future::try_join_all;
 use futures::join;
 use http::StatusCode;
 use kedge_api::anchore::images::VerdictAction;
-use kedge_api::kedge::packages::{PackageList, containing};
+use kedge_api::kedge::packages::{SearchPackages, SearchPackagesQuery, containing};
+use kedge_api::kedge::reports::{RunReport, RunReportQuery};
 use kedge_api::kedge::search::{
-    PaginatedVulnerableImageList, VulnerabilityRecord, VulnerabilityRecordList, VulnerableImage,
+    QueryByVulnerabilityQuery, QueryImagesByVulnerability, SearchVulnerabilities,
+    SearchVulnerabilitiesQuery, VulnerabilityRecord, VulnerabilityRecordList, VulnerableImage,
 };
 use minijinja::value::Serde;
 use minijinja::{Value, context};
@@ -19,14 +21,11 @@ use std::collections::BTreeSet;
 const RECORDS: usize = 50;
 
 /// Number of findings shown before the visitor searches.
-const WORST: usize = 25;
+const WORST: u64 = 25;
 
 /// Maximum number of package names whose advisories one search merges. Each costs a lookup in every
 /// scope.
 const NAMES_MAX: usize = 20;
-
-/// Query for all known exploited vulnerabilities.
-const EXPLOITED: &str = "kev=true";
 
 /// Filters for the affected images: label, query parameter and value.
 const CHOICES: [(&str, &str, &str); 5] = [
@@ -39,19 +38,27 @@ const CHOICES: [(&str, &str, &str); 5] = [
 
 /// Returns the images with a known exploited vulnerability, which are listed before the advisories.
 async fn exploited_images(visit: &Visit) -> Result<Vec<VulnerableImage>, PageError> {
-    let path = format!(
-        "/kedge/v1/query/images/by-vulnerability?known_exploited=true&include_suppressed=true\
-         &limit={RECORDS}"
-    );
-    Ok(visit.client.get::<PaginatedVulnerableImageList>(&path).await?.images)
+    let query = QueryByVulnerabilityQuery {
+        known_exploited: Some(true),
+        include_suppressed: Some(true),
+        limit: u32::try_from(RECORDS).ok(),
+        ..Default::default()
+    };
+    Ok(visit.client.call(QueryImagesByVulnerability { query }).await?.images)
 }
 
 /// Returns the most severe findings by image, or `None` if the visitor may not view reports.
 async fn worst(visit: &Visit) -> Result<Option<serde_json::Value>, PageError> {
     let columns = "vulnerability,severity,package,version,fixed_in,image,digest,verdict";
-    let place = "/kedge/v1/report-templates/vulnerabilities/report";
-    let path = format!("{place}?format=json&severity=high&limit={WORST}&columns={columns}");
-    if_allowed(visit.client.get(&path).await)
+    let query = RunReportQuery {
+        format: Some("json".to_owned()),
+        severity: Some("high".to_owned()),
+        limit: Some(WORST),
+        columns: columns.split(',').map(str::to_owned).collect(),
+        ..Default::default()
+    };
+    let template = "vulnerabilities".to_owned();
+    if_allowed(visit.client.call_as(RunReport { template, query }).await)
 }
 
 /// Loads the default view, which shows the findings to fix first.
@@ -70,8 +77,9 @@ async fn first(visit: &Visit) -> Content {
 /// Returns the names of installed packages that contain the text, and whether there are more.
 /// Advisories can be searched only by exact name.
 async fn installed_names(visit: &Visit, text: &str) -> Result<(Vec<String>, bool), PageError> {
-    let path = format!("/kedge/v1/packages?limit=1000&package={}", encode(&containing(text)));
-    let found = match visit.client.get::<PackageList>(&path).await {
+    let package = Some(containing(text));
+    let query = SearchPackagesQuery { package, limit: Some(1000), ..Default::default() };
+    let found = match visit.client.call(SearchPackages { query }).await {
         // An invalid filter matches no installed package.
         Err(PageError::Rejected { status: StatusCode::BAD_REQUEST, .. }) => None,
         found => if_allowed(found)?,
@@ -102,29 +110,28 @@ pub(super) async fn list(visit: Visit) -> Content {
     if let Some(path) = named.filter(|path| path.starts_with("/vulnerabilities/")) {
         return Err(PageError::Redirect(path));
     }
-    let exploited = visit.query("exploited").is_some();
-    let anchor = match (visit.query("q"), visit.query("package")) {
-        (Some(id), _) => Some(format!("id={}", encode(id))),
-        (None, Some(package)) => Some(format!("package={}", encode(package))),
-        (None, None) => exploited.then(|| EXPLOITED.to_owned()),
+    let mut query = SearchVulnerabilitiesQuery {
+        severity: visit.query_text("severity"),
+        after: visit.query_text("after"),
+        limit: Some(RECORDS),
+        ..Default::default()
     };
-    let Some(anchor) = anchor else { return first(&visit).await };
-    let severity = visit.query("severity").map(|it| format!("&severity={}", encode(it)));
-    let after = visit.query("after").map(|it| format!("&after={}", encode(it)));
-    let (severity, after) = (severity.unwrap_or_default(), after.unwrap_or_default());
-    let (names, has_more_names) = match (visit.query("q"), visit.query("package")) {
-        (None, Some(package)) => installed_names(&visit, package).await?,
-        (Some(_), _) | (None, None) => (Vec::new(), false),
+    match (visit.query_text("q"), visit.query_text("package")) {
+        (Some(id), _) => query.id = vec![id],
+        (None, Some(package)) => query.package = Some(package),
+        (None, None) if visit.query("exploited").is_some() => query.kev = Some(true),
+        (None, None) => return first(&visit).await,
+    }
+    let (names, has_more_names) = match &query.package {
+        Some(package) => installed_names(&visit, package).await?,
+        None => (Vec::new(), false),
     };
-    let others = names.iter().map(|name| format!("package={}", encode(name)));
-    let paths: Vec<String> = std::iter::once(anchor.clone())
-        .chain(others)
-        .map(|anchor| {
-            format!("/kedge/v1/vulnerabilities?{anchor}{severity}{after}&limit={RECORDS}")
-        })
-        .collect();
+    let others = names
+        .iter()
+        .map(|name| SearchVulnerabilitiesQuery { package: Some(name.clone()), ..query.clone() });
+    let queries = std::iter::once(query.clone()).chain(others);
     let pages: Vec<_> =
-        paths.iter().map(|path| visit.client.get::<VulnerabilityRecordList>(path)).collect();
+        queries.map(|query| visit.client.call(SearchVulnerabilities { query })).collect();
     let (records, next) = match try_join_all(pages).await {
         // CISA KEV data is missing. The page explains how to get it.
         Err(PageError::Rejected { status: StatusCode::CONFLICT, message, .. }) => {
@@ -133,7 +140,7 @@ pub(super) async fn list(visit: Visit) -> Content {
         pages => merge(pages?),
     };
     let next = next.map(|next| visit.link("after", &next));
-    let images = if anchor == EXPLOITED { Some(exploited_images(&visit).await?) } else { None };
+    let images = if query.kev.is_some() { Some(exploited_images(&visit).await?) } else { None };
     Ok(
         context! { records => Serde(records), images => images.map(Serde), next, names, has_more_names },
     )
@@ -151,8 +158,8 @@ fn verdict_counts(images: &[VulnerableImage]) -> Value {
     }
 }
 
-/// Returns the filter links and the query of the selected filter.
-fn choices(visit: &Visit) -> (Vec<Value>, String) {
+/// Returns the filter links and the selected filter's query parameter, which is empty for "All".
+fn choices(visit: &Visit) -> (Vec<Value>, &'static str) {
     let is_chosen = |name: &str, value: &str| visit.query(name) == Some(value);
     let chosen = CHOICES.iter().skip(1).find(|(_, name, value)| is_chosen(name, value));
     let chosen = chosen.unwrap_or(&CHOICES[0]);
@@ -166,21 +173,31 @@ fn choices(visit: &Visit) -> (Vec<Value>, String) {
         let path = format!("{}/vulnerabilities/{}{mark}{query}", crate::BASE, visit.segment("id"));
         context! { label => choice.0, path, current => choice == chosen }
     });
-    (ways.collect(), query(chosen))
+    (ways.collect(), chosen.1)
 }
 
 pub(super) async fn one(visit: Visit) -> Content {
     let (choices, chosen) = choices(&visit);
-    let id = visit.segment("id");
+    let id = visit.param("id");
     let page = visit.page();
-    let records = format!("/kedge/v1/vulnerabilities?id={id}&limit={RECORDS}");
-    let images = format!(
-        "/kedge/v1/query/images/by-vulnerability?vulnerability_id={id}&vendor_only=false\
-         &include_suppressed=true&page={page}&limit={RECORDS}&{chosen}"
-    );
+    let records = SearchVulnerabilitiesQuery {
+        id: vec![id.to_owned()],
+        limit: Some(RECORDS),
+        ..Default::default()
+    };
+    let images = QueryByVulnerabilityQuery {
+        vulnerability_id: Some(id.to_owned()),
+        vendor_only: Some(false),
+        include_suppressed: Some(true),
+        verdict: if chosen == "verdict" { visit.query_as(chosen, parse::variant)? } else { None },
+        running: (chosen == "running").then_some(true),
+        page: Some(page),
+        limit: u32::try_from(RECORDS).ok(),
+        ..Default::default()
+    };
     let (records, images) = join!(
-        visit.client.get::<VulnerabilityRecordList>(&records),
-        visit.client.get::<PaginatedVulnerableImageList>(&images),
+        visit.client.call(SearchVulnerabilities { query: records }),
+        visit.client.call(QueryImagesByVulnerability { query: images }),
     );
     let found = records?;
     let mut records = found.vulnerabilities;
@@ -198,7 +215,7 @@ pub(super) async fn one(visit: Visit) -> Content {
     let is_rated = |word: &&str| records.iter().filter(is_same).any(|it| it.severity == *word);
     let rating = SEVERITIES.into_iter().find(is_rated);
     let images = images?;
-    let link = |page: usize| visit.link("page", &page.to_string());
+    let link = |page: u32| visit.link("page", &page.to_string());
     let is_whole = chosen.is_empty() && page == 1 && images.next_page.is_empty();
     Ok(context! {
         rating,

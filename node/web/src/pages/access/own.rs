@@ -1,17 +1,15 @@
 //! The visitor's own sessions and API keys.
 
-use crate::client::encode;
 use crate::form::Form;
 use crate::page::{Content, PageError, Visit};
 use futures::join;
-use http::Method;
-use kedge_api::anchore::roles::RoleSummary;
-use kedge_api::anchore::users::{Secret, User};
-use kedge_api::kedge::keys::{Key, KeyList};
-use kedge_api::kedge::sessions::SessionList;
+use kedge_api::anchore::keys::{ApiKeyPatch, ApiKeyStatus, DeleteApiKey, PatchApiKey};
+use kedge_api::anchore::roles::ListRoles;
+use kedge_api::anchore::users::{GetUser, Secret};
+use kedge_api::kedge::keys::{CreateKey, Key, KeyRequest, KeysQuery, ListKeys};
+use kedge_api::kedge::sessions::{EndOneSession, ListSessions, SessionsQuery};
 use minijinja::context;
 use minijinja::value::Serde;
-use serde_json::json;
 
 /// Action of the form that creates a key.
 const NEW_KEY: &str = "new-key";
@@ -25,10 +23,10 @@ pub(crate) async fn show(visit: Visit) -> Content {
         None => None,
     };
     let (user, sessions, keys, roles) = join!(
-        visit.client.get::<User>("/v2/user"),
-        visit.client.get::<SessionList>("/kedge/v1/sessions"),
-        visit.client.get::<KeyList>("/kedge/v1/api-keys"),
-        visit.client.get::<Vec<RoleSummary>>("/v2/rbac-manager/roles"),
+        visit.client.call(GetUser {}),
+        visit.client.call(ListSessions { query: SessionsQuery::default() }),
+        visit.client.call(ListKeys { query: KeysQuery::default() }),
+        visit.client.call(ListRoles {}),
     );
     Ok(context! {
         made => made.map(|key| {
@@ -45,32 +43,32 @@ pub(crate) async fn show(visit: Visit) -> Content {
 }
 
 async fn make_key(visit: &Visit, form: &Form) -> Result<Key, PageError> {
-    let mut body = json!({
-        "name": form.text("name"),
-        "expires_at": format!("{}T00:00:00Z", form.text("until")),
-    });
-    if !form.text("scope").is_empty() {
-        body["scope"] = json!(form.text("scope"));
-    }
-    let made = visit.client.send(Method::POST, "/kedge/v1/api-keys", Some(&body)).await?;
-    serde_json::from_value(made).map_err(|error| {
-        tracing::error!(%error, "failed to parse the new API key");
-        PageError::new(http::StatusCode::BAD_GATEWAY, "The API response could not be parsed.")
-    })
+    let body = KeyRequest {
+        name: form.text("name").to_owned(),
+        expires_at: format!("{}T00:00:00Z", form.text("until")),
+        description: None,
+        scope: form.optional("scope"),
+        account_only: false,
+        username: None,
+        account: None,
+    };
+    visit.client.call(CreateKey { body }).await
 }
 
 pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
-    let key = format!("/v2/user/api-keys/{}", encode(form.text("name")));
-    let (method, path, body) = match form.action() {
+    let key_name = form.text("name").to_owned();
+    match form.action() {
         NEW_KEY => return Err(PageError::Draft),
-        "revoke-key" => (Method::PATCH, key, Some(json!({ "status": "revoked" }))),
-        "delete-key" => (Method::DELETE, key, None),
+        "revoke-key" => {
+            let body = ApiKeyPatch { status: Some(ApiKeyStatus::Revoked), ..Default::default() };
+            visit.client.send(PatchApiKey { key_name, body }).await?;
+        }
+        "delete-key" => visit.client.send(DeleteApiKey { key_name }).await?,
         "end-session" => {
-            let path = format!("/kedge/v1/sessions/{}", encode(form.text("id")));
-            (Method::DELETE, path, None)
+            let (session_id, query) = (form.text("id").to_owned(), SessionsQuery::default());
+            visit.client.send(EndOneSession { session_id, query }).await?;
         }
         _ => return Err(PageError::method_not_allowed()),
-    };
-    visit.client.send(method, &path, body.as_ref()).await?;
+    }
     Ok("/access/own?done=saved".to_owned())
 }

@@ -1,18 +1,17 @@
 //! Identity providers for single sign-on.
 
-use crate::client::encode;
 use crate::form::Form;
 use crate::page::{Content, PageError, Visit, if_allowed};
-use http::Method;
-use kedge_api::kedge::providers::IdentityProviderList;
+use kedge_api::anchore::users::Secret;
+use kedge_api::kedge::providers::{
+    DeleteIdentityProvider, IdentityProviderRequest, LdapSettings, ListIdentityProviders,
+    OpenIdSettings, ProviderGroup, PutIdentityProvider, SamlSettings, ValidateQuery,
+};
 use minijinja::context;
 use minijinja::value::Serde;
-use serde_json::{Value, json};
-
-const PLACE: &str = "/kedge/v1/identity-providers";
 
 pub(crate) async fn show(visit: Visit) -> Content {
-    let list = if_allowed(visit.client.get::<IdentityProviderList>(PLACE).await)?;
+    let list = if_allowed(visit.client.call(ListIdentityProviders {}).await)?;
     let providers = list.map(|list| list.providers);
     let edited = visit.query("edit").unwrap_or_default();
     let edited = providers.iter().flatten().find(|provider| provider.name == edited).cloned();
@@ -20,7 +19,7 @@ pub(crate) async fn show(visit: Visit) -> Content {
 }
 
 /// Parses group mappings, one per line, as `user group = provider group`.
-fn groups(text: &str) -> Result<Value, PageError> {
+fn groups(text: &str) -> Result<Vec<ProviderGroup>, PageError> {
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
     let pair = |line: &str| {
         let (group, theirs) = line.split_once('=').ok_or_else(|| {
@@ -28,61 +27,71 @@ fn groups(text: &str) -> Result<Value, PageError> {
                 format!("Groups: \"{line}\" must have the form: user group = provider group");
             PageError::new(http::StatusCode::BAD_REQUEST, text)
         })?;
-        Ok(json!({ "group": group.trim(), "provider_group": theirs.trim() }))
+        Ok(ProviderGroup {
+            group: group.trim().to_owned(),
+            provider_group: theirs.trim().to_owned(),
+        })
     };
-    lines.map(pair).collect::<Result<Vec<_>, PageError>>().map(Value::from)
+    lines.map(pair).collect()
 }
 
 pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
-    let path = format!("{PLACE}/{}", encode(form.text("name")));
-    let text = |name: &str| json!(form.text(name));
-    let settings = match form.action() {
+    let provider = form.text("name").to_owned();
+    let text = |name: &str| form.text(name).to_owned();
+    let (mut open_id, mut ldap, mut saml) = (None, None, None);
+    match form.action() {
         "delete" => {
-            visit.client.send(Method::DELETE, &path, None).await?;
+            visit.client.send(DeleteIdentityProvider { provider }).await?;
             return Ok("/access/sign-on?done=deleted".to_owned());
         }
-        "openid" => json!({ "open_id": {
-            "issuer": text("issuer"),
-            "client_id": text("client_id"),
-            "console_url": text("console_url"),
-            "scopes": form.text("scopes").split_whitespace().collect::<Vec<_>>(),
-            "user_claim": text("user_claim"),
-            "groups_claim": text("groups_claim"),
-        }}),
-        "ldap" => json!({ "ldap": {
-            "url": text("url"),
-            "bind_dn": text("bind_dn"),
-            "base": text("base"),
-            "filter": text("filter"),
-            "user_attribute": text("user_attribute"),
-            "groups_attribute": text("groups_attribute"),
-            "group_base": text("group_base"),
-        }}),
+        "openid" => {
+            open_id = Some(OpenIdSettings {
+                issuer: text("issuer"),
+                client_id: text("client_id"),
+                console_url: text("console_url"),
+                scopes: form.text("scopes").split_whitespace().map(str::to_owned).collect(),
+                user_claim: text("user_claim"),
+                groups_claim: text("groups_claim"),
+            });
+        }
+        "ldap" => {
+            ldap = Some(LdapSettings {
+                url: text("url"),
+                bind_dn: text("bind_dn"),
+                base: text("base"),
+                filter: text("filter"),
+                user_attribute: text("user_attribute"),
+                groups_attribute: text("groups_attribute"),
+                group_base: text("group_base"),
+            });
+        }
         "saml" => {
-            let given = |name: &str| Some(form.text(name)).filter(|text| !text.is_empty());
-            json!({ "saml": {
-                "metadata_url": given("metadata_url"),
-                "metadata": given("metadata"),
-                "console_url": text("console_url"),
-                "entity_id": text("entity_id"),
-                "user_attribute": text("user_attribute"),
-                "groups_attribute": text("groups_attribute"),
-            }})
+            saml = Some(SamlSettings {
+                metadata_url: form.optional("metadata_url"),
+                metadata: form.optional("metadata"),
+                console_url: text("console_url"),
+                entity_id: text("entity_id"),
+                user_attribute: text("user_attribute"),
+                groups_attribute: text("groups_attribute"),
+            });
         }
         _ => return Err(PageError::method_not_allowed()),
+    }
+    let body = IdentityProviderRequest {
+        label: text("label"),
+        open_id,
+        ldap,
+        saml,
+        // An empty field leaves the stored secret unchanged.
+        secret: Some(form.exact("secret_password"))
+            .filter(|text| !text.is_empty())
+            .map(Secret::new),
+        certificates: text("certificates"),
+        new_users: form.optional("new_users"),
+        groups: groups(form.exact("groups"))?,
     };
-    let mut body = settings;
-    body["label"] = text("label");
-    body["certificates"] = text("certificates");
-    body["groups"] = groups(form.exact("groups"))?;
-    if !form.text("new_users").is_empty() {
-        body["new_users"] = text("new_users");
-    }
-    // An empty field leaves the stored secret unchanged.
-    if !form.exact("secret_password").is_empty() {
-        body["secret"] = json!(form.exact("secret_password"));
-    }
-    visit.client.send(Method::PUT, &path, Some(&body)).await?;
+    let query = ValidateQuery::default();
+    visit.client.send(PutIdentityProvider { provider, query, body }).await?;
     Ok("/access/sign-on?done=saved".to_owned())
 }
 
@@ -93,8 +102,8 @@ mod tests {
     #[test]
     fn names_in_directories_hold_equals_signs() {
         let read = groups("platform = cn=a,ou=b\n\n x=y ").unwrap();
-        assert_eq!(read[0]["provider_group"], "cn=a,ou=b");
-        assert_eq!(read[1], json!({ "group": "x", "provider_group": "y" }));
+        assert_eq!(read[0].provider_group, "cn=a,ou=b");
+        assert_eq!(read[1], ProviderGroup { group: "x".into(), provider_group: "y".into() });
         assert!(groups("platform").is_err());
     }
 }

@@ -1,35 +1,37 @@
 //! Roles, role memberships and user groups.
 
-use crate::client::encode;
 use crate::form::Form;
 use crate::page::{Content, PageError, Visit, if_allowed};
 use futures::join;
-use http::Method;
-use kedge_api::anchore::groups::{UserGroup, UserGroupUsers};
-use kedge_api::anchore::roles::RoleSummary;
-use kedge_api::anchore::users::User;
-use kedge_api::kedge::roles::MemberList;
+use kedge_api::anchore::groups::{
+    AddUserGroupRoles, AddUserGroupUsers, CreateUserGroup, DeleteUserGroup, DeleteUserGroupRole,
+    DeleteUserGroupUsers, ListUserGroupUsers, ListUserGroups, MemberName, RoleName, UserGroupPost,
+    UserGroupRolePost, UserGroupRolesQuery, UserGroupUsersPost, UserGroupUsersQuery,
+    UserGroupsQuery,
+};
+use kedge_api::anchore::roles::{DeleteMemberQuery, DeleteRoleUser, ListRoles};
+use kedge_api::anchore::users::GetUser;
+use kedge_api::kedge::roles::{GrantRequest, GrantRole, ListAccountsMembers, MembersQuery};
 use minijinja::context;
 use minijinja::value::Serde;
-use serde_json::json;
 
 /// Maximum number of groups listed with their members. The rest are only counted.
 const GROUPS_SHOWN_MAX: usize = 50;
 
 pub(crate) async fn show(visit: Visit) -> Content {
-    let own = visit.client.get::<User>("/v2/user").await?.account_name;
+    let own = visit.client.call(GetUser {}).await?.account_name;
     let account = visit.client.account().map_or(own, str::to_owned);
-    let members = format!("/kedge/v1/role-members?account={}", encode(&account));
+    let query = MembersQuery { account: Some(account.clone()), ..Default::default() };
     let (members, roles, groups) = join!(
-        visit.client.get::<MemberList>(&members),
-        visit.client.get::<Vec<RoleSummary>>("/v2/rbac-manager/roles"),
-        visit.client.get::<Vec<UserGroup>>("/v2/system/user-groups"),
+        visit.client.call(ListAccountsMembers { query }),
+        visit.client.call(ListRoles {}),
+        visit.client.call(ListUserGroups { query: UserGroupsQuery::default() }),
     );
     let groups = if_allowed(groups)?;
     let mut shown = Vec::new();
     for group in groups.iter().flatten().take(GROUPS_SHOWN_MAX) {
-        let path = format!("/v2/system/user-groups/{}/users", group.group_uuid);
-        let users: UserGroupUsers = visit.client.get(&path).await?;
+        let group_uuid = group.group_uuid.clone();
+        let users = visit.client.call(ListUserGroupUsers { group_uuid }).await?;
         shown.push(context! { group => Serde(group.clone()), users => Serde(users.items) });
     }
     Ok(context! {
@@ -42,46 +44,44 @@ pub(crate) async fn show(visit: Visit) -> Content {
 }
 
 pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
-    let (account, user, role) = (form.text("account"), form.text("username"), form.text("role"));
-    let group = format!("/v2/system/user-groups/{}", encode(form.text("group")));
-    let (method, path, body) = match form.action() {
+    let client = &visit.client;
+    let text = |name: &str| form.text(name).to_owned();
+    let (account, username, role) = (Some(text("account")), text("username"), text("role"));
+    let group_uuid = text("group");
+    match form.action() {
         "grant" => {
-            let mut body = json!({ "username": user, "role": role, "account": account });
-            if !form.text("until").is_empty() {
-                body["expires_at"] = json!(format!("{}T00:00:00Z", form.text("until")));
-            }
-            (Method::POST, "/kedge/v1/role-members".to_owned(), Some(body))
+            let expires_at = form.optional("until").map(|day| format!("{day}T00:00:00Z"));
+            let body = GrantRequest { username, role, account, expires_at };
+            client.send(GrantRole { body }).await?;
         }
         "revoke" => {
-            let (role, user, account) = (encode(role), encode(user), encode(account));
-            let path = format!(
-                "/v2/rbac-manager/roles/{role}/members?username={user}&domain_name={account}"
-            );
-            (Method::DELETE, path, None)
+            let query = DeleteMemberQuery { username, for_account: None, domain_name: account };
+            client.send(DeleteRoleUser { role_name: role, query }).await?;
         }
         "add-group" => {
-            let body =
-                json!({ "name": form.text("name"), "description": form.text("description") });
-            (Method::POST, "/v2/system/user-groups".to_owned(), Some(body))
+            let body = UserGroupPost { name: text("name"), description: text("description") };
+            client.send(CreateUserGroup { body }).await?;
         }
-        "delete-group" => (Method::DELETE, group, None),
+        "delete-group" => client.send(DeleteUserGroup { group_uuid }).await?,
         "add-member" => {
-            let body = json!({ "usernames": [{ "username": user }] });
-            (Method::POST, format!("{group}/users"), Some(body))
+            let body = UserGroupUsersPost { usernames: vec![MemberName { username }] };
+            client.send(AddUserGroupUsers { group_uuid, body }).await?;
         }
         "remove-member" => {
-            (Method::DELETE, format!("{group}/users?username={}", encode(user)), None)
+            let query = UserGroupUsersQuery { username: vec![username] };
+            client.send(DeleteUserGroupUsers { group_uuid, query }).await?;
         }
         "add-role" => {
-            let body = json!({ "domain_name": account, "roles": [{ "role": role }] });
-            (Method::POST, format!("{group}/roles"), Some(body))
+            let roles = vec![RoleName { role }];
+            let body = UserGroupRolePost { for_account: None, domain_name: account, roles };
+            client.send(AddUserGroupRoles { group_uuid, body }).await?;
         }
         "remove-role" => {
-            let id = encode(form.text("membership_id"));
-            (Method::DELETE, format!("{group}/roles?membership_id={id}"), None)
+            let membership_id = vec![text("membership_id")];
+            let query = UserGroupRolesQuery { membership_id, ..Default::default() };
+            client.send(DeleteUserGroupRole { group_uuid, query }).await?;
         }
         _ => return Err(PageError::method_not_allowed()),
-    };
-    visit.client.send(method, &path, body.as_ref()).await?;
+    }
     Ok("/access/roles?done=saved".to_owned())
 }

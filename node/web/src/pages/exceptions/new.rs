@@ -5,10 +5,11 @@ use crate::form::Form;
 use crate::page::{Content, PageError, Visit, if_allowed};
 use crate::words::shell;
 use futures::future::try_join_all;
-use http::Method;
 use jiff::{Timestamp, ToSpan as _};
-use kedge_api::anchore::images::AnchoreImage;
-use kedge_api::kedge::exceptions::{ExceptionPreview, ExceptionRequest, ExceptionSubject};
+use kedge_api::anchore::images::GetImage;
+use kedge_api::kedge::exceptions::{
+    ExceptionRequest, ExceptionSubject, PreviewException, PutException,
+};
 use kedge_api::kedge::search::VulnerableImage;
 use minijinja::value::Serde;
 use minijinja::{Value, context};
@@ -28,8 +29,8 @@ fn of_all_versions(purl: &str) -> String {
 /// Returns the image that the visitor came from, and its repository.
 async fn origin(visit: &Visit) -> Result<(Option<String>, Option<String>), PageError> {
     let Some(digest) = visit.query("image") else { return Ok((None, None)) };
-    let path = format!("/v2/images/{}", encode(digest));
-    let image = if_allowed(visit.client.get::<AnchoreImage>(&path).await)?;
+    let image_digest = digest.to_owned();
+    let image = if_allowed(visit.client.call(GetImage { image_digest }).await)?;
     let detail = image.and_then(|image| image.image_detail.into_iter().next());
     let repository = detail.map(|detail| format!("{}/{}", detail.registry, detail.repo));
     Ok((Some(digest.to_owned()), repository))
@@ -37,10 +38,7 @@ async fn origin(visit: &Visit) -> Result<(Option<String>, Option<String>), PageE
 
 /// Previews the images that an exception with this subject would affect.
 async fn choice(visit: &Visit, scope: &str, subject: ExceptionSubject) -> Content {
-    let path = "/kedge/v1/exceptions/preview";
-    let body = serde_json::to_value(&subject).unwrap_or_default();
-    let found = visit.client.send(Method::POST, path, Some(&body)).await?;
-    let found: ExceptionPreview = serde_json::from_value(found).unwrap_or_default();
+    let found = visit.client.call(PreviewException { body: subject.clone() }).await?;
     let name = |it: &VulnerableImage| {
         let tag = it.image.tag_history.first().map(|tag| tag.full_tag.clone());
         tag.unwrap_or_else(|| it.image.image_digest.clone())
@@ -93,11 +91,10 @@ pub(in crate::pages) async fn show(visit: Visit) -> Content {
 }
 
 pub(in crate::pages) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
-    let field = |name: &str| Some(form.text(name).to_owned()).filter(|text| !text.is_empty());
     let (mut image, mut repository) = (None, None);
     match form.text("scope") {
         "image" => image = visit.query("image").map(str::to_owned),
-        "repository" => repository = field("repository"),
+        "repository" => repository = form.optional("repository"),
         "all" => {}
         _ => {
             let text = "Choose the images that the exception applies to.";
@@ -113,11 +110,10 @@ pub(in crate::pages) async fn act(visit: Visit, form: Form) -> Result<String, Pa
     let request = ExceptionRequest {
         subject,
         reason: form.text("reason").to_owned(),
-        owner: field("owner"),
-        expires_at: field("expires").map(|day| format!("{day}T00:00:00Z")),
+        owner: form.optional("owner"),
+        expires_at: form.optional("expires").map(|day| format!("{day}T00:00:00Z")),
     };
-    let body = serde_json::to_value(&request).unwrap_or_default();
-    visit.client.send(Method::POST, "/kedge/v1/exceptions", Some(&body)).await?;
+    visit.client.send(PutException { body: request }).await?;
     Ok(match visit.query("image") {
         Some(digest) => format!("/images/{}/vulnerabilities?done=accepted", encode(digest)),
         None => "/exceptions?done=accepted".to_owned(),

@@ -1,13 +1,12 @@
 //! Compares an image with another image, such as the tag's previous image or the base image.
 
-use super::head;
-use crate::client::encode;
+use super::{digest, head};
 use crate::page::{Content, Visit};
 use futures::join;
 use kedge_api::anchore::ancestors::ImageAncestor;
-use kedge_api::anchore::images::AnchoreImage;
-use kedge_api::kedge::changes::ImageChanges;
-use kedge_api::kedge::images::ImagePage;
+use kedge_api::anchore::images::{AnalysisStatus, AnchoreImage, GetImageAncestors};
+use kedge_api::kedge::changes::{GetImageChanges, ImageChangesQuery};
+use kedge_api::kedge::images::{SearchImages, SearchImagesQuery};
 use minijinja::value::Serde;
 use minijinja::{Value, context};
 
@@ -39,29 +38,26 @@ fn offers(
 }
 
 pub(in crate::pages) async fn show(visit: Visit) -> Content {
-    let (image, path, head) = head(&visit, "changes").await?;
+    let (image, head) = head(&visit, "changes").await?;
     let repository = image.image_detail.first().map(|detail| detail.repo.clone());
-    let filter = repository.map(|name| format!("&repository={}", encode(&name)));
-    let others = format!(
-        "/kedge/v1/images?history=true&analysis_status=analyzed&limit={OFFERED}{}",
-        filter.unwrap_or_default()
-    );
-    let ancestors = format!("{path}/ancestors");
+    let query = SearchImagesQuery {
+        repository,
+        history: Some(true),
+        analysis_status: Some(AnalysisStatus::Analyzed),
+        limit: Some(OFFERED),
+        ..Default::default()
+    };
     let (others, ancestors) = join!(
-        visit.client.get::<ImagePage>(&others),
-        visit.client.get::<Vec<ImageAncestor>>(&ancestors),
+        visit.client.call(SearchImages { query }),
+        visit.client.call(GetImageAncestors { image_digest: digest(&visit) }),
     );
     let offers = offers(&image, others?.images, &ancestors?);
     let first = offers.first().and_then(|offer| offer.get_attr("digest").ok());
     let from = visit.query("from").map(str::to_owned).or(first.map(|digest| digest.to_string()));
     let changes = match &from {
         Some(from) => {
-            let path = format!(
-                "/kedge/v1/images/{}/changes?from={}",
-                visit.segment("digest"),
-                encode(from)
-            );
-            Some(visit.client.get::<ImageChanges>(&path).await?)
+            let query = ImageChangesQuery { from: from.clone() };
+            Some(visit.client.call(GetImageChanges { image_digest: digest(&visit), query }).await?)
         }
         None => None,
     };

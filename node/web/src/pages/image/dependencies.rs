@@ -1,9 +1,10 @@
 //! A package's dependents and dependencies.
 
-use super::head;
+use super::{digest, head};
 use crate::limits::{TREE_DEPTH_MAX, TREE_PACKAGES_MAX};
 use crate::page::{Content, PageError, Visit};
 use http::StatusCode;
+use kedge_api::anchore::content::GetImageSbomNativeJson;
 use minijinja::context;
 use minijinja::value::Serde;
 use serde::Serialize;
@@ -112,8 +113,8 @@ impl<'a> Graph<'a> {
 }
 
 pub(in crate::pages) async fn show(visit: Visit) -> Content {
-    let (_, path, head) = head(&visit, "packages").await?;
-    let sbom: Value = visit.client.get(&format!("{path}/sboms/native-json")).await?;
+    let (_, head) = head(&visit, "packages").await?;
+    let sbom = visit.client.call(GetImageSbomNativeJson { image_digest: digest(&visit) }).await?;
     let graph = Graph::of(&sbom);
     let Some((&id, &package)) = graph.packages.get_key_value(visit.param("id")) else {
         return Err(PageError::new(StatusCode::NOT_FOUND, "This image has no such package."));

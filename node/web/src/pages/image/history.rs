@@ -1,42 +1,45 @@
 //! An image's history of verdicts, tags and analyses.
 
-use super::head;
-use crate::client::encode;
+use super::{check_query, digest, head};
+use crate::client::target;
 use crate::limits::ROWS_MAX;
 use crate::page::{Content, PageError, Visit, if_allowed};
-use kedge_api::anchore::checks::{PolicyEvaluation, PolicyEvaluationResult};
-use kedge_api::anchore::events::EventsList;
-use kedge_api::anchore::images::AnalysisStatus;
+use kedge_api::anchore::checks::{CheckQuery, GetImagePolicyCheckByDigest, PolicyEvaluationResult};
+use kedge_api::anchore::events::{ListEvents, ListEventsQuery};
+use kedge_api::anchore::images::{AnalysisStatus, GetImage};
+use kedge_api::operation::Operation as _;
 use minijinja::context;
 use minijinja::value::Serde;
 
 /// Returns the stored verdicts, newest first, or `None` if the visitor may not see them.
 async fn verdicts(
     visit: &Visit,
-    path: &str,
+    operation: GetImagePolicyCheckByDigest,
 ) -> Result<Option<Vec<PolicyEvaluationResult>>, PageError> {
-    let check = if_allowed(visit.client.get::<PolicyEvaluation>(path).await)?;
+    let check = if_allowed(visit.client.call(operation).await)?;
     Ok(check.map(|check| check.evaluations))
 }
 
 pub(in crate::pages) async fn show(visit: Visit) -> Content {
-    let (image, path, head) = head(&visit, "history").await?;
+    let (image, head) = head(&visit, "history").await?;
     let newest = image.image_detail.first().map(|detail| detail.full_tag.as_str());
     let tag = visit.query("tag").or(newest).map(str::to_owned);
     let is_analyzed = image.analysis_status == AnalysisStatus::Analyzed;
+    let image_digest = digest(&visit);
     let (asked, verdicts) = match &tag {
         Some(tag) if is_analyzed => {
-            let asked = format!(
-                "{path}/check?tag={}&history=true&detail=false&kedge_allow_incomplete=true",
-                encode(tag)
-            );
-            let found = verdicts(&visit, &asked).await?;
-            (asked, found)
+            let query = CheckQuery { history: Some(true), ..check_query(tag) };
+            let operation = GetImagePolicyCheckByDigest { image_digest, query };
+            (target(&operation.encode()), verdicts(&visit, operation).await?)
         }
-        Some(_) | None => (path, Some(Vec::new())),
+        Some(_) | None => (target(&GetImage { image_digest }.encode()), Some(Vec::new())),
     };
-    let events = format!("/v2/events?limit={ROWS_MAX}&resource_id={}", encode(&image.image_digest));
-    let events = if_allowed(visit.client.get::<EventsList>(&events).await)?;
+    let query = ListEventsQuery {
+        resource_id: Some(image.image_digest),
+        limit: u32::try_from(ROWS_MAX).ok(),
+        ..Default::default()
+    };
+    let events = if_allowed(visit.client.call(ListEvents { query }).await)?;
     Ok(context! {
         tag,
         asked,

@@ -1,21 +1,22 @@
 //! An image's relationships to other artifacts, and their package differences.
 
-use super::head;
+use super::{digest, head};
 use crate::client::encode;
 use crate::form::Form;
 use crate::page::{Content, PageError, Visit, if_allowed};
+use crate::parse;
 use futures::future::join_all;
 use futures::join;
-use http::Method;
-use kedge_api::anchore::images::AnchoreImage;
+use kedge_api::anchore::images::{AnchoreImage, GetImage};
 use kedge_api::anchore::relationships::{
-    ArtifactReference, ArtifactRelationship, RelatedType, RelationshipSbomDiff, RelationshipType,
+    AddArtifactRelationship, ArtifactReference, ArtifactRelationship, DeleteArtifactRelationships,
+    DeleteRelationshipsQuery, GetRelationshipSbomDiff, ListArtifactRelationships,
+    ListRelationshipsQuery, RelatedType, RelationshipType,
 };
-use kedge_api::anchore::sources::{Source, SourceManifest, SourcesList};
-use kedge_api::kedge::images::ImagePage;
+use kedge_api::anchore::sources::{GetSource, ListSources, Source};
+use kedge_api::kedge::images::{SearchImages, SearchImagesQuery};
 use minijinja::value::Serde;
 use minijinja::{Value, context};
-use serde_json::json;
 
 /// Maximum number of relationships listed. Each needs a lookup for the related artifact's name.
 const ROWS: usize = 50;
@@ -36,11 +37,12 @@ async fn named(visit: &Visit, side: &ArtifactReference) -> Value {
     let id = encode(&side.artifact_id);
     let (name, place) = match side.artifact_type {
         RelatedType::Image => {
-            let found = visit.client.get::<AnchoreImage>(&format!("/v2/images/{id}")).await;
+            let found =
+                visit.client.call(GetImage { image_digest: side.artifact_id.clone() }).await;
             (found.ok().map(|image| tag_of(&image)), "images")
         }
         RelatedType::Source => {
-            let found = visit.client.get::<SourceManifest>(&format!("/v2/sources/{id}")).await;
+            let found = visit.client.call(GetSource { source_id: side.artifact_id.clone() }).await;
             (found.ok().map(|found| source_name(&found.source)), "sources")
         }
     };
@@ -68,8 +70,8 @@ async fn difference(visit: &Visit, own: &str, all: &[ArtifactRelationship]) -> C
     let Some(found) = all.iter().find(|it| it.relationship_id.as_deref() == Some(wanted)) else {
         return Ok(Value::from(()));
     };
-    let path = format!("/v2/artifact-relationships/{}/diffs/sbom", encode(wanted));
-    let packages = visit.client.get::<RelationshipSbomDiff>(&path).await?;
+    let relationship_id = wanted.to_owned();
+    let packages = visit.client.call(GetRelationshipSbomDiff { relationship_id }).await?;
     let is_source = found.source.artifact_id == own;
     let (mut here, mut there) = (packages.source_only, packages.target_only);
     let mut changed: Vec<_> =
@@ -89,14 +91,14 @@ async fn difference(visit: &Visit, own: &str, all: &[ArtifactRelationship]) -> C
 }
 
 pub(in crate::pages) async fn show(visit: Visit) -> Content {
-    let (image, _, head) = head(&visit, "relationships").await?;
+    let (image, head) = head(&visit, "relationships").await?;
     let own = image.image_digest.as_str();
-    let path = format!("/v2/artifact-relationships?artifact_id={}", encode(own));
-    let newest = format!("/kedge/v1/images?limit={OFFERED}");
+    let query = ListRelationshipsQuery { artifact_id: Some(own.to_owned()), artifact_type: None };
+    let newest = SearchImagesQuery { limit: Some(OFFERED), ..Default::default() };
     let (found, images, sources) = join!(
-        visit.client.get::<Vec<ArtifactRelationship>>(&path),
-        visit.client.get::<ImagePage>(&newest),
-        visit.client.get::<SourcesList>("/v2/sources"),
+        visit.client.call(ListArtifactRelationships { query }),
+        visit.client.call(SearchImages { query: newest }),
+        visit.client.call(ListSources {}),
     );
     let found = found?;
     let images = if_allowed(images)?.unwrap_or_default().images;
@@ -121,21 +123,28 @@ pub(in crate::pages) async fn act(visit: Visit, form: Form) -> Result<String, Pa
     match form.action() {
         "add" => {
             let (kind, id) = form.text("other").split_once(' ').unwrap_or_default();
-            let comment = Some(form.text("comment")).filter(|text| !text.is_empty());
-            let relationship = json!({
-                "source": { "artifact_id": visit.param("digest"), "artifact_type": "image" },
-                "target": { "artifact_id": id, "artifact_type": kind },
-                "relationship_type": form.text("relationship"),
-                "comment": comment,
-            });
-            let path = "/v2/artifact-relationships";
-            visit.client.send(Method::POST, path, Some(&relationship)).await?;
+            let body = ArtifactRelationship {
+                source: ArtifactReference {
+                    artifact_id: digest(&visit),
+                    artifact_type: RelatedType::Image,
+                },
+                target: ArtifactReference {
+                    artifact_id: id.to_owned(),
+                    artifact_type: parse::variant("other", kind)?,
+                },
+                relationship_type: parse::variant("relationship", form.text("relationship"))?,
+                comment: form.optional("comment"),
+                relationship_id: None,
+                created_at: None,
+                user_metadata: None,
+            };
+            visit.client.send(AddArtifactRelationship { body }).await?;
             Ok(format!("{place}?done=added"))
         }
         "delete" => {
-            let id = encode(form.text("id"));
-            let path = format!("/v2/artifact-relationships?relationship_ids={id}");
-            visit.client.send(Method::DELETE, &path, None).await?;
+            let query =
+                DeleteRelationshipsQuery { relationship_ids: vec![form.text("id").to_owned()] };
+            visit.client.send(DeleteArtifactRelationships { query }).await?;
             Ok(format!("{place}?done=deleted"))
         }
         _ => Err(PageError::method_not_allowed()),

@@ -4,9 +4,14 @@ use super::{draft, json as document};
 use crate::form::Form;
 use crate::page::{Content, PageError, Visit};
 use futures::join;
-use http::Method;
+use kedge_api::anchore::policies::{
+    DeletePolicy, GetPolicy, PolicyDetailQuery, UpdatePolicy, UpdatePolicyQuery,
+};
+use kedge_api::anchore::system::DescribePolicy;
+use kedge_api::kedge::policies::{PreviewPolicy, PreviewRequest};
 use minijinja::value::Serde;
 use minijinja::{Value as Shown, context};
+use serde_json::value::to_raw_value;
 use serde_json::{Value, json};
 
 /// Maximum number of images listed in a preview. The counts include all images.
@@ -98,12 +103,15 @@ fn rule_sets(gates: &Value, document: &Value, mistakes: &[ValidationError]) -> V
     shown.collect()
 }
 
+/// Returns the requested policy's record as JSON, so that fields unknown to the console are kept.
+async fn record(visit: &Visit, detail: Option<bool>) -> Result<Value, PageError> {
+    let policy_id = visit.param("id").to_owned();
+    visit.client.call_as(GetPolicy { policy_id, query: PolicyDetailQuery { detail } }).await
+}
+
 pub(in crate::pages) async fn show(visit: Visit) -> Content {
-    let path = format!("/v2/policies/{}?detail=true", visit.segment("id"));
-    let (record, gates) = join!(
-        visit.client.get::<Value>(&path),
-        visit.client.get::<Value>("/v2/system/policy-spec")
-    );
+    let (record, gates) =
+        join!(record(&visit, Some(true)), visit.client.call_as::<Value>(DescribePolicy {}));
     let (record, gates) = (record?, gates?);
     let stored = document::write(&record["policy"]);
     let typed = visit.form().filter(|form| form.is_checked("document"));
@@ -151,30 +159,33 @@ pub(in crate::pages) async fn show(visit: Visit) -> Content {
 
 /// Previews the document's effect. The API caches the result for repeated requests.
 async fn preview(visit: &Visit, document: &Value) -> Result<Value, PageError> {
-    let body = json!({ "policy": document, "limit": CHANGES });
-    visit.client.send(Method::POST, "/kedge/v1/policies/preview", Some(&body)).await
+    let policy = Some(to_raw_value(document).expect("a JSON value can be serialized"));
+    let body = PreviewRequest { policy, limit: Some(CHANGES), ..Default::default() };
+    visit.client.call_with_json(PreviewPolicy {}, &body).await
 }
 
 pub(in crate::pages) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     let id = visit.segment("id");
-    let path = format!("/v2/policies/{id}");
+    let policy_id = visit.param("id").to_owned();
     match form.action() {
         "save" => {
             let document = draft::of(&form)?;
-            let mut record: Value = visit.client.get(&path).await?;
+            let mut record = record(&visit, None).await?;
             record["policy"] = document;
-            visit.client.send(Method::PUT, &path, Some(&record)).await?;
+            let query = UpdatePolicyQuery::default();
+            visit.client.call_with_json(UpdatePolicy { policy_id, query }, &record).await?;
             let view = if form.text("view") == "json" { "&view=json" } else { "" };
             Ok(format!("/policies/{id}?done=saved{view}"))
         }
         "activate" => {
-            let mut record: Value = visit.client.get(&format!("{path}?detail=true")).await?;
+            let mut record = record(&visit, Some(true)).await?;
             record["active"] = json!(true);
-            visit.client.send(Method::PUT, &format!("{path}?active=true"), Some(&record)).await?;
+            let query = UpdatePolicyQuery { active: Some(true) };
+            visit.client.call_with_json(UpdatePolicy { policy_id, query }, &record).await?;
             Ok("/policies?done=activated".to_owned())
         }
         "delete" => {
-            visit.client.send(Method::DELETE, &path, None).await?;
+            visit.client.send(DeletePolicy { policy_id }).await?;
             Ok("/policies?done=deleted".to_owned())
         }
         "preview" => preview(&visit, &draft::of(&form)?).await.and(Err(PageError::Draft)),

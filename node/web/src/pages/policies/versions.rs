@@ -4,31 +4,31 @@ use super::json as document;
 use crate::form::Form;
 use crate::page::{Content, PageError, Visit};
 use futures::join;
-use http::Method;
-use kedge_api::anchore::policies::PolicyRecord;
-use kedge_api::kedge::policies::{PolicyChanges, PolicyVersionList};
+use kedge_api::anchore::policies::{GetPolicy, PolicyDetailQuery};
+use kedge_api::kedge::policies::{
+    ComparePolicyVersions, GetPolicyVersion, ListPolicyVersions, PolicyChangesQuery,
+    RestorePolicyVersion,
+};
 use minijinja::context;
 use minijinja::value::Serde;
 use serde_json::Value;
 
 pub(in crate::pages) async fn show(visit: Visit) -> Content {
-    let id = visit.segment("id");
-    let place = format!("/kedge/v1/policies/{id}/versions");
-    let policy = format!("/v2/policies/{id}");
+    let id = || visit.param("id").to_owned();
     let (policy, versions) = join!(
-        visit.client.get::<PolicyRecord>(&policy),
-        visit.client.get::<PolicyVersionList>(&place),
+        visit.client.call(GetPolicy { policy_id: id(), query: PolicyDetailQuery::default() }),
+        visit.client.call(ListPolicyVersions { policy_id: id() }),
     );
     let versions = versions?.versions;
     // By default, show the most recent change.
     let before = versions.get(1).map(|version| version.version);
     let from = visit.query("from").and_then(|from| from.parse().ok()).or(before);
     let (changes, text) = match from {
-        Some(from) => {
-            let (changes, said) = (format!("{place}/{from}/changes"), format!("{place}/{from}"));
+        Some(version) => {
+            let query = PolicyChangesQuery::default();
             let (changes, said) = join!(
-                visit.client.get::<PolicyChanges>(&changes),
-                visit.client.get::<Value>(&said),
+                visit.client.call(ComparePolicyVersions { policy_id: id(), version, query }),
+                visit.client.call_as::<Value>(GetPolicyVersion { policy_id: id(), version }),
             );
             (Some(changes?), document::write(&said?["policy"]))
         }
@@ -47,8 +47,8 @@ pub(in crate::pages) async fn act(visit: Visit, form: Form) -> Result<String, Pa
     match form.action() {
         "restore" => {
             let version: u64 = form.text("version").parse().unwrap_or_default();
-            let path = format!("/kedge/v1/policies/{id}/versions/{version}/restore");
-            visit.client.send(Method::POST, &path, None).await?;
+            let policy_id = visit.param("id").to_owned();
+            visit.client.send(RestorePolicyVersion { policy_id, version }).await?;
             Ok(format!("/policies/{id}/versions?done=saved"))
         }
         _ => Err(PageError::method_not_allowed()),

@@ -1,0 +1,52 @@
+//! Template functions that build links from API operations.
+
+use crate::client::target;
+use crate::download::link;
+use crate::upload;
+use kedge_api::anchore::annotations::{GetImageCyclonedxJson, GetImageOpenvex};
+use kedge_api::anchore::content::{
+    GetImageSbomCyclonedxJson, GetImageSbomNativeJson, GetImageSbomSpdxJson,
+};
+use kedge_api::anchore::stigs::GetImageStig;
+use kedge_api::anchore::system::GetOpenapi;
+use kedge_api::kedge::applications::{GetVersionSbom, GetVersionVex, VersionSbomQuery};
+use kedge_api::kedge::reports::{GetReportResult, SavedReportQuery};
+use kedge_api::kedge::support::{GetSupportBundle, SupportBundleQuery};
+use kedge_api::kedge::vex::GetVexDocument;
+use kedge_api::operation::Operation as _;
+use minijinja::{Environment, Error, ErrorKind};
+
+pub(crate) fn add_functions(environment: &mut Environment<'_>) {
+    environment.add_function("openapi_link", || target(&GetOpenapi {}.encode()));
+    environment.add_function("feed_upload_link", upload::link);
+    environment.add_function("support_bundle_link", || {
+        link(GetSupportBundle { query: SupportBundleQuery::default() })
+    });
+    environment.add_function("image_document_link", image_document);
+    environment.add_function("stig_link", |image_digest: String, evaluation_uuid: String| {
+        link(GetImageStig { image_digest, evaluation_uuid })
+    });
+    environment.add_function("vex_link", |name: String| link(GetVexDocument { name }));
+    environment.add_function("version_sbom_link", version_sbom);
+    environment.add_function("version_vex_link", |application: String, version: String| {
+        link(GetVersionVex { application, version })
+    });
+    environment.add_function("report_result_link", |name: String, id: String, format: String| {
+        link(GetReportResult { name, id, query: SavedReportQuery { format: Some(format) } })
+    });
+}
+
+fn image_document(image_digest: String, name: &str) -> Result<String, Error> {
+    match name {
+        "sboms.cyclonedx-json" => Ok(link(GetImageSbomCyclonedxJson { image_digest })),
+        "sboms.spdx-json" => Ok(link(GetImageSbomSpdxJson { image_digest })),
+        "sboms.native-json" => Ok(link(GetImageSbomNativeJson { image_digest })),
+        "vex.openvex" => Ok(link(GetImageOpenvex { image_digest })),
+        "vex.cyclonedx-json" => Ok(link(GetImageCyclonedxJson { image_digest })),
+        _ => Err(Error::new(ErrorKind::InvalidOperation, format!("unknown document {name}"))),
+    }
+}
+
+fn version_sbom(application: String, version: String, format: String) -> String {
+    link(GetVersionSbom { application, version, query: VersionSbomQuery { format: Some(format) } })
+}
