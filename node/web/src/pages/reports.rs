@@ -2,12 +2,14 @@
 
 use crate::form::Form;
 use crate::page::{Content, PageError, Visit};
+use crate::words::shell;
 use crate::{download, parse};
 use futures::join;
 use kedge_api::kedge::reports::{
     DeleteReport, KeepReport, ListReportTemplates, ListReports, PutReport, ReportRequest,
     ReportTemplate, ReportTemplateList, RunReport, RunReportQuery,
 };
+use kedge_api::query::parse_flag;
 use minijinja::value::Serde;
 use minijinja::{Value, context};
 use serde::Deserialize;
@@ -77,11 +79,16 @@ fn query(chosen: &BTreeMap<String, String>) -> Result<RunReportQuery, PageError>
 
 /// Formats filter values as CLI flags.
 fn flags(chosen: &BTreeMap<String, String>) -> String {
-    let flags = chosen.iter().filter(|(_, value)| *value != "false").map(|(name, value)| {
-        let value = value.replace('\'', r"'\''");
-        match value.as_str() {
-            "true" => format!(" --{name}"),
-            _ => format!(" --{name} '{value}'"),
+    let flags = chosen.iter().filter_map(|(name, value)| {
+        let switch = |flag: &str| parse_flag(value)?.then(|| format!(" --{flag}"));
+        let option = |flag: &str| Some(format!(" --{flag} {}", shell(value)));
+        match name.as_str() {
+            "running" => switch("running"),
+            "exploited" => switch("kev"),
+            "fixable" => switch("only-fixed"),
+            "distribution" => option("distro"),
+            "licence" => option("license"),
+            name => option(name),
         }
     });
     flags.collect()
@@ -89,7 +96,7 @@ fn flags(chosen: &BTreeMap<String, String>) -> String {
 
 pub(super) async fn show(visit: Visit) -> Content {
     let (templates, saved) =
-        join!(visit.client.call(ListReportTemplates {}), visit.client.call(ListReports {}),);
+        join!(visit.client.call(ListReportTemplates {}), visit.client.call(ListReports {}));
     let (ReportTemplateList { templates, formats }, saved) = (templates?, saved?);
     let name = visit.query("template").unwrap_or_default();
     let Some(template) = templates.iter().find(|template| template.name == name) else {
@@ -169,6 +176,13 @@ mod tests {
             query: query(&chosen).unwrap(),
         });
         assert!(link.ends_with("?days=7&exploited=false&running=true&text=it%27s"), "{link}");
-        assert_eq!(flags(&chosen), r" --days '7' --running --text 'it'\''s'");
+        assert_eq!(flags(&chosen), r" --days 7 --running --text 'it'\''s'");
+    }
+
+    #[test]
+    fn flags_have_their_documented_names_and_keep_their_values() {
+        let chosen = [("exploited", "1"), ("licence", "MIT"), ("package", "true")];
+        let chosen = chosen.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+        assert_eq!(flags(&chosen), " --kev --license MIT --package true");
     }
 }
