@@ -116,13 +116,7 @@ impl FileProblems {
 
 /// Truncates `text` to at most `bytes_max` bytes at a character boundary.
 pub(super) fn cut(mut text: String, bytes_max: usize) -> String {
-    if text.len() > bytes_max {
-        let mut end = bytes_max;
-        while !text.is_char_boundary(end) {
-            end -= 1;
-        }
-        text.truncate(end);
-    }
+    text.truncate(text.floor_char_boundary(bytes_max));
     text
 }
 

@@ -4,6 +4,7 @@
 
 use crate::limits::STANZA_FIELDS_MAX;
 use kedge_artifact::package::FIELD_BYTES_MAX;
+use kedge_artifact::text::truncate_bytes;
 
 /// One stanza: its fields in order, with lowercase keys. Only the first line of each value is kept,
 /// because no field that is read spans several lines.
@@ -78,11 +79,7 @@ pub(crate) fn header(text: &str) -> Stanza<'_> {
 
 /// Truncates a field to [`FIELD_BYTES_MAX`] at a character boundary.
 pub(crate) fn cut(value: &str) -> String {
-    let mut end = value.len().min(FIELD_BYTES_MAX);
-    while !value.is_char_boundary(end) {
-        end -= 1;
-    }
-    value[..end].to_owned()
+    truncate_bytes(value, FIELD_BYTES_MAX)
 }
 
 /// Returns true for a valid package name or version: not empty, not too long, and without

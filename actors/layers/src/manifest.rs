@@ -11,6 +11,7 @@ use crate::decode::Encoding;
 use crate::limits::{INDEX_CHILDREN_MAX, LAYERS_MAX, MANIFEST_DOCUMENT_BYTES_MAX};
 use kedge_artifact::digest::{Digest, DigestError};
 use kedge_artifact::image::Platform;
+use kedge_artifact::text::truncate_chars;
 use lenient::{Field, Shape, needed, optional};
 use oci_spec::image as oci;
 use oci_spec::image::ToDockerV2S2 as _;
@@ -199,10 +200,6 @@ fn is_either(media_type: &oci::MediaType, of_oci: &oci::MediaType) -> bool {
     media_type == of_oci || of_oci.to_docker_v2s2() == Ok(media_type.as_ref())
 }
 
-fn shown(text: &str) -> String {
-    text.chars().take(100).collect()
-}
-
 fn malformed(document: &'static str) -> impl Fn(serde_json::Error) -> ManifestError {
     move |error| ManifestError::Malformed { document, message: error.to_string() }
 }
@@ -245,7 +242,7 @@ pub fn parse(bytes: &[u8], stated: Option<&str>) -> Result<Document, ManifestErr
             message: "it has the fields of both an index and a manifest".to_owned(),
         }),
         (false, false, _) => Err(ManifestError::MediaType(
-            media_type.map(|it| shown(it.as_ref())).unwrap_or_default(),
+            media_type.map(|it| truncate_chars(it.as_ref(), 100)).unwrap_or_default(),
         )),
     }
 }
@@ -266,7 +263,7 @@ fn elements<'a>(document: &'a mut Value, name: &str) -> &'a mut [Value] {
 
 fn index(media_type: oci::MediaType, mut raw: Value) -> Result<ImageIndex, ManifestError> {
     if !is_either(&media_type, &oci::MediaType::ImageIndex) {
-        return Err(ManifestError::MediaType(shown(media_type.as_ref())));
+        return Err(ManifestError::MediaType(truncate_chars(media_type.as_ref(), 100)));
     }
     let children = elements(&mut raw, "manifests");
     if children.len() > INDEX_CHILDREN_MAX {
@@ -304,7 +301,7 @@ fn platform_of(raw: &Value) -> Platform {
 
 fn manifest(media_type: oci::MediaType, mut raw: Value) -> Result<ImageManifest, ManifestError> {
     if !is_either(&media_type, &oci::MediaType::ImageManifest) {
-        return Err(ManifestError::MediaType(shown(media_type.as_ref())));
+        return Err(ManifestError::MediaType(truncate_chars(media_type.as_ref(), 100)));
     }
     let read = read_manifest(&mut raw)?;
     let config_type = read.config().media_type();
@@ -312,7 +309,7 @@ fn manifest(media_type: oci::MediaType, mut raw: Value) -> Result<ImageManifest,
         media_type.as_ref() == DOCKER_MANIFEST && OLD_CONFIGS.contains(&config_type.as_ref());
     if !is_old && !is_either(config_type, &oci::MediaType::ImageConfig) {
         let kind = read.artifact_type().as_ref().unwrap_or(config_type);
-        return Err(ManifestError::Artifact(shown(kind.as_ref())));
+        return Err(ManifestError::Artifact(truncate_chars(kind.as_ref(), 100)));
     }
     if read.layers().len() > LAYERS_MAX {
         return Err(ManifestError::Limit { what: "manifest", limit: "layers", max: LAYERS_MAX });
@@ -324,7 +321,10 @@ fn manifest(media_type: oci::MediaType, mut raw: Value) -> Result<ImageManifest,
             return Err(ManifestError::EncryptedLayer { index, media_type });
         }
         if Encoding::of_media_type(media_type).is_none() {
-            return Err(ManifestError::LayerType { index, media_type: shown(media_type) });
+            return Err(ManifestError::LayerType {
+                index,
+                media_type: truncate_chars(media_type, 100),
+            });
         }
         descriptor(read, "manifest")
     };

@@ -5,6 +5,7 @@ use crate::limits::{
     EXPRESSIONS_KEPT_MAX, REGEX_BACKTRACKING_BYTES_MAX, REGEX_BACKTRACKS_MAX, REGEX_BYTES_MAX,
     REGEX_PROGRAM_BYTES_MAX,
 };
+use kedge_artifact::text::wildcard;
 use regex::{Regex, RegexBuilder};
 use std::borrow::Cow;
 use std::cell::Cell;
@@ -137,26 +138,6 @@ impl Expressions {
     }
 }
 
-/// Returns true if the whole text matches `pattern`, where `*` matches any substring. Runs in time
-/// proportional to the product of the two lengths at worst.
-#[must_use]
-pub fn wildcard(pattern: &str, text: &str) -> bool {
-    let mut parts = pattern.split('*');
-    let Some(rest) = text.strip_prefix(parts.next().unwrap_or("")) else { return false };
-    if !pattern.contains('*') {
-        return rest.is_empty();
-    }
-    let mut parts: Vec<&str> = parts.collect();
-    let last = parts.pop().unwrap_or("");
-    // Taking the first occurrence of each middle part leaves the most text for the remaining parts.
-    let mut rest = rest;
-    for part in parts {
-        let Some(at) = rest.find(part) else { return false };
-        rest = &rest[at + part.len()..];
-    }
-    rest.ends_with(last)
-}
-
 /// Compiles a regular expression anchored at the start, like Python's `re.match`.
 ///
 /// # Errors
@@ -284,28 +265,6 @@ mod tests {
         let exponential = start_regex("(a|b|ab)*(?=c)").unwrap();
         assert_eq!(exponential.test(&"ab".repeat(40), &overrun), None);
         assert!(overrun.occurred());
-    }
-
-    #[test]
-    fn wildcards() {
-        for (pattern, text, expect) in [
-            ("*", "", true),
-            ("*", "anything", true),
-            ("a", "a", true),
-            ("a", "ab", false),
-            ("a*", "ab", true),
-            ("*b", "ab", true),
-            ("a*b*c", "a1b2c", true),
-            ("a*b*c", "a1c", false),
-            ("CVE-2019-1234+*", "CVE-2019-1234+openssl", true),
-            ("*+openssl", "CVE-2019-1234+openssl", true),
-            ("a*a", "a", false),
-            ("lib.so", "libxso", false),
-            ("", "", true),
-            ("", "a", false),
-        ] {
-            assert_eq!(wildcard(pattern, text), expect, "{pattern} {text}");
-        }
     }
 
     #[test]

@@ -13,6 +13,7 @@ use crate::limits::{
 };
 use crate::pattern::Expressions;
 use crate::{sboms, version1};
+use kedge_artifact::text::truncate_chars;
 use kedge_artifact::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -151,7 +152,7 @@ impl Report {
         if version != VERSION {
             let message = format!(
                 "Found version {}, expected one of supported versions ['{VERSION}']",
-                cut(version)
+                truncate_chars(version, 80)
             );
             self.error("UnsupportedVersionError", format!("{place}.version"), message);
         }
@@ -170,11 +171,6 @@ impl Report {
         }
         self.problems
     }
-}
-
-/// Truncates a text for use in an error message.
-fn cut(text: &str) -> String {
-    text.chars().take(80).collect()
 }
 
 fn limits(document: &PolicyDocument, report: &mut Report) {
@@ -214,7 +210,10 @@ fn limits(document: &PolicyDocument, report: &mut Report) {
 
 fn check_rule(place: &str, rule: &PolicyRule, report: &mut Report) {
     if Action::parse(&rule.action).is_none() {
-        let message = format!("invalid action '{}'; expected GO, WARN or STOP", cut(&rule.action));
+        let message = format!(
+            "invalid action '{}'; expected GO, WARN or STOP",
+            truncate_chars(&rule.action, 80)
+        );
         report.error("InvalidGateAction", format!("{place}.action"), message);
     }
     let Some(gate) = check_gate(&format!("{place}.gate"), &rule.gate, report) else { return };
@@ -256,7 +255,7 @@ fn unknown<'a>(
     known: impl Iterator<Item = &'a str>,
     context: &str,
 ) -> String {
-    let name = cut(name);
+    let name = truncate_chars(name, 80);
     let nearest = known
         .map(|candidate| (strsim::jaro_winkler(candidate, &name.to_ascii_lowercase()), candidate))
         .filter(|(likeness, _)| *likeness > 0.8)
@@ -277,7 +276,7 @@ fn check_params(place: &str, rule: &PolicyRule, trigger: &Trigger, report: &mut 
     };
     let mut seen = BTreeSet::new();
     for given_param in rule.params.iter().take(PARAMS_MAX) {
-        let place = format!("{place}.params.{}", cut(&given_param.name));
+        let place = format!("{place}.params.{}", truncate_chars(&given_param.name, 80));
         let Some(param) = trigger.param(&given_param.name) else {
             let names = trigger.params.iter().map(|param| param.name);
             let context = format!(" of trigger '{}'", trigger.name);
@@ -300,7 +299,7 @@ fn check_params(place: &str, rule: &PolicyRule, trigger: &Trigger, report: &mut 
         };
         let flaw = || param.validator.flaw(value).filter(|_| report.is_new);
         if let Some(reason) = accepted.err().or_else(flaw) {
-            let message = format!("value '{}': {reason}", cut(value));
+            let message = format!("value '{}': {reason}", truncate_chars(value, 80));
             match param.validator == Validator::Regex {
                 true => {
                     report.warn(EXPRESSION, place, format!("{message}; the rule is not evaluated"))
@@ -332,7 +331,8 @@ fn check_text_value<'a>(
     if matches!(check.to_ascii_lowercase().as_str(), "like" | "not_like")
         && let Err(reason) = crate::pattern::start_regex(value)
     {
-        let message = format!("value '{}': {reason}; the rule is not evaluated", cut(value));
+        let message =
+            format!("value '{}': {reason}; the rule is not evaluated", truncate_chars(value, 80));
         report.warn(EXPRESSION, format!("{place}.params.value"), message);
     }
 }
@@ -363,7 +363,7 @@ fn check_allowlists(document: &PolicyDocument, report: &mut Report) {
                 let message = format!(
                     "'{}' matches no finding; use VULNERABILITY+PACKAGE, or VULNERABILITY+* for \
                      any package",
-                    cut(&item.trigger_id)
+                    truncate_chars(&item.trigger_id, 80)
                 );
                 let place = format!("{}.trigger_id", place());
                 report.push("ParameterValueInvalidWarning", true, place, message);
@@ -371,8 +371,10 @@ fn check_allowlists(document: &PolicyDocument, report: &mut Report) {
             if let Some(text) = item.expires_on.as_deref().filter(|text| !text.trim().is_empty())
                 && text.parse::<Timestamp>().is_err()
             {
-                let message =
-                    format!("'{}' is not an RFC 3339 time; the item is ignored", cut(text));
+                let message = format!(
+                    "'{}' is not an RFC 3339 time; the item is ignored",
+                    truncate_chars(text, 80)
+                );
                 report.warn(
                     "ParameterValueInvalidError",
                     format!("{}.expires_on", place()),
@@ -444,7 +446,7 @@ pub(crate) fn flawed_patterns(document: &PolicyDocument) -> Vec<(String, String)
             // In a regular expression, whitespace may be optional.
             for (member, text) in texts.iter().filter(|(_, text)| !text.starts_with("regexp:")) {
                 if let Some(flaw) = flaw_of_name(text) {
-                    let message = format!("'{}': {flaw}", cut(text));
+                    let message = format!("'{}': {flaw}", truncate_chars(text, 80));
                     flaws.push((format!("{name}[{index}].{member}"), message));
                 }
             }
@@ -470,7 +472,8 @@ fn check_references(document: &PolicyDocument, report: &mut Report) {
             .chain(list_ids.iter().map(|id| (id, &lists, "allowlist")));
         for (id, known, what) in wanted {
             if !known.contains(id.as_str()) {
-                let message = format!("Referenced object not found: {what} '{}'", cut(id));
+                let message =
+                    format!("Referenced object not found: {what} '{}'", truncate_chars(id, 80));
                 report.error("ReferencedObjectNotFoundError", place.clone(), message);
             }
         }
@@ -485,8 +488,10 @@ fn ids<'a>(
     let mut known = BTreeSet::new();
     for (index, id) in ids.enumerate() {
         if !known.insert(id.as_str()) {
-            let message =
-                format!("Object identifier found multiple times, not unique: '{}'", cut(id));
+            let message = format!(
+                "Object identifier found multiple times, not unique: '{}'",
+                truncate_chars(id, 80)
+            );
             report.error("DuplicateIdentifierFoundError", format!("{place}[{index}].id"), message);
         }
     }

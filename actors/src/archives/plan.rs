@@ -1,10 +1,10 @@
 //! Selects the images that archive rules apply to.
 
 use kedge_artifact::digest::Digest;
+use kedge_artifact::text::wildcard;
 use kedge_artifact::time::Timestamp;
 use kedge_model::archive::{Exclude, Rule, Selector, Terms, Transition};
 use kedge_model::image::ImageTag;
-use kedge_policy::pattern::wildcard;
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 const DAY_MS: i64 = 24 * 3_600_000;

@@ -1,7 +1,7 @@
 //! Selects the tags that a watch covers.
 
+use kedge_artifact::text::wildcard;
 use kedge_model::subscription::TagChoice;
-use kedge_policy::pattern::wildcard;
 use kedge_version::{Scheme, constraint};
 use std::cmp::Ordering;
 

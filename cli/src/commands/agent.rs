@@ -13,8 +13,8 @@ use crate::ui::Ui;
 use crate::{Session, environment, node};
 use clap::{Args, Subcommand};
 use kedge_agent::{LogLevel, Logger, Nodes};
+use kedge_artifact::text::wildcard;
 use kedge_client::Client;
-use kedge_policy::pattern::wildcard;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 

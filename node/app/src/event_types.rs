@@ -1,7 +1,7 @@
 //! The types of events that the product records, for `GET /v2/event-types`. The state machine
 //! writes them; this table says what they mean.
 
-use kedge_policy::pattern::wildcard;
+use kedge_artifact::text::wildcard;
 use std::collections::BTreeSet;
 
 /// Names that are told in place of one that fits nothing.

@@ -5,13 +5,13 @@ use crate::error::AppError;
 use crate::identity::Identity;
 use crate::limits::EVENTS_PAGE_MAX;
 use crate::text::time;
+use kedge_artifact::text::wildcard;
 use kedge_artifact::time::Timestamp;
 use kedge_model::command::{Command, Response};
 use kedge_model::event::{EventLevel, EventRecord};
 use kedge_model::limits::PAGE_ROWS_MAX;
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
-use kedge_policy::pattern::wildcard;
 use kedge_state::query;
 use kedge_state::query::event::Borrowed;
 

@@ -14,7 +14,7 @@ use crate::error::{AppError, contract_code};
 use crate::identity::Identity;
 use crate::limits::REGISTRY_PASSWORD_BYTES_MAX;
 use crate::registries::access::{Access, access, check_newer_password, kept_password};
-use crate::registries::name::{host_has_form, shown};
+use crate::registries::name::host_has_form;
 use crate::repeat;
 use kedge_actors::registries::credentials::Candidate;
 use kedge_actors::registries::passes::{guess, takes_identity};
@@ -22,6 +22,7 @@ use kedge_actors::registries::{Budget, Proxy, Step, TemporaryCredentials, certif
 use kedge_actors::runtime::fault::Fault;
 use kedge_actors::runtime::vault::registry_place;
 use kedge_artifact::reference::Reference;
+use kedge_artifact::text::truncate_chars;
 use kedge_model::command::entities::{Answer, Change};
 use kedge_model::command::{Command, PutRegistry, Response};
 use kedge_model::permission::Permission;
@@ -62,8 +63,10 @@ fn kind_of(input: &RegistryInput, registry: &str, user: &str) -> Result<Registry
     };
     RegistryKind::parse(name).ok_or_else(|| {
         let known = RegistryKind::ALL.map(RegistryKind::as_str).join(", ");
-        let text =
-            format!("registry type '{}' is not supported; expected one of {known}", shown(name));
+        let text = format!(
+            "registry type '{}' is not supported; expected one of {known}",
+            truncate_chars(name, 60)
+        );
         AppError::invalid(text).with_codes(&["REGISTRY_NOT_SUPPORTED"])
     })
 }
@@ -84,7 +87,10 @@ fn reach_of(input: &mut RegistryInput, stored: Reach) -> Result<Reach, AppError>
     let token_hosts = input.token_hosts.take().unwrap_or(stored.token_hosts);
     for host in &token_hosts {
         if !host_has_form(host.strip_suffix(":*").unwrap_or(host)) {
-            let text = format!("invalid token server '{}'; expected HOST[:PORT]", shown(host));
+            let text = format!(
+                "invalid token server '{}'; expected HOST[:PORT]",
+                truncate_chars(host, 60)
+            );
             return Err(AppError::invalid(text));
         }
     }
@@ -92,7 +98,10 @@ fn reach_of(input: &mut RegistryInput, stored: Reach) -> Result<Reach, AppError>
     let mirrors = mirrors.iter().map(|mirror| match check_registry_name(mirror) {
         Ok(mirror) if !mirror.ends_with('*') => Ok(mirror),
         Ok(_) | Err(_) => {
-            let text = format!("invalid mirror '{}'; expected HOST[:PORT][/PATH]", shown(mirror));
+            let text = format!(
+                "invalid mirror '{}'; expected HOST[:PORT][/PATH]",
+                truncate_chars(mirror, 60)
+            );
             Err(AppError::invalid(text))
         }
     });
@@ -452,7 +461,9 @@ impl App {
 fn image_at(host: &str, image: &str) -> Result<Reference, AppError> {
     let rest = image.strip_prefix(host).and_then(|rest| rest.strip_prefix('/')).unwrap_or(image);
     let named = format!("{host}/{rest}").parse::<Reference>();
-    named.map_err(|error| AppError::invalid(format!("image '{}': {error}", shown(image))))
+    named.map_err(|error| {
+        AppError::invalid(format!("image '{}': {error}", truncate_chars(image, 60)))
+    })
 }
 
 /// Refuses what is not the key file that the user name says it is: a path, for instance, or half of it.

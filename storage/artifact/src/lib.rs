@@ -28,5 +28,6 @@ pub mod provenance;
 pub mod purl;
 pub mod reference;
 pub mod sbom;
+pub mod text;
 pub mod time;
 pub mod vex;

@@ -7,6 +7,7 @@ use crate::spdx::read::{
     AnnotationIn, DocumentIn, ExternalRefIn, ExtractedLicenseIn, PackageIn, RelationshipIn, gather,
 };
 use crate::{Document, Format, SbomError, check_packages};
+use kedge_artifact::text::truncate_chars;
 use std::collections::HashMap;
 
 pub(crate) fn from_bytes(bytes: &[u8]) -> Result<Document, SbomError> {
@@ -43,7 +44,7 @@ fn pair(mut text: &str) -> Result<Option<(&str, &str, &str)>, SbomError> {
         let Some(end) = body.find("</text>") else {
             return Err(SbomError::Malformed(format!(
                 "the value of {} has no closing </text>",
-                short(tag)
+                truncate_chars(tag, 40)
             )));
         };
         if end > SBOM_TEXT_BYTES_MAX {
@@ -54,10 +55,6 @@ fn pair(mut text: &str) -> Result<Option<(&str, &str, &str)>, SbomError> {
         let after = after.split_once('\n').map_or("", |(_, next)| next);
         return Ok(Some((tag, &body[..end], after)));
     }
-}
-
-fn short(text: &str) -> String {
-    text.chars().take(40).collect()
 }
 
 /// The section that the parser is in.

@@ -8,7 +8,7 @@ use clap::Args;
 use kedge_agent::admission::{AdmissionHandler, IsOpen, OutageOptions, Server};
 use kedge_agent::kubernetes::{Options, Webhooks};
 use kedge_agent::limits::CACHE_TTL_S;
-use kedge_policy::pattern::wildcard;
+use kedge_artifact::text::wildcard;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -2,6 +2,7 @@
 
 use crate::error::AppError;
 use crate::limits::REGISTRY_SEGMENTS_MAX;
+use kedge_artifact::text::truncate_chars;
 use kedge_model::limits::REGISTRY_BYTES_MAX;
 
 /// Checks a registry string and gives its canonical form: the host in lower case, the historic
@@ -29,7 +30,7 @@ pub fn check_registry_name(text: &str) -> Result<String, AppError> {
     if !host_has_form(&host) {
         return Err(AppError::invalid(format!(
             "input registry name must start with a host and an optional port, not '{}'",
-            shown(&host)
+            truncate_chars(&host, 60)
         )));
     }
     let path: Vec<&str> = segments.collect();
@@ -48,15 +49,11 @@ pub fn check_registry_name(text: &str) -> Result<String, AppError> {
         if *segment != "*" && !segment_has_form(segment) {
             return Err(AppError::invalid(format!(
                 "'{}' in the registry name is not a valid repository path component",
-                shown(segment)
+                truncate_chars(segment, 60)
             )));
         }
     }
     Ok(std::iter::once(host.as_str()).chain(path).collect::<Vec<_>>().join("/"))
-}
-
-pub(super) fn shown(text: &str) -> String {
-    text.chars().take(60).collect()
 }
 
 fn canonical_host(host: &str) -> String {

@@ -3,6 +3,7 @@
 use crate::event::{EventLevel, EventRecord};
 use crate::tokens::AccountName;
 use kedge_artifact::advisory::SeverityRank;
+use kedge_artifact::text::wildcard;
 use kedge_artifact::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -203,21 +204,8 @@ impl Selector {
     pub fn matches(&self, event: &EventRecord) -> bool {
         let is_of_kind = self.resource_kind == "*" || self.resource_kind == event.resource_kind;
         let is_of_level = self.level.is_none_or(|level| level == event.level);
-        is_of_kind && is_of_level && matches_pattern(&self.event, &event.kind)
+        is_of_kind && is_of_level && wildcard(&self.event, &event.kind)
     }
-}
-
-/// Matches a pattern in which `*` stands for any text.
-fn matches_pattern(pattern: &str, text: &str) -> bool {
-    let mut parts = pattern.split('*');
-    let first = parts.next().unwrap_or_default();
-    let Some(mut rest) = text.strip_prefix(first) else { return false };
-    let Some(last) = parts.next_back() else { return rest.is_empty() };
-    for part in parts {
-        let Some(at) = rest.find(part) else { return false };
-        rest = &rest[at + part.len()..];
-    }
-    rest.ends_with(last)
 }
 
 /// Additional conditions. If any condition other than `labels` is set, the endpoint receives only
@@ -332,7 +320,7 @@ mod tests {
 
     #[test]
     fn patterns_are_those_of_the_contract() {
-        let matches = |pattern| matches_pattern(pattern, "user.image.analysis.failed");
+        let matches = |pattern| wildcard(pattern, "user.image.analysis.failed");
         for pattern in
             ["*", "user.*", "*.failed", "user.*.analysis.*", "user.image.analysis.failed"]
         {

@@ -3,22 +3,14 @@
 use super::SettingsArgs;
 use crate::exit::Failure;
 use kedge_api::kedge::notifications::Selector;
+use kedge_artifact::text::wildcard;
 
 /// Event type for new vulnerabilities.
 const VULNERABILITIES: &str = "user.checks.tag.vulnerabilities.update";
 
 /// Returns true if the selector's pattern (`*` is a wildcard) matches new vulnerability events.
 fn covers_vulnerabilities(selector: &Selector) -> bool {
-    let mut parts = selector.event_type.split('*');
-    let Some(mut rest) = parts.next().and_then(|first| VULNERABILITIES.strip_prefix(first)) else {
-        return false;
-    };
-    let Some(last) = parts.next_back() else { return rest.is_empty() };
-    for part in parts {
-        let Some(at) = rest.find(part) else { return false };
-        rest = &rest[at + part.len()..];
-    }
-    rest.ends_with(last) && selector.level.as_deref() != Some("error")
+    wildcard(&selector.event_type, VULNERABILITIES) && selector.level.as_deref() != Some("error")
 }
 
 /// Returns true if the selector matches only vulnerability events.
