@@ -109,8 +109,8 @@ mod tests {
         "/version",
     ];
 
-    /// Routes that return 501 from their own handler, because they need no authentication.
-    const NOT_IMPLEMENTED_ROUTES: &[&str] = &["saml_sso"];
+    /// Routes whose handler never succeeds.
+    const NOT_IMPLEMENTED_ROUTES: &[&str] = &["saml_sso", "get_anchorectl", "delete_service"];
 
     #[test]
     fn every_contract_operation_is_served_or_listed_as_unsupported() {
@@ -133,7 +133,7 @@ mod tests {
         assert!(refused <= 15, "more is left out than a drop-in may leave out");
         let implemented = official.len() - refused - missing.len();
         println!(
-            "operations of the official document: {}, implemented {implemented}, left out on purpose (501) \
+            "operations of the official document: {}, implemented {implemented}, unsupported \
              {refused}, missing {}",
             official.len(),
             missing.len()
@@ -175,6 +175,9 @@ mod tests {
             UNSUPPORTED_OPERATIONS.len() + NOT_IMPLEMENTED_ROUTES.len(),
             "it has a row too many"
         );
+        let total = official().len();
+        let supported = total - UNSUPPORTED_OPERATIONS.len() - NOT_IMPLEMENTED_ROUTES.len();
+        assert!(docs.contains(&format!("{supported} of the {total} operations")), "{supported}");
     }
 
     #[test]

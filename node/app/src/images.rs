@@ -63,6 +63,8 @@ pub struct NewImage {
     pub force: bool,
     /// Platforms of an index, `os/architecture[/variant]`, or `all`; none: the node's default.
     pub platforms: Vec<String>,
+    /// Whether to activate the tag's `tag_update` subscription.
+    pub watches_tag: bool,
 }
 
 /// Which images to list.

@@ -13,6 +13,7 @@ use kedge_model::command::{Command, Response};
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::subscription::{Answer, Change, SubscriptionKind, SubscriptionTarget, Watch};
+use kedge_state::query::image::TagName;
 use kedge_state::row::StateError;
 use kedge_state::subscription::{self, EffectiveSubscription};
 use serde_json::{Value, json};
@@ -120,6 +121,33 @@ impl App {
             return Ok(answer);
         }
         Err(AppError::unexpected("a subscription"))
+    }
+
+    /// Activates the `tag_update` subscription of a tag that was just added. The permission to add
+    /// images is sufficient, because CI clients request this with every image.
+    pub(crate) async fn watch_tag(
+        &self,
+        identity: &Identity,
+        name: TagName,
+    ) -> Result<(), AppError> {
+        let (registry, repository, tag) = name;
+        let place = SubscriptionTarget { registry, repository, tag };
+        let (account, kind) = (identity.account.clone(), SubscriptionKind::TagUpdate);
+        let known =
+            self.handle().read(|view| subscription::of_place(view, &account, kind, &place))?;
+        if known.is_some_and(|known| known.is_active) {
+            return Ok(());
+        }
+        let change =
+            Change::Put { account, kind, place, is_active: true, watch: None, create: None };
+        match self.change_subscription(identity, change).await {
+            // The image is already queued, so reaching the subscription limit must not fail the request.
+            Err(AppError::Rejected(rejection)) if rejection.code == RejectionCode::Limit => {
+                tracing::warn!(error = %rejection, "failed to subscribe to the added tag");
+                Ok(())
+            }
+            result => result.map(drop),
+        }
     }
 
     fn subscription_view(

@@ -145,6 +145,34 @@ async fn notices_need_the_secret() {
 }
 
 #[tokio::test]
+async fn auto_subscribe_watches_the_added_tag() {
+    let (node, registry) = start().await;
+    let active = async || {
+        let list = node.admin.get("/v2/subscriptions?subscription_type=tag_update").await.json();
+        let active = list.as_array().unwrap().iter().filter(|it| it["active"] == true);
+        active.map(|it| it["subscription_key"].as_str().unwrap().to_owned()).collect::<Vec<_>>()
+    };
+    let tag = registry.push("team/app", "1", &debian());
+    let body = json!({"source": {"tag": {"pull_string": tag}}});
+    let unwatched = ["/v2/images", "/v2/images?auto_subscribe=false"];
+    for path in unwatched {
+        assert_eq!(node.admin.post(path, &body).await.status, StatusCode::OK);
+        assert!(active().await.is_empty(), "{path}");
+    }
+    // Adding the image again without the parameter does not end the subscription.
+    for path in ["/v2/images?auto_subscribe=true", "/v2/images?auto_subscribe=True", unwatched[1]] {
+        assert_eq!(node.admin.post(path, &body).await.status, StatusCode::OK);
+        assert_eq!(active().await, [tag.as_str()], "{path}");
+    }
+
+    let hook = node.admin.post("/kedge/v1/registry-hook", &json!({})).await.json();
+    let moved = ImageBuilder::new().layer(&[("second", b"another image")]).build();
+    registry.push("team/app", "1", &moved);
+    notice(&node, hook["secret"].as_str().unwrap(), &registry, "1").await;
+    wait_for_analysis(&node, &tag, &moved).await;
+}
+
+#[tokio::test]
 async fn subscriptions_are_those_of_the_contract() {
     let (node, registry) = start().await;
     let tag = registry.push("team/app", "1", &debian());

@@ -61,8 +61,8 @@ pub(crate) struct VulnArgs {
     fail_on: Option<SeverityRank>,
     #[command(flatten)]
     accepted: AllowedGaps,
-    /// Match again instead of using the cached result
-    #[arg(long)]
+    /// Has no effect, because results always reflect the current feed data
+    #[arg(long, hide = true)]
     refresh: bool,
     #[command(flatten)]
     output: VulnOutput,

@@ -322,7 +322,8 @@ pub struct AddImageQuery {
     /// source.
     #[serde(default, deserialize_with = "flag")]
     pub force: Option<bool>,
-    /// Has no effect. To watch the tag for updates, create a `tag_update` subscription.
+    /// Watch the tag for updates, by activating its `tag_update` subscription. Has no effect with an
+    /// `archive` or `import` source.
     #[serde(default, deserialize_with = "flag")]
     pub auto_subscribe: Option<bool>,
     /// Platforms to analyze from an image index: a comma-separated list of

@@ -210,6 +210,9 @@ impl App {
             added = Some(image_of(answer)?);
         }
         let image = added.ok_or_else(|| AppError::invalid("the index has no images"))?;
+        if new.watches_tag {
+            self.watch_tag(identity, checked.name()).await?;
+        }
         let (asked, older) = self.handle().read(|view| {
             let asked = query::image::seen_as(view, &image, &checked.name())?;
             Ok::<_, StateError>((asked, query::image::older_tag_count(view, &image)?))
@@ -284,6 +287,7 @@ mod tests {
             annotations: Vec::new(),
             force: false,
             platforms: Vec::new(),
+            watches_tag: false,
         })
     }
 
@@ -365,6 +369,7 @@ mod tests {
             annotations: vec![("k".into(), Some("v".into())), ("gone".into(), None)],
             force: false,
             platforms: Vec::new(),
+            watches_tag: false,
         };
         let expect = [("k".to_owned(), "v".to_owned()), ("gone".to_owned(), "null".to_owned())];
         assert_eq!(check(&new).unwrap().annotations, expect);

@@ -184,7 +184,7 @@ async fn add_image(
     caller: &Identity,
     AddImage { query, body }: AddImage,
 ) -> Result<AnchoreImage, Failure> {
-    let AddImageQuery { force, auto_subscribe: _, kedge_platforms: platforms } = query;
+    let AddImageQuery { force, auto_subscribe, kedge_platforms: platforms } = query;
     let ImageAnalysisRequest { image_type, annotations, source } = body;
     let force = force.unwrap_or(false);
     let annotations = annotations.unwrap_or_default().into_iter().collect();
@@ -212,7 +212,8 @@ async fn add_image(
         return Ok(anchore_image(view));
     }
     let (source, dockerfile) = registry_source(image_type.as_deref(), source)?;
-    let new = NewImage { source, dockerfile, annotations, force, platforms };
+    let watches_tag = auto_subscribe.unwrap_or(false);
+    let new = NewImage { source, dockerfile, annotations, force, platforms, watches_tag };
     Ok(anchore_image(app.add_image(caller, &new).await?))
 }
 
