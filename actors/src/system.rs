@@ -122,10 +122,10 @@ impl System {
             let children = tree::children(&roots);
             let arguments = supervisor::Arguments { children, metrics, fatal: failed };
             let (supervisor, _) = Supervisor::spawn(None, Supervisor, arguments).await?;
-            tokio::spawn(crate::images::analyzer::log_isolation(Arc::clone(&shared)));
+            kedge_task::spawn(crate::images::analyzer::log_isolation(Arc::clone(&shared)));
             services.backups.clean_up();
             // Not awaited, because a node must start even without a quorum.
-            let requeuing = tokio::spawn(requeue(shared, settled_sender));
+            let requeuing = kedge_task::spawn(requeue(shared, settled_sender));
             let requeuing = Mutex::new(Some(AbortOnDrop(requeuing)));
             let fatal = tokio::sync::Mutex::new(fatal);
             let inner = Inner { services, tasks, duty, supervisor, pools, requeuing, fatal };

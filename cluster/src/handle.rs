@@ -1,6 +1,7 @@
 //! The node's interface to the cluster: the only way to change the replicated state, and the ways
 //! to read it.
 
+use futures::future::BoxFuture;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -104,12 +105,12 @@ impl Handle {
     }
 
     /// Proposes a command with a new request ID and waits until it is applied on this node.
-    pub async fn propose(
+    pub fn propose(
         &self,
         caller: Caller,
         command: Command,
-    ) -> Result<Response, ProposeError> {
-        self.propose_with(self.fresh_request(), caller, command).await
+    ) -> BoxFuture<'_, Result<Response, ProposeError>> {
+        Box::pin(async move { self.propose_with(self.fresh_request(), caller, command).await })
     }
 
     /// Like [`Handle::propose`], with the caller's request ID. Repeating the ID returns the

@@ -57,7 +57,7 @@ impl Lifecycle {
     /// Fails the node if `failure` resolves to a reason.
     pub(crate) fn fail_with(&self, failure: impl Future<Output = Option<String>> + Send + 'static) {
         let sender = self.failure.clone();
-        tokio::spawn(async move {
+        kedge_task::spawn(async move {
             if let Some(reason) = failure.await {
                 tracing::error!(reason, "fatal failure, stopping the node");
                 fail(&sender, reason);

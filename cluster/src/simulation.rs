@@ -5,6 +5,7 @@
 //! Nodes on other threads, and nodes built without the `sim` feature, run normally: dedicated
 //! threads write the log and apply entries, and the system supplies random bytes.
 
+use kedge_task::Blocking;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -124,11 +125,11 @@ pub(crate) fn random() -> Option<u64> {
 /// Runs work on a blocking thread, or on the current thread in a simulation.
 pub(crate) fn spawn_blocking<R: Send + 'static>(
     work: impl FnOnce() -> R + Send + 'static,
-) -> JoinHandle<R> {
-    if is_on() {
-        return tokio::spawn(async move { work() });
-    }
-    tokio::task::spawn_blocking(work)
+) -> Blocking<R> {
+    Blocking::start(work, |work| match is_on() {
+        true => kedge_task::spawn(async move { work() }),
+        false => kedge_task::on_blocking_thread(work),
+    })
 }
 
 /// Drives a node's log: with the log's own thread, or with a task that takes simulated time.
@@ -148,7 +149,7 @@ impl LogWriting {
     pub(crate) fn begin(self, log: &Arc<Log>, dir: &Path) {
         let Some(work) = self.0 else { return };
         let (log, dir) = (Arc::downgrade(log), dir.to_owned());
-        tokio::spawn(async move {
+        kedge_task::spawn(async move {
             loop {
                 work.notified().await;
                 tokio::time::sleep(sync_delay(&dir)).await;

@@ -324,9 +324,9 @@ async fn finish_start(
         own.save(&handle.data_dir().keys())
             .context("failed to save the self-signed certificate")?;
     }
-    let server = tokio::spawn(serve::serve(listener, Frontends::new(interface), stopped));
+    let server = kedge_task::spawn(serve::serve(listener, Frontends::new(interface), stopped));
     let remembering = cluster_id::remember_when_joined(config.clone(), handle.clone());
-    let remembering = tokio::spawn(remembering);
+    let remembering = kedge_task::spawn(remembering);
     Ok(Node {
         address,
         fingerprint,

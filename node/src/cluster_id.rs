@@ -101,7 +101,7 @@ pub(crate) async fn wait_for_data_dir(
         looks.tick().await;
         let named = named(config);
         let data_dir = config.data_dir.clone();
-        let found = tokio::task::spawn_blocking(move || kedge_cluster::identity_of(&data_dir));
+        let found = kedge_task::spawn_blocking(move || kedge_cluster::identity_of(&data_dir));
         let named = match (found.await?, named) {
             // Startup would treat this as a new directory.
             (Err(IdentityError::NoNode { folder, name }), named) => {
@@ -313,7 +313,7 @@ pub(crate) async fn remember_when_joined(config: Config, handle: kedge_cluster::
         return;
     }
     drop(handle);
-    let written = tokio::task::spawn_blocking(move || {
+    let written = kedge_task::spawn_blocking(move || {
         let path = beside(&config.data_dir)?;
         write_marker(&path, cluster).with_context(|| path.display().to_string())
     });

@@ -122,11 +122,11 @@ pub(crate) struct StartupServer {
 impl StartupServer {
     pub(crate) fn begin(listener: Listener, starting: Starting) -> Self {
         let (stop, stopped) = watch::channel(false);
-        let serving = tokio::spawn(async move {
+        let serving = kedge_task::spawn(async move {
             let graceful = accept_all(&listener, &starting, stopped).await;
             // These connections close after their pending response. The running node accepts new
             // ones.
-            tokio::spawn(tokio::time::timeout(GRACE, graceful.shutdown()));
+            kedge_task::spawn(tokio::time::timeout(GRACE, graceful.shutdown()));
             listener
         });
         Self { stop, serving }
@@ -163,7 +163,7 @@ async fn accept_all<A: RequestHandler>(
             Ok((stream, peer, place)) => {
                 let Some(own) = sources.enter(peer.ip()) else {
                     let is_plain = listener.tls.is_none();
-                    tokio::spawn(async move {
+                    kedge_task::spawn(async move {
                         if is_plain {
                             let _ = tokio::time::timeout(REFUSAL_TIMEOUT, refuse(stream)).await;
                         }
@@ -174,7 +174,7 @@ async fn accept_all<A: RequestHandler>(
                 let source = Source { address: Some(peer.ip()), is_secure: listener.tls.is_some() };
                 let (answers, watcher) = (answers.to(source), graceful.watcher());
                 let tls = listener.tls.clone();
-                tokio::spawn(async move {
+                kedge_task::spawn(async move {
                     // Client disconnects are not server errors.
                     if let Err(error) = serve_connection(watcher, answers, stream, tls).await {
                         tracing::debug!(%peer, error, "connection ended");

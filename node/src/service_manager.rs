@@ -62,7 +62,7 @@ impl ServiceManager {
         loop {
             beats.tick().await;
             // This future runs on its own thread, so spawn a task to check the worker threads.
-            if tokio::spawn(std::future::ready(())).await.is_ok() {
+            if kedge_task::spawn(std::future::ready(())).await.is_ok() {
                 self.notify(ALIVE);
             }
         }

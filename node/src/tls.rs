@@ -171,7 +171,7 @@ pub(crate) fn acceptor(config: &TlsConfig, served: &ServedCertificate) -> Result
     warn_of_expiry(config, loaded.not_after);
     let in_force = Arc::new(CurrentCertificate::new(loaded, served));
     let acceptor = serve_with(&in_force)?;
-    tokio::spawn(watch_files(config.clone(), files, Arc::downgrade(&in_force)));
+    kedge_task::spawn(watch_files(config.clone(), files, Arc::downgrade(&in_force)));
     Ok(acceptor)
 }
 

@@ -65,6 +65,17 @@ struct Fence {
     allowed: &'static [&'static str],
 }
 
+/// The node's other crates spawn tasks through `kedge-task`, which keeps the build short.
+const SPAWN_DIRECTLY: &[&str] = &[
+    "actors/task/",
+    "actors/identity/",
+    "node/gather/",
+    "cli/",
+    "cluster/sim/",
+    "node/testkit/",
+    "benchmarks/",
+];
+
 #[test]
 fn libraries_stay_behind_their_seams() {
     let fences = [
@@ -80,6 +91,8 @@ fn libraries_stay_behind_their_seams() {
         Fence { word: "openraft::", allowed: &["cluster/src/consensus/"] },
         Fence { word: "tarpc::", allowed: &["cluster/peer/src/rpc/"] },
         Fence { word: "axum::", allowed: &["node/rest/", "node/src/", "node/testkit/"] },
+        Fence { word: "tokio::spawn", allowed: SPAWN_DIRECTLY },
+        Fence { word: "tokio::task::spawn_blocking", allowed: SPAWN_DIRECTLY },
         Fence { word: "ractor::", allowed: &["actors/src/"] },
         Fence {
             word: "reqwest::",

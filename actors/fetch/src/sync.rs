@@ -281,6 +281,6 @@ pub(crate) fn check_names(options: &Options) -> Result<(), SyncError> {
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, SyncError> + Send + 'static,
 ) -> Result<T, SyncError> {
-    let result = tokio::task::spawn_blocking(work).await;
+    let result = kedge_task::spawn_blocking(work).await;
     result.map_err(|error| SyncError::Stopped(error.to_string()))?
 }

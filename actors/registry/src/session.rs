@@ -103,31 +103,33 @@ fn is_loopback(url: &Url) -> bool {
 
 impl Session {
     /// Opens a session and determines whether it uses HTTPS or HTTP.
-    pub(crate) async fn open(
-        shared: &Arc<Shared>,
-        endpoint: &Endpoint,
+    pub(crate) fn open<'a>(
+        shared: &'a Arc<Shared>,
+        endpoint: &'a Endpoint,
         deadline: Instant,
-    ) -> Result<Self, Error> {
-        let base = base_url("https", &endpoint.host)?;
-        let mut session =
-            Self { shared: shared.clone(), endpoint: Arc::new(endpoint.clone()), base };
-        let insecure = is_loopback(&session.base)
-            || (!endpoint.tls_verify && session.route(&session.base).explicit);
-        // A proxy could read plain HTTP traffic.
-        if endpoint.plain_http == PlainHttp::Never || !insecure || endpoint.proxy.is_some() {
-            return Ok(session);
-        }
-        let mut backoff = Backoff::new(&shared.options, shared.options.retries_max, deadline);
-        loop {
-            match session.probe(deadline).await {
-                Ok(true) => {
-                    session.base = base_url("http", &endpoint.host)?;
-                    return Ok(session);
-                }
-                Ok(false) => return Ok(session),
-                Err(fault) => backoff.wait(failed(fault, &session.base)).await?,
+    ) -> BoxFuture<'a, Result<Self, Error>> {
+        Box::pin(async move {
+            let base = base_url("https", &endpoint.host)?;
+            let mut session =
+                Self { shared: shared.clone(), endpoint: Arc::new(endpoint.clone()), base };
+            let insecure = is_loopback(&session.base)
+                || (!endpoint.tls_verify && session.route(&session.base).explicit);
+            // A proxy could read plain HTTP traffic.
+            if endpoint.plain_http == PlainHttp::Never || !insecure || endpoint.proxy.is_some() {
+                return Ok(session);
             }
-        }
+            let mut backoff = Backoff::new(&shared.options, shared.options.retries_max, deadline);
+            loop {
+                match session.probe(deadline).await {
+                    Ok(true) => {
+                        session.base = base_url("http", &endpoint.host)?;
+                        return Ok(session);
+                    }
+                    Ok(false) => return Ok(session),
+                    Err(fault) => backoff.wait(failed(fault, &session.base)).await?,
+                }
+            }
+        })
     }
 
     /// Returns true if the registry supports only plain HTTP.

@@ -14,10 +14,10 @@ use kedge_layers::budget::Budget;
 use kedge_layers::captured::replay;
 use kedge_layers::layer::{LayerExpectation, LayerFacts, Limits};
 use kedge_layers::linked::LinkNames;
+use kedge_task::spawn_blocking;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use tokio::task::spawn_blocking;
 
 /// A layer to read. Identical layers of an image are read once.
 pub(crate) struct UnreadLayer {

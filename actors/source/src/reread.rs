@@ -13,8 +13,8 @@ use kedge_layers::linked::LINK_NOT_READ;
 use kedge_layers::tree::{
     Analysis, ImageInfo, PROBLEMS_DROPPED, SquashOptions, squash_while, unread_links,
 };
+use kedge_task::spawn_blocking;
 use std::sync::Arc;
-use tokio::task::spawn_blocking;
 
 /// Squashes the layers of an image, lowest first. Fails if the squash fails or the source fails
 /// during a second pass.

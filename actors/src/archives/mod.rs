@@ -105,7 +105,7 @@ impl Archives {
         query: impl FnOnce(&dyn View) -> Result<R, StateError> + Send + 'static,
     ) -> Result<R, Fault> {
         let shared = Arc::clone(&self.shared);
-        match tokio::task::spawn_blocking(move || shared.handle.read(query)).await {
+        match kedge_task::spawn_blocking(move || shared.handle.read(query)).await {
             Ok(found) => Ok(found?),
             Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
             Err(_) => Err(Fault::transient("stopping", 503, "the node is stopping")),

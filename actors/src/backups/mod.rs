@@ -175,7 +175,7 @@ impl Backups {
             return;
         }
         let Ok(place) = Arc::clone(&self.trials).try_acquire_owned() else { return };
-        tokio::spawn(async move {
+        kedge_task::spawn(async move {
             let _place = place;
             test_restore::delete(dir).await.unwrap_or_else(|error| tracing::warn!("{error}"));
         });
@@ -320,7 +320,7 @@ impl Backups {
         let (writer, made) = pieces(PIECES_WAITING);
         let handle = self.shared.handle.clone();
         let what = Backup { passphrase, base: None };
-        let making = tokio::spawn(async move { backup(&handle, what, writer).await });
+        let making = kedge_task::spawn(async move { backup(&handle, what, writer).await });
         let (sender, content) = mpsc::channel(1);
         let forwarding = forward(made, making, sender);
         let (written, ()) = tokio::join!(store.write(&name, content), forwarding);
@@ -347,7 +347,7 @@ impl Backups {
         let bad = |what: String| Fault::permanent("backup_passphrase", 500, what);
         let read = {
             let path = path.clone();
-            tokio::task::spawn_blocking(move || {
+            kedge_task::spawn_blocking(move || {
                 kedge_storage::private_files::read_open(&path, PASSPHRASE_BYTES_MAX)
             })
         };
@@ -400,7 +400,7 @@ impl Backups {
         );
         // Run in a separate task, so that the restored files are deleted even if the caller is
         // canceled.
-        let trial = tokio::spawn(async move {
+        let trial = kedge_task::spawn(async move {
             let _place = place;
             trial.await
         });

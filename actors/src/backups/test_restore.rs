@@ -36,7 +36,7 @@ pub(super) fn directory(shared: &Shared) -> PathBuf {
 
 /// Deletes the directory if it exists.
 pub(super) async fn delete(directory: PathBuf) -> Result<(), String> {
-    let deleting = tokio::task::spawn_blocking(move || match std::fs::remove_dir_all(&directory) {
+    let deleting = kedge_task::spawn_blocking(move || match std::fs::remove_dir_all(&directory) {
         Err(error) if error.kind() != ErrorKind::NotFound => {
             Err(format!("failed to delete {}: {error}", directory.display()))
         }
@@ -84,7 +84,7 @@ async fn restore_into(
     let now_ms = shared.now().0;
     let restored = {
         let (file, data_dir) = (file.clone(), data_dir.clone());
-        tokio::task::spawn_blocking(move || {
+        kedge_task::spawn_blocking(move || {
             let files = [file];
             restore(&Restore {
                 files: &files,

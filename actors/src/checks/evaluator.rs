@@ -16,6 +16,7 @@ use crate::runtime::fault::Fault;
 use crate::runtime::pool::{JobError, Work};
 use crate::runtime::recent::RecentCache;
 use crate::runtime::shared::{Shared, blocking, compress, decompress, free};
+use futures::future::BoxFuture;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::Matches;
 use kedge_artifact::image::Platform;
@@ -159,21 +160,23 @@ impl Evaluator {
     ///
     /// # Errors
     /// Fails if the image is not analyzed, the policy does not exist, or a document cannot be read.
-    pub async fn evaluate(
-        &self,
-        image: &Image,
-        tag: &str,
-        policy: Option<&str>,
+    pub fn evaluate<'a>(
+        &'a self,
+        image: &'a Image,
+        tag: &'a str,
+        policy: Option<&'a str>,
         store: bool,
-        memory: &MemoryBudget,
-    ) -> Result<Verdict, Fault> {
-        let applied = self.policy(&image.account, policy).await?;
-        let facts = Arc::new(self.gather(image).await?);
-        let verdict = self.evaluate_tag(image, tag, &facts, &applied, memory).await?;
-        if store {
-            self.record(verdict.evaluation.clone()).await?;
-        }
-        Ok(verdict)
+        memory: &'a MemoryBudget,
+    ) -> BoxFuture<'a, Result<Verdict, Fault>> {
+        Box::pin(async move {
+            let applied = self.policy(&image.account, policy).await?;
+            let facts = Arc::new(self.gather(image).await?);
+            let verdict = self.evaluate_tag(image, tag, &facts, &applied, memory).await?;
+            if store {
+                self.record(verdict.evaluation.clone()).await?;
+            }
+            Ok(verdict)
+        })
     }
 
     async fn record(&self, evaluation: Evaluation) -> Result<(), Fault> {
@@ -247,47 +250,49 @@ impl Evaluator {
         })
     }
 
-    async fn evaluate_tag(
-        &self,
-        image: &Image,
-        tag: &str,
-        facts: &Arc<Facts>,
-        applied: &CompiledPolicy,
-        memory: &MemoryBudget,
-    ) -> Result<Verdict, Fault> {
-        let now = self.shared.now();
-        let is_new = memory.reserve().await;
-        let (seen, gathered) = (parts(image, tag), Arc::clone(facts));
-        let policy = Arc::clone(&applied.policy);
-        let context = self.context_rows(image, &seen, &[&*policy]).await?;
-        let mark = context.mark();
-        let context = self.load_context(image, context).await?;
-        let (detail, packed) = blocking(move || {
-            let facts = context.with(gathered.named(&seen));
-            let detail = kedge_policy::evaluate(&policy, &facts, now);
-            let packed = serde_json::to_vec(&detail).map(|bytes| compress(&bytes));
-            Ok((detail, packed))
+    fn evaluate_tag<'a>(
+        &'a self,
+        image: &'a Image,
+        tag: &'a str,
+        facts: &'a Arc<Facts>,
+        applied: &'a CompiledPolicy,
+        memory: &'a MemoryBudget,
+    ) -> BoxFuture<'a, Result<Verdict, Fault>> {
+        Box::pin(async move {
+            let now = self.shared.now();
+            let is_new = memory.reserve().await;
+            let (seen, gathered) = (parts(image, tag), Arc::clone(facts));
+            let policy = Arc::clone(&applied.policy);
+            let context = self.context_rows(image, &seen, &[&*policy]).await?;
+            let mark = context.mark();
+            let context = self.load_context(image, context).await?;
+            let (detail, packed) = blocking(move || {
+                let facts = context.with(gathered.named(&seen));
+                let detail = kedge_policy::evaluate(&policy, &facts, now);
+                let packed = serde_json::to_vec(&detail).map(|bytes| compress(&bytes));
+                Ok((detail, packed))
+            })
+            .await?;
+            let packed =
+                packed.map_err(|error| Fault::permanent("internal", 500, error.to_string()))?;
+            if is_new && packed.len() < LARGE_VERDICT_BYTES {
+                memory.release().await;
+            }
+            let evaluation = Evaluation {
+                account: image.account.clone(),
+                digest: image.digest,
+                tag: tag.to_owned(),
+                policy: applied.id.clone(),
+                document: applied.document,
+                sbom: facts.analysis.sbom_content,
+                generation: facts.matches.generation.clone(),
+                engine: format!("{}{mark}", facts.engine),
+                action: action(detail.final_action),
+                at: now,
+                details: self.shared.put_blob(packed).await?,
+            };
+            Ok(Verdict { evaluation, detail, policy: Arc::clone(&applied.policy) })
         })
-        .await?;
-        let packed =
-            packed.map_err(|error| Fault::permanent("internal", 500, error.to_string()))?;
-        if is_new && packed.len() < LARGE_VERDICT_BYTES {
-            memory.release().await;
-        }
-        let evaluation = Evaluation {
-            account: image.account.clone(),
-            digest: image.digest,
-            tag: tag.to_owned(),
-            policy: applied.id.clone(),
-            document: applied.document,
-            sbom: facts.analysis.sbom_content,
-            generation: facts.matches.generation.clone(),
-            engine: format!("{}{mark}", facts.engine),
-            action: action(detail.final_action),
-            at: now,
-            details: self.shared.put_blob(packed).await?,
-        };
-        Ok(Verdict { evaluation, detail, policy: Arc::clone(&applied.policy) })
     }
 
     /// Evaluates a newly analyzed image against the active policy, for each tag.

@@ -59,18 +59,20 @@ impl Matcher {
     ///
     /// # Errors
     /// Fails if the generation cannot be opened, which must not be mistaken for "no data".
-    pub async fn dataset(&self) -> Result<Option<Arc<Dataset>>, Fault> {
-        let state = self.shared.handle.read(query::feed::state)?;
-        let Some(generation) = state.active else { return Ok(None) };
-        let mut loaded = self.loaded.lock().await;
-        if let Some((known, dataset)) = loaded.as_ref()
-            && *known == generation
-        {
-            return Ok(Some(Arc::clone(dataset)));
-        }
-        let dataset = Arc::new(self.open(generation.blob).await?);
-        *loaded = Some((generation, Arc::clone(&dataset)));
-        Ok(Some(dataset))
+    pub fn dataset(&self) -> BoxFuture<'_, Result<Option<Arc<Dataset>>, Fault>> {
+        Box::pin(async move {
+            let state = self.shared.handle.read(query::feed::state)?;
+            let Some(generation) = state.active else { return Ok(None) };
+            let mut loaded = self.loaded.lock().await;
+            if let Some((known, dataset)) = loaded.as_ref()
+                && *known == generation
+            {
+                return Ok(Some(Arc::clone(dataset)));
+            }
+            let dataset = Arc::new(self.open(generation.blob).await?);
+            *loaded = Some((generation, Arc::clone(&dataset)));
+            Ok(Some(dataset))
+        })
     }
 
     /// Opens any generation that the state still references. The active one is already open.
@@ -170,13 +172,15 @@ impl Matcher {
 
     /// Returns the version of all inputs to an image's results other than the SBOM and the
     /// generation.
-    pub async fn engine(&self, image: &Image) -> Result<String, Fault> {
-        let statements = self.statements(image).await?;
-        let engine = engine_version();
-        Ok(if statements.mark.is_empty() {
-            engine
-        } else {
-            format!("{engine}+vex.{}", statements.mark)
+    pub fn engine<'a>(&'a self, image: &'a Image) -> BoxFuture<'a, Result<String, Fault>> {
+        Box::pin(async move {
+            let statements = self.statements(image).await?;
+            let engine = engine_version();
+            Ok(if statements.mark.is_empty() {
+                engine
+            } else {
+                format!("{engine}+vex.{}", statements.mark)
+            })
         })
     }
 

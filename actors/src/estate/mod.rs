@@ -160,7 +160,7 @@ impl Estate {
         index: Index,
     ) -> Self {
         let indexer = Arc::new(Indexer::new(shared, Arc::clone(&results), index));
-        let _listener = AbortOnDrop(tokio::spawn(indexer::listen(Arc::clone(&indexer))));
+        let _listener = AbortOnDrop(kedge_task::spawn(indexer::listen(Arc::clone(&indexer))));
         Self { results, matcher, indexer, _listener }
     }
 

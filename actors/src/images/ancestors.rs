@@ -8,6 +8,7 @@
 use crate::images::results::Results;
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::blocking;
+use futures::future::BoxFuture;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::reference::Reference;
 use kedge_layers::lineage::{StatedBase, chain_ids};
@@ -108,64 +109,71 @@ impl Results {
     }
 
     /// Returns an image's ancestors, sorted by increasing layer count.
-    pub async fn ancestors(&self, image: &Image) -> Result<Vec<Ancestor>, Fault> {
-        let lineage = self.lineage(image).await?;
-        let chain = chain_ids(&lineage.layers);
-        // Exclude the full stack: if two images have identical layers, neither is known to be the
-        // base.
-        let below = chain.iter().rev().skip(1).rev().zip(1..);
-        let below: HashMap<Digest, usize> = below.map(|(id, count)| (*id, count)).collect();
-        let stacks: Vec<Digest> = below.keys().copied().collect();
-        let (images, named) =
-            self.candidates(&image.account, stacks, lineage.base.as_ref()).await?;
-        let mut ancestors = Vec::new();
-        for other in images {
-            let Some(result) = &other.result else { continue };
-            let is_same = other.digest == image.digest || other.platform != image.platform;
-            if is_same || result.layer_count as usize > lineage.layers.len() {
-                continue;
+    pub fn ancestors<'a>(
+        &'a self,
+        image: &'a Image,
+    ) -> BoxFuture<'a, Result<Vec<Ancestor>, Fault>> {
+        Box::pin(async move {
+            let lineage = self.lineage(image).await?;
+            let chain = chain_ids(&lineage.layers);
+            // Exclude the full stack: if two images have identical layers, neither is known to be the
+            // base.
+            let below = chain.iter().rev().skip(1).rev().zip(1..);
+            let below: HashMap<Digest, usize> = below.map(|(id, count)| (*id, count)).collect();
+            let stacks: Vec<Digest> = below.keys().copied().collect();
+            let (images, named) =
+                self.candidates(&image.account, stacks, lineage.base.as_ref()).await?;
+            let mut ancestors = Vec::new();
+            for other in images {
+                let Some(result) = &other.result else { continue };
+                let is_same = other.digest == image.digest || other.platform != image.platform;
+                if is_same || result.layer_count as usize > lineage.layers.len() {
+                    continue;
+                }
+                let stack = self.stack(&other).await?;
+                let count = stack.and_then(|stack| below.get(&stack).copied());
+                let is_stated =
+                    lineage.base.as_ref().is_some_and(|base| is_stated(&other, base, &named));
+                if count.is_none() && !is_stated {
+                    continue;
+                }
+                let layers = match count {
+                    Some(count) => lineage.layers[..count].to_vec(),
+                    None => self.lineage(&other).await?.layers,
+                };
+                let older =
+                    self.shared.handle.read(|view| query::image::older_tags(view, &other))?;
+                ancestors.push(Ancestor {
+                    digest: other.digest,
+                    parent_digest: other.parent_digest,
+                    tags: other.tags.iter().chain(&older).map(ImageTag::full_tag).collect(),
+                    layers,
+                    basis: if is_stated { AncestorBasis::Stated } else { AncestorBasis::Layers },
+                    is_marked: other
+                        .annotations
+                        .iter()
+                        .any(|(key, value)| key == MARK && value == "true"),
+                    is_base: false,
+                    is_proven: count.is_some(),
+                });
             }
-            let stack = self.stack(&other).await?;
-            let count = stack.and_then(|stack| below.get(&stack).copied());
-            let is_stated =
-                lineage.base.as_ref().is_some_and(|base| is_stated(&other, base, &named));
-            if count.is_none() && !is_stated {
-                continue;
+            let is_known = ancestors.iter().any(|known| known.basis == AncestorBasis::Stated);
+            if let Some(StatedBase { name, digest: Some(digest) }) =
+                lineage.base.filter(|_| !is_known)
+            {
+                ancestors.push(Ancestor {
+                    digest,
+                    parent_digest: digest,
+                    tags: Some(name).filter(|name| !name.is_empty()).into_iter().collect(),
+                    layers: Vec::new(),
+                    basis: AncestorBasis::Stated,
+                    is_marked: false,
+                    is_base: false,
+                    is_proven: false,
+                });
             }
-            let layers = match count {
-                Some(count) => lineage.layers[..count].to_vec(),
-                None => self.lineage(&other).await?.layers,
-            };
-            let older = self.shared.handle.read(|view| query::image::older_tags(view, &other))?;
-            ancestors.push(Ancestor {
-                digest: other.digest,
-                parent_digest: other.parent_digest,
-                tags: other.tags.iter().chain(&older).map(ImageTag::full_tag).collect(),
-                layers,
-                basis: if is_stated { AncestorBasis::Stated } else { AncestorBasis::Layers },
-                is_marked: other
-                    .annotations
-                    .iter()
-                    .any(|(key, value)| key == MARK && value == "true"),
-                is_base: false,
-                is_proven: count.is_some(),
-            });
-        }
-        let is_known = ancestors.iter().any(|known| known.basis == AncestorBasis::Stated);
-        if let Some(StatedBase { name, digest: Some(digest) }) = lineage.base.filter(|_| !is_known)
-        {
-            ancestors.push(Ancestor {
-                digest,
-                parent_digest: digest,
-                tags: Some(name).filter(|name| !name.is_empty()).into_iter().collect(),
-                layers: Vec::new(),
-                basis: AncestorBasis::Stated,
-                is_marked: false,
-                is_base: false,
-                is_proven: false,
-            });
-        }
-        choose(&mut ancestors);
-        Ok(ancestors)
+            choose(&mut ancestors);
+            Ok(ancestors)
+        })
     }
 }

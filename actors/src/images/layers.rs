@@ -23,7 +23,7 @@ use kedge_registry::Endpoint;
 use kedge_source::{LayerCache, LayerKey, Stack};
 use kedge_storage::codec;
 use kedge_storage::limits::DECODE_BYTES_MAX;
-use tokio::task::spawn_blocking;
+use kedge_task::spawn_blocking;
 
 /// Version of the keys and encoding. It is part of every key, so entries of other versions are
 /// never found and are eventually evicted.

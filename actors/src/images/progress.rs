@@ -59,7 +59,7 @@ pub(crate) fn start_reporting(
     let layers = Arc::new(Layers::default());
     let (taken, shared) = (Arc::clone(&layers), Arc::clone(shared));
     let (account, digest) = (image.account.clone(), image.digest);
-    let reporter = tokio::spawn(async move {
+    let reporter = kedge_task::spawn(async move {
         loop {
             tokio::time::sleep(PROGRESS_INTERVAL).await;
             layers.changed.notified().await;

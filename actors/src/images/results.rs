@@ -7,6 +7,7 @@ use crate::limits::{CACHED_PACKAGES_MAX, CACHED_RESULTS_MAX, KNOWN_STACKS_MAX};
 use crate::runtime::fault::Fault;
 use crate::runtime::recent::RecentCache;
 use crate::runtime::shared::{Shared, blocking, free};
+use futures::future::BoxFuture;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::sbom::Sbom;
 use kedge_layers::lineage::{self, StatedBase};
@@ -57,13 +58,15 @@ impl Results {
         Ok(self.shared.get_document(result(image)?.sbom).await?)
     }
 
-    pub async fn sbom(&self, image: &Image) -> Result<Arc<Sbom>, Fault> {
-        let mut sbom = self.stored_sbom(image).await?;
-        // Earlier releases did not record a gap for an import without packages.
-        if is_empty_import(result(image)?) {
-            kedge_sbom::flag_if_empty(Arc::make_mut(&mut sbom));
-        }
-        Ok(sbom)
+    pub fn sbom<'a>(&'a self, image: &'a Image) -> BoxFuture<'a, Result<Arc<Sbom>, Fault>> {
+        Box::pin(async move {
+            let mut sbom = self.stored_sbom(image).await?;
+            // Earlier releases did not record a gap for an import without packages.
+            if is_empty_import(result(image)?) {
+                kedge_sbom::flag_if_empty(Arc::make_mut(&mut sbom));
+            }
+            Ok(sbom)
+        })
     }
 
     async fn stored_sbom(&self, image: &Image) -> Result<Arc<Sbom>, Fault> {

@@ -3,6 +3,7 @@
 use crate::registries::passes;
 use crate::runtime::shared::Shared;
 use crate::runtime::vault::{VaultError, registry_place};
+use futures::future::BoxFuture;
 use kedge_model::reach::{Reach, RegistryToken};
 use kedge_model::registry::{Registry, RegistryKind};
 use kedge_model::tokens::AccountName;
@@ -153,12 +154,17 @@ impl StoredRegistry {
     }
 
     /// Returns the endpoint, with a short-lived token if the registry needs one.
-    pub(crate) async fn open(&self, shared: &Shared) -> Result<Endpoint, CredentialError> {
-        let endpoint = self.endpoint(shared)?;
-        match passes::for_stored(shared, self, &endpoint, false).await? {
-            Some(credential) => Ok(Endpoint { credential, ..endpoint }),
-            None => Ok(endpoint),
-        }
+    pub(crate) fn open<'a>(
+        &'a self,
+        shared: &'a Shared,
+    ) -> BoxFuture<'a, Result<Endpoint, CredentialError>> {
+        Box::pin(async move {
+            let endpoint = self.endpoint(shared)?;
+            match passes::for_stored(shared, self, &endpoint, false).await? {
+                Some(credential) => Ok(Endpoint { credential, ..endpoint }),
+                None => Ok(endpoint),
+            }
+        })
     }
 }
 

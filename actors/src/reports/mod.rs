@@ -230,19 +230,19 @@ impl Reports {
         let maker = match template.source {
             Source::Findings | Source::Vulnerabilities => {
                 let output = output(findings::FIELDS, to, &mut head)?;
-                tokio::spawn(making.findings(output))
+                kedge_task::spawn(making.findings(output))
             }
             Source::Verdicts => {
                 let output = output(verdicts::FIELDS, to, &mut head)?;
-                tokio::spawn(making.verdicts(output))
+                kedge_task::spawn(making.verdicts(output))
             }
             Source::Licenses => {
                 let output = output(licenses::FIELDS, to, &mut head)?;
-                tokio::spawn(making.licenses(output))
+                kedge_task::spawn(making.licenses(output))
             }
             Source::Fixes => {
                 let output = output(fixes::FIELDS, to, &mut head)?;
-                tokio::spawn(making.fixes(output))
+                kedge_task::spawn(making.fixes(output))
             }
         };
         Ok(Table { head, pieces, _maker: AbortOnDrop(maker) })

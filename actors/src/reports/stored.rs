@@ -114,7 +114,7 @@ impl Reports {
         };
         let (head, lines) = blocking(move || Ok(open())).await??;
         let (sender, pieces) = channel(REPORT_PIECES_WAITING);
-        let maker = tokio::spawn(send(lines, sender));
+        let maker = kedge_task::spawn(send(lines, sender));
         Ok(Table { head, pieces, _maker: AbortOnDrop(maker) })
     }
 }

@@ -133,8 +133,8 @@ impl Actor for DutyMonitor {
     ) -> Result<State, ActorProcessingErr> {
         let Arguments { shared, duty, settled } = arguments;
         let timer = myself.send_interval(DUTY_INTERVAL, || Message::Tick);
-        let on_rows = tokio::spawn(on_changes(Arc::clone(&shared), myself.clone()));
-        let on_settled = tokio::spawn(on_settled(settled.clone(), myself));
+        let on_rows = kedge_task::spawn(on_changes(Arc::clone(&shared), myself.clone()));
+        let on_settled = kedge_task::spawn(on_settled(settled.clone(), myself));
         let listeners = [on_rows, on_settled].map(AbortOnDrop);
         let mut state = State { shared, duty, settled, timer, _listeners: listeners };
         refresh(&mut state)?;

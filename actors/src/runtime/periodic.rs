@@ -234,9 +234,9 @@ impl<C: Send + Sync + 'static> Actor for Periodic<C> {
         let index = tasks.slots.iter().position(|slot| slot.name == task.name);
         let index = index.ok_or("the task is not in the table")?;
         myself.send_after(staggered(task.interval), || Message::Due);
-        let on_request = tokio::spawn(on_request(tasks.clone(), index, myself.clone()));
+        let on_request = kedge_task::spawn(on_request(tasks.clone(), index, myself.clone()));
         let on_duty =
-            tokio::spawn(on_duty(tasks.duty.clone(), task.runs_on, task.is_eager, myself));
+            kedge_task::spawn(on_duty(tasks.duty.clone(), task.runs_on, task.is_eager, myself));
         let listeners = [on_request, on_duty].map(AbortOnDrop);
         Ok(State { arguments, index, running: None, is_again: false, _listeners: listeners })
     }
@@ -285,7 +285,7 @@ fn run<C: Send + Sync + 'static>(myself: &ActorRef<Message>, state: &mut State<C
     state.slot().update(|progress| progress.is_running = true);
     let (work, services) = (state.arguments.task.run, Arc::clone(&state.arguments.services));
     let actor = myself.clone();
-    state.running = Some(AbortOnDrop(tokio::spawn(async move {
+    state.running = Some(AbortOnDrop(kedge_task::spawn(async move {
         let start = Instant::now();
         // A panic fails only this run, not the timer or the node.
         let run = AssertUnwindSafe(async move { work(services).await }).catch_unwind().await;

@@ -159,8 +159,8 @@ impl<W: Work> Actor for Pool<W> {
         arguments: Arguments<W>,
     ) -> Result<State<W>, ActorProcessingErr> {
         let Arguments { shared, work, permits, duty } = arguments;
-        let on_events = tokio::spawn(on_events::<W>(Arc::clone(&shared), myself.clone()));
-        let on_duty = tokio::spawn(on_duty(duty.clone(), myself.clone()));
+        let on_events = kedge_task::spawn(on_events::<W>(Arc::clone(&shared), myself.clone()));
+        let on_duty = kedge_task::spawn(on_duty(duty.clone(), myself.clone()));
         // The listeners hold the node's resources, so they must end with the state, however the
         // actor ends.
         let listeners = [on_events, on_duty].map(AbortOnDrop);
@@ -333,7 +333,7 @@ fn pull<W: Work>(myself: &ActorRef<Message>, state: &mut State<W>) {
         return;
     }
     let (shared, pool) = (Arc::clone(&state.shared), myself.clone());
-    state.asking = Some(AbortOnDrop(tokio::spawn(async move {
+    state.asking = Some(AbortOnDrop(kedge_task::spawn(async move {
         let answer = request_lease(&shared, found).await;
         // If the pool has stopped, a lease that was just granted expires.
         let _ = pool.send_message(Message::Answered(Answered(answer)));
@@ -417,7 +417,7 @@ fn begin<W: Work>(myself: &ActorRef<Message>, state: &mut State<W>, grant: Grant
     let shared = Arc::clone(&state.shared);
     let work = Arc::clone(&state.work);
     let pool = myself.clone();
-    tokio::spawn(async move {
+    kedge_task::spawn(async move {
         let failed = hold::hold(&shared, work, grant, stopped).await;
         // The pool may have stopped.
         let _ = pool.send_message(Message::Ended(id, epoch, failed));

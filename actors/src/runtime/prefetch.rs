@@ -49,7 +49,7 @@ impl Actor for Prefetcher {
         arguments: Arguments,
     ) -> Result<State, ActorProcessingErr> {
         let Arguments { shared, matcher, duty } = arguments;
-        let listener = tokio::spawn(on_events(Arc::clone(&shared), myself.clone()));
+        let listener = kedge_task::spawn(on_events(Arc::clone(&shared), myself.clone()));
         // A generation may have been activated while this node was down.
         myself.send_message(Message::Fetch)?;
         let backoff = Backoff::new(SPREAD_RETRY_MIN, SPREAD_RETRY_MAX);
@@ -85,7 +85,7 @@ fn fetch(myself: &ActorRef<Message>, state: &mut State) {
         return;
     }
     let (matcher, prefetcher) = (Arc::clone(&state.matcher), myself.clone());
-    state.fetching = Some(AbortOnDrop(tokio::spawn(async move {
+    state.fetching = Some(AbortOnDrop(kedge_task::spawn(async move {
         let outcome = matcher.prefetch().await;
         // The actor may have stopped.
         let _ = prefetcher.send_message(Message::Fetched(outcome));

@@ -5,6 +5,7 @@ use crate::metrics::Metrics;
 use crate::options::Options;
 use crate::runtime::cache::Cache;
 use crate::runtime::vault::Vault;
+use futures::future::BoxFuture;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
 use kedge_cluster::{GetBlobError, Handle, ProposeError, PutBlobError};
@@ -63,8 +64,8 @@ impl Shared {
     }
 
     /// Proposes a command with this node as the caller.
-    pub async fn propose(&self, command: Command) -> Result<Response, ProposeError> {
-        self.handle.propose(Caller::Node(self.node), command).await
+    pub fn propose(&self, command: Command) -> BoxFuture<'_, Result<Response, ProposeError>> {
+        Box::pin(async move { self.handle.propose(Caller::Node(self.node), command).await })
     }
 
     /// Stores bytes uncompressed. On success, they survive the loss of any minority of nodes.
@@ -111,8 +112,8 @@ impl Shared {
     }
 
     /// Reads and verifies a blob, fetching it from a peer if necessary.
-    pub async fn get_blob(&self, digest: Digest) -> Result<Vec<u8>, DocumentError> {
-        Ok(self.handle.get_blob(&name(digest)).await?)
+    pub fn get_blob(&self, digest: Digest) -> BoxFuture<'_, Result<Vec<u8>, DocumentError>> {
+        Box::pin(async move { Ok(self.handle.get_blob(&name(digest)).await?) })
     }
 
     /// Ensures that a blob is on this node's disk, and returns its path.
@@ -171,14 +172,14 @@ pub(crate) fn decompress(digest: Digest, packed: &[u8]) -> Result<Vec<u8>, Docum
 
 /// Drops a value on a blocking thread, because dropping a large value is slow.
 pub(crate) fn free<T: Send + 'static>(value: T) {
-    drop(tokio::task::spawn_blocking(move || drop(value)));
+    drop(kedge_task::spawn_blocking(move || drop(value)));
 }
 
 /// Runs blocking work on a blocking thread.
 pub(crate) async fn blocking<R: Send + 'static>(
     work: impl FnOnce() -> Result<R, DocumentError> + Send + 'static,
 ) -> Result<R, DocumentError> {
-    match tokio::task::spawn_blocking(work).await {
+    match kedge_task::spawn_blocking(work).await {
         Ok(result) => result,
         Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
         Err(_) => Err(DocumentError::Stopping),

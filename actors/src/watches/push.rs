@@ -58,7 +58,7 @@ impl Watches {
                 return Ok(PushOutcome::Busy);
             };
             let (watches, account) = (Arc::clone(self), account.clone());
-            tokio::spawn(async move {
+            kedge_task::spawn(async move {
                 let _permit = permit;
                 let item = Arc::new(Item { account, place });
                 watches.check_with_retry(&item).await;

@@ -24,7 +24,7 @@ impl Tasks {
         while let Some(ended) = tasks.try_join_next() {
             report(ended);
         }
-        tasks.spawn(work);
+        tasks.spawn(kedge_task::boxed(work));
     }
 
     /// Aborts all tasks and waits for them.

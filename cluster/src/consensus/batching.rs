@@ -36,7 +36,7 @@ pub(super) struct Batching {
 impl Batching {
     pub(super) fn new(raft: Raft<TypeConfig, Machine>) -> Self {
         let (queue, waiting) = mpsc::unbounded_channel();
-        tokio::spawn(run(raft, waiting));
+        kedge_task::spawn(run(raft, waiting));
         Self { queue }
     }
 

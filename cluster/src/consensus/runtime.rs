@@ -72,7 +72,7 @@ impl AsyncRuntime for Runtime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        Inner::spawn(future)
+        Inner::spawn(kedge_task::boxed(future))
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {

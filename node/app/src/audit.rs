@@ -143,7 +143,7 @@ impl App {
         self.inner.attempts.0.lock().queue(action, subject);
         // A task of its own, so that the timeout cannot cancel a write and lose its records.
         let app = self.clone();
-        let write = tokio::spawn(async move { app.tell_refusals().await });
+        let write = kedge_task::spawn(async move { app.tell_refusals().await });
         if tokio::time::timeout(AUDIT_WRITE_WAIT, write).await.is_err() {
             tracing::warn!(user = identity.user, subject, "audit record is delayed");
         }

@@ -134,7 +134,7 @@ impl App {
         let kind = if what.base.is_some() { "incremental" } else { "full" };
         let (writer, mut pieces) = pieces(PIECES_WAITING);
         let handle = self.handle().clone();
-        let task = tokio::spawn(async move { write_backup(&handle, what, writer).await });
+        let task = kedge_task::spawn(async move { write_backup(&handle, what, writer).await });
         let Some(first) = pieces.recv().await else {
             let why = match outcome(task).await {
                 Ok(_) => "the backup is empty".to_owned(),

@@ -141,7 +141,7 @@ pub(crate) fn run(inner: &Arc<Inner>) {
     let mut changes = handle.changes();
     let applied = handle.metrics().applied_index.unwrap_or_default();
     inner.journal.kept.lock().since = applied + 1;
-    tokio::spawn(async move {
+    kedge_task::spawn(async move {
         let mut last = applied;
         loop {
             let change = changes.recv().await;

@@ -325,7 +325,7 @@ impl App {
 /// Tells the cluster regularly which keys and sessions were used, as long as the use cases are there.
 pub(crate) fn run(inner: &Arc<Inner>) {
     let known: Weak<Inner> = Arc::downgrade(inner);
-    tokio::spawn(async move {
+    kedge_task::spawn(async move {
         let mut ticks = tokio::time::interval(KEY_USE_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {

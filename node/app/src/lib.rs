@@ -101,12 +101,10 @@ use crate::passwords::Passwords;
 use crate::probes::Probes;
 use crate::sessions::SessionUses;
 use crate::system::Statistics;
-use crate::write::BoxFuture;
 use kedge_actors::system::System;
 use kedge_actors::watches::Defaults;
 use kedge_artifact::image::Platform;
 use kedge_cluster::Handle;
-use std::any::Any;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use tokio::sync::{Mutex, Semaphore};
@@ -252,18 +250,6 @@ impl App {
 async fn blocking<R: Send + 'static>(
     work: impl FnOnce() -> R + Send + 'static,
 ) -> Result<R, AppError> {
-    let done = spawn_blocking(Box::new(move || Box::new(work()))).await?;
-    Ok(*done.downcast().expect("the result has the task's return type"))
-}
-
-/// A result of any type.
-type Done = Box<dyn Any + Send>;
-
-/// For [`blocking`]: one type for all work, so that what the runtime needs for a task is compiled
-/// once and not for each use.
-fn spawn_blocking(work: Box<dyn FnOnce() -> Done + Send>) -> BoxFuture<'static, Done> {
-    Box::pin(async {
-        let done = tokio::task::spawn_blocking(work).await;
-        done.map_err(|error| AppError::internal(format!("blocking task failed: {error}")))
-    })
+    let result = kedge_task::spawn_blocking(work).await;
+    result.map_err(|error| AppError::internal(format!("blocking task failed: {error}")))
 }

@@ -86,7 +86,7 @@ pub(crate) fn change(change: &LogChange) -> Result<LogFilter, String> {
     tracing::info!(filter = control.filter(), minutes = change.minutes, "log filter changed");
     if change.filter.is_some() && change.minutes > 0 {
         let pause = Duration::from_secs(60 * u64::from(change.minutes));
-        tokio::spawn(async move {
+        kedge_task::spawn(async move {
             tokio::time::sleep(pause).await;
             if CHANGES.load(Ordering::Relaxed) == number && control.set(None).is_ok() {
                 tracing::info!(

@@ -10,7 +10,7 @@ use tokio::time::MissedTickBehavior;
 /// Reports regularly, as long as the use cases are there.
 pub(crate) fn run(inner: &Arc<Inner>) {
     let known: Weak<Inner> = Arc::downgrade(inner);
-    tokio::spawn(async move {
+    kedge_task::spawn(async move {
         let mut ticks = tokio::time::interval(REPORT_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {

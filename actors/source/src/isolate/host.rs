@@ -131,7 +131,7 @@ impl Host {
         };
         let (shared, sandbox) = started.await.map_err(|_| gone())??;
         sent.map_err(Failure::Start)?;
-        let watch = tokio::spawn(watch(shared.clone()));
+        let watch = kedge_task::spawn(watch(shared.clone()));
         Ok(Self { socket: Mutex::new(ours), shared, sandbox, next: AtomicU32::new(0), watch })
     }
 

@@ -25,13 +25,13 @@ use crate::pipeline::Job;
 use host::{Failure, Host};
 use kedge_artifact::digest::Digest;
 use kedge_layers::layer::{LayerError, LayerExpectation, LayerFacts, Limits};
+use kedge_task::spawn_blocking;
 use rustix::pipe::{PipeFlags, fcntl_setpipe_size, pipe_with};
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, Read, Write as _};
 use std::path::PathBuf;
 use tokio::sync::OnceCell;
-use tokio::task::spawn_blocking;
 
 /// How to start a child.
 #[derive(Debug, Clone, PartialEq, Eq)]

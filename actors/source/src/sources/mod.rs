@@ -124,7 +124,7 @@ pub(crate) async fn blocking<T: Send + 'static>(
     place: &str,
     work: impl FnOnce() -> Result<T, TargetError> + Send + 'static,
 ) -> Result<T, TargetError> {
-    match tokio::task::spawn_blocking(work).await {
+    match kedge_task::spawn_blocking(work).await {
         Ok(done) => done,
         Err(error) => Err(panicked(place, error)),
     }

@@ -122,7 +122,7 @@ async fn drive<W: Work>(work: Arc<W>, job: &Job, mut stopped: watch::Receiver<bo
     // the error level, so that warnings have the ID even when `info` is disabled.
     let span = tracing::error_span!("job", job = job.id.0);
     let running = async move { work.run(run).await };
-    let mut task = AbortOnDrop(tokio::spawn(running.instrument(span)));
+    let mut task = AbortOnDrop(kedge_task::spawn(running.instrument(span)));
     tokio::select! {
         joined = &mut task.0 => {
             End::Result(joined.unwrap_or_else(|error| Err(panicked(error))))

@@ -174,7 +174,7 @@ impl Book {
     /// still in memory and on peers.
     pub fn save_soon(self: &Arc<Self>) {
         let book = Arc::clone(self);
-        tokio::task::spawn_blocking(move || {
+        kedge_task::spawn_blocking(move || {
             if let Err(error) = book.save() {
                 tracing::warn!(%error, "failed to save the address book");
             }

@@ -217,7 +217,7 @@ where
     let client::NewClient { client, dispatch } = client::new(config, messages);
     let is_over = Arc::new(AtomicBool::new(false));
     let over = OverOnDrop { is_over: Arc::clone(&is_over), closing: closing.clone() };
-    let driver = tokio::spawn(async move {
+    let driver = kedge_task::spawn(async move {
         let _over = over;
         if let Err(error) = dispatch.await {
             tracing::debug!(peer = node.0, lane = lane.as_str(), %error, "peer connection lost");

@@ -271,7 +271,7 @@ impl DiscoveryListener {
     pub fn begin(tcp: TcpListener, meeting: Meeting) -> Result<Self, String> {
         let config: ServerConfig = meet_server()?;
         let acceptor = TlsAcceptor::from(Arc::new(config));
-        Ok(Self(Some(tokio::spawn(accept_all(tcp, acceptor, meeting)))))
+        Ok(Self(Some(kedge_task::spawn(accept_all(tcp, acceptor, meeting)))))
     }
 
     /// Closes the port, and returns once it can be bound again.

@@ -256,12 +256,12 @@ impl Slot {
         let candidates = peers.book.candidates(self.node);
         let (configs, counters) = (peers.tls.configs(), self.counters.clone());
         let slot = Arc::clone(self);
-        let attempt = tokio::spawn(async move {
+        let attempt = kedge_task::spawn(async move {
             let result = connect(slot.node, candidates, configs, counters).await;
             let closing = result.as_ref().ok().map(|connection| connection.closing.clone());
             slot.finish(result);
             if let Some(closing) = closing {
-                tokio::spawn(retire(Arc::downgrade(&slot), closing));
+                kedge_task::spawn(retire(Arc::downgrade(&slot), closing));
             }
         });
         // A panic in the attempt is not logged elsewhere and must not leave callers waiting.

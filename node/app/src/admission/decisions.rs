@@ -108,7 +108,7 @@ async fn write(inner: &Inner) {
 /// Writes them regularly, as long as the use cases are there.
 pub(crate) fn run(inner: &Arc<Inner>) {
     let known: Weak<Inner> = Arc::downgrade(inner);
-    tokio::spawn(async move {
+    kedge_task::spawn(async move {
         let mut ticks = tokio::time::interval(DECISION_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {

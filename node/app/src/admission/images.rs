@@ -146,7 +146,7 @@ impl App {
             return Ok(known);
         }
         let app = self.clone();
-        let asking = tokio::spawn(async move {
+        let asking = kedge_task::spawn(async move {
             let asking = app.resolve_all(&key.0.name, &reference);
             let asking = app.inner.admission.indexes.0.get_or_insert_async(&key, asking);
             timeout(ADMISSION_WAIT, asking).await

@@ -89,7 +89,7 @@ impl App {
         let mut held = lookup.lock().await;
         let task = held.get_or_insert_with(|| {
             let asking = Asking { app: self.clone(), stop: lookups.stop.subscribe() };
-            Task(tokio::spawn(ask(asking, scan.clone())))
+            Task(kedge_task::spawn(ask(asking, scan.clone())))
         });
         let found = (&mut task.0).await;
         *held = None;

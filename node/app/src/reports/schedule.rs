@@ -20,7 +20,7 @@ pub(crate) type Runs = Mutex<HashSet<String>>;
 /// Looks regularly what is due, as long as the use cases are there.
 pub(crate) fn run(inner: &Arc<Inner>) {
     let known: Weak<Inner> = Arc::downgrade(inner);
-    tokio::spawn(async move {
+    kedge_task::spawn(async move {
         let mut ticks = tokio::time::interval(REPORT_LOOK_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -96,7 +96,7 @@ impl App {
         if run.outcome == Outcome::Running {
             own.insert(run.id.clone());
             let (app, run) = (self.clone(), (*run).clone());
-            tokio::spawn(async move { app.make(run).await });
+            kedge_task::spawn(async move { app.make(run).await });
         }
         Ok(*run)
     }

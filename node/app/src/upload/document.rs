@@ -73,7 +73,7 @@ impl Turn {
             let _turn = turn;
             work.await
         };
-        let result = tokio::spawn(work.boxed()).await;
+        let result = kedge_task::spawn(work.boxed()).await;
         result
             .map_err(|error| AppError::internal(format!("failed to parse the document: {error}")))?
     }

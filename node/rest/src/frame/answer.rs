@@ -34,26 +34,18 @@ pub(crate) fn json(code: u16, bytes: Vec<u8>) -> Response {
 }
 
 /// Builds a response and serializes it on a blocking thread.
-pub(crate) async fn large<T: Serialize>(
+pub(crate) async fn large<T: Serialize + 'static>(
     build: impl FnOnce() -> Result<T, Failure> + Send + 'static,
 ) -> Result<Serialized<T>, Failure> {
-    let bytes = write_blocking(Box::new(move || Ok(Serialized::of(&build()?)?.0))).await?;
-    Ok(Serialized(bytes, PhantomData))
+    let span = tracing::Span::current();
+    let task = kedge_task::spawn_blocking(move || span.in_scope(|| Serialized::of(&build()?)));
+    // The task fails only if it panics.
+    task.await.map_err(|_| Failure::Panicked)?
 }
 
 fn unwritable(error: serde_json::Error) -> Failure {
     tracing::error!(%error, "failed to serialize response");
     Failure::Panicked
-}
-
-/// What writes an answer. Of one type for all answers, so that what starts it is compiled once.
-type Write = Box<dyn FnOnce() -> Result<Vec<u8>, Failure> + Send>;
-
-async fn write_blocking(write: Write) -> Result<Vec<u8>, Failure> {
-    let span = tracing::Span::current();
-    let written = tokio::task::spawn_blocking(move || span.in_scope(write));
-    // It can only fail by a panic.
-    written.await.map_err(|_| Failure::Panicked)?
 }
 
 /// Turns a value of the engines into the words of the interface, where both have the same form.

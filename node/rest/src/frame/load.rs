@@ -31,7 +31,7 @@ impl Load {
     /// Looks at the processors until the last clone is dropped.
     pub(crate) fn watch(&self) {
         let share = Arc::downgrade(&self.share);
-        tokio::spawn(async move {
+        kedge_task::spawn(async move {
             let mut late = Duration::ZERO;
             loop {
                 let wanted = Instant::now() + LOAD_LOOK;

@@ -17,9 +17,9 @@ use axum::http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, RE
 use axum::http::{Extensions, HeaderMap, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{any, get};
+use kedge_task::spawn_blocking;
 use serde_json::Value;
 use table::{Answer, Row, Sent};
-use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
 use tower::ServiceExt as _;
 
