@@ -31,7 +31,7 @@ use kedge_model::command::{ActivateGeneration, Command, PutDriver, Response};
 use kedge_model::feed::{DriverStatus, FeedState, Generation};
 use kedge_model::permission::Permission;
 use kedge_model::tokens::{AccountName, Caller};
-use kedge_state::{access, query};
+use kedge_state::{access, feed};
 use search::{Record, Search};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -103,7 +103,7 @@ impl Feeds {
     }
 
     fn driver_configs(&self) -> Result<Vec<DriverConfig>, Fault> {
-        let set = self.shared.handle.read(query::feed::drivers)?;
+        let set = self.shared.handle.read(kedge_state::driver::drivers)?;
         Ok(driver::driver_configs(&self.shared.options.feeds, &set))
     }
 
@@ -216,7 +216,7 @@ impl Feeds {
         force: bool,
     ) -> Result<FeedState, Fault> {
         self.allow(&caller)?;
-        let current = self.shared.handle.read(query::feed::state)?.active;
+        let current = self.shared.handle.read(feed::state)?.active;
         let current = current.map(|active| active.built_at);
         // Ignore errors, because the import may be replacing an unreadable generation.
         let active = self.matcher.dataset().await.unwrap_or_default();

@@ -110,7 +110,7 @@ impl Inner {
             return;
         }
         let applied_index = state.applied().0.map_or(0, |applied| applied.id.index);
-        match state.read(kedge_state::query::cluster::nodes) {
+        match state.read(kedge_state::node::nodes) {
             Ok(nodes) => {
                 let nodes = nodes.into_iter().map(|node| (node.id, node)).collect();
                 self.roster.set_rows(Rows { applied_index, nodes });

@@ -182,7 +182,7 @@ impl Inner {
     /// Keeps a command out of the log while any node may be unable to decode it. Such a node could
     /// never get past the entry, even if applying the entry would only reject the command.
     fn check_level(&self, needed: u32) -> Result<(), ProposeError> {
-        let level = self.storage.state.read(kedge_state::query::cluster::level);
+        let level = self.storage.state.read(kedge_state::version::level);
         let level = level.map_err(|error| ProposeError::Stopped(error.to_string()))?;
         Ok(check_level(level, needed)?)
     }

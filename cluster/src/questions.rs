@@ -6,7 +6,7 @@ use std::time::Duration;
 use kedge_model::tokens::NodeId;
 use kedge_peer::rpc::Boxed;
 use kedge_peer::rpc::wire::{Answer, Bytes, Lane, Refusal, Request};
-use kedge_state::query;
+use kedge_state::version;
 
 use crate::handle::Handle;
 use crate::inner::Inner;
@@ -34,7 +34,7 @@ impl Handle {
     /// # Errors
     /// Returns a message if the node is unreachable, runs an older release or rejects the query.
     pub async fn query_node(&self, node: NodeId, question: Vec<u8>) -> Result<Vec<u8>, String> {
-        let level = self.read(query::cluster::level).map_err(|error| error.to_string())?;
+        let level = self.read(version::level).map_err(|error| error.to_string())?;
         if level < LEVEL_ASK {
             let hint = "finish the upgrade first (kedgectl cluster finalize)";
             return Err(format!(

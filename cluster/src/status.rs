@@ -92,7 +92,7 @@ impl Handle {
         let inner = &**self.inner();
         let metrics = inner.metrics();
         let members = inner.consensus.members();
-        let level = self.read(kedge_state::query::cluster::level).unwrap_or(1);
+        let level = self.read(kedge_state::version::level).unwrap_or(1);
         let nodes = nodes(inner, &metrics, &members);
         let is_reachable = |id: &NodeId| nodes.iter().any(|node| node.id == *id && node.reachable);
         // Do not overstate fault tolerance during a promotion; see `settled_voters`.

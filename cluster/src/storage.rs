@@ -108,7 +108,7 @@ impl Storage {
 }
 
 fn check_level(state: &StateStore, known: u32) -> Result<(), StartError> {
-    let level = state.read(kedge_state::query::cluster::level);
+    let level = state.read(kedge_state::version::level);
     let found = level.map_err(|error| StartError::State(io::Error::other(error)))?;
     if found > known { Err(StartError::NewerCluster { found, known }) } else { Ok(()) }
 }

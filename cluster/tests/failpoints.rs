@@ -69,12 +69,12 @@ fn add_image() -> Command {
 }
 
 fn value(node: &Handle) -> Vec<u8> {
-    let found = node.read(|view| kedge_state::query::cluster::parameter(view, "p"));
+    let found = node.read(|view| kedge_state::parameter::parameter(view, "p"));
     found.unwrap().unwrap().value
 }
 
 fn jobs(node: &Handle) -> Vec<Job> {
-    node.read(kedge_state::query::job::list).unwrap()
+    node.read(kedge_state::job::list).unwrap()
 }
 
 fn lease(node: &Handle) -> Command {

@@ -10,7 +10,7 @@
 pub enum Owner {
     /// Every key starts with an account name. The rows are deleted with the account.
     Account,
-    /// Owned by accounts, but the keys start with something else. `sweep` in `apply/account.rs` of
+    /// Owned by accounts, but the keys start with something else. `sweep` in `account.rs` of
     /// `kedge-state` deletes the rows explicitly.
     AccountExplicit,
     /// The rows remain until a command removes them.

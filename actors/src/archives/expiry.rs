@@ -11,7 +11,7 @@ use kedge_model::command::Command;
 use kedge_model::image::{AnalysisState, Image, ImageTag, Tag};
 use kedge_model::lifecycle::{Conditions, LifecyclePolicy};
 use kedge_model::tokens::AccountName;
-use kedge_state::{lifecycle, query};
+use kedge_state::{lifecycle, tag};
 use std::collections::{HashMap, HashSet};
 
 const DAY_MS: i64 = 24 * 3_600_000;
@@ -103,7 +103,7 @@ impl Archives {
         }
         if !found.is_empty() {
             let owner = account.clone();
-            let tags = self.read(move |view| query::image::tags(view, &owner)).await?;
+            let tags = self.read(move |view| tag::tags(view, &owner)).await?;
             retain_newest_of_tags(&mut found, &images, &tags);
         }
         found.sort_by_key(unused_since);

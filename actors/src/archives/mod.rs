@@ -25,7 +25,7 @@ use kedge_model::image::{Image, ImageTag};
 use kedge_model::limits::{ARCHIVE_IMAGES_MAX, PAGE_ROWS_MAX};
 use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
-use kedge_state::{archive, query};
+use kedge_state::{account, archive, image, tag, version};
 use kedge_storage::blobs::BlobDigest;
 use kedge_storage::kv::View;
 use plan::{Candidate, plan};
@@ -115,9 +115,10 @@ impl Archives {
     /// Applies the archive rules and lifecycle policies to all enabled accounts. Returns the number
     /// of images archived or deleted.
     pub async fn round(&self) -> Result<u64, Fault> {
-        let (level, accounts) = self.shared.handle.read(|view| {
-            Ok::<_, StateError>((query::cluster::level(view)?, query::account::list(view)?))
-        })?;
+        let (level, accounts) = self
+            .shared
+            .handle
+            .read(|view| Ok::<_, StateError>((version::level(view)?, account::list(view)?)))?;
         if level < LEVEL {
             return Ok(0);
         }
@@ -174,8 +175,7 @@ impl Archives {
         digests: &[Digest],
     ) -> Result<Vec<(Digest, u64)>, Fault> {
         let sized = digests.iter().map(|digest| {
-            let image =
-                self.shared.handle.read(|view| query::image::brief(view, account, digest))?;
+            let image = self.shared.handle.read(|view| image::brief(view, account, digest))?;
             Ok((*digest, image.map_or(0, |image| self.size_bytes(&image))))
         });
         sized.collect()
@@ -217,9 +217,9 @@ impl Archives {
 
 /// Returns an account's images with all their tags.
 fn images(view: &dyn View, account: &AccountName) -> Result<Vec<Image>, StateError> {
-    let mut images = query::image::list(view, account)?;
+    let mut images = image::list(view, account)?;
     for image in &mut images {
-        let older = query::image::older_tags(view, image)?;
+        let older = tag::older_tags(view, image)?;
         image.tags.extend(older);
     }
     Ok(images)
@@ -232,7 +232,7 @@ fn archived_images(
 ) -> Result<Vec<ArchivedImage>, StateError> {
     let mut archived = archive::list(view, account)?;
     for ArchivedImage { image, pointed_at, .. } in &mut archived {
-        let older = query::image::older_tags(view, image)?;
+        let older = tag::older_tags(view, image)?;
         pointed_at.extend(older.iter().map(|seen| seen.detected_at));
         image.tags.extend(older);
     }
@@ -309,7 +309,7 @@ fn count_newer(
     archived_tags: &ArchivedTagTimes,
 ) -> Result<usize, StateError> {
     let ImageTag { registry, repository, tag, detected_at } = seen;
-    let history = query::image::tag(view, account, registry, repository, tag)?;
+    let history = tag::tag(view, account, registry, repository, tag)?;
     let history = history.map(|tag| tag.history).unwrap_or_default();
     let own = history.iter().find(|(known, _)| known == digest).map(|(_, since)| *since);
     let own = at.or(own).unwrap_or(*detected_at);

@@ -10,7 +10,7 @@ use kedge_artifact::time::Timestamp;
 use kedge_model::image::{Image, ImageTag};
 use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
-use kedge_state::{archive, inventory, query};
+use kedge_state::{archive, image, inventory};
 use kedge_storage::kv::View;
 use serde::Deserialize;
 use std::collections::{HashMap, HashSet};
@@ -33,7 +33,7 @@ impl RunningImages {
         account: &AccountName,
         containers: &HashSet<Container>,
     ) -> Result<Self, StateError> {
-        let mut images = query::image::list(view, account)?;
+        let mut images = image::list(view, account)?;
         images.extend(archive::list(view, account)?.into_iter().map(|it| it.image));
         Ok(Self::among(containers, &images))
     }

@@ -20,7 +20,7 @@ use kedge_cluster::offline::backup::{Backup, Passphrase, backup, pieces};
 use kedge_model::backup::{Change, LEVEL, Outcome};
 use kedge_model::command::{Command, entities};
 use kedge_offsite::Store;
-use kedge_state::query;
+use kedge_state::version;
 use options::BackupOptions;
 use parking_lot::Mutex;
 use retention::RetentionRules;
@@ -267,7 +267,7 @@ impl Backups {
         }
         let change = Change::Tell { name: name.to_owned(), outcome, error };
         let command = Command::Entity(Box::new(entities::Change::Backup(change)));
-        let level = self.shared.handle.read(query::cluster::level).unwrap_or_default();
+        let level = self.shared.handle.read(version::level).unwrap_or_default();
         if level >= LEVEL
             && let Err(error) = self.shared.propose(command).await
         {

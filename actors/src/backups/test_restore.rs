@@ -7,7 +7,7 @@ use kedge_cluster::offline::backup::Passphrase;
 use kedge_cluster::offline::restore::{Restore, restore};
 use kedge_cluster::{Engine, Options};
 use kedge_offsite::Store;
-use kedge_state::query;
+use kedge_state::{account, image};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -112,8 +112,8 @@ async fn verify(data_dir: &Path) -> Result<RestoredCounts, String> {
     let found = match led {
         Ok(Ok(_)) => node
             .read(|view| {
-                let accounts = query::account::list(view)?.len();
-                let images = query::image::counts(view)?.into_iter().map(|(_, count)| count).sum();
+                let accounts = account::list(view)?.len();
+                let images = image::counts(view)?.into_iter().map(|(_, count)| count).sum();
                 Ok(RestoredCounts { accounts, images })
             })
             .map_err(|error: kedge_state::row::StateError| error.to_string()),

@@ -15,8 +15,7 @@ use kedge_model::command::{Command, entities};
 use kedge_model::image::Image;
 use kedge_model::tokens::AccountName;
 use kedge_policy::gates::vulnerabilities::package_type;
-use kedge_state::annotation as state;
-use kedge_state::query;
+use kedge_state::{annotation as state, version};
 use std::collections::BTreeSet;
 
 /// Prefix of the document name in a statement made from an annotation. The annotation ID follows.
@@ -104,7 +103,7 @@ impl Evaluator {
     /// Copies annotations to a new image from the images that its tags previously pointed to, if
     /// the affected packages are unchanged.
     pub(super) async fn carry_annotations(&self, image: &Image) -> Result<(), Fault> {
-        if self.shared.handle.read(query::cluster::level)? < LEVEL {
+        if self.shared.handle.read(version::level)? < LEVEL {
             return Ok(());
         }
         let mut seen: BTreeSet<Digest> = BTreeSet::new();

@@ -29,7 +29,7 @@ use kedge_model::limits::IMAGE_TAGS_MAX;
 use kedge_model::tokens::AccountName;
 use kedge_policy::facts::Previous;
 use kedge_policy::{DockerfileMode, ImageFacts, Policy, Selection};
-use kedge_state::query;
+use kedge_state::{image, policy, version};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -190,8 +190,8 @@ impl Evaluator {
         id: Option<&str>,
     ) -> Result<CompiledPolicy, Fault> {
         let row = self.shared.handle.read(|view| match id {
-            Some(id) => query::policy::get(view, account, id),
-            None => query::policy::active(view, account),
+            Some(id) => policy::get(view, account, id),
+            None => policy::active(view, account),
         })?;
         let row = row.ok_or_else(|| match id {
             Some(id) => Fault::permanent("policy_not_found", 404, format!("policy {id} not found")),
@@ -322,7 +322,7 @@ impl Evaluator {
         let (job, epoch) = (job.id, job.epoch);
         let actions: Vec<Action> = evaluations.iter().map(|row| row.action).collect();
         let finish = Command::FinishEvaluation { job, epoch, evaluations };
-        if self.shared.handle.read(query::cluster::level)? >= finish.level() {
+        if self.shared.handle.read(version::level)? >= finish.level() {
             actions.iter().for_each(|action| self.shared.metrics.evaluated(action.as_str()));
             return Ok(finish);
         }
@@ -365,10 +365,8 @@ impl Evaluator {
         use kedge_artifact::advisory::AdvisorySource;
         let generation =
             self.matcher.dataset().await?.map_or_else(String::new, |dataset| dataset.generation());
-        let row = self
-            .shared
-            .handle
-            .read(|view| query::policy::get(view, &stored.account, &stored.policy))?;
+        let row =
+            self.shared.handle.read(|view| policy::get(view, &stored.account, &stored.policy))?;
         // A reanalysis can produce the same SBOM but different analyzer results or a different
         // Dockerfile.
         let is_of_analysis = image.analyzed_at.is_none_or(|at| stored.at >= at);
@@ -431,8 +429,7 @@ impl Work for EvaluateImage {
         let Task::Evaluate { digest } = &job.task else {
             return Err(Fault::permanent("internal", 500, "the job is not an evaluation").into());
         };
-        let read =
-            |view: &dyn kedge_storage::kv::View| query::image::get(view, &job.account, digest);
+        let read = |view: &dyn kedge_storage::kv::View| image::get(view, &job.account, digest);
         let image = self.0.shared.handle.read(read).map_err(Fault::from)?;
         let evaluations = match image {
             Some(image) => {

@@ -13,7 +13,7 @@ use kedge_model::exception::{Exception, Scope};
 use kedge_model::image::Image;
 use kedge_model::limits::IMAGE_TAGS_MAX;
 use kedge_model::tokens::AccountName;
-use kedge_state::query;
+use kedge_state::tag;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
@@ -50,7 +50,7 @@ pub(crate) fn is_within(shared: &Shared, scope: &Scope, image: &Image) -> Result
             if image.tags.len() != IMAGE_TAGS_MAX {
                 return Ok(false);
             }
-            let older = shared.handle.read(|view| query::image::older_tags(view, image))?;
+            let older = shared.handle.read(|view| tag::older_tags(view, image))?;
             Ok(older.iter().any(is_there))
         }
     }

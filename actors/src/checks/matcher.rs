@@ -21,7 +21,7 @@ use kedge_model::feed::Generation;
 use kedge_model::image::Image;
 use kedge_model::tokens::AccountName;
 use kedge_policy::facts::PublishedVersions;
-use kedge_state::query;
+use kedge_state::feed;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -60,7 +60,7 @@ impl Matcher {
     /// # Errors
     /// Fails if the generation cannot be opened, which must not be mistaken for "no data".
     pub async fn dataset(&self) -> Result<Option<Arc<Dataset>>, Fault> {
-        let state = self.shared.handle.read(query::feed::state)?;
+        let state = self.shared.handle.read(feed::state)?;
         let Some(generation) = state.active else { return Ok(None) };
         let mut loaded = self.loaded.lock().await;
         if let Some((known, dataset)) = loaded.as_ref()
@@ -75,7 +75,7 @@ impl Matcher {
 
     /// Opens any generation that the state still references. The active one is already open.
     pub async fn generation(&self, blob: Digest) -> Result<Arc<Dataset>, Fault> {
-        let active = self.shared.handle.read(query::feed::state)?.active;
+        let active = self.shared.handle.read(feed::state)?.active;
         if active.is_some_and(|active| active.blob == blob)
             && let Some(dataset) = self.dataset().await?
         {

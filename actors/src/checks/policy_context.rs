@@ -18,7 +18,7 @@ use kedge_model::tokens::AccountName;
 use kedge_policy::facts::{self, Ancestry, Previous, PublishedVersions};
 use kedge_policy::{ImageFacts, Policy, RequiredContext};
 use kedge_state::row::StateError;
-use kedge_state::{query, relationship, source, stig};
+use kedge_state::{image, relationship, source, stig, tag};
 use kedge_storage::kv::View;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -169,10 +169,8 @@ impl Evaluator {
         let Some(base) = proven.max_by_key(|ancestor| ancestor.layers.len()) else {
             return Ok(None);
         };
-        let row = self
-            .shared
-            .handle
-            .read(|view| query::image::brief(view, &image.account, &base.digest))?;
+        let row =
+            self.shared.handle.read(|view| image::brief(view, &image.account, &base.digest))?;
         Ok(row.filter(|base| base.result.is_some()))
     }
 
@@ -221,11 +219,11 @@ pub(super) fn previous(
     seen: &ImageTag,
 ) -> Result<Option<Image>, StateError> {
     let ImageTag { registry, repository, tag, .. } = seen;
-    let tag = query::image::tag(view, &image.account, registry, repository, tag)?;
+    let tag = tag::tag(view, &image.account, registry, repository, tag)?;
     let history = tag.into_iter().flat_map(|tag| tag.history).map(|(digest, _)| digest);
     for digest in history.skip_while(|digest| *digest != image.digest).skip(1) {
         // Skip other platforms from the same push, which share the tag.
-        if let Some(older) = query::image::brief(view, &image.account, &digest)?
+        if let Some(older) = image::brief(view, &image.account, &digest)?
             && older.parent_digest != image.parent_digest
             && older.platform == image.platform
         {
@@ -273,11 +271,11 @@ fn is_analyzed(
 ) -> Result<bool, StateError> {
     let has_result = |image: Option<Image>| image.is_some_and(|image| image.result.is_some());
     if let Ok(digest) = name.parse::<Digest>() {
-        if has_result(query::image::brief(view, account, &digest)?) {
+        if has_result(image::brief(view, account, &digest)?) {
             return Ok(true);
         }
         for member in family {
-            let member = query::image::brief(view, account, member)?;
+            let member = image::brief(view, account, member)?;
             if has_result(member.filter(|image| image.parent_digest == digest)) {
                 return Ok(true);
             }
@@ -287,8 +285,8 @@ fn is_analyzed(
     let Ok(Reference { registry, repository, tag: Some(tag), .. }) = name.parse() else {
         return Ok(false);
     };
-    for digest in query::image::named(view, account, &(registry, repository, tag))? {
-        if has_result(query::image::brief(view, account, &digest)?) {
+    for digest in tag::named(view, account, &(registry, repository, tag))? {
+        if has_result(image::brief(view, account, &digest)?) {
             return Ok(true);
         }
     }

@@ -22,8 +22,8 @@ use kedge_model::tokens::AccountName;
 use kedge_policy::compare::{Comparison, ComparisonResult};
 use kedge_policy::facts::Previous;
 use kedge_policy::{Dockerfile, DockerfileMode, ImageFacts, ImageName, Policy, RequiredContext};
-use kedge_state::query;
-use kedge_state::query::account::AccountKey;
+use kedge_state::account::{self, AccountKey};
+use kedge_state::{image, listing};
 use kedge_storage::kv::View;
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -164,7 +164,7 @@ impl Evaluator {
         is_further: bool,
     ) -> Result<Arc<Preview>, Fault> {
         let before = self.policy(account, with).await?;
-        let owner = self.shared.handle.read(|view| query::account::key(view, account))?;
+        let owner = self.shared.handle.read(|view| account::key(view, account))?;
         let key = (owner, before.document, document);
         let known = self.previews.recent.get(&key).filter(|_| is_further);
         if let Some(known) = known {
@@ -259,13 +259,9 @@ impl Evaluator {
         let (handle, own) = (self.shared.handle.clone(), Arc::clone(run));
         let read = move || {
             let read = |view: &dyn View| {
-                let images = query::image::of_account(
-                    view,
-                    &own.account,
-                    after.as_ref(),
-                    PREVIEWED_AT_A_TIME,
-                )?;
-                query::listing::with_current_tags(view, images)
+                let images =
+                    image::of_account(view, &own.account, after.as_ref(), PREVIEWED_AT_A_TIME)?;
+                listing::with_current_tags(view, images)
             };
             Ok(handle.read(read))
         };
@@ -341,8 +337,8 @@ impl Evaluator {
         tag: String,
     ) -> Result<(Digest, String, Outcome), Fault> {
         let read = |view: &dyn View| {
-            let image = query::image::brief(view, &run.account, &digest)?;
-            query::listing::with_current_tags(view, image.into_iter().collect())
+            let image = image::brief(view, &run.account, &digest)?;
+            listing::with_current_tags(view, image.into_iter().collect())
         };
         let listed = self.shared.handle.read(read)?.pop();
         let Some(subject) = listed.map(|row| Subject { image: row.image, tags: row.tags }) else {

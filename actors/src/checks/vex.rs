@@ -21,7 +21,7 @@ use kedge_model::tokens::AccountName;
 use kedge_sbom::correct::Correction;
 use kedge_source::ChildBudget;
 use kedge_source::isolate::call::CallError;
-use kedge_state::query;
+use kedge_state::{tag, version, vex};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -175,7 +175,7 @@ impl VexCache {
         // An image from a list has only the tags in its own row. It can have older tags only if
         // that row is full.
         let older = match image.tags.len() == IMAGE_TAGS_MAX {
-            true => shared.handle.read(|view| query::image::older_tags(view, image))?,
+            true => shared.handle.read(|view| tag::older_tags(view, image))?,
             false => Vec::new(),
         };
         Ok(all.with_products(image, &older))
@@ -187,7 +187,7 @@ impl VexCache {
         shared: &Arc<Shared>,
         account: &AccountName,
     ) -> Result<Arc<Statements>, Fault> {
-        let rows = shared.handle.read(|view| query::vex::list(view, account))?;
+        let rows = shared.handle.read(|view| vex::list(view, account))?;
         if rows.is_empty() {
             return Ok(Arc::default());
         }
@@ -278,8 +278,7 @@ impl VexCache {
     ) -> Result<(Digest, Summary), AddError> {
         // An unreadable document must not block the upload that replaces it.
         let others = self.of(shared, account).await.map_or(0, |others| others.bytes());
-        let is_old =
-            shared.handle.read(query::cluster::level).map_err(Fault::from)? < LARGE_VEX_LEVEL;
+        let is_old = shared.handle.read(version::level).map_err(Fault::from)? < LARGE_VEX_LEVEL;
         let _turn = self.reading.lock().await;
         let cache = shared.cache.clone();
         let options = shared.options.isolation.clone();

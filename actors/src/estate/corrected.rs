@@ -7,7 +7,7 @@ use kedge_artifact::finding::Finding;
 use kedge_model::image::Image;
 use kedge_model::tokens::AccountName;
 use kedge_sbom::correct::Correction;
-use kedge_state::query;
+use kedge_state::image;
 use std::collections::BTreeMap;
 
 const ALL: Window = Window { skip: 0, limit: u32::MAX as usize };
@@ -21,7 +21,7 @@ impl Estate {
         correction: &Correction,
     ) -> Result<Vec<Image>, Fault> {
         let Some(name) = correction.name() else {
-            let all = self.indexer.shared.handle.read(|view| query::image::list(view, account))?;
+            let all = self.indexer.shared.handle.read(|view| image::list(view, account))?;
             return Ok(all.into_iter().filter(|image| image.result.is_some()).collect());
         };
         let filter = PackageFilter { name: Some(name.to_owned()), ..PackageFilter::default() };

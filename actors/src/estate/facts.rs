@@ -4,8 +4,8 @@ use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
 use kedge_model::evaluation::Action;
 use kedge_model::image::{AnalysisState, Image, ImageTag};
-use kedge_state::query::{self, listing};
 use kedge_state::row::StateError;
+use kedge_state::{evaluation, listing, tag};
 use kedge_storage::kv::View;
 
 /// An image's attributes for filtering and sorting.
@@ -53,7 +53,7 @@ impl Facts {
             listed.into_iter().flat_map(|image| image.tags).collect()
         };
         let current = names(listing::with_current_tags(view, vec![image.clone()])?);
-        let count = image.tags.len() as u64 + query::image::older_tag_count(view, image)?;
+        let count = image.tags.len() as u64 + tag::older_tag_count(view, image)?;
         let all = match count == current.len() as u64 {
             true => current.clone(),
             false => names(listing::with_tags(view, vec![image.clone()])?),
@@ -65,9 +65,7 @@ impl Facts {
         let [tags, old_tags] = [tags, old_tags]
             .map(|tags| tags.iter().map(ImageTag::full_tag).collect::<Vec<String>>());
         let verdict = match tags.first() {
-            Some(tag) => {
-                query::evaluation::latest(view, &image.account, &image.digest, tag, policy)?
-            }
+            Some(tag) => evaluation::latest(view, &image.account, &image.digest, tag, policy)?,
             None => None,
         };
         let distro = image.result.as_ref().map(|result| {

@@ -16,8 +16,8 @@ use kedge_artifact::digest::Digest;
 use kedge_estate::{Index, Numbers};
 use kedge_model::event::Event;
 use kedge_model::tokens::AccountName;
-use kedge_state::query;
 use kedge_state::row::StateError;
+use kedge_state::{image, policy};
 use kedge_storage::kv::View;
 use parking_lot::{Mutex, RwLock};
 use std::collections::{BTreeMap, BTreeSet};
@@ -136,7 +136,7 @@ impl Indexer {
 
     fn refresh_image(&self, account: &AccountName, digest: &Digest) -> Result<(), StateError> {
         let read = |view: &dyn View| {
-            let Some(image) = query::image::brief(view, account, digest)? else {
+            let Some(image) = image::brief(view, account, digest)? else {
                 return Ok(None);
             };
             let policy = active_policy(view, account)?;
@@ -158,7 +158,7 @@ impl Indexer {
         let mut after: Option<(AccountName, Digest)> = None;
         let mut policy = (None, String::new());
         loop {
-            let read = |view: &dyn View| query::image::page(view, after.as_ref(), IMAGES_AT_A_TIME);
+            let read = |view: &dyn View| image::page(view, after.as_ref(), IMAGES_AT_A_TIME);
             let images = self.shared.handle.read(read)?;
             for image in &images {
                 if policy.0.as_ref() != Some(&image.account) {
@@ -235,7 +235,7 @@ impl Indexer {
     /// Indexes one image. Returns false if its SBOM cannot be read; the coverage counts in every
     /// response then show the gap.
     async fn add(self: &Arc<Self>, account: AccountName, digest: Digest) -> Result<bool, Fault> {
-        let image = self.shared.handle.read(|v| query::image::brief(v, &account, &digest))?;
+        let image = self.shared.handle.read(|v| image::brief(v, &account, &digest))?;
         let Some(image) = image.filter(|image| image.result.is_some()) else {
             // The image has just changed.
             self.pending.lock().changed.insert((account, digest));
@@ -293,7 +293,7 @@ impl Indexer {
 
 /// Returns the ID of the account's active policy; empty if there is none.
 fn active_policy(view: &dyn View, account: &AccountName) -> Result<String, StateError> {
-    Ok(query::policy::active(view, account)?.map(|policy| policy.id).unwrap_or_default())
+    Ok(policy::active(view, account)?.map(|policy| policy.id).unwrap_or_default())
 }
 
 pub(super) fn fault(error: kedge_estate::Error) -> Fault {

@@ -10,7 +10,7 @@ use kedge_artifact::package::PackageKind;
 use kedge_estate::{Error, Index, Numbers};
 use kedge_model::image::Image;
 use kedge_model::tokens::AccountName;
-use kedge_state::query;
+use kedge_state::image;
 use kedge_state::row::StateError;
 use kedge_storage::kv::View;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -184,8 +184,7 @@ impl Indexer {
         digests: impl IntoIterator<Item = Digest>,
     ) -> Result<Vec<Image>, Fault> {
         let read = |view: &dyn View| {
-            let images =
-                digests.into_iter().map(|digest| query::image::brief(view, account, &digest));
+            let images = digests.into_iter().map(|digest| image::brief(view, account, &digest));
             images.filter_map(Result::transpose).collect::<Result<Vec<Image>, StateError>>()
         };
         Ok(self.shared.handle.read(read)?)

@@ -7,7 +7,7 @@ use kedge_artifact::time::Timestamp;
 use kedge_model::evaluation::Action;
 use kedge_model::image::{AnalysisState, Image, ImageTag};
 use kedge_model::tokens::AccountName;
-use kedge_state::query::listing::{self, ListedImage};
+use kedge_state::listing::{self, ListedImage};
 use kedge_storage::kv::View;
 
 /// Number of images read per batch.

@@ -11,7 +11,7 @@ use kedge_fetch::{Connection, Location, Token};
 use kedge_model::command::PutDriver;
 use kedge_model::feed::{Driver, DriverReport, DriverSettings};
 use kedge_model::tokens::AccountName;
-use kedge_state::query;
+use kedge_state::{account, driver};
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -178,7 +178,7 @@ pub(crate) fn command(
 ) -> Result<PutDriver, Fault> {
     named(name)?;
     check(&update)?;
-    let known = shared.handle.read(|view| query::feed::driver(view, name))?;
+    let known = shared.handle.read(|view| driver::driver(view, name))?;
     let version = known.as_ref().map_or(0, |known| known.version);
     let known = known.map(|known| known.settings).filter(|_| !update.reset).unwrap_or_default();
     let sealed_token = match update.token.as_deref() {
@@ -232,7 +232,7 @@ fn check(update: &DriverUpdate) -> Result<(), Fault> {
 
 fn admin_key(shared: &Shared) -> Result<(AccountName, Vec<u8>), Fault> {
     let admin = AccountName::from(AccountName::ADMIN);
-    let account = shared.handle.read(|view| query::account::get(view, &admin))?;
+    let account = shared.handle.read(|view| account::get(view, &admin))?;
     let account = account
         .ok_or_else(|| Fault::permanent("internal", 500, "the admin account does not exist"))?;
     Ok((admin, account.data_key))

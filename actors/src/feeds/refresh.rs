@@ -27,7 +27,7 @@ use kedge_model::job::{Job, JobKind, Task};
 use kedge_model::limits::CHANGES_MAX;
 use kedge_model::notification::{self, ImageImpact, VulnerabilityFact};
 use kedge_model::tokens::AccountName;
-use kedge_state::query;
+use kedge_state::{image, version};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -112,7 +112,7 @@ impl RefreshImages {
         let (job, epoch) = (job.id, job.epoch);
         let (changes, news) = changed.into_iter().unzip();
         let changes = Box::new(RecordChanges { job, epoch, changes, done });
-        if self.shared.handle.read(query::cluster::level)? < notification::LEVEL {
+        if self.shared.handle.read(version::level)? < notification::LEVEL {
             return Ok(Command::RecordChanges(changes));
         }
         let change = notification::Change::Refreshed { changes, news };
@@ -155,7 +155,7 @@ impl RefreshImages {
         let (mut changes, mut running) = (Vec::new(), Running::default());
         loop {
             let read = |view: &dyn kedge_storage::kv::View| {
-                query::image::page(view, done.as_ref(), IMAGES_AT_A_TIME)
+                image::page(view, done.as_ref(), IMAGES_AT_A_TIME)
             };
             let images = self.shared.handle.read(read)?;
             let is_last = images.len() < IMAGES_AT_A_TIME;

@@ -13,7 +13,7 @@ use kedge_feeds::dataset::ReadAt;
 use kedge_fetch::shared::{Directory, Repository, SharedCopy, SharedError};
 use kedge_fetch::{FileReader, Location, Options};
 use kedge_model::tokens::AccountName;
-use kedge_state::{feed_sync, query};
+use kedge_state::{feed, feed_sync};
 
 /// The setting `work.feeds.from`.
 pub(super) enum Publisher {
@@ -85,7 +85,7 @@ impl Feeds {
         length: u64,
     ) -> Result<Vec<u8>, Fault> {
         let is_segment = |view: &dyn kedge_storage::kv::View| {
-            let manifests = query::feed::state(view)?.blobs();
+            let manifests = feed::state(view)?.blobs();
             let lists = manifests.iter().map(|manifest| feed_sync::segments(view, manifest));
             lists.collect::<Result<Vec<_>, _>>().map(|lists| lists.concat().contains(&digest))
         };

@@ -10,7 +10,7 @@ use kedge_model::command::{Command, entities};
 use kedge_model::feed::Generation;
 use kedge_model::feed_sync::{self, Segments};
 use kedge_model::job::Job;
-use kedge_state::query;
+use kedge_state::{feed, version};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::fs::File;
@@ -122,7 +122,7 @@ impl Feeds {
             Ok(copied.map(|bytes| (writer, bytes)))
         };
         let (writer, bytes) = blocking(copy).await?.map_err(|error| unwritable(file, error))?;
-        let level = self.shared.handle.read(query::cluster::level)?;
+        let level = self.shared.handle.read(version::level)?;
         let blob = match older.filter(|_| level >= transfer::DIFFERENCES_SINCE) {
             Some(older) => self.shared.store_blob_after(writer, older).await?,
             None => self.shared.store_blob(writer).await?,
@@ -137,7 +137,7 @@ impl Feeds {
         manifest: &Manifest,
         imported: bool,
     ) -> Result<Generation, Fault> {
-        let active = self.shared.handle.read(query::feed::state)?.active;
+        let active = self.shared.handle.read(feed::state)?.active;
         let (blob, bytes) = self.store_blob(file, active.map(|active| active.blob)).await?;
         Ok(generation(manifest, blob, bytes, imported))
     }
@@ -151,7 +151,7 @@ impl Feeds {
         previous: Option<&Dataset>,
     ) -> Result<Generation, Fault> {
         // Nodes of earlier releases read only single files.
-        if self.shared.handle.read(query::cluster::level)? < feed_sync::LEVEL {
+        if self.shared.handle.read(version::level)? < feed_sync::LEVEL {
             std::fs::create_dir_all(incoming).map_err(|error| unwritable(incoming, error))?;
             let file = incoming.join("generation");
             write_file(Arc::clone(dataset), file.clone()).await?;
@@ -182,7 +182,7 @@ impl Feeds {
     /// request.
     pub async fn export(&self) -> Result<Option<File>, Fault> {
         let _exporting = self.exporting.lock().await;
-        let Some(active) = self.shared.handle.read(query::feed::state)?.active else {
+        let Some(active) = self.shared.handle.read(feed::state)?.active else {
             return Ok(None);
         };
         let dataset = self.matcher.generation(active.blob).await?;

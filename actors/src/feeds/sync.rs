@@ -16,7 +16,7 @@ use kedge_model::command::{ActivateGeneration, Command, FinishSync, entities};
 use kedge_model::feed::{DriverReport, DriverStatus, Generation};
 use kedge_model::feed_sync::{self, FeedProgress, SyncProgress};
 use kedge_model::job::{Job, JobKind, Task};
-use kedge_state::query;
+use kedge_state::{feed, version};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -115,7 +115,7 @@ impl Feeds {
             let documents = format!("{}/{}", it.documents_done, it.document_count);
             tracing::info!(feed, stage, received_bytes, documents, "syncing feed");
         }
-        if self.shared.handle.read(query::cluster::level)? < feed_sync::LEVEL {
+        if self.shared.handle.read(version::level)? < feed_sync::LEVEL {
             return Ok(());
         }
         let failed = |error| Fault::transient("feed_sync_failed", 502, format!("{error}"));
@@ -150,7 +150,7 @@ impl Feeds {
 
     fn all_failed(&self, options: &Options, error: &str) -> Vec<DriverReport> {
         let tried = kedge_feeds::SOURCES.iter().filter(|source| options.fetches(source));
-        let known = self.shared.handle.read(query::feed::reports).unwrap_or_default();
+        let known = self.shared.handle.read(kedge_state::driver::reports).unwrap_or_default();
         let report = |source: &kedge_feeds::Source| DriverReport {
             name: source.name.to_owned(),
             record_count: known
@@ -212,7 +212,7 @@ impl Feeds {
             .map(|report| format!("{}: {}", report.name, report.error))
             .collect();
         self.record_failure(job, reports).await?;
-        if !is_failure && self.shared.handle.read(query::feed::state)?.active.is_some() {
+        if !is_failure && self.shared.handle.read(feed::state)?.active.is_some() {
             return Ok(Command::FinishJob { job: job.id, epoch: job.epoch });
         }
         let text = format!("no feed could be fetched: {}", reasons.join("; "));
@@ -232,13 +232,13 @@ impl Feeds {
         generation: Option<Generation>,
         reports: Vec<DriverReport>,
     ) -> Result<Command, Fault> {
-        let level = self.shared.handle.read(query::cluster::level)?;
+        let level = self.shared.handle.read(version::level)?;
         let (id, epoch) = (job.id, job.epoch);
         if level >= REPORTS_SINCE {
             let finish = FinishSync { job: id, epoch, generation, reports };
             return Ok(Command::FinishSync(Box::new(finish)));
         }
-        let known = self.shared.handle.read(query::feed::state)?.drivers;
+        let known = self.shared.handle.read(feed::state)?.drivers;
         let drivers = statuses(&reports, known);
         // Before cluster version 2, a failure report that names the job would end the job. The job
         // can be omitted there, because no other node holds leases.

@@ -15,7 +15,7 @@ use kedge_identity::{Error, Secret};
 use kedge_model::group::GroupId;
 use kedge_model::provider::{self as model, Protocol, Provider};
 use kedge_model::tokens::AccountName;
-use kedge_state::query;
+use kedge_state::account;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -118,8 +118,7 @@ impl Identities {
 
     /// Returns the wrapped key of the admin account, because providers belong to the whole cluster.
     fn key(&self) -> Result<Vec<u8>, Fault> {
-        let admin =
-            self.shared.handle.read(|view| query::account::get(view, AccountName::admin()))?;
+        let admin = self.shared.handle.read(|view| account::get(view, AccountName::admin()))?;
         let missing =
             || Fault::permanent("state_unreadable", 500, "the admin account does not exist");
         Ok(admin.ok_or_else(missing)?.data_key)

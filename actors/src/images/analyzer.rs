@@ -29,7 +29,7 @@ use kedge_model::tokens::AccountName;
 use kedge_policy::PolicyDocument;
 use kedge_source::isolate::Sandbox;
 use kedge_source::{Admission, AnalyzeOptions, PreparedTarget, RegistrySource, TargetAnalysis};
-use kedge_state::query;
+use kedge_state::{account, image, policy};
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
@@ -119,8 +119,7 @@ impl Analyzer {
         let Task::Analyze { digest, source } = &job.task else {
             return Err(Fault::permanent("internal", 500, "the job is not an analysis"));
         };
-        let known =
-            self.shared.handle.read(|view| query::image::get(view, &job.account, digest))?;
+        let known = self.shared.handle.read(|view| image::get(view, &job.account, digest))?;
         let Some(image) = known else {
             return Err(Fault::permanent(
                 "image_not_found",
@@ -146,9 +145,9 @@ impl Analyzer {
         let (endpoint, reference) =
             scans::pull_target(shared, account, &image.digest, reference).await?;
         let (cache, metrics) = (shared.cache.clone(), shared.metrics.clone());
-        let level = shared.handle.read(query::cluster::level)?;
+        let level = shared.handle.read(kedge_state::version::level)?;
         let peers = (level >= PEER_CACHE_SINCE).then(|| shared.handle.peer_blobs().clone());
-        let Some(owner) = shared.handle.read(|view| query::account::get(view, account))? else {
+        let Some(owner) = shared.handle.read(|view| account::get(view, account))? else {
             return Err(Fault::permanent(
                 "image_not_found",
                 404,
@@ -204,7 +203,7 @@ impl Analyzer {
 
     /// Returns true if a rule in the account's active policy needs the checksums of all files.
     async fn needs_checksums(&self, account: &AccountName, attempts: u32) -> Result<bool, Fault> {
-        let active = self.shared.handle.read(|view| query::policy::active(view, account))?;
+        let active = self.shared.handle.read(|view| policy::active(view, account))?;
         let Some(blob) = active.map(|row| row.document) else { return Ok(false) };
         if let Some(known) = self.checksums.get(&blob) {
             return Ok(*known);

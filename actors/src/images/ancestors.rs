@@ -13,9 +13,9 @@ use kedge_artifact::reference::Reference;
 use kedge_layers::lineage::{StatedBase, chain_ids};
 use kedge_model::image::{Image, ImageTag};
 use kedge_model::tokens::AccountName;
-use kedge_state::query;
-use kedge_state::query::image::TagName;
+use kedge_state::image;
 use kedge_state::row::StateError;
+use kedge_state::tag::{self, TagName};
 use std::collections::{BTreeSet, HashMap};
 
 /// The annotation with which Anchore users mark base images.
@@ -93,13 +93,13 @@ impl Results {
         let read = move || {
             Ok(handle.read(|view| {
                 let named = match &tag {
-                    Some(tag) => query::image::named(view, &account, tag)?,
+                    Some(tag) => tag::named(view, &account, tag)?,
                     None => Vec::new(),
                 };
                 let all: BTreeSet<&Digest> = digests.iter().chain(&named).collect();
                 let mut images = Vec::new();
                 for digest in all {
-                    images.extend(query::image::brief(view, &account, digest)?);
+                    images.extend(image::brief(view, &account, digest)?);
                 }
                 Ok::<_, StateError>((images, named))
             }))
@@ -136,7 +136,7 @@ impl Results {
                 Some(count) => lineage.layers[..count].to_vec(),
                 None => self.lineage(&other).await?.layers,
             };
-            let older = self.shared.handle.read(|view| query::image::older_tags(view, &other))?;
+            let older = self.shared.handle.read(|view| tag::older_tags(view, &other))?;
             ancestors.push(Ancestor {
                 digest: other.digest,
                 parent_digest: other.parent_digest,

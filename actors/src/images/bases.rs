@@ -10,7 +10,7 @@ use kedge_artifact::digest::Digest;
 use kedge_cluster::Change;
 use kedge_model::event::Event;
 use kedge_model::tokens::AccountName;
-use kedge_state::query;
+use kedge_state::image;
 use std::collections::{BTreeSet, HashMap};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::TryRecvError;
@@ -99,7 +99,7 @@ impl Results {
         }
         if !bases.accounts.contains_key(account) {
             let (handle, owner) = (self.shared.handle.clone(), account.clone());
-            let list = move || Ok(handle.read(|view| query::image::list(view, &owner)));
+            let list = move || Ok(handle.read(|view| image::list(view, &owner)));
             let images = blocking(list).await??;
             let changed = images.into_iter().map(|image| image.digest).collect();
             bases
@@ -124,7 +124,7 @@ impl Results {
         account: &AccountName,
         digest: Digest,
     ) -> Result<(), Fault> {
-        let image = self.shared.handle.read(|view| query::image::brief(view, account, &digest))?;
+        let image = self.shared.handle.read(|view| image::brief(view, account, &digest))?;
         known.remove(&digest);
         let Some(image) = image.filter(|image| image.result.is_some()) else { return Ok(()) };
         let Ok(stack) = self.stack(&image).await else {

@@ -10,7 +10,7 @@ use kedge_model::limits::PROGRESS_LAYERS_MAX;
 use kedge_model::progress::{Change, Layer, Progress};
 use kedge_source::ProgressSink;
 use kedge_source::progress::Progress as Step;
-use kedge_state::query;
+use kedge_state::version;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio::sync::Notify;
@@ -68,7 +68,7 @@ pub(crate) fn start_reporting(
             let change = entities::Change::Progress(Change::Tell(progress));
             let command = Command::Entity(Box::new(change));
             // The command is not accepted until the upgrade is finalized.
-            let level = shared.handle.read(query::cluster::level).unwrap_or_default();
+            let level = shared.handle.read(version::level).unwrap_or_default();
             if level < command.level() {
                 return;
             }

@@ -26,7 +26,7 @@ use kedge_model::import::{self, ImageImport};
 use kedge_model::tokens::AccountName;
 use kedge_registry::Budget;
 use kedge_state::row::StateError;
-use kedge_state::{inventory, query};
+use kedge_state::{account, inventory, node, tag};
 use kedge_storage::kv::View;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, HashSet};
@@ -75,12 +75,12 @@ fn is_replaceable(image: &Image) -> bool {
 }
 
 fn tag_row(view: &dyn View, image: &Image, seen: &ImageTag) -> Result<Option<Tag>, StateError> {
-    query::image::tag(view, &image.account, &seen.registry, &seen.repository, &seen.tag)
+    tag::tag(view, &image.account, &seen.registry, &seen.repository, &seen.tag)
 }
 
 /// Returns a tag that points to the image now.
 fn current_tag(view: &dyn View, image: &Image) -> Result<Option<ImageTag>, StateError> {
-    for seen in image.tags.iter().cloned().chain(query::image::older_tags(view, image)?) {
+    for seen in image.tags.iter().cloned().chain(tag::older_tags(view, image)?) {
         let tag = tag_row(view, image, &seen)?;
         if tag.is_some_and(|tag| tag.history.first().is_some_and(|(it, _)| *it == image.digest)) {
             return Ok(Some(seen));
@@ -153,14 +153,13 @@ impl Reanalysis {
     /// oldest analysis. Returns the number of attempts, including failed attempts.
     pub async fn run(&self, images_max: u64) -> Result<u64, Fault> {
         let shared = &self.shared;
-        if shared.handle.read(query::cluster::level)? < IMPORTS_SINCE {
+        if shared.handle.read(kedge_state::version::level)? < IMPORTS_SINCE {
             return Ok(0);
         }
         // Registries that are unavailable or low on pull budget are skipped until the next run.
         let (mut count, mut paused) = (0, BTreeSet::new());
         for candidate in self.candidates().await? {
-            let is_active =
-                shared.handle.read(|view| query::cluster::takes_work(view, shared.node))?;
+            let is_active = shared.handle.read(|view| node::takes_work(view, shared.node))?;
             if count == images_max || !is_active || !shared.handle.is_leader() {
                 break;
             }
@@ -172,7 +171,7 @@ impl Reanalysis {
     async fn candidates(&self) -> Result<Vec<Candidate>, Fault> {
         let mut all = Vec::new();
         let since = self.shared.now().plus_ms(-INVENTORY_CURRENT_MS);
-        for account in self.shared.handle.read(query::account::list)? {
+        for account in self.shared.handle.read(account::list)? {
             if account.state != AccountState::Enabled {
                 continue;
             }
@@ -236,7 +235,8 @@ impl Reanalysis {
     /// Returns the image, unless it was deleted, analyzed or imported since it became a candidate.
     fn unchanged(&self, candidate: &Candidate) -> Result<Option<Image>, Fault> {
         let Candidate { account, digest, analyzed_at, .. } = candidate;
-        let image = self.shared.handle.read(|view| query::image::brief(view, account, digest))?;
+        let image =
+            self.shared.handle.read(|view| kedge_state::image::brief(view, account, digest))?;
         Ok(image.filter(|image| image.analyzed_at == *analyzed_at && is_replaceable(image)))
     }
 
@@ -321,7 +321,7 @@ impl Reanalysis {
             let history = tag_row(view, image, seen)?.map(|tag| tag.history).unwrap_or_default();
             match history.as_slice() {
                 [head, (other, _), ..] if *head == (image.digest, stored.last_updated) => {
-                    query::image::brief(view, &image.account, other)
+                    kedge_state::image::brief(view, &image.account, other)
                 }
                 _ => Ok(None),
             }
@@ -344,7 +344,7 @@ fn outdated_images(shared: &Shared, account: &AccountName) -> Result<Vec<Image>,
     let (mut outdated, mut after) = (Vec::new(), None);
     loop {
         let page = shared.handle.read(|view| {
-            query::image::of_account(view, account, after.as_ref(), IMAGES_AT_A_TIME)
+            kedge_state::image::of_account(view, account, after.as_ref(), IMAGES_AT_A_TIME)
         })?;
         let Some(last) = page.last() else { return Ok(outdated) };
         after = Some(last.digest);

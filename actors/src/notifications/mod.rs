@@ -16,7 +16,7 @@ use kedge_notify::message::Message;
 use kedge_notify::sender::Sender;
 use kedge_notify::texts::Templates;
 use kedge_notify::{DeliveryOutcome, Secrets};
-use kedge_state::query;
+use kedge_state::account;
 use std::sync::{Arc, OnceLock};
 
 pub struct Notifications {
@@ -43,7 +43,7 @@ impl Notifications {
 
     /// Returns an account's wrapped key.
     fn key(&self, account: &AccountName) -> Result<Vec<u8>, Fault> {
-        let found = self.shared.handle.read(|view| query::account::get(view, account))?;
+        let found = self.shared.handle.read(|view| account::get(view, account))?;
         let missing = || Fault::permanent("account_not_found", 404, "Account not found");
         Ok(found.ok_or_else(missing)?.data_key)
     }

@@ -12,7 +12,7 @@ use kedge_model::image::Image;
 use kedge_model::limits::CHANGES_NAMED_MAX;
 use kedge_model::notification::{Change, ImageImpact, VulnerabilityFact};
 use kedge_model::tokens::AccountName;
-use kedge_state::{notification, query};
+use kedge_state::{image, notification, tag};
 
 /// Reports the known exploited vulnerabilities that the tag's previous image did not have.
 pub(crate) async fn notify_exploited(
@@ -73,11 +73,11 @@ async fn exploited(
 /// Returns the previous image of the image's newest tag.
 fn before(shared: &Shared, image: &Image) -> Result<Option<Image>, Fault> {
     let (account, Some(seen)) = (&image.account, image.tags.first()) else { return Ok(None) };
-    let tag = shared.handle.read(|view| {
-        query::image::tag(view, account, &seen.registry, &seen.repository, &seen.tag)
-    })?;
+    let tag = shared
+        .handle
+        .read(|view| tag::tag(view, account, &seen.registry, &seen.repository, &seen.tag))?;
     let history = tag.map(|tag| tag.history).unwrap_or_default();
     let mut older = history.iter().skip_while(|(digest, _)| *digest != image.digest);
     let Some((digest, _)) = older.nth(1) else { return Ok(None) };
-    Ok(shared.handle.read(|view| query::image::get(view, account, digest))?)
+    Ok(shared.handle.read(|view| image::get(view, account, digest))?)
 }

@@ -8,7 +8,7 @@ use kedge_model::registry::{Registry, RegistryKind};
 use kedge_model::tokens::AccountName;
 use kedge_registry::{Credential, EgressRule, Endpoint, Mirror, Password, PlainHttp, Proxy};
 use kedge_state::row::StateError;
-use kedge_state::{query, reach};
+use kedge_state::{account, reach, registry};
 
 /// Why registry credentials are unavailable.
 #[derive(Debug, thiserror::Error)]
@@ -170,8 +170,8 @@ fn find(
     repository: &str,
 ) -> Result<Option<StoredRegistry>, CredentialError> {
     let found = shared.handle.read(|view| {
-        let entry = query::registry::fitting(view, account, host, repository)?;
-        Ok::<_, StateError>((entry, query::account::get(view, account)?))
+        let entry = registry::fitting(view, account, host, repository)?;
+        Ok::<_, StateError>((entry, account::get(view, account)?))
     })?;
     match found {
         (_, None) => Err(CredentialError::NoAccount(account.clone())),

@@ -7,7 +7,7 @@ use crate::runtime::fault::Fault;
 use kedge_artifact::reference::Reference;
 use kedge_model::registry::{Registry, RegistryKind};
 use kedge_registry::{Credential, Endpoint, Error, Step, StepName, StepResult};
-use kedge_state::query;
+use kedge_state::account;
 
 impl Registries {
     /// Tests a stored registry and, given an image, whether the credentials may pull it. Registry
@@ -17,7 +17,7 @@ impl Registries {
         entry: &Registry,
         image: Option<&Reference>,
     ) -> Result<Vec<Step>, Fault> {
-        let owner = self.shared.handle.read(|view| query::account::get(view, &entry.account))?;
+        let owner = self.shared.handle.read(|view| account::get(view, &entry.account))?;
         let owner = owner.ok_or_else(|| CredentialError::NoAccount(entry.account.clone()))?;
         let stored = StoredRegistry::read(&self.shared, entry.clone(), owner.data_key)?;
         let endpoint = stored.endpoint(&self.shared)?;

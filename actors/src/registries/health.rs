@@ -7,8 +7,8 @@ use kedge_model::command::{Command, entities};
 use kedge_model::image::Failure;
 use kedge_model::reach;
 use kedge_model::registry::Registry;
-use kedge_state::query;
 use kedge_state::row::StateError;
+use kedge_state::{account, registry, version};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -44,8 +44,8 @@ impl RegistryHealth {
 pub(crate) fn entries(shared: &Shared) -> Result<Vec<(Registry, Vec<u8>)>, StateError> {
     shared.handle.read(|view| {
         let mut entries = Vec::new();
-        for account in query::account::list(view)? {
-            for entry in query::registry::list(view, &account.name)? {
+        for account in account::list(view)? {
+            for entry in registry::list(view, &account.name)? {
                 entries.push((entry, account.data_key.clone()));
             }
         }
@@ -60,7 +60,7 @@ pub(crate) async fn record_result(shared: &Shared, entry: &Registry, fault: Opti
         return;
     }
     let read = shared.handle.read(|view| {
-        let is_known = query::cluster::level(view)? >= reach::LEVEL;
+        let is_known = version::level(view)? >= reach::LEVEL;
         Ok::<_, StateError>((is_known, kedge_state::reach::trouble(view, entry)?))
     });
     let Ok((true, known)) = read else { return };

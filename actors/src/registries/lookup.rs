@@ -14,7 +14,7 @@ use kedge_model::tokens::AccountName;
 use kedge_registry::login::TemporaryCredentials;
 use kedge_registry::{Budget, Credential, Endpoint, Password};
 use kedge_source::{ImageSource, ListedImage, RegistrySource};
-use kedge_state::query;
+use kedge_state::account;
 use std::sync::Arc;
 
 /// The image that a reference currently resolves to.
@@ -100,7 +100,7 @@ impl Registries {
 
     /// Stores a short-lived token for all nodes.
     pub async fn store_pass(&self, entry: &Registry, pass: &TemporaryCredentials) {
-        let owner = self.shared.handle.read(|view| query::account::get(view, &entry.account));
+        let owner = self.shared.handle.read(|view| account::get(view, &entry.account));
         if let Ok(Some(owner)) = owner {
             passes::store(&self.shared, entry, &owner.data_key, pass).await;
         }
@@ -108,7 +108,7 @@ impl Registries {
 
     /// Returns a stored registry's endpoint, before any token exchange.
     fn stored_endpoint(&self, entry: &Registry) -> Result<Endpoint, Fault> {
-        let owner = self.shared.handle.read(|view| query::account::get(view, &entry.account))?;
+        let owner = self.shared.handle.read(|view| account::get(view, &entry.account))?;
         let owner = owner.ok_or_else(|| CredentialError::NoAccount(entry.account.clone()))?;
         let stored = StoredRegistry::read(&self.shared, entry.clone(), owner.data_key)?;
         Ok(stored.endpoint(&self.shared)?)

@@ -11,8 +11,8 @@ use kedge_model::reach::{self, RegistryToken};
 use kedge_model::registry::{Registry, RegistryKind};
 use kedge_registry::login::{self, Kind, LoginRequest};
 use kedge_registry::{Credential, Endpoint, Password};
-use kedge_state::query;
 use kedge_state::row::StateError;
+use kedge_state::{account, clock};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use tokio::sync::Mutex;
 
@@ -200,13 +200,13 @@ pub(crate) async fn store(
 fn is_half_over(now: Timestamp, pass: Option<&RegistryToken>) -> bool {
     pass.is_none_or(|pass| {
         let life = pass.expires_at.0.saturating_sub(pass.made_at.0);
-        now >= pass.made_at.plus_ms(life / 2) || query::clock::is_future(pass.made_at, now)
+        now >= pass.made_at.plus_ms(life / 2) || clock::is_future(pass.made_at, now)
     })
 }
 
 /// Returns true if a token is valid long enough to pull an image.
 fn is_good(now: Timestamp, pass: &RegistryToken) -> bool {
-    pass.expires_at > now.plus_ms(PASS_LEEWAY_MS) && !query::clock::is_future(pass.made_at, now)
+    pass.expires_at > now.plus_ms(PASS_LEEWAY_MS) && !clock::is_future(pass.made_at, now)
 }
 
 /// Returns true if the token is in the first half of its lifetime.
@@ -225,7 +225,7 @@ pub(crate) async fn renew(
     if !is_renewed(entry) || (is_fresh(shared, entry)? && !is_refused) {
         return Ok(false);
     }
-    let owner = shared.handle.read(|view| query::account::get(view, &entry.account))?;
+    let owner = shared.handle.read(|view| account::get(view, &entry.account))?;
     let Some(owner) = owner else { return Ok(false) };
     let stored = StoredRegistry::read(shared, entry.clone(), owner.data_key)?;
     let endpoint = stored.endpoint(shared)?;

@@ -10,7 +10,7 @@ use kedge_model::scan::Scan;
 use kedge_model::tokens::AccountName;
 use kedge_registry::{Credential, EgressRule, Endpoint, Password};
 use kedge_source::RegistrySource;
-use kedge_state::{query, scan};
+use kedge_state::{account, scan};
 
 /// Parses a scan's plaintext credentials: `basic USER:PASSWORD` or `bearer TOKEN`.
 fn credential(text: &str) -> Option<Credential> {
@@ -28,7 +28,7 @@ fn place(scan: &Scan) -> String {
 }
 
 fn data_key(shared: &Shared, account: &AccountName) -> Result<Vec<u8>, CredentialError> {
-    let owner = shared.handle.read(|view| query::account::get(view, account))?;
+    let owner = shared.handle.read(|view| account::get(view, account))?;
     let owner = owner.ok_or_else(|| CredentialError::NoAccount(account.clone()))?;
     Ok(owner.data_key)
 }

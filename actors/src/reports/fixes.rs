@@ -11,8 +11,8 @@ use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::time::Timestamp;
 use kedge_model::image::Tag;
 use kedge_report::Cell;
-use kedge_state::query;
 use kedge_state::row::StateError;
+use kedge_state::{image, tag};
 use kedge_storage::kv::View;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -137,7 +137,7 @@ fn history(
 ) -> Result<(Vec<TagImage>, usize), StateError> {
     let mut images = Vec::new();
     for (digest, since) in tag.history.iter().rev() {
-        let image = query::image::brief(view, &order.account, digest)?;
+        let image = image::brief(view, &order.account, digest)?;
         let content = image.and_then(|image| image.result).map(|result| result.sbom_content);
         images.extend(content.map(|content| (*since, (*digest, content))));
     }
@@ -155,7 +155,7 @@ pub(super) async fn write(
     let has_kev_data = order.has_kev_data();
     let filter = order.choice.images.clone().prepared();
     let name = |tag: &Tag| format!("{}/{}:{}", tag.registry, tag.repository, tag.tag);
-    let mut tags = shared.handle.read(|view| query::image::tags(view, &order.account))?;
+    let mut tags = shared.handle.read(|view| tag::tags(view, &order.account))?;
     tags.retain(|tag| filter.matches_name(&name(tag).to_lowercase()));
     let (mut means, mut waiting, mut count) = (Means::default(), Vec::new(), 0);
     let last = tags.len();

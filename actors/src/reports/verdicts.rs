@@ -6,7 +6,7 @@ use super::{Images, ReportContext};
 use crate::runtime::shared::Shared;
 use kedge_model::evaluation::Evaluation;
 use kedge_report::Cell;
-use kedge_state::query;
+use kedge_state::{evaluation, policy};
 use std::sync::Arc;
 
 /// The verdict for an image under one tag.
@@ -58,7 +58,7 @@ pub(super) async fn write(
     output: &mut Output<Row>,
 ) -> Result<Vec<String>, Stop> {
     let account = &order.account;
-    let policy = shared.handle.read(|view| query::policy::active(view, account))?;
+    let policy = shared.handle.read(|view| policy::active(view, account))?;
     let Some(policy) = policy else {
         return Ok(vec!["No policy is active, so there are no verdicts.".to_owned()]);
     };
@@ -68,9 +68,9 @@ pub(super) async fn write(
         // Use the digest for an image without tags.
         let tags = if image.tags.is_empty() { own.as_slice() } else { image.tags.as_slice() };
         for tag in tags {
-            let evaluation = shared.handle.read(|view| {
-                query::evaluation::latest(view, account, &image.digest, tag, &policy.id)
-            })?;
+            let evaluation = shared
+                .handle
+                .read(|view| evaluation::latest(view, account, &image.digest, tag, &policy.id))?;
             counts[usize::from(evaluation.is_some())] += 1;
             let row = Row {
                 image: Subject::Added(Arc::clone(image)),

@@ -8,7 +8,7 @@ use kedge_model::cluster::{NodeRole, NodeState};
 use kedge_model::event::Event;
 use kedge_model::job::JobKind;
 use kedge_model::tokens::NodeId;
-use kedge_state::query;
+use kedge_state::node;
 use kedge_state::row::StateError;
 use kedge_storage::kv::View;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
@@ -77,7 +77,7 @@ const fn serves(role: NodeRole, kind: JobKind) -> bool {
 
 /// Reads the role, state and workers from the node rows.
 pub fn read(view: &dyn View, node: NodeId) -> Result<Duty, StateError> {
-    let nodes = query::cluster::nodes(view)?;
+    let nodes = node::nodes(view)?;
     // Until a cluster has a CA, it has one node and no node rows.
     if nodes.is_empty() {
         return Ok(Duty { is_leader: false, is_settled: false, ..Duty::alone(node) });

@@ -18,7 +18,7 @@ use kedge_model::command::{Command, Response};
 use kedge_model::limits::PAGE_ROWS_MAX;
 use kedge_model::tokens::{Epoch, JobId};
 use kedge_state::row::StateError;
-use kedge_state::{query, schedule};
+use kedge_state::{job, schedule, version};
 use kedge_storage::kv::View;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::collections::BTreeMap;
@@ -124,7 +124,7 @@ impl Actor for LeaseWatch {
 fn leases(view: &dyn View) -> Result<Vec<LeaseVersion>, StateError> {
     let mut held = Vec::new();
     for id in schedule::leased(view, PAGE_ROWS_MAX)? {
-        if let Some(job) = query::job::get(view, id)?
+        if let Some(job) = job::get(view, id)?
             && let Some(lease) = job.lease
         {
             held.push((job.id, job.epoch, lease.until));
@@ -136,7 +136,7 @@ fn leases(view: &dyn View) -> Result<Vec<LeaseVersion>, StateError> {
 async fn revoke(shared: &Shared, held: Vec<LeaseVersion>) {
     let jobs: Vec<u64> = held.iter().map(|(job, _, _)| job.0).collect();
     let take = Command::ExpireHeld { held };
-    let level = shared.handle.read(query::cluster::level);
+    let level = shared.handle.read(version::level);
     // A single node on an older cluster version can only expire leases by its own clock.
     let take =
         if level.is_ok_and(|level| level >= take.level()) { take } else { Command::ExpireLeases };

@@ -24,7 +24,7 @@ use kedge_model::event::Event;
 use kedge_model::job::{Job, JobKind, Priority};
 use kedge_model::tokens::{Epoch, JobId};
 use kedge_state::row::StateError;
-use kedge_state::{query, schedule};
+use kedge_state::{schedule, version};
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
 use std::collections::HashMap;
 use std::future::Future;
@@ -356,7 +356,7 @@ fn next_job<W: Work>(myself: &ActorRef<Message>, state: &State<W>) -> Option<Wai
     let now = state.shared.now();
     let found = state.shared.handle.read(|view| {
         let job = schedule::next(view, W::KIND, now, 1)?.into_iter().next();
-        let level = query::cluster::level(view)?;
+        let level = version::level(view)?;
         let seen = job.map(|job| WaitingJob { job, level });
         Ok::<_, StateError>((seen, schedule::earliest(view, W::KIND)?))
     });

@@ -13,7 +13,7 @@ use kedge_model::image::Failure;
 use kedge_model::job::Job;
 use kedge_model::limits::LEASES_LOOK_MAX;
 use kedge_state::row::StateError;
-use kedge_state::{query, schedule};
+use kedge_state::{job, schedule};
 use kedge_storage::kv::View;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -47,7 +47,7 @@ async fn held(shared: &Shared) -> Result<Vec<Job>, String> {
 fn ours(view: &dyn View, node: kedge_model::tokens::NodeId) -> Result<Vec<Job>, StateError> {
     let mut held = Vec::new();
     for id in schedule::leased(view, LEASES_LOOK_MAX)? {
-        let job = query::job::get(view, id)?;
+        let job = job::get(view, id)?;
         held.extend(job.filter(|job| job.lease.as_ref().is_some_and(|lease| lease.node == node)));
     }
     Ok(held)

@@ -56,10 +56,10 @@ impl Shared {
     }
 
     /// Returns the time for deletions and schedules. Unlike `now`, this time does not follow a
-    /// clock that jumps ahead; see [`kedge_state::query::clock`].
+    /// clock that jumps ahead; see [`kedge_state::clock`].
     pub fn guarded_now(&self) -> Result<Timestamp, kedge_state::row::StateError> {
         let now = self.now();
-        self.handle.read(|view| kedge_state::query::clock::guarded(view, now))
+        self.handle.read(|view| kedge_state::clock::guarded(view, now))
     }
 
     /// Proposes a command with this node as the caller.

@@ -7,7 +7,7 @@ use crate::runtime::periodic::{RunsOn, Task};
 use crate::services::Services;
 use kedge_model::account::AccountState;
 use kedge_model::command::{Command, Response};
-use kedge_state::query;
+use kedge_state::account;
 use std::sync::Arc;
 
 pub(super) const TASK: Task<Services> = Task {
@@ -24,7 +24,7 @@ async fn delete(services: Arc<Services>) -> Result<u64, Fault> {
     let shared = &services.shared;
     let mut total = 0;
     for _ in 0..PRUNE_ROUNDS_MAX {
-        let accounts = shared.handle.read(query::account::list)?;
+        let accounts = shared.handle.read(account::list)?;
         if accounts.iter().all(|account| account.state != AccountState::Deleting) {
             break;
         }

@@ -7,7 +7,7 @@ use crate::services::Services;
 use kedge_model::annotation::Change;
 use kedge_model::command::{Command, entities};
 use kedge_state::annotation::has_expired;
-use kedge_state::query::clock::guarded;
+use kedge_state::clock::guarded;
 use std::sync::Arc;
 
 pub(super) const TASK: Task<Services> = Task {

@@ -7,7 +7,7 @@ use crate::runtime::periodic::{RunsOn, Task};
 use crate::services::Services;
 use kedge_model::command::{Command, entities};
 use kedge_model::exception::Change;
-use kedge_state::query;
+use kedge_state::account;
 use std::sync::Arc;
 
 pub(super) const TASK: Task<Services> = Task {
@@ -22,7 +22,7 @@ pub(super) const TASK: Task<Services> = Task {
 /// Returns the number of expired exceptions.
 async fn end(services: Arc<Services>) -> Result<u64, Fault> {
     let (shared, mut count) = (&services.shared, 0);
-    for account in shared.handle.read(query::account::list)? {
+    for account in shared.handle.read(account::list)? {
         let all = shared.handle.read(|view| kedge_state::exception::list(view, &account.name))?;
         // Use the guarded time, because an exception is marked as ended only once. If a wrong clock
         // ended it early, its images would not be re-evaluated when it really expires.

@@ -9,7 +9,7 @@ use kedge_model::command::{Command, entities};
 use kedge_model::limits::PAGE_ROWS_MAX;
 use kedge_model::notification::{Change, Expiry, ExpiryKind, LEVEL, ReminderCursor};
 use kedge_state::row::StateError;
-use kedge_state::{exception, key, notification, query};
+use kedge_state::{account, clock, exception, key, notification, user, version};
 use kedge_storage::kv::View;
 use std::sync::Arc;
 
@@ -45,7 +45,7 @@ fn needs_reminder(
 /// Discards a cursor that was written while the clock was ahead, because it would suppress every
 /// reminder.
 fn plausible(before: ReminderCursor, now: Timestamp) -> ReminderCursor {
-    match query::clock::is_future(before.until, now.plus_ms(EXPIRY_NOTICE_MS)) {
+    match clock::is_future(before.until, now.plus_ms(EXPIRY_NOTICE_MS)) {
         true => ReminderCursor::default(),
         false => before,
     }
@@ -59,7 +59,7 @@ fn endings(
 ) -> Result<Vec<Expiry>, StateError> {
     let is_news = |made_at, ends_at| needs_reminder(before, now, (made_at, ends_at));
     let mut found = Vec::new();
-    for user in query::account::all_users(view)? {
+    for user in user::all_users(view)? {
         for (key, _) in key::of_user(view, &user.name)? {
             if key.is_revoked || !is_news(key.created_at, key.expires_at) {
                 continue;
@@ -69,7 +69,7 @@ fn endings(
             found.push(Expiry { account, kind, name, ends_at: key.expires_at });
         }
     }
-    for account in query::account::list(view)? {
+    for account in account::list(view)? {
         for it in exception::list(view, &account.name)?.into_iter().filter(|it| !it.is_ended) {
             let ends_at = it.expires_at.filter(|ends_at| is_news(it.created_at, *ends_at));
             let Some(ends_at) = ends_at else { continue };
@@ -89,7 +89,7 @@ async fn send_reminders(services: Arc<Services>) -> Result<u64, Fault> {
     let (before, found, level) = shared.handle.read(|view| {
         let before = notification::reminded(view)?;
         let found = endings(view, plausible(before, shared.now()), now)?;
-        Ok::<_, StateError>((before, found, query::cluster::level(view)?))
+        Ok::<_, StateError>((before, found, version::level(view)?))
     })?;
     if found.is_empty() || level < LEVEL {
         return Ok(0);

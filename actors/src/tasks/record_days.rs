@@ -8,7 +8,7 @@ use kedge_model::account::AccountState;
 use kedge_model::command::{Command, entities};
 use kedge_model::day::{Change, Day};
 use kedge_model::limits::DAYS_AT_A_TIME_MAX;
-use kedge_state::query;
+use kedge_state::{account, version};
 use std::sync::Arc;
 
 const DAY_MS: i64 = 86_400_000;
@@ -25,7 +25,7 @@ pub(super) const TASK: Task<Services> = Task {
 /// Returns the number of accounts recorded.
 async fn record(services: Arc<Services>) -> Result<u64, Fault> {
     let shared = &services.shared;
-    let accounts = shared.handle.read(query::account::list)?;
+    let accounts = shared.handle.read(account::list)?;
     let now = shared.now();
     // A row for a wrong date would never expire, and would displace a real row.
     if now > shared.guarded_now()?.plus_ms(DAY_MS) {
@@ -45,7 +45,7 @@ async fn record(services: Arc<Services>) -> Result<u64, Fault> {
         let change = entities::Change::Day(Change::Record(days.to_vec()));
         let record = Command::Entity(Box::new(change));
         // The command is not accepted until the upgrade is finalized.
-        if shared.handle.read(query::cluster::level)? >= record.level() {
+        if shared.handle.read(version::level)? >= record.level() {
             shared.propose(record).await?;
         }
     }

@@ -9,8 +9,8 @@ use crate::services::Services;
 use kedge_cluster::ProposeError;
 use kedge_model::command::Command;
 use kedge_model::rejection::RejectionCode;
-use kedge_state::query;
 use kedge_state::row::StateError;
+use kedge_state::{feed, version};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -45,7 +45,7 @@ async fn request(services: Arc<Services>) -> Result<u64, Fault> {
 /// this function, there would be no metrics for data that was imported, or that was fetched before
 /// the last start.
 fn measure(shared: &Shared) -> Result<(), Fault> {
-    for report in shared.handle.read(query::feed::reports)? {
+    for report in shared.handle.read(kedge_state::driver::reports)? {
         if let Some(at) = report.last_success {
             shared.metrics.feed(&report.name, at.0 / 1_000, report.record_count);
         }
@@ -55,15 +55,18 @@ fn measure(shared: &Shared) -> Result<(), Fault> {
 
 /// Returns the command for the sync that is due, if any.
 fn due(shared: &Shared) -> Result<Option<Command>, Fault> {
-    if shared.handle.read(query::feed::open_sync)?.is_some() {
+    if shared.handle.read(feed::open_sync)?.is_some() {
         return Ok(None);
     }
     let drivers = Command::SyncDrivers { drivers: Vec::new(), force: false };
-    if shared.handle.read(query::cluster::level)? < drivers.level() {
+    if shared.handle.read(version::level)? < drivers.level() {
         return Ok(is_due(shared)?.then_some(Command::SyncFeeds { force: false }));
     }
     let (set, reports) = shared.handle.read(|view| {
-        Ok::<_, StateError>((query::feed::drivers(view)?, query::feed::reports(view)?))
+        Ok::<_, StateError>((
+            kedge_state::driver::drivers(view)?,
+            kedge_state::driver::reports(view)?,
+        ))
     })?;
     let cluster = shared.handle.identity().cluster.to_string();
     let ways = driver::driver_configs(&shared.options.feeds, &set);
@@ -76,7 +79,7 @@ fn due(shared: &Shared) -> Result<Option<Command>, Fault> {
 /// Before cluster version 3, all drivers are fetched together.
 fn is_due(shared: &Shared) -> Result<bool, Fault> {
     let hours = i64::from(shared.options.feeds.interval_hours);
-    let last = shared.handle.read(query::feed::state)?.last_sync;
+    let last = shared.handle.read(feed::state)?.last_sync;
     // A sync recorded in the future was recorded by a wrong clock.
     let due = |age: i64| age < 0 || age >= hours * 3_600_000;
     Ok(hours > 0 && last.is_none_or(|last| due(shared.now().0 - last.0)))

@@ -13,8 +13,8 @@ use kedge_model::limits::ALERTS_SETTLED_MAX;
 use kedge_model::policy::Policy;
 use kedge_model::tokens::AccountName;
 use kedge_state::alert::{TagStatus, standing, tag_status};
-use kedge_state::query::{self, listing};
 use kedge_state::row::StateError;
+use kedge_state::{account, evaluation, image, listing, policy, version};
 use kedge_storage::kv::View;
 use std::sync::Arc;
 
@@ -30,11 +30,11 @@ pub(super) const TASK: Task<Services> = Task {
 /// Returns the number of alerts and images processed.
 async fn settle(services: Arc<Services>) -> Result<u64, Fault> {
     let shared = &services.shared;
-    if shared.handle.read(query::cluster::level)? < LEVEL {
+    if shared.handle.read(version::level)? < LEVEL {
         return Ok(0);
     }
     let mut count = 0;
-    for account in shared.handle.read(query::account::list)? {
+    for account in shared.handle.read(account::list)? {
         let account = account.name;
         let (state, owner) = (Arc::clone(shared), account.clone());
         let read = move || Ok(state.handle.read(|view| changed(view, &owner)));
@@ -103,7 +103,7 @@ async fn raise(
 /// Queues evaluation of images whose verdicts are not from the active policy document.
 async fn reevaluate(services: &Services, account: &AccountName) -> Result<u64, Fault> {
     let shared = &services.shared;
-    let policy = shared.handle.read(|view| query::policy::active(view, account))?;
+    let policy = shared.handle.read(|view| policy::active(view, account))?;
     let Some(policy) = policy else { return Ok(0) };
     if services.evaluator.is_applied(account, &policy.document) {
         return Ok(0);
@@ -127,14 +127,14 @@ fn outdated(shared: &Shared, policy: &Policy) -> Result<Vec<Digest>, StateError>
     let (mut found, mut after) = (Vec::new(), Some((account.clone(), Digest::from_bytes([0; 32]))));
     loop {
         let read = |view: &dyn View| {
-            let images = query::image::page(view, after.as_ref(), IMAGES_AT_A_TIME)?;
+            let images = image::page(view, after.as_ref(), IMAGES_AT_A_TIME)?;
             let last = images.last().map(|image| (image.account.clone(), image.digest));
             let own = images.into_iter().filter(|it| it.account == *account && it.result.is_some());
             let mut outdated = Vec::new();
             for listed in listing::with_current_tags(view, own.collect())? {
                 let Some(tag) = listed.tags.first() else { continue };
                 let (digest, tag) = (listed.image.digest, tag.full_tag());
-                let last = query::evaluation::latest(view, account, &digest, &tag, &policy.id)?;
+                let last = evaluation::latest(view, account, &digest, &tag, &policy.id)?;
                 if last.is_none_or(|verdict| verdict.document != policy.document) {
                     outdated.push(digest);
                 }

@@ -11,8 +11,8 @@ use kedge_cluster::ProposeError;
 use kedge_model::command::{Command, entities};
 use kedge_model::integration::{Change, Integration};
 use kedge_model::limits::INTEGRATIONS_MAX;
+use kedge_state::account;
 use kedge_state::integration::{self, is_late};
-use kedge_state::query;
 use std::sync::Arc;
 
 pub(super) const TASK: Task<Services> = Task {
@@ -79,7 +79,7 @@ async fn watch(services: Arc<Services>) -> Result<u64, Fault> {
     let shared = &services.shared;
     let (now, guarded) = (shared.now(), shared.guarded_now()?);
     let (mut silent, mut gone) = (Vec::new(), Vec::new());
-    for account in shared.handle.read(query::account::list)? {
+    for account in shared.handle.read(account::list)? {
         let known = shared.handle.read(|view| integration::list(view, &account.name))?;
         let found = late(&known, now, guarded);
         silent.extend(found.silent.into_iter().map(|it| (it.account, it.uuid, it.last_seen)));

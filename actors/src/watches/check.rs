@@ -16,7 +16,7 @@ use kedge_model::subscription::{
     Answer, Change, Found, FoundImage, SubscriptionTarget, Watch, WatchedRepository, WatchedTag,
 };
 use kedge_state::row::StateError;
-use kedge_state::{query, subscription};
+use kedge_state::{image, subscription, tag};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
@@ -353,10 +353,10 @@ impl Watches {
         self.shared.handle.read(|view| {
             let place = &item.place;
             let (registry, repository, tag) = (&place.registry, &place.repository, &place.tag);
-            let tag = query::image::tag(view, &item.account, registry, repository, tag)?;
+            let tag = tag::tag(view, &item.account, registry, repository, tag)?;
             let newest = tag.and_then(|tag| tag.history.first().map(|(digest, _)| *digest));
             let Some(newest) = newest else { return Ok(Vec::new()) };
-            let image = query::image::brief(view, &item.account, &newest)?;
+            let image = image::brief(view, &item.account, &newest)?;
             Ok(image.map_or_else(Vec::new, |image| vec![image.digest, image.parent_digest]))
         })
     }

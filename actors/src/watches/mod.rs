@@ -37,7 +37,7 @@ use kedge_model::subscription::{
 };
 use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
-use kedge_state::{query, subscription};
+use kedge_state::{account, subscription};
 use parking_lot::Mutex;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, OnceLock};
@@ -171,7 +171,7 @@ impl Watches {
     fn read_plan(&self) -> Result<Plan, StateError> {
         self.shared.handle.read(|view| {
             let mut plan: HashMap<Item, WatchEntry> = HashMap::new();
-            for account in query::account::list(view)? {
+            for account in account::list(view)? {
                 if account.state != AccountState::Enabled {
                     continue;
                 }

@@ -19,7 +19,7 @@ use kedge_model::command::{AddImage, Command, entities};
 use kedge_model::inventory::{Change, Runtime, Unreadable};
 use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
-use kedge_state::{inventory, query};
+use kedge_state::{account, image, inventory};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -221,7 +221,7 @@ impl Watches {
             return Ok(0);
         }
         let (mut count, mut used) = (0, HashSet::new());
-        for account in self.shared.handle.read(query::account::list)? {
+        for account in self.shared.handle.read(account::list)? {
             if account.state == AccountState::Enabled {
                 count += self.analyze_running_of(&account.name, &mut used).await?;
             }
@@ -414,8 +414,7 @@ impl Watches {
         // An image records only one index. If the recorded index is running too, the two indexes
         // would replace each other forever. In that case, keep the recorded index and record the
         // reported index as a tag.
-        let known =
-            self.shared.handle.read(|view| query::image::brief(view, account, &image.digest))?;
+        let known = self.shared.handle.read(|view| image::brief(view, account, &image.digest))?;
         let kept = known.map(|known| known.parent_digest).filter(|index| {
             let text = index.to_string();
             reference.digest.is_some_and(|own| own != *index)

@@ -9,7 +9,7 @@ use kedge_model::command::{Command, Response, entities};
 use kedge_model::image::AnalysisResult;
 use kedge_model::job::JobKind;
 use kedge_model::lifecycle::{self, Conditions, Settings};
-use kedge_state::{archive, query};
+use kedge_state::archive;
 use std::sync::Arc;
 
 const DAY_MS: i64 = 24 * 3_600_000;
@@ -79,7 +79,7 @@ async fn images_are_archived_when_they_are_old_and_deleted_when_that_is_long_ago
     world.shared.propose(rule(Transition::Delete, 60)).await.unwrap();
     let left = || {
         world.shared.handle.read(|view| {
-            let images = query::image::list(view, &"admin".into()).unwrap();
+            let images = kedge_state::image::list(view, &"admin".into()).unwrap();
             let archived = archive::list(view, &"admin".into()).unwrap();
             (images.len(), archived.len())
         })

@@ -16,7 +16,7 @@ use kedge_model::job::{Job, JobState};
 use kedge_model::tokens::NodeId;
 use kedge_peer::rpc::wire::{Answer, Lane, PeerError, Request};
 use kedge_peer::rpc::{Boxed, Serve, Transport};
-use kedge_state::query;
+use kedge_state::feed;
 use kedge_storage::blobs::BlobDigest;
 use ractor::Actor;
 use std::collections::{BTreeMap, BTreeSet};
@@ -225,7 +225,7 @@ async fn a_generation_made_on_one_node_is_fetched_by_another() {
     let activate = ActivateGeneration { job: None, generation, drivers: Vec::new() };
     peers.propose(Command::ActivateGeneration(Box::new(activate))).await;
     other.handle.confirm_read().await.unwrap();
-    assert!(other.handle.read(query::feed::state).unwrap().active.is_some());
+    assert!(other.handle.read(feed::state).unwrap().active.is_some());
     let name = BlobDigest::new(*blob.as_bytes());
     let local = other.handle.blobs();
     local.remove(&name).unwrap();

@@ -16,7 +16,7 @@ use kedge_cluster::{Engine, Handle};
 use kedge_model::cluster::LEVEL;
 use kedge_model::command::{AddImage, Bootstrap, Command, PolicySeed};
 use kedge_model::job::{Job, JobState};
-use kedge_state::query;
+use kedge_state::job;
 use kedge_storage::secrets::NodeKey;
 use ractor::ActorRef;
 use std::path::Path;
@@ -89,7 +89,7 @@ pub(crate) fn image(content: &str) -> Command {
 
 /// Waits until the jobs, as this node sees them, meet a condition.
 pub(crate) async fn until(shared: &Shared, met: impl Fn(&[Job]) -> bool) -> Vec<Job> {
-    let jobs = || shared.handle.read(query::job::list).unwrap();
+    let jobs = || shared.handle.read(job::list).unwrap();
     let mut tick = tokio::time::interval(Duration::from_millis(5));
     let wait = async {
         loop {
@@ -142,7 +142,7 @@ impl World {
     }
 
     pub(crate) fn jobs(&self) -> Vec<Job> {
-        self.shared.handle.read(query::job::list).unwrap()
+        self.shared.handle.read(job::list).unwrap()
     }
 
     /// Waits until the pool has handled all earlier messages and has no lease request in flight.

@@ -116,8 +116,8 @@ impl Operation {
         match (&self, self.command()) {
             (Self::Read { key }, _) => {
                 let name = name(*key);
-                let read = handle
-                    .read_linearizable(|view| kedge_state::query::cluster::parameter(view, &name));
+                let read =
+                    handle.read_linearizable(|view| kedge_state::parameter::parameter(view, &name));
                 match read.await {
                     Ok(Ok(Some(found))) => Ended::Read(found.version, found.value),
                     Ok(Ok(None)) => Ended::Read(0, Vec::new()),

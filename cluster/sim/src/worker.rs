@@ -210,7 +210,7 @@ pub async fn watch(handle: Handle, manners: WorkerBehavior) {
 }
 
 fn held_now(view: &dyn kedge_storage::kv::View) -> Vec<HeldLease> {
-    let jobs = kedge_state::query::job::list(view).unwrap_or_default();
+    let jobs = kedge_state::job::list(view).unwrap_or_default();
     let held = jobs.into_iter().filter(|job| job.state == JobState::Leased);
     held.filter_map(|job| Some((job.id, job.epoch, job.lease?.until))).collect()
 }

@@ -92,7 +92,7 @@ fn first(command: &[u8], outcome: &Outcome, view: &dyn View) -> Option<FirstAppl
     let entry = kedge_state::decode_entry(command).ok()?;
     let jobs = jobs_of(&entry.command, outcome)
         .into_iter()
-        .map(|id| (id, kedge_state::query::job::get(view, id).ok().flatten()))
+        .map(|id| (id, kedge_state::job::get(view, id).ok().flatten()))
         .collect();
     Some(FirstApplication { entry, outcome: outcome.clone(), jobs })
 }

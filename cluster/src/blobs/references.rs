@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use kedge_peer::rpc::Boxed;
-use kedge_state::query;
+use kedge_state::blobs;
 use kedge_state::row::StateError;
 use kedge_storage::blobs::BlobDigest;
 use kedge_storage::kv::View;
@@ -37,7 +37,7 @@ pub trait References: Send + Sync + 'static {
 /// Returns the blobs that a state references.
 pub fn referenced_blobs(view: &dyn View) -> Result<ReferencedBlobs, StateError> {
     let blob = |digest: &[u8; 32]| BlobDigest::new(*digest);
-    let all = query::blobs::referenced(view)?.iter().map(|d| blob(d.as_bytes())).collect();
+    let all = blobs::referenced(view)?.iter().map(|d| blob(d.as_bytes())).collect();
     let feeds = kedge_state::feed_sync::active_blobs(view)?;
     let everywhere = feeds.iter().map(|digest| blob(digest.as_bytes())).collect();
     Ok(ReferencedBlobs { all, everywhere })

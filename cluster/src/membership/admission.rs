@@ -110,8 +110,7 @@ impl Inner {
     /// CA yet.
     fn signer(&self) -> Result<(Authority, Vec<Bytes>), AdmissionError> {
         let peered = self.peered.as_ref().ok_or(AdmissionError::NoPeers)?;
-        let rows =
-            self.storage.state.read(kedge_state::query::cluster::authorities).map_err(failed)?;
+        let rows = self.storage.state.read(kedge_state::authority::authorities).map_err(failed)?;
         let own = self.certificate_state().authority;
         let signer = rows.iter().find(|row| row.digest == own).or(rows.first());
         let signer = signer.ok_or(AdmissionError::NoAuthority)?;
@@ -210,7 +209,7 @@ impl Inner {
             return JoinRefusal::NotAdmitted(rejection.message);
         }
         let hash = JoinToken::hash_of(&request.secret.0);
-        let token = self.storage.state.read(|view| kedge_state::query::cluster::token(view, &hash));
+        let token = self.storage.state.read(|view| kedge_state::token::token(view, &hash));
         match token {
             Ok(Some(token)) if token.used_by.is_some() => JoinRefusal::Used,
             Ok(Some(_)) => JoinRefusal::Expired,

@@ -116,8 +116,7 @@ impl Inner {
         &self,
         peered: &PeerNetwork,
     ) -> Result<(Vec<AuthorityRow>, bool), AdmissionError> {
-        let read =
-            || self.storage.state.read(kedge_state::query::cluster::authorities).map_err(failed);
+        let read = || self.storage.state.read(kedge_state::authority::authorities).map_err(failed);
         let rows = read()?;
         let is_listed = |trusted: &Vec<u8>| rows.iter().any(|row| row.certificate == *trusted);
         if peered.transport.credentials().is_none_or(|known| known.trust().iter().all(is_listed)) {

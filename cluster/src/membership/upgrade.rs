@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use kedge_model::cluster::{LEVEL_WINDOW, Node, NodeState};
 use kedge_model::command::Command;
-use kedge_state::query::cluster;
+use kedge_state::{node, version};
 use tokio::time::Instant;
 
 use super::admission::{AdmissionError, failed};
@@ -31,7 +31,7 @@ pub(crate) const fn advertised_level(known: u32, level: u32) -> u32 {
 
 impl Inner {
     pub(crate) fn cluster_level(&self) -> Result<u32, AdmissionError> {
-        self.storage.state.read(cluster::level).map_err(failed)
+        self.storage.state.read(version::level).map_err(failed)
     }
 
     /// Returns the newest version that a node is known to support.
@@ -78,7 +78,7 @@ impl Handle {
         let deadline = Instant::now() + ADVERTISE_TIMEOUT;
         loop {
             let level = inner.cluster_level()?;
-            let mut nodes = self.read(cluster::nodes).map_err(failed)?;
+            let mut nodes = self.read(node::nodes).map_err(failed)?;
             nodes.retain(|node| node.state != NodeState::Removed);
             let advertised_level =
                 advertised_by_all(&nodes).filter(|advertised_level| *advertised_level > level);

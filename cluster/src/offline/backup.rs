@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 pub use kedge_backup::{BackupId, Digest, Passphrase, PassphraseError};
 use kedge_backup::{BackupMetadata, Writer};
-use kedge_state::query;
+use kedge_state::blobs;
 use kedge_storage::blobs::{BlobDigest, BlobError, BlobReader, Blobs};
 use kedge_storage::private_files;
 use kedge_storage::secrets::NodeKey;
@@ -63,7 +63,7 @@ pub async fn backup<W: Write + Send + 'static>(
     let early = handle.clone();
     // Touch the blobs before the snapshot, because they may become unreferenced right afterward.
     blocking(move || -> Result<(), BackupError> {
-        let referenced = early.read(query::blobs::referenced)?;
+        let referenced = early.read(blobs::referenced)?;
         for digest in referenced {
             early.blobs().touch(&BlobDigest::new(*digest.as_bytes()))?;
         }
@@ -144,7 +144,7 @@ fn referenced(snapshot: &SnapshotFile) -> Result<HashSet<Digest>, BackupError> {
     let mut reader = SnapshotReader::open(snapshot)?;
     let mut named = HashSet::new();
     while let Some((key, value)) = reader.next_record()? {
-        let found = query::blobs::of_row(&key, &value)?;
+        let found = blobs::of_row(&key, &value)?;
         named.extend(found.into_iter().map(|digest| *digest.as_bytes()));
     }
     Ok(named)

@@ -12,7 +12,7 @@ use kedge_model::event::{EventLevel, EventRecord};
 use kedge_model::tokens::{AccountName, Caller, JobId, RequestId};
 use kedge_peer::{ClusterId, Identity};
 use kedge_state::row::{self, StateError, at};
-use kedge_state::{query, schedule};
+use kedge_state::{job, schedule};
 use kedge_storage::data_dir::DataDir;
 use kedge_storage::keyspaces::{Key, Keyspace};
 use kedge_storage::kv::{Batch, Kv, Txn};
@@ -127,7 +127,7 @@ fn release_all(kv: &dyn Kv, beginning: &Beginning) -> Result<Vec<JobId>, Offline
             return Ok(released);
         }
         for id in held {
-            let job = query::job::get(kv, id)?;
+            let job = job::get(kv, id)?;
             let epoch = job.map(|job| job.epoch).ok_or_else(|| OfflineError::Refused {
                 job: id.0,
                 reason: "the job is leased but does not exist".to_owned(),

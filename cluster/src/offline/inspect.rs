@@ -253,7 +253,7 @@ impl InspectedState {
 
     /// Returns the jobs, oldest first.
     pub fn jobs(&self) -> Result<Vec<Job>, OfflineError> {
-        Ok(kedge_state::query::job::list(&self.kv)?)
+        Ok(kedge_state::job::list(&self.kv)?)
     }
 
     fn typed<R: Row>(&self, limit: usize) -> Shown {

@@ -13,7 +13,7 @@ use kedge_model::account::User;
 use kedge_model::key::ApiKey;
 use kedge_model::registry::Registry;
 use kedge_peer::ClusterId;
-use kedge_state::{notification, query, row};
+use kedge_state::{blobs, notification, row};
 use kedge_storage::blobs::{BlobDigest, Blobs};
 use kedge_storage::keyspaces::{Key, Keyspace};
 use kedge_storage::kv::View;
@@ -288,7 +288,7 @@ fn load(
 /// references are not checked, because backups of the first release may lack them.
 fn check_blobs(view: &dyn View, blobs: &Blobs) -> Result<(), OfflineError> {
     let mut missing = Vec::new();
-    for digest in query::blobs::referenced_permanently(view)? {
+    for digest in blobs::referenced_permanently(view)? {
         let digest = BlobDigest::new(*digest.as_bytes());
         if !blobs.contains(&digest)? {
             missing.push(digest);

@@ -92,7 +92,7 @@ pub(crate) async fn propose_many(node: &Handle, commands: Vec<Command>) {
 }
 
 pub(crate) fn names(node: &Handle) -> Vec<String> {
-    let accounts = node.read(|view| kedge_state::query::account::list(view).unwrap());
+    let accounts = node.read(|view| kedge_state::account::list(view).unwrap());
     accounts.into_iter().map(|account| account.name.0).collect()
 }
 

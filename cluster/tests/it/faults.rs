@@ -166,7 +166,7 @@ async fn linearizable_reads_see_what_was_acknowledged() {
     let dir = tempfile::tempdir().unwrap();
     let node = start(options(dir.path(), Engine::Memory)).await;
     propose(&node, bootstrap()).await.unwrap();
-    let accounts = node.read_linearizable(|view| kedge_state::query::account::list(view).unwrap());
+    let accounts = node.read_linearizable(|view| kedge_state::account::list(view).unwrap());
     assert_eq!(accounts.await.unwrap().len(), 1);
     stop(node).await;
 }

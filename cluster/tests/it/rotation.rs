@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use kedge_cluster::options::system_clock;
 use kedge_cluster::status::ClusterStatus;
 use kedge_cluster::{Engine, Handle, Options, Peering};
-use kedge_state::query;
+use kedge_state::authority;
 
 use crate::common::{create, options, propose, start, stop};
 use crate::loopback::{found, free_address, join, peer_options, until};
@@ -14,7 +14,7 @@ use crate::loopback::{found, free_address, join, peer_options, until};
 const DAY_MS: i64 = 86_400_000;
 
 fn authorities_count(node: &Handle) -> usize {
-    node.read(query::cluster::authorities).unwrap().len()
+    node.read(authority::authorities).unwrap().len()
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -11,7 +11,7 @@ use kedge_model::cluster::LEVEL_FIRST;
 use kedge_model::command::Command;
 use kedge_model::command::entities::Change;
 use kedge_model::key;
-use kedge_state::query::cluster;
+use kedge_state::version;
 
 use crate::common::{options, propose, start, stop};
 use crate::loopback::{found, free_address, join, peer_options, until};
@@ -26,7 +26,7 @@ async fn up(dir: &Path, listen: SocketAddr, level: u32) -> Handle {
 
 /// Finalizes an upgrade as an operator would.
 async fn finalize(node: &Handle) -> u32 {
-    let mut level = node.read(cluster::level).unwrap();
+    let mut level = node.read(version::level).unwrap();
     while let Some(next) = node.next_level(level).await.unwrap() {
         assert_eq!(next, level + 1, "released programs know no other way");
         propose(node, Command::SetClusterLevel { level: next }).await.unwrap();

@@ -11,8 +11,7 @@ use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::tokens::AccountName;
 use kedge_policy::default::default_policy;
-use kedge_state::query;
-use kedge_state::query::account::AccountKey;
+use kedge_state::account::{self, AccountKey};
 
 fn account_not_found() -> AppError {
     // The contract fixes this text.
@@ -63,7 +62,7 @@ impl App {
         state: Option<AccountState>,
     ) -> Result<Vec<Account>, AppError> {
         self.allow_system(identity, Permission::ListAccounts)?;
-        let list = |handle: &Handle| handle.read(query::account::list);
+        let list = |handle: &Handle| handle.read(account::list);
         let mut accounts = self.read_blocking(list).await?;
         accounts.retain(|account| state.is_none_or(|state| account.state == state));
         Ok(accounts)
@@ -80,13 +79,13 @@ impl App {
     }
 
     pub(crate) async fn existing_account(&self, name: &AccountName) -> Result<Account, AppError> {
-        let found = self.handle().read(|view| query::account::get(view, name));
+        let found = self.handle().read(|view| account::get(view, name));
         found?.ok_or_else(account_not_found)
     }
 
     /// The key of what this node remembers for an account.
     pub(crate) fn account_key(&self, name: &AccountName) -> Result<AccountKey, AppError> {
-        Ok(self.handle().read(|view| query::account::key(view, name))?)
+        Ok(self.handle().read(|view| account::key(view, name))?)
     }
 
     /// Makes an account with the default policy, active.

@@ -26,7 +26,7 @@ use kedge_model::command::{Command, Response, entities};
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::tokens::AccountName;
-use kedge_state::{admission as state, query};
+use kedge_state::{account, admission as state};
 
 pub use kedge_model::admission::{Mode, Outcome, Pin};
 
@@ -148,7 +148,7 @@ impl App {
         let account = AccountName(account.to_owned());
         let found = self.handle().read(|view| {
             // One that is disabled has no say in what runs, and its logins are not used.
-            let owner = query::account::get(view, &account)?;
+            let owner = account::get(view, &account)?;
             if owner.is_none_or(|owner| owner.state != AccountState::Enabled) {
                 return Ok(None);
             }

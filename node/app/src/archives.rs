@@ -15,7 +15,7 @@ use kedge_model::limits::ARCHIVE_IMAGES_MAX;
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_state::row::StateError;
-use kedge_state::{archive, query};
+use kedge_state::{archive, image, tag};
 
 /// How much is archived.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -115,7 +115,7 @@ impl App {
             let Some(mut archived) = archive::get(view, &identity.account, digest)? else {
                 return Ok(None);
             };
-            let older = query::image::older_tags(view, &archived.image)?;
+            let older = tag::older_tags(view, &archived.image)?;
             archived.image.tags.extend(older);
             Ok::<_, StateError>(Some(archived))
         })?;
@@ -146,8 +146,7 @@ impl App {
             let refusal = match text.parse::<Digest>() {
                 Err(error) => Some(error.to_string()),
                 Ok(digest) => {
-                    let image =
-                        self.handle().read(|view| query::image::get(view, account, &digest))?;
+                    let image = self.handle().read(|view| image::get(view, account, &digest))?;
                     let runs = image.is_some_and(|image| running.has(&image));
                     if !runs {
                         wanted.push((at, digest));

@@ -21,7 +21,7 @@ use kedge_model::command::{Command, Response};
 use kedge_model::limits::{ATTEMPTS_MAX, AUDIT_TEXT_BYTES_MAX};
 use kedge_model::permission::Permission;
 use kedge_model::tokens::{AccountName, Caller};
-use kedge_state::{audit as state, query};
+use kedge_state::{audit as state, version};
 use parking_lot::Mutex;
 use std::collections::{HashSet, VecDeque};
 use std::future::Future;
@@ -113,7 +113,7 @@ impl App {
     /// A command as it is proposed: with the request behind it, once all nodes know the audit log.
     pub(crate) fn audited(&self, command: Command) -> Result<Command, AppError> {
         let Ok(origin) = ORIGIN.try_with(Origin::clone) else { return Ok(command) };
-        if self.handle().read(query::cluster::level)? < audit::LEVEL {
+        if self.handle().read(version::level)? < audit::LEVEL {
             return Ok(command);
         }
         Ok(Command::Audited(Box::new(Audited { origin, command })))
@@ -151,7 +151,7 @@ impl App {
 
     /// Writes a batch of the queued records.
     pub(crate) async fn tell_refusals(&self) {
-        let Ok(level) = self.handle().read(query::cluster::level) else { return };
+        let Ok(level) = self.handle().read(version::level) else { return };
         let batch: Vec<(Attempt, String)> = {
             let mut hour = self.inner.attempts.0.lock();
             let count = hour.waiting.len().min(ATTEMPTS_MAX);

@@ -9,7 +9,7 @@ use kedge_cluster::Handle;
 use kedge_model::account::User;
 use kedge_model::command::{Bootstrap, Command, PolicySeed};
 use kedge_model::tokens::{AccountName, Caller};
-use kedge_state::query;
+use kedge_state::{account, user};
 
 /// The first user's name.
 pub const ADMIN: &str = "admin";
@@ -20,7 +20,7 @@ pub const ADMIN: &str = "admin";
 /// When the state cannot be read.
 pub fn is_initialised(handle: &Handle) -> Result<bool, AppError> {
     let admin = AccountName::from(AccountName::ADMIN);
-    Ok(handle.read(|view| query::account::get(view, &admin))?.is_some())
+    Ok(handle.read(|view| account::get(view, &admin))?.is_some())
 }
 
 /// Opens something that the cluster has sealed, to see whether the vault has its key; `false` when
@@ -29,7 +29,7 @@ pub fn is_initialised(handle: &Handle) -> Result<bool, AppError> {
 /// # Errors
 /// It has another key, or the state cannot be read.
 pub fn check_vault(handle: &Handle, vault: &Vault) -> Result<bool, AppError> {
-    let admin = handle.read(|view| query::account::get(view, AccountName::admin()))?;
+    let admin = handle.read(|view| account::get(view, AccountName::admin()))?;
     let Some(admin) = admin else { return Ok(false) };
     let checked = vault.check(&admin.name, &admin.data_key);
     checked.map(|()| true).map_err(|error| AppError::internal(error.to_string()))
@@ -90,7 +90,7 @@ async fn default_seed(handle: &Handle) -> Result<PolicySeed, AppError> {
 /// # Errors
 /// When there is no such user, or the command is not accepted.
 pub async fn reset_password(handle: &Handle, user: &str) -> Result<String, AppError> {
-    let known: Option<User> = handle.read(|view| query::account::user(view, user))?;
+    let known: Option<User> = handle.read(|view| user::user(view, user))?;
     if known.is_none() {
         return Err(AppError::invalid(format!("user '{user}' not found in this data directory")));
     }

@@ -10,7 +10,7 @@ use kedge_artifact::reference::Reference;
 use kedge_model::evaluation::Evaluation;
 use kedge_model::image::{Image, ImageTag};
 use kedge_model::permission::Permission;
-use kedge_state::query;
+use kedge_state::{evaluation, policy};
 
 /// One evaluation with its reasons and the document it applied.
 pub type Verdict = kedge_actors::checks::evaluator::Verdict;
@@ -189,8 +189,8 @@ impl App {
     ) -> Result<String, AppError> {
         let account = &identity.account;
         let found = self.handle().read(|view| match id {
-            Some(id) => query::policy::get(view, account, id),
-            None => query::policy::active(view, account),
+            Some(id) => policy::get(view, account, id),
+            None => policy::active(view, account),
         });
         match found? {
             Some(policy) => Ok(policy.id),
@@ -205,9 +205,8 @@ impl App {
         policy: &str,
     ) -> Result<Vec<Evaluation>, AppError> {
         let (account, digest) = (&image.account, &image.digest);
-        let found = self
-            .handle()
-            .read(|view| query::evaluation::history(view, account, digest, tag, policy));
+        let found =
+            self.handle().read(|view| evaluation::history(view, account, digest, tag, policy));
         Ok(found?)
     }
 }

@@ -12,7 +12,7 @@ use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::tokens::NodeId;
 use kedge_sha256::Sha256;
-use kedge_state::query;
+use kedge_state::{node, token, version};
 
 pub use kedge_cluster::status::{ClusterStatus, NodeStatus};
 
@@ -95,7 +95,7 @@ impl App {
     /// 403.
     pub fn members(&self, identity: &Identity) -> Result<Vec<Node>, AppError> {
         self.allow_system(identity, Permission::GetClusterStatus)?;
-        let mut nodes = self.handle().read(query::cluster::nodes)?;
+        let mut nodes = self.handle().read(node::nodes)?;
         nodes.sort_by_key(|node| (node.state == NodeState::Removed, node.id));
         Ok(nodes)
     }
@@ -110,7 +110,7 @@ impl App {
     }
 
     pub(crate) fn existing_node(&self, name: &str) -> Result<Node, AppError> {
-        let nodes = self.handle().read(query::cluster::nodes)?;
+        let nodes = self.handle().read(node::nodes)?;
         named(nodes, name).ok_or_else(node_not_found)
     }
 
@@ -242,7 +242,7 @@ impl App {
     /// 403.
     pub fn join_tokens(&self, identity: &Identity) -> Result<Vec<JoinToken>, AppError> {
         self.allow_system(identity, Permission::ManageCluster)?;
-        let mut tokens = self.handle().read(query::cluster::tokens)?;
+        let mut tokens = self.handle().read(token::tokens)?;
         tokens.sort_by_key(|token| std::cmp::Reverse(token.created_at));
         Ok(tokens)
     }
@@ -297,7 +297,7 @@ impl App {
     /// 403, 409 while a node runs an older program.
     pub async fn finalize_upgrade(&self, identity: &Identity) -> Result<u32, AppError> {
         self.allow_system(identity, Permission::ManageCluster)?;
-        let mut level = self.handle().read(query::cluster::level)?;
+        let mut level = self.handle().read(version::level)?;
         while let Some(next) = self.handle().next_level(level).await.map_err(admission)? {
             self.propose(identity.caller(), Command::SetClusterLevel { level: next }).await?;
             level = next;

@@ -20,7 +20,7 @@ use kedge_cluster::status::ClusterStatus;
 use kedge_model::feed::DriverReport;
 use kedge_model::job::JobState;
 use kedge_model::permission::Permission;
-use kedge_state::query;
+use kedge_state::{driver, feed};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -338,10 +338,10 @@ impl App {
             is_disk_low: self.consensus().is_disk_low || self.handle().quorum().is_leader_disk_low,
             notice: self.options().notice.clone(),
             is_drill: self.handle().is_drill(),
-            has_data: self.handle().read(query::feed::state)?.active.is_some(),
+            has_data: self.handle().read(feed::state)?.active.is_some(),
             oldest_feed: self.system().estate().oldest_feed(None).await.map_err(|it| it.message),
             drivers: self.system().feeds().drivers()?,
-            reports: self.handle().read(query::feed::reports)?,
+            reports: self.handle().read(driver::reports)?,
             parked_count: parked.map(|(_, _, count)| count).sum(),
             tasks: self.system().tasks().status(),
             backups,

@@ -12,8 +12,7 @@ use kedge_model::limits::PAGE_ROWS_MAX;
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_policy::pattern::wildcard;
-use kedge_state::query;
-use kedge_state::query::event::Borrowed;
+use kedge_state::event::{self, Borrowed};
 
 /// Which events.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -131,7 +130,7 @@ impl App {
         let account = identity.account.clone();
         let events = self.read_blocking(move |handle| {
             let keeps = |event: &Borrowed<'_>| wanted.keeps(event);
-            handle.read(|view| query::event::find(view, &account, &keeps, part))
+            handle.read(|view| event::find(view, &account, &keeps, part))
         });
         events.await
     }
@@ -142,7 +141,7 @@ impl App {
     /// 403, 404.
     pub async fn get_event(&self, identity: &Identity, id: &str) -> Result<EventRecord, AppError> {
         self.allow(identity, Permission::GetEvent)?;
-        let found = self.handle().read(|view| query::event::get(view, &identity.account, id));
+        let found = self.handle().read(|view| event::get(view, &identity.account, id));
         found?.ok_or_else(event_not_found)
     }
 

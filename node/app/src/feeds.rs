@@ -14,7 +14,7 @@ use kedge_model::command::{Command, PutDriver, Response};
 use kedge_model::feed::{DriverReport, Generation};
 use kedge_model::job::{Job, JobState};
 use kedge_model::permission::Permission;
-use kedge_state::query;
+use kedge_state::{driver, feed, job};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -169,8 +169,8 @@ impl App {
     /// 403 when the account is not enabled.
     pub async fn list_feeds(&self, identity: &Identity) -> Result<Vec<FeedView>, AppError> {
         self.authorize(identity, &Need::Any)?;
-        let state = self.handle().read(query::feed::state)?;
-        let reports = self.handle().read(query::feed::reports)?;
+        let state = self.handle().read(feed::state)?;
+        let reports = self.handle().read(driver::reports)?;
         let groups = self.system().feeds().groups().await?;
         let drivers = self.system().feeds().drivers()?;
         let view = |dataset| {
@@ -212,7 +212,7 @@ impl App {
         identity: &Identity,
     ) -> Result<Vec<DriverView>, AppError> {
         self.authorize(identity, &Need::Any)?;
-        let reports = self.handle().read(query::feed::reports)?;
+        let reports = self.handle().read(driver::reports)?;
         let groups = self.system().feeds().groups().await?;
         let now = self.system().now();
         let view = |driver: FeedDriver| {
@@ -280,7 +280,7 @@ impl App {
             if Dataset::of_driver(&driver.name) != dataset || driver.enabled == enabled {
                 continue;
             }
-            let known = self.handle().read(|view| query::feed::driver(view, &driver.name))?;
+            let known = self.handle().read(|view| driver::driver(view, &driver.name))?;
             let mut settings = known.map(|known| known.settings).unwrap_or_default();
             settings.enabled = Some(enabled);
             let (name, expect) = (driver.name, Some(driver.version));
@@ -319,11 +319,11 @@ impl App {
         let patience = Duration::from_secs(u64::from(self.options().feed_sync_wait_s));
         let until = Instant::now() + patience;
         loop {
-            let found = self.handle().read(|view| query::job::get(view, job.id))?;
+            let found = self.handle().read(|view| job::get(view, job.id))?;
             let job = found.unwrap_or_else(|| (*job).clone());
             match job.state {
                 JobState::Done => {
-                    let reports = self.handle().read(query::feed::reports)?;
+                    let reports = self.handle().read(driver::reports)?;
                     let known = self.system().feeds().drivers()?;
                     let is_meant =
                         |name: &str| asked.is_empty() || asked.iter().any(|it| it == name);
@@ -349,7 +349,7 @@ impl App {
         if repeat::is_repeated() {
             return Ok(());
         }
-        let open = self.handle().read(query::feed::open_sync)?;
+        let open = self.handle().read(feed::open_sync)?;
         let waits = |job: &Job| job.state == JobState::Ready && job.failure.is_some();
         let Some(job) = open.filter(waits) else { return Ok(()) };
         // Under an id of its own: a repetition of this request withdraws nothing, and its first

@@ -20,8 +20,8 @@ use kedge_model::job::Job;
 use kedge_model::permission::Permission;
 use kedge_model::progress::Progress;
 use kedge_model::tokens::{AccountName, JobId};
-use kedge_state::query;
-use kedge_state::query::account::AccountKey;
+use kedge_state::account::{self, AccountKey};
+use kedge_state::{image, job};
 use parking_lot::Mutex;
 use std::collections::{HashMap, VecDeque};
 use std::net::IpAddr;
@@ -160,7 +160,7 @@ pub(crate) fn run(inner: &Arc<Inner>) {
 }
 
 fn kept(handle: &Handle, event: Option<Event>) -> Option<Kept> {
-    let key = |name: &AccountName| handle.read(|view| query::account::key(view, name));
+    let key = |name: &AccountName| handle.read(|view| account::key(view, name));
     match event {
         None => Some(Kept::Missed),
         Some(Event::ImageChanged { account, digest }) => {
@@ -319,12 +319,12 @@ impl Follower {
         match kept {
             Kept::Image(account, digest) if account == *own => {
                 let image =
-                    app.handle().read(|view| query::image::brief(view, &own.name, &digest)).ok()?;
+                    app.handle().read(|view| image::brief(view, &own.name, &digest)).ok()?;
                 Some(News::Image(digest, image.map(|image| image.analysis)))
             }
             Kept::Job(account, id) if account == *own => {
                 app.allow(&self.identity, Permission::ListJobs).ok()?;
-                let job = app.handle().read(|view| query::job::get(view, id)).ok()??;
+                let job = app.handle().read(|view| job::get(view, id)).ok()??;
                 Some(News::Job(Box::new(job)))
             }
             Kept::Analysis(account, progress) if account == *own => Some(News::Analysis(progress)),

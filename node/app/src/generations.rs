@@ -8,8 +8,8 @@ use kedge_model::command::Command;
 use kedge_model::feed::{DriverReport, FeedState, Generation, Hold};
 use kedge_model::feed_sync::FeedProgress;
 use kedge_model::permission::Permission;
-use kedge_state::query;
 use kedge_state::row::StateError;
+use kedge_state::{driver, feed};
 
 pub use kedge_actors::feeds::age::FeedAge;
 pub use kedge_actors::feeds::difference::DriverDifference;
@@ -88,12 +88,12 @@ impl App {
     pub fn feed_status(&self, identity: &Identity) -> Result<FeedStatus, AppError> {
         self.authorize(identity, &Need::Any)?;
         let status = self.handle().read(|view| {
-            let state = query::feed::state(view)?;
+            let state = feed::state(view)?;
             Ok::<_, StateError>(FeedStatus {
-                has_synced: has_synced(&state, &query::feed::reports(view)?),
+                has_synced: has_synced(&state, &driver::reports(view)?),
                 state,
-                hold: query::feed::hold(view)?,
-                is_syncing: query::feed::open_sync(view)?.is_some(),
+                hold: feed::hold(view)?,
+                is_syncing: feed::open_sync(view)?.is_some(),
                 progress: kedge_state::feed_sync::progress(view)?,
             })
         })?;
@@ -106,10 +106,7 @@ impl App {
     /// When the store fails.
     pub fn has_synced_feeds(&self) -> Result<bool, AppError> {
         Ok(self.handle().read(|view| {
-            Ok::<_, StateError>(has_synced(
-                &query::feed::state(view)?,
-                &query::feed::reports(view)?,
-            ))
+            Ok::<_, StateError>(has_synced(&feed::state(view)?, &driver::reports(view)?))
         })?)
     }
 

@@ -32,7 +32,7 @@ use kedge_model::image::{AnalysisState, Image};
 use kedge_model::permission::Permission;
 use kedge_model::scan::{Change, Scan};
 use kedge_model::tokens::AccountName;
-use kedge_state::query;
+use kedge_state::{feed, image, tag};
 use std::sync::Arc;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::{Instant, timeout_at};
@@ -88,7 +88,7 @@ impl App {
     /// # Errors
     /// When the state cannot be read.
     pub fn data_built_at(&self) -> Result<Option<Timestamp>, AppError> {
-        Ok(self.handle().read(query::feed::state)?.active.map(|active| active.built_at))
+        Ok(self.handle().read(feed::state)?.active.map(|active| active.built_at))
     }
 
     /// Takes a scan on. An image that is analysed already is not pulled again.
@@ -176,7 +176,7 @@ impl App {
         digest: &Digest,
         id: &ScanId,
     ) -> Result<bool, AppError> {
-        let known = self.handle().read(|view| query::image::get(view, account, digest))?;
+        let known = self.handle().read(|view| image::get(view, account, digest))?;
         let has_tag = |image: &Image| image.tags.iter().any(|tag| tag.full_tag() == id.full_tag());
         Ok(known.is_some_and(|image| failure(&image).is_none() && has_tag(&image)))
     }
@@ -222,7 +222,7 @@ impl App {
         image: &Image,
     ) -> Result<(), AppError> {
         let name = (id.registry.clone(), id.repository.clone(), id.tag.clone());
-        if self.handle().read(|view| query::image::seen_as(view, image, &name))?.is_some() {
+        if self.handle().read(|view| tag::seen_as(view, image, &name))?.is_some() {
             return Ok(());
         }
         let resolved = ResolvedImage {
@@ -242,7 +242,7 @@ impl App {
         account: &AccountName,
         digest: &Digest,
     ) -> Result<Option<Image>, AppError> {
-        let known = self.handle().read(|view| query::image::get(view, account, digest))?;
+        let known = self.handle().read(|view| image::get(view, account, digest))?;
         Ok(known.filter(is_single_manifest))
     }
 
@@ -259,7 +259,7 @@ impl App {
         let Some(members) = self.inner.scan_lookups.members.get(&key) else { return Ok(None) };
         let mut images = Vec::with_capacity(members.len());
         for member in members.iter() {
-            match self.handle().read(|view| query::image::get(view, account, member))? {
+            match self.handle().read(|view| image::get(view, account, member))? {
                 Some(image) => images.push(image),
                 None => return Ok(None),
             }
@@ -273,7 +273,7 @@ impl App {
         let until = Instant::now() + SCAN_REPORT_WAIT;
         let mut events = self.handle().events();
         loop {
-            let image = self.handle().read(|view| query::image::get(view, account, digest))?;
+            let image = self.handle().read(|view| image::get(view, account, digest))?;
             let is_under_way = image.is_some_and(|image| {
                 image.result.is_none() && image.analysis != AnalysisState::Failed
             });

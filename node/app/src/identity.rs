@@ -12,7 +12,7 @@ use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::role::FOREVER;
 use kedge_model::tokens::{AccountName, Caller};
 use kedge_state::row::StateError;
-use kedge_state::{access, provider, query, role};
+use kedge_state::{access, account, provider, role, user};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -202,10 +202,10 @@ impl App {
         if let Some(known) = callers.login(changes, name) {
             return Ok(Some(known));
         }
-        let Some(user) = self.handle().read(|view| query::account::user(view, name))? else {
+        let Some(user) = self.handle().read(|view| user::user(view, name))? else {
             return Ok(None);
         };
-        let account = self.handle().read(|view| query::account::get(view, &user.account))?;
+        let account = self.handle().read(|view| account::get(view, &user.account))?;
         let is_enabled = account.is_some_and(|account| account.state == AccountState::Enabled);
         let external = self.handle().read(|view| provider::of_user(view, name))?;
         let login = Arc::new(Login { user, is_enabled, external });
@@ -229,18 +229,17 @@ impl App {
             return Err(out_of_scope(identity.scope, &shown, Permission::GetAccount));
         }
         if identity.home.is_admin() {
-            let exists = self.handle().read(|view| query::account::get(view, &account))?;
+            let exists = self.handle().read(|view| account::get(view, &account))?;
             if exists.is_none() {
                 return Err(AppError::not_found("account_not_found", "User account not found"));
             }
             return Ok(Identity { account, ..identity });
         }
         let now = self.now();
-        let held =
-            self.handle().read(|view| match query::account::user(view, &identity.user)? {
-                Some(user) => role::of_user(view, &user, Some(&account), now),
-                None => Ok(Vec::new()),
-            })?;
+        let held = self.handle().read(|view| match user::user(view, &identity.user)? {
+            Some(user) => role::of_user(view, &user, Some(&account), now),
+            None => Ok(Vec::new()),
+        })?;
         if held.is_empty() {
             let shown: String = account.0.chars().take(NAME_BYTES_MAX).collect();
             return Err(forbidden(&shown, Permission::GetAccount));
@@ -331,7 +330,7 @@ impl App {
             if identity.home.is_admin() && account != &identity.home {
                 continue;
             }
-            let row = self.handle().read(|view| query::account::get(view, account))?;
+            let row = self.handle().read(|view| account::get(view, account))?;
             if row.is_none_or(|row| row.state != AccountState::Enabled) {
                 return Err(not_enabled(account));
             }

@@ -14,8 +14,8 @@ use kedge_model::image::{AnalysisState, Image, ImageTag};
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::tokens::AccountName;
-use kedge_state::query;
-use kedge_state::query::listing::ListedImage;
+use kedge_state::image;
+use kedge_state::listing::{self, ListedImage};
 use kedge_state::row::StateError;
 use wanted::Wanted;
 
@@ -175,7 +175,7 @@ impl App {
             let is_particular = wanted.is_particular();
             let mut listed = handle.read(|view| {
                 let keeps = |image: &Image| is_particular || wanted.keeps(image);
-                query::listing::select(view, &account, &wanted.images, keeps)
+                listing::select(view, &account, &wanted.images, keeps)
             })?;
             if listed.is_empty() && is_particular {
                 // Clients look at the status to learn that they must submit the image.
@@ -228,8 +228,8 @@ impl App {
         account: &AccountName,
         digest: &Digest,
     ) -> Result<Option<Image>, AppError> {
-        let found = self.handle().read(|view| match query::image::get(view, account, digest)? {
-            None => Ok(query::image::by_id(view, account, digest)?.into_iter().next()),
+        let found = self.handle().read(|view| match image::get(view, account, digest)? {
+            None => Ok(image::by_id(view, account, digest)?.into_iter().next()),
             found => Ok::<_, StateError>(found),
         })?;
         Ok(found)
@@ -250,9 +250,9 @@ impl App {
         let find = move |handle: &Handle| {
             handle.read(|view| {
                 let place = (registry.as_str(), repository.as_str());
-                let images = query::image::of_index(view, &account, place, &digest)?;
+                let images = image::of_index(view, &account, place, &digest)?;
                 match images.into_iter().min_by_key(|image| image.platform != default) {
-                    Some(image) => query::image::get(view, &account, &image.digest),
+                    Some(image) => image::get(view, &account, &image.digest),
                     None => Ok(None),
                 }
             })
@@ -268,10 +268,10 @@ impl App {
         let (account, default) = (account.clone(), self.inner.platform.clone());
         let find = move |handle: &Handle| {
             handle.read(|view| {
-                let images = query::image::list(view, &account)?.into_iter();
+                let images = image::list(view, &account)?.into_iter();
                 let of_index = images.filter(|image| image.parent_digest == index);
                 match of_index.min_by_key(|image| image.platform != default) {
-                    Some(image) => query::image::get(view, &account, &image.digest),
+                    Some(image) => image::get(view, &account, &image.digest),
                     None => Ok(None),
                 }
             })
@@ -333,15 +333,14 @@ impl App {
             return Ok(deletion(DeletionOutcome::NotFound));
         };
         let account = identity.account.clone();
-        let digest =
-            self.handle().read(|view| match query::image::get(view, &account, &digest)? {
-                Some(image) => Ok::<_, StateError>(image.digest),
-                // The digest of a configuration means the same image as everywhere.
-                None => {
-                    let found = query::image::by_id(view, &account, &digest)?.into_iter().next();
-                    Ok(found.map_or(digest, |image| image.digest))
-                }
-            })?;
+        let digest = self.handle().read(|view| match image::get(view, &account, &digest)? {
+            Some(image) => Ok::<_, StateError>(image.digest),
+            // The digest of a configuration means the same image as everywhere.
+            None => {
+                let found = image::by_id(view, &account, &digest)?.into_iter().next();
+                Ok(found.map_or(digest, |image| image.digest))
+            }
+        })?;
         let command = Command::DeleteImage { account, digest, force };
         match self.propose(identity.caller(), command).await {
             Ok(_) => Ok(deletion(DeletionOutcome::Deleting)),

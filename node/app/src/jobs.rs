@@ -9,7 +9,7 @@ use kedge_model::job::{Job, JobKind, JobState, Task};
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::tokens::JobId;
-use kedge_state::query;
+use kedge_state::job;
 
 /// Which jobs.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -138,7 +138,7 @@ impl App {
         let wanted = Wanted::read(filter)?;
         let page = self.read_blocking(move |handle| {
             wanted.page(|before| {
-                handle.read(|view| query::job::of_account(view, &account, before, JOBS_PAGE_MAX))
+                handle.read(|view| job::of_account(view, &account, before, JOBS_PAGE_MAX))
             })
         });
         page.await
@@ -146,7 +146,7 @@ impl App {
 
     async fn existing_job(&self, identity: &Identity, id: &str) -> Result<Job, AppError> {
         let id = read_id(id)?;
-        let found = self.handle().read(|view| query::job::get(view, id))?;
+        let found = self.handle().read(|view| job::get(view, id))?;
         // Another account's job is as good as none.
         found.filter(|job| job.account == identity.account).ok_or_else(job_not_found)
     }
@@ -162,7 +162,7 @@ impl App {
     ) -> Result<(Job, Option<usize>), AppError> {
         self.allow(identity, Permission::GetJob)?;
         let job = self.existing_job(identity, id).await?;
-        let ahead = self.handle().read(|view| query::job::ahead(view, &job))?;
+        let ahead = self.handle().read(|view| job::ahead(view, &job))?;
         Ok((job, ahead))
     }
 

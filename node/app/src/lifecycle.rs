@@ -9,7 +9,7 @@ use kedge_model::image::Image;
 use kedge_model::lifecycle::{Answer, Change, Conditions, LifecyclePolicy, Settings};
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
-use kedge_state::{lifecycle, query};
+use kedge_state::{account, lifecycle};
 
 impl App {
     /// The lifecycle policies, by name.
@@ -90,7 +90,7 @@ impl App {
         conditions: Conditions,
     ) -> Result<Vec<Image>, AppError> {
         self.allow_system(identity, Permission::GetLifecyclePolicy)?;
-        let accounts = self.handle().read(query::account::list)?;
+        let accounts = self.handle().read(account::list)?;
         let mut found = Vec::new();
         for account in accounts.iter().filter(|it| it.state == AccountState::Enabled) {
             let archives = self.system().archives();

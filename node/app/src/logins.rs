@@ -16,7 +16,7 @@ use kedge_model::command::Command;
 use kedge_model::command::entities::Change;
 use kedge_model::revocation as model;
 use kedge_model::tokens::{AccountName, Caller};
-use kedge_state::{query, revocation};
+use kedge_state::{account, revocation};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::net::IpAddr;
@@ -223,7 +223,7 @@ impl App {
 
     /// The wrapped key of the administrators' account, which every cluster has.
     pub(crate) fn token_key(&self) -> Result<Vec<u8>, AppError> {
-        let account = self.handle().read(|view| query::account::get(view, AccountName::admin()))?;
+        let account = self.handle().read(|view| account::get(view, AccountName::admin()))?;
         let account = account.ok_or_else(|| AppError::internal("admin account not found"))?;
         Ok(account.data_key)
     }

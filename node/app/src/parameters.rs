@@ -8,7 +8,7 @@ use kedge_model::command::{Command, Response};
 use kedge_model::limits::PAGE_ROWS_MAX;
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
-use kedge_state::query;
+use kedge_state::parameter;
 use kedge_state::row::StateError;
 
 /// A page of parameters by name.
@@ -41,7 +41,7 @@ impl App {
     /// 403, 404.
     pub fn get_parameter(&self, identity: &Identity, name: &str) -> Result<Parameter, AppError> {
         self.allow_system(identity, Permission::GetSystemConfig)?;
-        let found = self.handle().read(|view| query::cluster::parameter(view, name))?;
+        let found = self.handle().read(|view| parameter::parameter(view, name))?;
         found.ok_or_else(parameter_not_found)
     }
 
@@ -65,13 +65,13 @@ impl App {
                 // Names after the prefix follow the parameter that has just this name.
                 let begins = after.as_ref().is_none_or(|after| *after < prefix);
                 if begins && !prefix.is_empty() {
-                    found.extend(query::cluster::parameter(view, &prefix)?);
+                    found.extend(parameter::parameter(view, &prefix)?);
                 }
                 let from = if begins { Some(prefix.clone()) } else { after };
                 let from = from.filter(|name| !name.is_empty());
                 // One more than wanted tells whether there is another page.
                 let asked = (limit + 1).min(PAGE_ROWS_MAX);
-                let rows = query::cluster::parameters(view, from.as_deref(), asked)?;
+                let rows = parameter::parameters(view, from.as_deref(), asked)?;
                 let cut = rows.len() == asked;
                 found.extend(rows);
                 Ok::<_, StateError>((found, prefix, cut))

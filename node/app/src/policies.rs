@@ -17,7 +17,7 @@ use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_policy::packs::Pack;
 use kedge_policy::validate::ValidationProblem;
 use kedge_policy::{PolicyDocument, earlier};
-use kedge_state::query;
+use kedge_state::{policy, version};
 use serde_json::Value;
 
 /// A policy, with its document when that was asked for.
@@ -102,7 +102,7 @@ impl Budget {
 }
 
 async fn seed(app: &App, document: PolicyDocument) -> Result<PolicySeed, AppError> {
-    check_level(&document, app.handle().read(query::cluster::level)?)?;
+    check_level(&document, app.handle().read(version::level)?)?;
     let bytes = document_bytes(&document)?;
     Ok(PolicySeed {
         id: document.id,
@@ -140,7 +140,7 @@ impl App {
     ) -> Result<Vec<PolicyView>, AppError> {
         self.allow(identity, Permission::ListPolicies)?;
         let account = identity.account.clone();
-        let list = move |handle: &Handle| handle.read(|view| query::policy::list(view, &account));
+        let list = move |handle: &Handle| handle.read(|view| policy::list(view, &account));
         let (mut views, mut budget) = (Vec::new(), Budget::default());
         for policy in self.read_blocking(list).await? {
             let view = self.policy_view(policy, with_documents).await?;
@@ -167,7 +167,7 @@ impl App {
         identity: &Identity,
         id: &str,
     ) -> Result<Option<Policy>, AppError> {
-        let found = self.handle().read(|view| query::policy::get(view, &identity.account, id));
+        let found = self.handle().read(|view| policy::get(view, &identity.account, id));
         Ok(found?)
     }
 

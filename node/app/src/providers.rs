@@ -16,7 +16,7 @@ use kedge_model::provider::{self, GroupMapping, Protocol, Provider, RequiredSign
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::role::Profile;
 use kedge_model::tokens::{AccountName, Caller};
-use kedge_state::{group, provider as state, query};
+use kedge_state::{group, provider as state, user};
 
 /// Settings of a provider as somebody writes them.
 pub struct ProviderInput {
@@ -338,7 +338,7 @@ impl App {
     ) -> Result<Profile, AppError> {
         let change = provider::Change::Invite { user, account, provider };
         let name = self.external_user(identity.caller(), change).await?;
-        let user = self.handle().read(|view| query::account::user(view, &name))?;
+        let user = self.handle().read(|view| user::user(view, &name))?;
         self.profile(user.ok_or_else(|| AppError::unexpected("a user"))?, None)
     }
 

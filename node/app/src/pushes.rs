@@ -15,7 +15,7 @@ use kedge_model::permission::Permission;
 use kedge_model::subscription::Change;
 use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
-use kedge_state::{query, subscription};
+use kedge_state::{account, subscription};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -151,7 +151,7 @@ impl App {
         let name = name.and_then(|name| String::from_utf8(name).ok()).unwrap_or_default();
         let name = AccountName(name);
         let known = self.handle().read(|view| {
-            let account = query::account::get(view, &name)?;
+            let account = account::get(view, &name)?;
             let is_enabled = account.is_some_and(|it| it.state == AccountState::Enabled);
             let hook = subscription::hook(view, &name)?;
             Ok::<_, StateError>(hook.filter(|_| is_enabled))

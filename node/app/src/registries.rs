@@ -28,7 +28,7 @@ use kedge_model::permission::Permission;
 use kedge_model::reach::{self, Reach};
 use kedge_model::registry::{Registry, RegistryKind};
 use kedge_model::rejection::{Rejection, RejectionCode};
-use kedge_state::query;
+use kedge_state::{registry, version};
 
 /// A registry entry as a client sends it. No `Debug`: it holds a password.
 #[derive(Default)]
@@ -163,7 +163,7 @@ impl App {
         let account = identity.account.clone();
         self.read_blocking(move |handle| {
             handle.read(|view| {
-                let rows = query::registry::list(view, &account)?;
+                let rows = registry::list(view, &account)?;
                 rows.into_iter().map(|row| kedge_state::reach::entry(view, row)).collect()
             })
         })
@@ -198,7 +198,7 @@ impl App {
         // A name that could not have been stored is not there.
         let Ok(name) = check_registry_name(name) else { return Ok(None) };
         let found = self.handle().read(|view| {
-            let row = query::registry::get(view, &identity.account, &name)?;
+            let row = registry::get(view, &identity.account, &name)?;
             row.map(|row| kedge_state::reach::entry(view, row)).transpose()
         });
         Ok(found?)
@@ -284,7 +284,7 @@ impl App {
     ) -> Result<RegistryEntry, AppError> {
         let is_default = reach == Reach::default() || reach == before(&entry.registry);
         let is_plain = entry.kind == RegistryKind::DockerV2 && is_default;
-        let level = self.handle().read(query::cluster::level)?;
+        let level = self.handle().read(version::level)?;
         // Older nodes know no more, while a cluster is upgraded.
         let command = if is_plain && level < reach::LEVEL {
             Command::PutRegistry(Box::new(entry))

@@ -10,7 +10,7 @@ use crate::identity::Identity;
 use kedge_artifact::time::Timestamp;
 use kedge_model::tokens::RequestId;
 use kedge_sha256::Sha256;
-use kedge_state::query;
+use kedge_state::{request, version};
 use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
@@ -132,13 +132,13 @@ impl App {
         let look_up = |made: Option<Made>| -> Result<(Repeat, Vec<RequestId>), AppError> {
             let repeat = Repeat::new(identity, made, key, content);
             let whose = repeat.whose();
-            Ok((repeat, self.handle().read(|view| query::request::beginning(view, &whose))?))
+            Ok((repeat, self.handle().read(|view| request::beginning(view, &whose))?))
         };
         let made = [
             self.account_key(&identity.home)?.created_at.unwrap_or_default(),
             self.account_key(&identity.account)?.created_at.unwrap_or_default(),
         ];
-        let version = self.handle().read(query::cluster::version)?;
+        let version = self.handle().read(version::version)?;
         let (mut repeat, mut known) = look_up(None)?;
         if version.is_some_and(|it| is_dated(it.level, it.since, made, !known.is_empty())) {
             (repeat, known) = look_up(Some(made))?;

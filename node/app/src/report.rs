@@ -3,7 +3,7 @@
 use crate::limits::{REPORT_INTERVAL, REPORT_LEASES_MAX};
 use crate::{App, Inner};
 use kedge_cluster::Report;
-use kedge_state::query;
+use kedge_state::job;
 use std::sync::{Arc, Weak};
 use tokio::time::MissedTickBehavior;
 
@@ -24,7 +24,7 @@ pub(crate) fn run(inner: &Arc<Inner>) {
 impl App {
     fn tell_cluster(&self) {
         let own = self.system().node();
-        let held = self.handle().read(|view| query::job::held(view, REPORT_LEASES_MAX));
+        let held = self.handle().read(|view| job::held(view, REPORT_LEASES_MAX));
         let (jobs_count, problems) = match held {
             Ok(held) => (held.iter().filter(|lease| lease.node == own).count(), Vec::new()),
             Err(error) => (0, vec![format!("failed to read the state: {error}")]),

@@ -15,7 +15,7 @@ use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::report::{Answer, Change, Definition, Outcome, Report, Run};
 use kedge_model::tokens::{AccountName, Caller};
-use kedge_state::{query, report as state};
+use kedge_state::{account, report as state};
 use std::sync::Arc;
 
 /// Bytes that are written before they are sent.
@@ -298,7 +298,7 @@ impl App {
             }
             true => {
                 self.authorize(identity, &Need::System(Permission::ViewReports))?;
-                let all = self.handle().read(query::account::list)?;
+                let all = self.handle().read(account::list)?;
                 all.into_iter().map(|account| account.name).collect()
             }
         };

@@ -14,7 +14,7 @@ use kedge_model::subscription::{
     Answer, Change, SubscriptionKind, SubscriptionState, SubscriptionTarget, TagChoice, Watch,
     WatchedRepository,
 };
-use kedge_state::query;
+use kedge_state::registry;
 use kedge_state::row::StateError;
 use kedge_state::subscription::{self, EffectiveSubscription};
 use std::collections::HashSet;
@@ -58,7 +58,7 @@ impl App {
         let account = identity.account.clone();
         let read = move |handle: &Handle| {
             handle.read(|view| {
-                let registries = query::registry::list(view, &account)?;
+                let registries = registry::list(view, &account)?;
                 let rows = subscription::list(view, &account, SubscriptionKind::RepoUpdate)?;
                 let rows = rows.into_iter().filter(|row| row.state != SubscriptionState::Deleted);
                 rows.map(|row| {

@@ -14,7 +14,7 @@ use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::role::{self, HeldRole, Member, Profile};
 use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
-use kedge_state::{access, own_role as own_roles, query, role as state};
+use kedge_state::{access, account, own_role as own_roles, role as state, user};
 
 /// Which members of roles.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -109,11 +109,11 @@ impl App {
     ) -> Result<Vec<(HeldRole, Option<Account>)>, AppError> {
         let now = self.now();
         self.handle().read(|view| {
-            let user = query::account::user(view, &identity.user)?;
+            let user = user::user(view, &identity.user)?;
             let user = user.ok_or(AppError::Unauthenticated)?;
             let held = state::of_user(view, &user, None, now)?;
             let with_account = |held: HeldRole| {
-                let account = query::account::get(view, &held.member.account)?;
+                let account = account::get(view, &held.member.account)?;
                 Ok((held, account))
             };
             held.into_iter().map(with_account).collect()
@@ -159,10 +159,10 @@ impl App {
         let now = self.now();
         let known = self.handle().read(|view| {
             if identity.home.is_admin() {
-                let all = query::account::list(view)?;
+                let all = account::list(view)?;
                 return Ok::<_, StateError>(all.into_iter().map(|account| account.name).collect());
             }
-            let Some(user) = query::account::user(view, &identity.user)? else {
+            let Some(user) = user::user(view, &identity.user)? else {
                 return Ok(Vec::new());
             };
             let held = state::of_user(view, &user, None, now)?;
@@ -198,7 +198,7 @@ impl App {
         }
         let all = MemberFilter { user: filter.user.clone(), ..MemberFilter::default() };
         let mut found = self.role_members(identity, all).await?;
-        let known = self.handle().read(|view| query::account::user(view, user))?;
+        let known = self.handle().read(|view| user::user(view, user))?;
         let is_managed = known.is_some_and(|user| {
             self.authorize(identity, &Need::In(user.account, Permission::GetUser)).is_ok()
         });
@@ -356,7 +356,7 @@ impl App {
             may_know.as_ref().map_err(|_| user_not_found())?;
         }
         let now = self.now();
-        let row = self.handle().read(|view| query::account::user(view, user))?;
+        let row = self.handle().read(|view| user::user(view, user))?;
         let row = row.ok_or_else(user_not_found)?;
         let may_get = Need::In(row.account.clone(), Permission::GetUser);
         let is_visible = user == identity.user

@@ -16,7 +16,7 @@ use kedge_artifact::problem::Problem;
 use kedge_cluster::Handle;
 use kedge_model::evaluation::Action;
 use kedge_model::permission::Permission;
-use kedge_state::query;
+use kedge_state::listing;
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -213,8 +213,7 @@ impl App {
     ) -> Result<FoundImages<T>, AppError> {
         let ImageMatches { images, is_more, indexed } = found;
         let (images, rows): (Vec<_>, Vec<_>) = images.into_iter().unzip();
-        let read =
-            move |handle: &Handle| handle.read(|view| query::listing::with_tags(view, images));
+        let read = move |handle: &Handle| handle.read(|view| listing::with_tags(view, images));
         let views = self.read_blocking(read).await?;
         let images = views.into_iter().map(ImageView::from).zip(rows).collect();
         Ok(FoundImages { images, is_more, indexed })

@@ -12,7 +12,7 @@ use kedge_model::image::AnalysisState;
 use kedge_model::job::{JobKind, JobState};
 use kedge_model::permission::Permission;
 use kedge_model::tokens::NodeId;
-use kedge_state::query;
+use kedge_state::{driver, feed, image, job};
 use serde_json::Value;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -97,7 +97,7 @@ impl App {
     #[must_use]
     pub fn readiness(&self) -> Vec<Check> {
         let metrics = self.consensus();
-        let state = self.handle().read(query::feed::state);
+        let state = self.handle().read(feed::state);
         let store = match &state {
             Ok(_) => String::new(),
             Err(_) => "failed to read the state".to_owned(),
@@ -284,7 +284,7 @@ impl App {
     }
 
     fn count(&self) -> Result<Statistics, AppError> {
-        let jobs = self.handle().read(query::job::list)?;
+        let jobs = self.handle().read(job::list)?;
         let mut counts = Vec::new();
         for kind in JobKind::ALL {
             for state in JobState::ALL {
@@ -292,7 +292,7 @@ impl App {
                 counts.push((kind, state, fits.count() as u64));
             }
         }
-        let feeds = self.handle().read(query::feed::reports)?;
+        let feeds = self.handle().read(driver::reports)?;
         let drivers = self.system().feeds().drivers()?;
         let health = |row: DriverReport| {
             let is_enabled = drivers.iter().any(|it| it.name == row.name && it.enabled);
@@ -303,7 +303,7 @@ impl App {
         };
         Ok(Statistics {
             jobs: counts,
-            images: self.handle().read(query::image::counts)?,
+            images: self.handle().read(image::counts)?,
             feeds: feeds.into_iter().map(health).collect(),
             blob_bytes: self.handle().blobs().total_bytes(),
         })

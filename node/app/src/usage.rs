@@ -8,7 +8,7 @@ use kedge_model::image::AnalysisState;
 use kedge_model::permission::Permission;
 use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
-use kedge_state::{inventory, query, report, source};
+use kedge_state::{account, image, inventory, policy, report, source, user, version};
 
 /// How much there is.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -52,18 +52,18 @@ impl App {
             handle.read(|view| {
                 let accounts = match &only {
                     Some(account) => vec![account.clone()],
-                    None => query::account::list(view)?.into_iter().map(|it| it.name).collect(),
+                    None => account::list(view)?.into_iter().map(|it| it.name).collect(),
                 };
                 let mut usage = Usage::default();
                 for account in &accounts {
                     usage.accounts += 1;
-                    usage.users += query::account::users(view, account)?.len() as u64;
-                    for image in query::image::list(view, account)? {
+                    usage.users += user::users(view, account)?.len() as u64;
+                    for image in image::list(view, account)? {
                         usage.images += 1;
                         usage.analyzed_images +=
                             u64::from(image.analysis == AnalysisState::Analyzed);
                     }
-                    usage.policies += query::policy::list(view, account)?.len() as u64;
+                    usage.policies += policy::list(view, account)?.len() as u64;
                     usage.sources += source::list(view, account)?.len() as u64;
                     usage.reports += report::list(view, account)?.len() as u64;
                     let running = inventory::list(view, account)?;
@@ -92,8 +92,8 @@ impl App {
     pub fn installations(&self, identity: &Identity) -> Result<Vec<Installed>, AppError> {
         self.authorize(identity, &Need::Any)?;
         let (version, founded) = self.handle().read(|view| {
-            let first = query::account::get(view, AccountName::admin())?;
-            Ok::<_, StateError>((query::cluster::version(view)?, first))
+            let first = account::get(view, AccountName::admin())?;
+            Ok::<_, StateError>((version::version(view)?, first))
         })?;
         let raised = version.map(|version| Installed { level: version.level, at: version.since });
         let founded = founded.map(|account| Installed { level: 1, at: account.created_at });

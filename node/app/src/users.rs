@@ -13,7 +13,7 @@ use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::role::Profile;
 use kedge_model::tokens::AccountName;
-use kedge_state::{query, role};
+use kedge_state::{role, user};
 
 /// A user to be made.
 pub struct NewUser {
@@ -46,7 +46,7 @@ impl App {
     /// # Errors
     /// 401 when the user was deleted meanwhile.
     pub async fn own_user(&self, identity: &Identity) -> Result<Profile, AppError> {
-        let found = self.handle().read(|view| query::account::user(view, &identity.user));
+        let found = self.handle().read(|view| user::user(view, &identity.user));
         self.profile(found?.ok_or(AppError::Unauthenticated)?, None)
     }
 
@@ -73,7 +73,7 @@ impl App {
         self.allow_system(identity, Permission::ListAllUsers)?;
         let now = self.now();
         self.read_blocking(move |handle| {
-            handle.read(|view| role::show(view, query::account::all_users(view)?, None, now))
+            handle.read(|view| role::show(view, user::all_users(view)?, None, now))
         })
         .await
     }
@@ -94,7 +94,7 @@ impl App {
         self.read_blocking(move |handle| {
             handle.read(|view| {
                 // What somebody may do elsewhere is not this account's business.
-                role::show(view, query::account::users(view, &account)?, Some(&account), now)
+                role::show(view, user::users(view, &account)?, Some(&account), now)
             })
         })
         .await
@@ -122,7 +122,7 @@ impl App {
                 let mut names: Vec<String> =
                     members.into_iter().map(|held| held.member.user).collect();
                 names.dedup();
-                let users = names.iter().map(|name| query::account::user(view, name));
+                let users = names.iter().map(|name| user::user(view, name));
                 let users = users.filter_map(Result::transpose).collect::<Result<Vec<_>, _>>()?;
                 role::show(view, users, Some(&account), now)
             })
@@ -135,7 +135,7 @@ impl App {
         account: &AccountName,
         name: &str,
     ) -> Result<User, AppError> {
-        let found = self.handle().read(|view| query::account::user(view, name));
+        let found = self.handle().read(|view| user::user(view, name));
         found?.filter(|user| user.account == *account).ok_or_else(user_not_found)
     }
 
@@ -174,7 +174,7 @@ impl App {
             return Err(AppError::invalid("'password' is a required property"));
         };
         // Asked first: hashing for a name that is taken would be wasted work.
-        let taken = self.handle().read(|view| query::account::user(view, &user.name))?;
+        let taken = self.handle().read(|view| user::user(view, &user.name))?;
         if taken.is_some() && !repeat::is_repeated() {
             self.existing_account(&account).await?;
             return Err(Rejection::new(RejectionCode::UserExists, "User already exists").into());

@@ -9,7 +9,7 @@ use kedge_model::command::{Command, PutVex, Response};
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::vex::VexDocument;
-use kedge_state::query;
+use kedge_state::vex;
 use std::sync::Arc;
 
 pub use kedge_actors::checks::vex::UnusableStatementGroup;
@@ -30,7 +30,7 @@ impl App {
     /// 403.
     pub async fn list_vex_documents(&self, identity: &Identity) -> Result<Vec<VexView>, AppError> {
         self.allow(identity, Permission::ListVulnAnnotations)?;
-        let rows = self.handle().read(|view| query::vex::list(view, &identity.account))?;
+        let rows = self.handle().read(|view| vex::list(view, &identity.account))?;
         // A damaged document must not hide the list in which it can be found.
         let read = self.system().matcher().vex(&identity.account).await.unwrap_or_else(|error| {
             tracing::warn!(%error, "failed to summarize VEX documents");
@@ -53,7 +53,7 @@ impl App {
         name: &str,
     ) -> Result<Vec<u8>, AppError> {
         self.allow(identity, Permission::GetVulnAnnotation)?;
-        let found = self.handle().read(|view| query::vex::get(view, &identity.account, name))?;
+        let found = self.handle().read(|view| vex::get(view, &identity.account, name))?;
         let missing = || Rejection::new(RejectionCode::VexNotFound, "VEX document not found");
         Ok(self.system().get_blob(found.ok_or_else(missing)?.document).await?)
     }

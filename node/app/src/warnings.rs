@@ -13,7 +13,7 @@ use kedge_model::notification::{Delivery, DeliveryState};
 use kedge_model::provider::Protocol;
 use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
-use kedge_state::{key, notification, provider, query, reach};
+use kedge_state::{account, authority, clock, key, notification, provider, reach, registry, user};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -138,12 +138,12 @@ impl App {
 }
 
 fn collect(handle: &Handle, now: Timestamp) -> Result<Warnings, StateError> {
-    let mut accounts = handle.read(query::account::list)?;
+    let mut accounts = handle.read(account::list)?;
     accounts.retain(|account| account.state == AccountState::Enabled);
     let accounts: Vec<AccountName> = accounts.into_iter().map(|account| account.name).collect();
     let mut warnings = Warnings {
         certificates: certificates(handle, &accounts, now)?,
-        clock_ahead_ms: now.0 - handle.read(|view| query::clock::guarded(view, now))?.0,
+        clock_ahead_ms: now.0 - handle.read(|view| clock::guarded(view, now))?.0,
         ..Warnings::default()
     };
     for account in accounts {
@@ -163,7 +163,7 @@ fn expiring_keys(
     now: Timestamp,
 ) -> Result<Vec<(Timestamp, String)>, StateError> {
     let mut found = Vec::new();
-    for user in handle.read(|view| query::account::users(view, account))? {
+    for user in handle.read(|view| user::users(view, account))? {
         for (key, _) in handle.read(|view| key::of_user(view, &user.name))? {
             // A key that was created for less than a day, such as for one build, is meant to expire.
             let is_temporary = key.expires_at < key.created_at.plus_ms(DAY_MS);
@@ -211,7 +211,7 @@ fn certificates(
         }
     };
     // Only the newest CA signs; older ones are retired automatically.
-    if let Some(authority) = handle.read(query::cluster::authorities)?.first() {
+    if let Some(authority) = handle.read(authority::authorities)?.first() {
         let name = "the cluster CA certificate".to_owned();
         add(CertificateKind::ClusterCa, name, vec![expiry_ms(&authority.certificate)]);
     }
@@ -225,7 +225,7 @@ fn certificates(
         }
     }
     for account in accounts {
-        for entry in handle.read(|view| query::registry::list(view, account))? {
+        for entry in handle.read(|view| registry::list(view, account))? {
             let settings = handle.read(|view| reach::get(view, account, &entry.registry))?;
             let pem = settings.unwrap_or_default().certificates;
             let name = format!("a CA certificate of registry {} in {account}", entry.registry);

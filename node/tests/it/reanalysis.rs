@@ -4,7 +4,7 @@ use crate::imports::{sbom, send};
 use crate::running::report_shop;
 use kedge_artifact::digest::Digest;
 use kedge_model::image::{AnalysisResult, Image};
-use kedge_state::query;
+use kedge_state::image;
 use kedge_testkit::image::{Image as Built, debian_layers};
 use kedge_testkit::node::TestNode;
 use kedge_testkit::registry::FakeRegistry;
@@ -35,8 +35,7 @@ impl World {
 
     fn row(&self, digest: &str) -> Image {
         let (account, digest): (_, Digest) = ("admin".into(), digest.parse().unwrap());
-        let image =
-            self.node.node().handle().read(|view| query::image::get(view, &account, &digest));
+        let image = self.node.node().handle().read(|view| image::get(view, &account, &digest));
         image.unwrap().unwrap()
     }
 

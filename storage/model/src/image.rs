@@ -17,7 +17,7 @@ pub struct Image {
     /// Digest of the configuration, known once resolved.
     pub image_id: Option<Digest>,
     /// Tags, newest first. The row holds only the newest `IMAGE_TAGS_MAX` tags, so image lists and
-    /// command responses have only these. `query::image::get` returns all tags.
+    /// command responses have only these. `kedge_state::image::get` returns all tags.
     pub tags: Vec<ImageTag>,
     pub analysis: AnalysisState,
     pub created_at: Timestamp,

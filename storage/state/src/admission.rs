@@ -1,7 +1,8 @@
 //! Kubernetes admission webhooks and their decisions.
 
-use crate::apply::{Draft, Result, Work, add_image, cut, record_event, reject};
-use crate::query::event::Borrowed;
+use crate::apply::{Result, Work, cut, reject};
+use crate::event::{self, Borrowed, Draft};
+use crate::image;
 use crate::row::{self, StateError, at, rows};
 use kedge_model::account::Account;
 use kedge_model::admission::{Answer, Change, Decision, Mode, Outcome, Rule, Webhook};
@@ -78,7 +79,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
         }
         Change::Record(decisions) => record(work, decisions),
         Change::Analyze(command) => {
-            add_image(work, command, Priority::Admission)?;
+            image::add_as(work, command, Priority::Admission)?;
             Ok(Answer::Done)
         }
     }
@@ -154,7 +155,7 @@ fn record(work: &mut Work<'_, '_>, decisions: &[Decision]) -> Result<Answer> {
             details,
             service: SERVICE,
         };
-        record_event(work, account, draft)?;
+        event::record_for(work, account, draft)?;
     }
     Ok(Answer::Done)
 }

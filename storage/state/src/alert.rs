@@ -1,10 +1,11 @@
 //! Alerts. They are opened and closed in the same entry that records the verdict, so no verdict is
 //! missed.
 
-use crate::apply::{Draft, Result, Work, queue_reevaluation, record_event, reject};
-use crate::query;
+use crate::apply::{Result, Work, reject};
+use crate::event::{self, Draft};
 use crate::row::checks as at;
 use crate::row::{self, StateError, rows};
+use crate::{evaluation, image, policy, refresh, tag};
 use kedge_artifact::digest::Digest;
 use kedge_model::alert::{Alert, Answer, Change, Closed, Edit, LEVEL};
 use kedge_model::evaluation::{Action, Evaluation};
@@ -100,7 +101,7 @@ pub fn tag_status(
     account: &AccountName,
     (tag, policy): (&str, &str),
 ) -> Read<TagStatus> {
-    if query::policy::active(view, account)?.is_none_or(|active| active.id != policy) {
+    if policy::active(view, account)?.is_none_or(|active| active.id != policy) {
         return Ok(TagStatus::Gone(format!("the policy {policy} is not active any more")));
     }
     let images = newest_push(view, account, tag)?;
@@ -109,7 +110,7 @@ pub fn tag_status(
     }
     let mut standing = TagStatus::Passes;
     for digest in images {
-        match query::evaluation::latest(view, account, &digest, tag, policy)? {
+        match evaluation::latest(view, account, &digest, tag, policy)? {
             Some(verdict) if verdict.action == Action::Stop => {
                 return Ok(TagStatus::Fails(Box::new(verdict)));
             }
@@ -127,12 +128,12 @@ fn newest_push(view: &dyn View, account: &AccountName, tag: &str) -> Read<Vec<Di
         Some((registry, repository, tag))
     });
     let Some((registry, repository, name)) = parts else { return Ok(Vec::new()) };
-    let Some(tag) = query::image::tag(view, account, registry, repository, name)? else {
+    let Some(tag) = tag::tag(view, account, registry, repository, name)? else {
         return Ok(Vec::new());
     };
     let (mut images, mut index) = (Vec::new(), None);
     for (digest, _) in tag.history.into_iter().take(IMAGE_PLATFORMS_LOOK_MAX) {
-        let Some(image) = query::image::brief(view, account, &digest)? else { continue };
+        let Some(image) = image::brief(view, account, &digest)? else { continue };
         if *index.get_or_insert(image.parent_digest) != image.parent_digest {
             break;
         }
@@ -228,7 +229,7 @@ fn record_alert_event(
     let resource = ("image_tag", alert.tag.as_str());
     let (level, service) = (EventLevel::Info, "policy_engine");
     let draft = Draft { kind, level, resource, message, details, service };
-    record_event(work, &alert.account, draft)
+    event::record_for(work, &alert.account, draft)
 }
 
 fn put(work: &mut Work<'_, '_>, alert: &Alert) -> Result<()> {
@@ -315,7 +316,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
                 settle(work, account, (tag, policy))?;
             }
             for digest in images {
-                queue_reevaluation(work, account, digest)?;
+                refresh::queue_reevaluation(work, account, digest)?;
             }
             Ok(Answer::Done)
         }

@@ -1,9 +1,9 @@
 //! Vulnerability annotations on images.
 
-use crate::apply::{Result, Work, queue_reevaluation, reject};
-use crate::query;
+use crate::apply::{Result, Work, reject};
 use crate::row::checks as at;
 use crate::row::{self, StateError, rows};
+use crate::{image, refresh};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
 use kedge_artifact::vex::Status;
@@ -102,7 +102,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
         Change::Delete { account, digest, id } => {
             let known = existing(work, account, (digest, id))?;
             remove(work, &known)?;
-            queue_reevaluation(work, account, digest)?;
+            refresh::queue_reevaluation(work, account, digest)?;
             Ok(Answer::Count(1))
         }
         Change::Carry { account, from, to, ids } => carry(work, account, (from, to), ids),
@@ -139,7 +139,7 @@ fn is_same(a: &Subject, b: &Subject) -> bool {
 
 fn add(work: &mut Work<'_, '_>, annotation: Annotation) -> Result<Answer> {
     let Annotation { account, digest, subject, .. } = &annotation;
-    if query::image::brief(&work.txn, account, digest)?.is_none() {
+    if image::brief(&work.txn, account, digest)?.is_none() {
         return reject(RejectionCode::ImageNotFound, message::image_not_found());
     }
     let others = list(&work.txn, account, digest)?;
@@ -191,7 +191,7 @@ fn put(work: &mut Work<'_, '_>, annotation: Annotation) -> Result<Answer> {
     if let Some(end) = annotation.expires_at {
         row::mark(&mut work.txn, at::annotation_end(end, account, digest, *number))?;
     }
-    queue_reevaluation(work, account, digest)?;
+    refresh::queue_reevaluation(work, account, digest)?;
     Ok(Answer::Annotation(Box::new(annotation)))
 }
 
@@ -218,7 +218,7 @@ fn carry(
             message::annotation_batch_too_large(&VULN_ANNOTATIONS_MAX),
         );
     }
-    let is_gone = query::image::brief(&work.txn, account, to)?.is_none();
+    let is_gone = image::brief(&work.txn, account, to)?.is_none();
     if is_gone || is_carried(&work.txn, account, (from, to))? {
         return Ok(Answer::Count(0));
     }
@@ -252,7 +252,7 @@ fn end(work: &mut Work<'_, '_>) -> Result<Answer> {
             break;
         }
         work.txn.delete(key).map_err(StateError::from)?;
-        queue_reevaluation(work, &account, &digest)?;
+        refresh::queue_reevaluation(work, &account, &digest)?;
         count += 1;
     }
     Ok(Answer::Count(count))

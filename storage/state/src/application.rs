@@ -2,7 +2,7 @@
 
 use crate::apply::{Result, Work, reject};
 use crate::row::{self, Row, StateError, rows};
-use crate::{query, source};
+use crate::{image, source, tag};
 use kedge_artifact::digest::Digest;
 use kedge_model::application::{Answer, Application, Artifact, Association, Change, Version};
 use kedge_model::image::Image;
@@ -69,13 +69,13 @@ pub fn resolve_artifact(
     artifact: &Artifact,
 ) -> Read<ArtifactTarget> {
     let image = |digest: &Digest| {
-        let found = query::image::brief(view, account, digest)?;
+        let found = image::brief(view, account, digest)?;
         Ok(found.map_or(ArtifactTarget::Missing, |image| ArtifactTarget::Image(Box::new(image))))
     };
     match artifact {
         Artifact::Image(digest) => image(digest),
         Artifact::Tag { registry, repository, tag } => {
-            let tag = query::image::tag(view, account, registry, repository, tag)?;
+            let tag = tag::tag(view, account, registry, repository, tag)?;
             match tag.and_then(|tag| tag.history.first().copied()) {
                 Some((digest, _)) => image(&digest),
                 None => Ok(ArtifactTarget::Missing),

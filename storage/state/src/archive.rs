@@ -3,9 +3,11 @@
 //! An archived image has no image row, so lists, searches and feed refreshes ignore it. Its
 //! documents, evaluations and overflow tags stay in place.
 
-use crate::access;
-use crate::apply::{Draft, Result, Work, archiving, queue_reevaluation, record_event, reject};
+use crate::apply::{Result, Work, reject};
+use crate::event::{self, Draft};
+use crate::image::archiving;
 use crate::row::{self, StateError, archive_keys, at, rows};
+use crate::{access, refresh};
 use kedge_artifact::digest::Digest;
 use kedge_model::archive::{Answer, ArchivedImage, Change, LastRun, Moved, Rule, Terms};
 use kedge_model::event::EventLevel;
@@ -167,7 +169,7 @@ pub(crate) fn restore(
     let Some(archived) = get(&work.txn, account, digest)? else { return Ok(None) };
     row::delete(&mut work.txn, archive_keys::archived(account, digest))?;
     archiving::restore_image(work, &archived)?;
-    queue_reevaluation(work, account, digest)?;
+    refresh::queue_reevaluation(work, account, digest)?;
     let fact = ("system.image_analysis.restored_from_archive", message::image_restored());
     record_archive_event(work, account, fact, (&[digest], None))?;
     Ok(row::get(&work.txn, at::image(account, digest))?)
@@ -197,7 +199,7 @@ fn record_archive_event(
     details.extend(rule.map(|rule| ("rule".to_owned(), rule.clone())));
     let resource = ("image_digest", &*first.to_string());
     let level = EventLevel::Info;
-    record_event(
+    event::record_for(
         work,
         account,
         Draft { kind, level, resource, message, details, service: "catalog" },

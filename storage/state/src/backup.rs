@@ -1,7 +1,8 @@
 //! Records the outcomes of scheduled backups as events in the `admin` account. Backups have no
 //! rows.
 
-use crate::apply::{Draft, Result, Work, cut, record_event};
+use crate::apply::{Result, Work, cut};
+use crate::event::{self, Draft};
 use crate::row::Kind;
 use kedge_model::backup::{Answer, Change, Outcome};
 use kedge_model::event::EventLevel;
@@ -24,6 +25,6 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
     }
     let resource = ("backup", name.as_str());
     let draft = Draft { kind, level, resource, message, details, service: "cluster" };
-    record_event(work, AccountName::admin(), draft)?;
+    event::record_for(work, AccountName::admin(), draft)?;
     Ok(Answer::Done)
 }

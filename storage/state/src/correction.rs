@@ -1,6 +1,7 @@
 //! Package corrections.
 
-use crate::apply::{Result, Work, queue_reevaluation, reject};
+use crate::apply::{Result, Work, reject};
+use crate::refresh;
 use crate::row::checks as at;
 use crate::row::{self, StateError, rows};
 use kedge_artifact::digest::Digest;
@@ -61,7 +62,9 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
             Answer::Done
         }
     };
-    images.iter().try_for_each(|digest: &Digest| queue_reevaluation(work, account, digest))?;
+    images
+        .iter()
+        .try_for_each(|digest: &Digest| refresh::queue_reevaluation(work, account, digest))?;
     Ok(answer)
 }
 

@@ -1,6 +1,7 @@
 //! Exceptions: an account's accepted risks.
 
-use crate::apply::{Result, Work, queue_reevaluation, reject};
+use crate::apply::{Result, Work, reject};
+use crate::refresh;
 use crate::row::{self, StateError, at, rows};
 use kedge_artifact::digest::Digest;
 use kedge_model::exception::{Answer, Change, Exception, Scope, Subject};
@@ -131,5 +132,5 @@ fn queue_reevaluations(
     account: &AccountName,
     images: &[Digest],
 ) -> Result<()> {
-    images.iter().try_for_each(|digest| queue_reevaluation(work, account, digest))
+    images.iter().try_for_each(|digest| refresh::queue_reevaluation(work, account, digest))
 }

@@ -1,7 +1,7 @@
 //! The segments of generations, and the progress of the running feed sync.
 
-use crate::apply::{Result, Work, feed, reject};
-use crate::query;
+use crate::apply::{Result, Work, reject};
+use crate::feed;
 use crate::row::{self, StateError, rows};
 use kedge_artifact::digest::Digest;
 use kedge_model::feed_sync::{Answer, Change, FeedProgress, Segments, SyncProgress};
@@ -23,7 +23,7 @@ fn segments_key(manifest: &Digest) -> Key {
 
 /// Returns the blobs of the active generation: its manifest and segments, or its single file.
 pub fn active_blobs(view: &dyn View) -> std::result::Result<Vec<Digest>, StateError> {
-    let Some(active) = query::feed::state(view)?.active else { return Ok(Vec::new()) };
+    let Some(active) = feed::state(view)?.active else { return Ok(Vec::new()) };
     Ok([vec![active.blob], segments(view, &active.blob)?].concat())
 }
 
@@ -37,7 +37,7 @@ pub fn segments(
 
 /// Returns the progress of the running sync; empty until the sync first reports.
 pub fn progress(view: &dyn View) -> std::result::Result<Vec<FeedProgress>, StateError> {
-    let running = query::feed::open_sync(view)?.filter(|job| job.state == JobState::Leased);
+    let running = feed::open_sync(view)?.filter(|job| job.state == JobState::Leased);
     let stored = row::get::<SyncProgress>(view, Key::new(Keyspace::FeedProgress))?;
     let current =
         stored.filter(|it| running.is_some_and(|job| (job.id, job.epoch) == (it.job, it.epoch)));
@@ -69,9 +69,9 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
 }
 
 fn delete_unused(work: &mut Work<'_, '_>) -> Result<()> {
-    let mut used = query::feed::state(&work.txn)?.blobs();
-    used.extend(query::feed::hold(&work.txn)?.map(|hold| hold.waiting.blob));
-    used.extend(query::feed::compared(&work.txn)?);
+    let mut used = feed::state(&work.txn)?.blobs();
+    used.extend(feed::hold(&work.txn)?.map(|hold| hold.waiting.blob));
+    used.extend(feed::compared(&work.txn)?);
     for list in row::all::<Segments>(&work.txn, &Key::new(Keyspace::FeedSegments))? {
         if !used.contains(&list.manifest) {
             row::delete(&mut work.txn, segments_key(&list.manifest))?;

@@ -1,7 +1,8 @@
 //! Imports of externally generated SBOMs, stored as parts until the import is completed.
 
-use crate::apply::{Result, Work, import_image, put_vex, reject};
+use crate::apply::{Result, Work, reject};
 use crate::row::{self, StateError, rows};
+use crate::{image, vex};
 use kedge_artifact::time::Timestamp;
 use kedge_model::command::PutVex;
 use kedge_model::image::Image;
@@ -148,7 +149,7 @@ pub(crate) fn complete(
 pub(crate) fn store_vex(work: &mut Work<'_, '_>, vex: Option<&PutVex>) -> Result<()> {
     let Some(vex) = vex else { return Ok(()) };
     work.allow(&vex.account, Permission::CreateVulnAnnotation)?;
-    put_vex(work, vex)?;
+    vex::put(work, vex)?;
     Ok(())
 }
 
@@ -163,7 +164,7 @@ fn image(work: &mut Work<'_, '_>, import: &ImageImport) -> Result<Answer> {
     }
     store_vex(work, vex.as_ref())?;
     let from = import.clone().unwrap_or_default();
-    Ok(Answer::Image(Box::new(import_image(work, add, result, from)?)))
+    Ok(Answer::Image(Box::new(image::import(work, add, result, from)?)))
 }
 
 /// Deletes imports some time after they expire.

@@ -1,6 +1,7 @@
 //! Registered agents and their health.
 
-use crate::apply::{Draft, Result, Work, cut, record_event, reject};
+use crate::apply::{Result, Work, cut, reject};
+use crate::event::{self, Draft};
 use crate::row::{self, StateError, at, rows};
 use kedge_artifact::time::Timestamp;
 use kedge_model::event::EventLevel;
@@ -187,5 +188,9 @@ fn record_agent_event(
     details.retain(|(_, value)| !value.is_empty());
     let message = message(name, cluster);
     let (resource, service) = (("integration", known.uuid.as_str()), "catalog");
-    record_event(work, &known.account, Draft { kind, level, resource, message, details, service })
+    event::record_for(
+        work,
+        &known.account,
+        Draft { kind, level, resource, message, details, service },
+    )
 }

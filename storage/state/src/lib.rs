@@ -10,11 +10,15 @@
 //! entry, so the same log produces the same bytes on every peer. `apply` must not read a clock,
 //! generate random numbers, read the environment or iterate over an unordered collection.
 //!
-//! Only the consensus layer calls [`apply()`]. Any code with a view can call [`query`]. `row`
-//! defines the keys and row encodings, and most other modules hold the commands and queries of one
-//! entity.
+//! Only the consensus layer calls [`apply()`], which dispatches each command to the module of its
+//! entity. That module holds the entity's changes and its queries. `row` defines the keys and row
+//! encodings.
+//!
+//! Any code can run a query on any view: the store, a transaction or a snapshot. A query fails only
+//! if the store fails or a row cannot be decoded; a missing row is `None` or an empty list.
 
 pub mod access;
+pub mod account;
 pub mod action_plan;
 pub mod admission;
 pub mod alert;
@@ -23,27 +27,42 @@ pub mod application;
 pub mod apply;
 pub mod archive;
 pub mod audit;
+pub mod authority;
 pub mod backup;
+pub mod blobs;
+pub mod clock;
 pub mod codec;
 pub mod correction;
 pub mod day;
+pub mod driver;
+pub mod evaluation;
+pub mod event;
 pub mod exception;
+pub mod feed;
 pub mod feed_sync;
 pub mod group;
+pub mod image;
 pub mod import;
 pub mod integration;
 pub mod inventory;
+pub mod job;
 pub mod key;
 pub mod lifecycle;
+pub mod listing;
+pub mod node;
 pub mod notification;
 pub mod own_role;
-pub mod provider;
-
+pub mod parameter;
+pub mod policy;
 pub(crate) mod progress;
-pub mod query;
+pub mod provider;
+mod prune;
 pub mod reach;
+mod refresh;
+pub mod registry;
 pub mod relationship;
 pub mod report;
+pub mod request;
 pub mod revocation;
 pub mod role;
 pub mod row;
@@ -53,6 +72,11 @@ pub mod session;
 pub mod source;
 pub mod stig;
 pub mod subscription;
+pub mod tag;
+pub mod token;
+pub mod user;
+pub mod version;
+pub mod vex;
 
 pub use apply::{Applied, Applier, apply, is_remembered};
 pub use codec::{decode_entry, decode_outcome, encode_entry, encode_outcome};

@@ -25,9 +25,10 @@ pub(crate) use reschedule::reschedule;
 pub(crate) use route::{EventContext, release, route_event};
 pub(crate) use send::{forget_account, prune};
 
-use crate::access;
-use crate::apply::{Draft, Result, Work, record_event, reject};
+use crate::apply::{Result, Work, reject};
+use crate::event::{self, Draft};
 use crate::row::{self, rows};
+use crate::{access, refresh};
 use kedge_artifact::time::Timestamp;
 use kedge_model::account::{Account, AccountState};
 use kedge_model::event::EventLevel;
@@ -77,11 +78,11 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
             Ok(Answer::Done)
         }
         Change::Refreshed { changes, news } => {
-            crate::apply::record_refreshed(work, changes, news)?;
+            refresh::record(work, changes, news)?;
             Ok(Answer::Done)
         }
         Change::Arrived { account, digest, news } => {
-            crate::apply::notify_new_image(work, account, digest, news)?;
+            refresh::notify_new_image(work, account, digest, news)?;
             Ok(Answer::Done)
         }
     }
@@ -116,7 +117,7 @@ fn remind(
             details: vec![("ends_at".to_owned(), ends_at.to_string())],
             service: "notifications",
         };
-        record_event(work, account, draft)?;
+        event::record_for(work, account, draft)?;
     }
     row::put(&mut work.txn, key::reminded(), &now)?;
     Ok(Answer::Done)

@@ -1,8 +1,8 @@
 //! Identity providers and their users.
 
-use crate::apply::{Result, Work, cut, reject, write_external};
+use crate::apply::{Result, Work, cut, reject};
 use crate::row::{self, StateError, at, people, rows};
-use crate::{group, key, session};
+use crate::{account, group, key, session, user};
 use kedge_artifact::time::Timestamp;
 use kedge_model::account::{Account, User};
 use kedge_model::group::GroupId;
@@ -227,7 +227,7 @@ fn delete(work: &mut Work<'_, '_>, name: &str) -> Result<Answer> {
             continue;
         }
         if let Some(user) = row::get::<User>(&work.txn, at::user(&external.user))? {
-            crate::apply::remove_user(work, &user)?;
+            account::remove_user(work, &user)?;
         }
     }
     row::delete(&mut work.txn, people::provider(name))?;
@@ -250,7 +250,7 @@ fn invite(
     if row::get::<User>(&work.txn, at::user(user))?.is_some() {
         return reject(RejectionCode::UserExists, message::user_exists());
     }
-    write_external(work, account, user)?;
+    user::write_external(work, account, user)?;
     let external = ExternalUser {
         user: user.to_owned(),
         provider: provider.to_owned(),

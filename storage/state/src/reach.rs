@@ -1,7 +1,9 @@
 //! Registry connection settings, short-lived registry tokens, and login failures.
 
-use crate::apply::{Draft, Result, Work, postpone_job, put_registry, record_event, reject};
+use crate::apply::{Result, Work, reject};
+use crate::event::{self, Draft};
 use crate::row::{self, StateError, at, rows};
+use crate::{job, registry};
 use kedge_model::command::Response;
 use kedge_model::event::EventLevel;
 use kedge_model::image::Failure;
@@ -63,7 +65,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
     match change {
         Change::Put { entry, reach } => {
             check(reach)?;
-            let stored = put_registry(work, entry)?;
+            let stored = registry::put(work, entry)?;
             let key = at::registry_reach(&entry.account, &entry.registry);
             row::put(&mut work.txn, key, reach)?;
             let Response::Registry(registry) = stored else { return Ok(Answer::Done) };
@@ -88,7 +90,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
             Ok(Answer::Done)
         }
         Change::Wait { job, epoch, failure, until } => {
-            postpone_job(work, (*job, *epoch), failure, *until)?;
+            job::postpone(work, (*job, *epoch), failure, *until)?;
             Ok(Answer::Done)
         }
     }
@@ -149,7 +151,7 @@ fn record_login(
         details: Vec::new(),
         service: "catalog",
     };
-    record_event(work, account, draft)
+    event::record_for(work, account, draft)
 }
 
 /// Removes the related rows of a registry that was deleted, or replaced by an older node.

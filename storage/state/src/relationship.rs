@@ -1,6 +1,7 @@
 //! Relationships between images and source repositories.
 
-use crate::apply::{Result, Work, queue_reevaluation, reject};
+use crate::apply::{Result, Work, reject};
+use crate::refresh;
 use crate::row::{self, StateError, at, rows};
 use kedge_artifact::digest::Digest;
 use kedge_model::limits::{RELATIONSHIP_BYTES_MAX, RELATIONSHIPS_MAX};
@@ -104,7 +105,7 @@ fn queue_reevaluations(work: &mut Work<'_, '_>, known: &Relationship) -> Result<
         if side.kind == Kind::Image
             && let Ok(digest) = side.id.parse::<Digest>()
         {
-            queue_reevaluation(work, &known.account, &digest)?;
+            refresh::queue_reevaluation(work, &known.account, &digest)?;
         }
     }
     Ok(())

@@ -1,6 +1,7 @@
 //! Saved reports and their retained runs.
 
-use crate::apply::{Draft, Result, Work, record_event, reject};
+use crate::apply::{Result, Work, reject};
+use crate::event::{self, Draft};
 use crate::row::{self, StateError, rows};
 use kedge_artifact::time::Timestamp;
 use kedge_model::event::EventLevel;
@@ -223,7 +224,7 @@ fn record_run_event(work: &mut Work<'_, '_>, run: &Run) -> Result<()> {
     let details = vec![("run".to_owned(), run.id.clone())];
     let resource = ("report", run.report.as_str());
     let draft = Draft { kind, level, resource, message, details, service: "reports" };
-    record_event(work, &run.account, draft)
+    event::record_for(work, &run.account, draft)
 }
 
 /// Deletes the runs whose retention has expired.

@@ -5,7 +5,7 @@
 
 use crate::apply::{Result, Work, reject};
 use crate::row::{self, StateError, at, rows};
-use crate::{access, group, own_role, provider};
+use crate::{access, group, own_role, provider, user};
 use kedge_artifact::time::Timestamp;
 use kedge_model::account::{Account, Grant, Role, User};
 use kedge_model::limits::ROLE_MEMBERS_MAX;
@@ -94,7 +94,7 @@ pub fn of_account(
     account: &AccountName,
     now: Timestamp,
 ) -> std::result::Result<Vec<HeldRole>, StateError> {
-    let users = crate::query::account::users(view, account)?;
+    let users = user::users(view, account)?;
     let mut found: Vec<_> =
         users.iter().flat_map(first).filter(|held| held.member.account == *account).collect();
     let granted = row::all::<RoleMember>(view, &at::role_members(account))?;

@@ -11,7 +11,7 @@ pub mod checks;
 pub mod people;
 
 use crate::apply::entities;
-use crate::query::feed;
+use crate::feed;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
 use kedge_model::account::{Account, User};

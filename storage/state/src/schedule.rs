@@ -1,7 +1,7 @@
 //! Chooses the next job for a worker, as a pure function of a view.
 
-use crate::query::cluster;
 use crate::row::{self, StateError, at};
+use crate::version;
 use kedge_artifact::time::Timestamp;
 use kedge_model::cluster::LEVEL_FIRST;
 use kedge_model::job::{Job, JobKind, JobState, Priority};
@@ -75,7 +75,7 @@ pub fn next(
     now: Timestamp,
     limit: usize,
 ) -> Result<Vec<Job>, StateError> {
-    if cluster::level(view)? < LEVEL_FIRST {
+    if version::level(view)? < LEVEL_FIRST {
         return next_of_one_queue(view, kind, now, limit);
     }
     let mut jobs = Vec::new();
@@ -172,7 +172,7 @@ fn next_of_one_queue(
 /// in the past if a job is due.
 pub fn earliest(view: &dyn View, kind: JobKind) -> Result<Option<Timestamp>, StateError> {
     let mut firsts = Vec::new();
-    if cluster::level(view)? < LEVEL_FIRST {
+    if version::level(view)? < LEVEL_FIRST {
         for priority in [Priority::Interactive, Priority::Background] {
             let prefix = at::jobs_ready(kind).byte(priority.key_byte());
             firsts.extend(row::keys(view, &prefix, 1)?.first().and_then(|key| read_ready(key)));

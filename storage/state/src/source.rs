@@ -1,6 +1,7 @@
 //! Source repositories.
 
-use crate::apply::{Draft, Result, Work, record_event, reject};
+use crate::apply::{Result, Work, reject};
+use crate::event::{self, Draft};
 use crate::import;
 use crate::row::{self, StateError, rows};
 use kedge_model::event::EventLevel;
@@ -130,5 +131,5 @@ fn record_import_event(work: &mut Work<'_, '_>, source: &Source) -> Result<()> {
         details: vec![("source".to_owned(), source.name.to_string())],
         service: "catalog",
     };
-    record_event(work, &source.account, draft)
+    event::record_for(work, &source.account, draft)
 }

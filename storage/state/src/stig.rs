@@ -1,6 +1,7 @@
 //! STIG evaluations of images.
 
-use crate::apply::{Result, Work, queue_reevaluation, reject};
+use crate::apply::{Result, Work, reject};
+use crate::refresh;
 use crate::row::{self, StateError, at, rows};
 use kedge_artifact::digest::Digest;
 use kedge_model::image::Image;
@@ -66,13 +67,13 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
                 uploaded_at: work.at(),
             };
             row::put(&mut work.txn, of(account, digest).text(&row.id), &row)?;
-            queue_reevaluation(work, account, digest)?;
+            refresh::queue_reevaluation(work, account, digest)?;
             Ok(Answer::Evaluation(Box::new(row)))
         }
         Change::Delete { account, digest, id } => {
             existing(work, account, digest, id)?;
             row::delete(&mut work.txn, of(account, digest).text(id))?;
-            queue_reevaluation(work, account, digest)?;
+            refresh::queue_reevaluation(work, account, digest)?;
             Ok(Answer::Done)
         }
     }

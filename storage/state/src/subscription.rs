@@ -18,8 +18,9 @@ pub use query::{
     watched_tags,
 };
 
-use crate::apply::{Draft, Result, Work, record_event, reject};
-use crate::query as state;
+use crate::apply::{Result, Work, reject};
+use crate::event::{self, Draft};
+use crate::registry;
 use crate::row::{self, StateError, at, rows};
 use kedge_model::account::{Account, AccountState};
 use kedge_model::event::EventLevel;
@@ -285,7 +286,7 @@ pub(crate) fn registry_deleted(work: &mut Work<'_, '_>, deleted: &Registry) -> R
                 }
                 looked_at.clone_from(&name);
                 if deleted.fit(registry, repository).is_some()
-                    && state::registry::fitting(&work.txn, account, registry, repository)?.is_none()
+                    && registry::fitting(&work.txn, account, registry, repository)?.is_none()
                 {
                     without.push(name);
                 }
@@ -309,5 +310,5 @@ pub(crate) fn registry_deleted(work: &mut Work<'_, '_>, deleted: &Registry) -> R
         ],
         service: "catalog",
     };
-    record_event(work, account, draft)
+    event::record_for(work, account, draft)
 }

@@ -15,7 +15,7 @@ use kedge_model::job::{Job, JobState};
 use kedge_model::reach;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::{Caller, RequestId};
-use kedge_state::query;
+use kedge_state::{job, version};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -105,7 +105,7 @@ pub(super) async fn hold<W: Work>(
 
 /// Returns true if the cluster version supports postponing jobs.
 fn supports_postponing(shared: &Shared) -> bool {
-    shared.handle.read(query::cluster::level).is_ok_and(|level| level >= reach::LEVEL)
+    shared.handle.read(version::level).is_ok_and(|level| level >= reach::LEVEL)
 }
 
 /// Returns the command that postpones a job for the delay that a registry requested.
@@ -232,7 +232,7 @@ pub(super) async fn report(shared: &Shared, job: &Job, command: Command) {
 /// Returns true if an earlier try under the same epoch may have ended the job. This affects only
 /// logging and metrics.
 fn is_ended(shared: &Shared, job: &Job) -> bool {
-    let known = shared.handle.read(|view| query::job::get(view, job.id));
+    let known = shared.handle.read(|view| job::get(view, job.id));
     known.is_ok_and(|known| {
         known.is_some_and(|known| known.epoch == job.epoch && known.state != JobState::Leased)
     })

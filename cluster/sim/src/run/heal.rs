@@ -84,7 +84,7 @@ impl Run {
 
     fn open_jobs(&self) -> Option<usize> {
         let handle = self.machines.iter().find(|machine| !machine.is_retired())?.handle()?;
-        let jobs = handle.read(kedge_state::query::job::list).ok()?;
+        let jobs = handle.read(kedge_state::job::list).ok()?;
         Some(jobs.iter().filter(|job| !job.state.is_final()).count())
     }
 
@@ -129,7 +129,7 @@ impl Run {
                 continue;
             };
             states.push((node, index, digest));
-            jobs = handle.read(kedge_state::query::job::list).unwrap_or_default();
+            jobs = handle.read(kedge_state::job::list).unwrap_or_default();
             for (request, operation) in &self.acknowledged {
                 let key = Key::new(Keyspace::Requests).fixed(&request.0);
                 let known = handle.read(|view| row::get::<Answered>(view, key));

@@ -17,7 +17,7 @@ use kedge_model::command::{AddImage, Command, PolicySeed, PutPolicy, Response};
 use kedge_model::event::EventRecord;
 use kedge_model::job::{Job, JobState};
 use kedge_model::tokens::{AccountName, NodeId};
-use kedge_state::query;
+use kedge_state::{event, job, policy};
 use kedge_storage::blobs::BlobDigest;
 use kedge_storage::secrets::NodeKey;
 
@@ -88,18 +88,18 @@ async fn hold_a_job(node: &Handle) {
 }
 
 pub(super) fn jobs(node: &Handle) -> Vec<Job> {
-    node.read(|view| query::job::list(view).unwrap())
+    node.read(|view| job::list(view).unwrap())
 }
 
 pub(super) fn events(node: &Handle, kind: &str) -> Vec<EventRecord> {
     let admin = AccountName::from(AccountName::ADMIN);
-    let events = node.read(|view| query::event::list(view, &admin).unwrap());
+    let events = node.read(|view| event::list(view, &admin).unwrap());
     events.into_iter().filter(|event| event.kind == kind).collect()
 }
 
 pub(super) async fn document(node: &Handle, id: &str) -> Vec<u8> {
     let admin = AccountName::from(AccountName::ADMIN);
-    let policy = node.read(|view| query::policy::get(view, &admin, id).unwrap()).unwrap();
+    let policy = node.read(|view| policy::get(view, &admin, id).unwrap()).unwrap();
     node.get_blob(&BlobDigest::new(*policy.document.as_bytes())).await.unwrap()
 }
 

@@ -13,8 +13,8 @@ use kedge_model::admission::Change;
 use kedge_model::command::AddImage;
 use kedge_model::image::{AnalysisState, Image};
 use kedge_model::tokens::{AccountName, Caller};
-use kedge_state::query;
-use kedge_state::query::account::AccountKey;
+use kedge_state::account::AccountKey;
+use kedge_state::image;
 use quick_cache::sync::Cache;
 use std::sync::Arc;
 use tokio::time::timeout;
@@ -58,7 +58,7 @@ impl App {
         (written, now): (&Reference, Digest),
         is_dry_run: bool,
     ) -> Result<Members, AppError> {
-        let known = self.handle().read(|view| query::image::brief(view, account, &now))?;
+        let known = self.handle().read(|view| image::brief(view, account, &now))?;
         if known.as_ref().is_some_and(|image| is_submitted(image) && is_single_manifest(image)) {
             return Ok(Members::one(now));
         }
@@ -114,7 +114,7 @@ impl App {
 
     /// Whether an image is analysed, or will be.
     fn is_submitted(&self, account: &AccountName, digest: &Digest) -> Result<bool, AppError> {
-        let known = self.handle().read(|view| query::image::brief(view, account, digest))?;
+        let known = self.handle().read(|view| image::brief(view, account, digest))?;
         Ok(known.as_ref().is_some_and(is_submitted))
     }
 
@@ -209,7 +209,7 @@ impl App {
     ) -> Result<Result<Image, String>, AppError> {
         let mut events = self.handle().events();
         loop {
-            let found = self.handle().read(|view| query::image::get(view, account, &digest))?;
+            let found = self.handle().read(|view| image::get(view, account, &digest))?;
             let Some(image) = found else {
                 return Ok(Err("the image was deleted during the review".to_owned()));
             };

@@ -12,8 +12,8 @@ use kedge_model::image::Image;
 use kedge_model::tokens::AccountName;
 use kedge_policy::Action;
 use kedge_policy::pattern::wildcard;
-use kedge_state::query;
-use kedge_state::query::account::AccountKey;
+use kedge_state::account::AccountKey;
+use kedge_state::{image, policy};
 use quick_cache::sync::Cache;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
@@ -203,7 +203,7 @@ impl App {
             if !members.is_index {
                 seen.judged = Some(digest);
             }
-            let known = self.handle().read(|view| query::image::get(view, account, &digest))?;
+            let known = self.handle().read(|view| image::get(view, account, &digest))?;
             let analysed = match known.filter(|known| known.result.is_some()) {
                 Some(known) => Ok(known),
                 None if asked.is_dry_run => {
@@ -242,7 +242,7 @@ impl App {
         let account = &asked.webhook.account;
         // An image by its id, which only the machine has that runs it.
         if let Ok(id) = image.parse::<Digest>() {
-            let found = self.handle().read(|view| query::image::by_id(view, account, &id))?;
+            let found = self.handle().read(|view| image::by_id(view, account, &id))?;
             let members = match found.first() {
                 Some(known) => Members::one(known.digest),
                 None => {
@@ -310,8 +310,8 @@ impl App {
     ) -> Result<Found, AppError> {
         let account = &image.account;
         let found = self.handle().read(|view| match policy {
-            "" => query::policy::active(view, account),
-            id => query::policy::get(view, account, id),
+            "" => policy::active(view, account),
+            id => policy::get(view, account, id),
         })?;
         let Some(policy) = found else {
             return Ok(Found::Unknown(match policy {

@@ -8,7 +8,7 @@ use kedge_actors::registries::lookup::ResolvedImage;
 use kedge_artifact::digest::Digest;
 use kedge_model::scan::Scan;
 use kedge_model::tokens::AccountName;
-use kedge_state::query::account::AccountKey;
+use kedge_state::account::AccountKey;
 use quick_cache::sync::Cache;
 use std::convert::Infallible;
 use std::sync::Arc;

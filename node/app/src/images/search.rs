@@ -11,7 +11,7 @@ use kedge_actors::estate::{ImagePlace, IndexCoverage};
 use kedge_cluster::Handle;
 use kedge_model::evaluation::Action;
 use kedge_model::permission::Permission;
-use kedge_state::query;
+use kedge_state::listing;
 use std::sync::Arc;
 
 pub use kedge_actors::estate::{ImageFilter as SearchFilter, Order};
@@ -76,8 +76,8 @@ impl App {
         let (images, verdicts): (Vec<_>, Vec<_>) = page.items.into_iter().unzip();
         let read = move |handle: &Handle| {
             handle.read(|view| match history {
-                true => query::listing::with_tags(view, images),
-                false => query::listing::with_current_tags(view, images),
+                true => listing::with_tags(view, images),
+                false => listing::with_current_tags(view, images),
             })
         };
         let views = self.read_blocking(read).await?;

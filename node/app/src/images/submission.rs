@@ -16,9 +16,9 @@ use kedge_artifact::time::Timestamp;
 use kedge_model::command::{AddImage, Command, Response};
 use kedge_model::image::{AnalysisState, Image, ImageTag};
 use kedge_model::permission::Permission;
-use kedge_state::query;
-use kedge_state::query::image::TagName;
+use kedge_state::image;
 use kedge_state::row::StateError;
+use kedge_state::tag::{self, TagName};
 
 /// A submission, read and checked: what to resolve and under which tag to record it.
 #[derive(Debug, PartialEq, Eq)]
@@ -211,8 +211,8 @@ impl App {
         }
         let image = added.ok_or_else(|| AppError::invalid("the index has no images"))?;
         let (asked, older) = self.handle().read(|view| {
-            let asked = query::image::seen_as(view, &image, &checked.name())?;
-            Ok::<_, StateError>((asked, query::image::older_tag_count(view, &image)?))
+            let asked = tag::seen_as(view, &image, &checked.name())?;
+            Ok::<_, StateError>((asked, tag::older_tag_count(view, &image)?))
         })?;
         // The name that was asked for comes first. The others are not read for each new one.
         let mut tags = image.tags.clone();
@@ -239,7 +239,7 @@ impl App {
     }
 
     fn known(&self, identity: &Identity, digest: &Digest) -> Result<Option<Image>, AppError> {
-        Ok(self.handle().read(|view| query::image::brief(view, &identity.account, digest))?)
+        Ok(self.handle().read(|view| image::brief(view, &identity.account, digest))?)
     }
 
     /// Whether submitting one more image of an index would change nothing but the tag's history.
@@ -255,7 +255,7 @@ impl App {
             return Ok(false);
         };
         let name = checked.name();
-        let seen = self.handle().read(|view| query::image::seen_as(view, &image, &name))?;
+        let seen = self.handle().read(|view| tag::seen_as(view, &image, &name))?;
         Ok(seen.is_some())
     }
 

@@ -9,7 +9,7 @@ use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
 use kedge_model::image::{AnalysisState, Image};
 use kedge_model::permission::Permission;
-use kedge_state::query;
+use kedge_state::listing;
 use kedge_state::row::StateError;
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -152,9 +152,8 @@ impl App {
                     && (search.analysis.is_empty() || search.analysis.contains(&image.analysis))
                     && since.is_none_or(|since| image.analyzed_at.is_some_and(|at| at >= since))
             };
-            let wanted = query::listing::ListingFilter { history: true, ..Default::default() };
-            let listed =
-                handle.read(|view| query::listing::select(view, &account, &wanted, keeps))?;
+            let wanted = listing::ListingFilter { history: true, ..Default::default() };
+            let listed = handle.read(|view| listing::select(view, &account, &wanted, keeps))?;
             let mut found: Vec<TagRow> =
                 listed.into_iter().flat_map(|row| rows(row.into(), &search)).collect();
             found.sort_by(|one, other| {

@@ -7,7 +7,7 @@ use kedge_artifact::digest::Digest;
 use kedge_artifact::reference::Reference;
 use kedge_artifact::time::Timestamp;
 use kedge_model::image::{AnalysisState, Image};
-use kedge_state::query::listing;
+use kedge_state::listing;
 
 /// A filter, read.
 pub(super) struct Wanted {

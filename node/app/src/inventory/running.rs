@@ -15,9 +15,8 @@ use kedge_model::image::Image;
 use kedge_model::inventory::{Inventory, Runtime};
 use kedge_model::permission::Permission;
 use kedge_model::tokens::AccountName;
-use kedge_state::inventory as state;
-use kedge_state::query;
 use kedge_state::row::StateError;
+use kedge_state::{image, inventory as state};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -100,7 +99,7 @@ impl App {
         let machines = self.machines_of(account, &contexts).await?;
         let mut found = gather(&contexts, &machines, filter.history, self.now());
         if let Some(digest) = filter.digest {
-            let image = self.handle().read(|view| query::image::brief(view, account, &digest))?;
+            let image = self.handle().read(|view| image::brief(view, account, &digest))?;
             let (own, names) = (digest.to_string(), names_of(image.as_ref()));
             found.retain(|(platform, it)| {
                 let both = platform.as_ref().zip(image.as_ref());

@@ -8,7 +8,7 @@ use crate::limits::KEYS_NAMED_MAX;
 use kedge_model::key::ApiKey;
 use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
-use kedge_state::{key, query};
+use kedge_state::{key, user};
 
 const CHECK: &str = "integration-keys";
 
@@ -23,7 +23,7 @@ impl App {
     pub(crate) fn check_integration_keys(&self) -> Result<Finding, AppError> {
         let mut names = Vec::new();
         self.handle().read(|view| {
-            for user in query::account::users(view, AccountName::admin())? {
+            for user in user::users(view, AccountName::admin())? {
                 for (key, _) in key::of_user(view, &user.name)? {
                     let is_active = self.key_status(&key) == KeyStatus::Active;
                     if is_active && is_integration_key(&key) && !key::is_account_only(view, &key)? {

@@ -42,8 +42,7 @@ impl App {
         let found = self.stored_policy(identity, id).await?;
         let policy = found.ok_or_else(|| policy_not_found("policy not found"))?;
         let list = move |handle: &Handle| {
-            let versions =
-                handle.read(|view| kedge_state::query::policy::versions(view, &policy))?;
+            let versions = handle.read(|view| kedge_state::policy::versions(view, &policy))?;
             Ok::<_, kedge_state::row::StateError>((policy, versions))
         };
         self.read_blocking(list).await

@@ -7,8 +7,8 @@ use kedge_actors::reports;
 use kedge_model::account::AccountState;
 use kedge_model::report::{Answer, Change, Outcome, Run};
 use kedge_model::tokens::{AccountName, Caller};
-use kedge_state::query::clock::is_future;
-use kedge_state::{query, report as state};
+use kedge_state::clock::is_future;
+use kedge_state::{account, report as state};
 use std::collections::HashSet;
 use std::sync::{Arc, Weak};
 use tokio::sync::Mutex;
@@ -38,7 +38,7 @@ impl App {
     pub(crate) async fn look_at_reports(&self) -> Result<(), AppError> {
         let duty = self.system().duty();
         let leads = duty.is_leader && duty.is_settled;
-        for account in self.handle().read(query::account::list)? {
+        for account in self.handle().read(account::list)? {
             let reports = self.handle().read(|view| state::list(view, &account.name))?;
             if reports.is_empty() || account.state != AccountState::Enabled {
                 continue;

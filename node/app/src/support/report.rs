@@ -80,14 +80,14 @@ impl App {
             "voters_reachable": status.voters_reachable_count, "problems": status.problems,
             "nodes": status.nodes.iter().map(node).collect::<Vec<_>>(),
         });
-        let feeds = match self.handle().read(kedge_state::query::feed::reports) {
+        let feeds = match self.handle().read(kedge_state::driver::reports) {
             Ok(reports) => json!(reports.iter().map(|report| json!({
                 "feed": report.name, "records": report.record_count, "last_success": report.last_success,
                 "last_attempt": report.last_attempt, "failures": report.failure_count, "error": report.error,
             })).collect::<Vec<_>>()),
             Err(error) => json!({ "error": error.to_string() }),
         };
-        let jobs = match self.handle().read(kedge_state::query::job::list) {
+        let jobs = match self.handle().read(kedge_state::job::list) {
             Ok(mut jobs) => {
                 jobs.retain(|job| job.failure.is_some());
                 let newest = jobs.iter().rev().take(JOBS_TOLD);

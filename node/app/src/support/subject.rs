@@ -12,8 +12,8 @@ use kedge_cluster::Handle;
 use kedge_model::image::{Failure, Image, ImageTag};
 use kedge_model::job::{Job, Task};
 use kedge_model::tokens::JobId;
-use kedge_state::query;
 use kedge_state::row::StateError;
+use kedge_state::{account, image, job};
 use serde_json::{Value, json};
 
 /// The records, beside the page.
@@ -74,14 +74,14 @@ fn image_of(job: &Job) -> Option<Digest> {
 
 /// The images with this digest; without any, those of the index.
 fn images(handle: &Handle, digest: Digest) -> Result<Vec<Image>, StateError> {
-    let accounts = handle.read(query::account::list)?;
+    let accounts = handle.read(account::list)?;
     let mut found = Vec::new();
     for account in &accounts {
-        found.extend(handle.read(|view| query::image::brief(view, &account.name, &digest))?);
+        found.extend(handle.read(|view| image::brief(view, &account.name, &digest))?);
     }
     if found.is_empty() {
         for account in &accounts {
-            let all = handle.read(|view| query::image::list(view, &account.name))?;
+            let all = handle.read(|view| image::list(view, &account.name))?;
             found.extend(all.into_iter().filter(|image| image.parent_digest == digest));
         }
     }
@@ -138,16 +138,15 @@ impl Records {
             Subject::Scan(digest) => {
                 found.images = images(handle, digest)?;
                 for Image { account, digest, .. } in &found.images {
-                    let jobs = handle.read(|view| query::job::of_image(view, account, digest))?;
+                    let jobs = handle.read(|view| job::of_image(view, account, digest))?;
                     found.jobs.extend(jobs);
                 }
             }
             Subject::Job(id) => {
-                found.jobs.extend(handle.read(|view| query::job::get(view, id))?);
+                found.jobs.extend(handle.read(|view| job::get(view, id))?);
                 for job in &found.jobs {
                     let Some(digest) = image_of(job) else { continue };
-                    let image =
-                        handle.read(|view| query::image::brief(view, &job.account, &digest));
+                    let image = handle.read(|view| image::brief(view, &job.account, &digest));
                     found.images.extend(image?);
                 }
             }

@@ -59,9 +59,8 @@ async fn a_statement_about_an_index_covers_its_images() {
     let system = world.app.system();
     let added = world.send("POST", "/kedge/v1/vex?name=a", ALICE, &vex).await.json();
     assert_eq!(added["usable_statement_count"], 1, "{added}");
-    let stored = system
-        .handle()
-        .read(|view| kedge_state::query::image::get(view, &"team-a".into(), &world.image));
+    let stored =
+        system.handle().read(|view| kedge_state::image::get(view, &"team-a".into(), &world.image));
     let stored = stored.unwrap().unwrap();
     for (parent_digest, count) in [(index, 0), (Digest::of(b"other"), 1), (stored.digest, 1)] {
         let image = Image { parent_digest, ..stored.clone() };

@@ -297,7 +297,7 @@ async fn analyse_image(handle: &Handle) -> Digest {
         created_at: None,
     };
     handle.propose(NODE, Command::AddImage(Box::new(add))).await.unwrap();
-    let jobs: Vec<Job> = handle.read(kedge_state::query::job::list).unwrap();
+    let jobs: Vec<Job> = handle.read(kedge_state::job::list).unwrap();
     let until = Timestamp(kedge_cluster::options::system_clock()() + 30_000);
     let lease = Command::LeaseJob { job: jobs[0].id, node: NodeId(1), until };
     let Response::Job(job) = handle.propose(NODE, lease).await.unwrap() else { panic!("no job") };

@@ -2,50 +2,16 @@
 //!
 //! `Applier` first looks for a stored response, so that a retried request is not applied twice.
 //! `dispatch` then checks the cluster version (the *level*) and the caller's permissions, and calls
-//! the submodule for the command's entity. That function collects its writes and events in a
+//! the module for the command's entity. That function collects its writes and events in a
 //! `Work`; both are discarded if the command is rejected.
 
-mod account;
-mod analysis;
-mod answer;
-pub(crate) mod archiving;
-mod authority;
-mod driver;
 pub(crate) mod entities;
-mod evaluation;
-mod event;
-mod event_retention;
-pub(crate) mod feed;
-mod image;
-mod job;
-mod node;
-mod parameter;
-mod parked;
-mod policy;
-mod prune;
-mod queue;
-mod refresh;
-mod registry;
-mod tag;
-mod token;
-mod user;
-pub(crate) mod version;
-mod vex;
-
-pub(crate) use event::{Draft, record_for as record_event};
-pub(crate) use image::add_as as add_image;
-pub(crate) use image::import as import_image;
-pub(crate) use job::postpone as postpone_job;
-pub(crate) use refresh::{notify_new_image, queue_reevaluation, record as record_refreshed};
-pub(crate) use registry::put as put_registry;
-
-pub(crate) use account::remove_user;
-pub(crate) use user::write_external;
-pub(crate) use vex::put as put_vex;
 
 use crate::access::{self, Allowed};
-use crate::audit;
+use crate::image::analysis;
 use crate::row::StateError;
+use crate::{account, audit, authority, driver, evaluation, event, feed, image, job, node};
+use crate::{parameter, policy, prune, refresh, registry, request, token, user, version, vex};
 use kedge_artifact::time::Timestamp;
 use kedge_model::audit::LEVEL as LEVEL_AUDIT;
 use kedge_model::cluster::{ClusterVersion, LEVEL_FIRST};
@@ -104,9 +70,9 @@ pub(crate) fn reject<T>(code: RejectionCode, message: Message) -> Result<T> {
 pub(crate) struct Work<'e, 'v> {
     pub(crate) txn: Txn<'v>,
     pub(crate) entry: &'e Entry,
-    index: u64,
+    pub(crate) index: u64,
     /// The cluster version before the entry, or the new version if the entry has raised it.
-    level: u32,
+    pub(crate) level: u32,
     events: Vec<Event>,
     ordinal: u16,
     allowed: &'e Allowed,
@@ -114,7 +80,7 @@ pub(crate) struct Work<'e, 'v> {
 
 impl Work<'_, '_> {
     /// Returns true if the cluster has a version; see [`LEVEL_FIRST`].
-    const fn has_version(&self) -> bool {
+    pub(crate) const fn has_version(&self) -> bool {
         self.level >= LEVEL_FIRST
     }
 
@@ -137,7 +103,7 @@ impl Work<'_, '_> {
         (self.index << 12) | u64::from(self.ordinal)
     }
 
-    fn fresh_job(&mut self) -> JobId {
+    pub(crate) fn fresh_job(&mut self) -> JobId {
         JobId(self.fresh())
     }
 
@@ -147,7 +113,7 @@ impl Work<'_, '_> {
         }
     }
 
-    fn announce_ready(&mut self, kind: JobKind) {
+    pub(crate) fn announce_ready(&mut self, kind: JobKind) {
         self.announce(Event::JobReady(kind));
     }
 
@@ -160,7 +126,7 @@ impl Work<'_, '_> {
         Ok(())
     }
 
-    fn only(&self, node: NodeId) -> Result<()> {
+    pub(crate) fn only(&self, node: NodeId) -> Result<()> {
         if self.entry.caller == Caller::Node(node) {
             return Ok(());
         }
@@ -190,7 +156,7 @@ pub struct Applier {
     allowed: Allowed,
     /// The cluster version, cached until it changes.
     version: Option<ClusterVersion>,
-    answers: answer::AnswerCache,
+    answers: request::AnswerCache,
 }
 
 /// Applies one committed entry and adds all of its writes to `txn`. See [`Applier::apply`], also
@@ -319,7 +285,7 @@ fn run(
     }
 }
 
-fn too_large(error: &StateError) -> Option<Rejection> {
+pub(crate) fn too_large(error: &StateError) -> Option<Rejection> {
     let message = match error {
         StateError::Store(KvError::ValueTooLarge { bytes, limit }) => {
             message::row_too_large(bytes, limit)

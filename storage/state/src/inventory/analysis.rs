@@ -1,8 +1,9 @@
 //! Automatic analysis of running images, and lookup of images by the names that agents report.
 
-use crate::apply::{Draft, Result, Work, add_image, record_event, reject};
-use crate::query;
+use crate::apply::{Result, Work, reject};
+use crate::event::{self, Draft};
 use crate::row::{self, StateError, at};
+use crate::{image, tag};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::image::Platform;
 use kedge_artifact::reference::Reference;
@@ -55,13 +56,13 @@ pub(super) fn analyze(work: &mut Work<'_, '_>, command: &AddImage) -> Result<Ans
     if is_off || owner.is_none_or(|owner| owner.state != AccountState::Enabled) {
         return Ok(Answer::Done);
     }
-    let known = query::image::tag(&work.txn, account, registry, repository, tag)?;
+    let known = tag::tag(&work.txn, account, registry, repository, tag)?;
     let is_newest = known.is_none_or(|known| {
         known.history.first().is_none_or(|(newest, _)| *newest == command.digest)
     });
     let is_kept = is_newest || (work.knows(INDEX_TAG_KEPT_SINCE) && is_untagged(tag));
     let tag = if is_kept { tag.clone() } else { untagged(&command.parent_digest) };
-    add_image(work, &AddImage { tag, ..command.clone() }, Priority::Watch)?;
+    image::add_as(work, &AddImage { tag, ..command.clone() }, Priority::Watch)?;
     Ok(Answer::Done)
 }
 
@@ -89,7 +90,7 @@ pub(super) fn record_unreadable(work: &mut Work<'_, '_>, found: &[Unreadable]) -
             details,
             service: "catalog",
         };
-        record_event(work, account, draft)?;
+        event::record_for(work, account, draft)?;
     }
     Ok(Answer::Done)
 }
@@ -141,7 +142,7 @@ pub fn image_on(
 ) -> std::result::Result<Option<Image>, StateError> {
     let fits = |image: &Image| platform.is_none_or(|it| is_same_machine(it, &image.platform));
     let tag_of = |reference: &Reference, tag: &str| {
-        query::image::tag(view, account, &reference.registry, &reference.repository, tag)
+        tag::tag(view, account, &reference.registry, &reference.repository, tag)
     };
     let reference = name.parse::<Reference>().ok();
     let Ok(digest) = digest.parse::<Digest>() else {
@@ -150,13 +151,12 @@ pub fn image_on(
         let Some(reference) = reference.filter(|_| digest.is_empty()) else { return Ok(None) };
         let tag = tag_of(&reference, reference.tag.as_deref().unwrap_or_default())?;
         let newest = tag.and_then(|tag| tag.history.first().map(|(newest, _)| *newest));
-        let newest =
-            newest.map_or(Ok(None), |newest| query::image::brief(view, account, &newest))?;
+        let newest = newest.map_or(Ok(None), |newest| image::brief(view, account, &newest))?;
         let Some(other) = newest.as_ref().filter(|image| !fits(image)) else { return Ok(newest) };
         let index = other.parent_digest.to_string();
         return Ok(image_on(view, account, (index.as_str(), name), platform)?.or(newest));
     };
-    if let Some(image) = query::image::brief(view, account, &digest)? {
+    if let Some(image) = image::brief(view, account, &digest)? {
         return Ok(Some(image));
     }
     let Some(reference) = reference else { return Ok(None) };
@@ -164,7 +164,7 @@ pub fn image_on(
     for tag in reference.tag.iter().chain([&of_index]) {
         let history = tag_of(&reference, tag)?.map(|tag| tag.history).unwrap_or_default();
         for (known, _) in history.iter().take(DIGESTS_TRIED) {
-            let image = query::image::brief(view, account, known)?;
+            let image = image::brief(view, account, known)?;
             // An image records only its newest index. An earlier index can still be recognized by
             // its placeholder tag.
             let is_it = |image: &Image| image.parent_digest == digest || *tag == of_index;

@@ -6,7 +6,7 @@
 use super::route::move_to;
 use super::{key, pace, query};
 use crate::apply::{Result, Work};
-use crate::query::clock::is_future;
+use crate::clock::is_future;
 use crate::row::{self, StateError};
 use kedge_artifact::time::Timestamp;
 use kedge_model::limits::PAGE_ROWS_MAX;

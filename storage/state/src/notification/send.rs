@@ -2,7 +2,8 @@
 
 use super::route::{ENDPOINT, move_to};
 use super::{key, not_found, pace, query};
-use crate::apply::{Draft, Result, Work, cut, record_event, reject};
+use crate::apply::{Result, Work, cut, reject};
+use crate::event::{self, Draft};
 use crate::row::{self, at};
 use kedge_artifact::time::Timestamp;
 use kedge_model::event::EventLevel;
@@ -392,7 +393,7 @@ fn announce(
         details: vec![("kind".to_owned(), endpoint.target.kind().as_str().to_owned())],
         service: "notifications",
     };
-    record_event(work, &endpoint.account, draft)
+    event::record_for(work, &endpoint.account, draft)
 }
 
 pub(super) fn resend(

@@ -6,9 +6,10 @@
 //! last.
 
 use super::key;
-use crate::apply::{Draft, Result, Work, queue_reevaluation, record_event};
-use crate::query;
+use crate::apply::{Result, Work};
+use crate::event::{self, Draft};
 use crate::row::{self, at};
+use crate::{evaluation, image, policy, refresh, tag};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
 use kedge_model::evaluation::Evaluation;
@@ -84,7 +85,7 @@ pub(crate) fn wants_analysis(
             return Ok(true);
         }
     }
-    for seen in query::image::older_tags(&work.txn, image)? {
+    for seen in tag::older_tags(&work.txn, image)? {
         if mark(work, &image.account, (kind, &seen.full_tag()), details)? {
             return Ok(true);
         }
@@ -102,17 +103,17 @@ pub(crate) fn moved(work: &mut Work<'_, '_>, image: &Image, tag: &str) -> Result
     let Some(place) = active(work, account, SubscriptionKind::PolicyEval, tag)? else {
         return Ok(());
     };
-    let Some(policy) = query::policy::active(&work.txn, account)? else { return Ok(()) };
+    let Some(policy) = policy::active(&work.txn, account)? else { return Ok(()) };
     let line = line(work, image, &place)?;
     let [(current, _), (last, _), ..] = line[..] else { return Ok(()) };
     // An image known only under other tags has no verdict for this tag, and would never get one
     // otherwise.
     for digest in [last, current] {
-        if query::evaluation::latest(&work.txn, account, &digest, tag, &policy.id)?.is_none()
-            && query::image::brief(&work.txn, account, &digest)?
+        if evaluation::latest(&work.txn, account, &digest, tag, &policy.id)?.is_none()
+            && image::brief(&work.txn, account, &digest)?
                 .is_some_and(|known| known.result.is_some())
         {
-            queue_reevaluation(work, account, &digest)?;
+            refresh::queue_reevaluation(work, account, &digest)?;
         }
     }
     if current != image.digest {
@@ -131,7 +132,7 @@ pub(crate) fn on_first_verdict(
     let Some(place) = active(work, account, SubscriptionKind::PolicyEval, tag)? else {
         return Ok(());
     };
-    let policy = query::policy::active(&work.txn, account)?;
+    let policy = policy::active(&work.txn, account)?;
     let Some(policy) = policy.filter(|policy| policy.id == verdict.policy) else { return Ok(()) };
     let of_tag = at::evaluations_of(account, digest).text(tag);
     let has_others = row::keys(&work.txn, &of_tag, 2)?.len() > 1;
@@ -156,11 +157,11 @@ fn line(
     place: &SubscriptionTarget,
 ) -> Result<Vec<(Digest, Timestamp)>> {
     let SubscriptionTarget { registry, repository, tag } = place;
-    let tag = query::image::tag(&work.txn, &image.account, registry, repository, tag)?;
+    let tag = tag::tag(&work.txn, &image.account, registry, repository, tag)?;
     let history = tag.map(|tag| tag.history).unwrap_or_default();
     let mut line = Vec::new();
     for (digest, since) in history.into_iter().take(IMAGE_PLATFORMS_LOOK_MAX) {
-        let other = query::image::brief(&work.txn, &image.account, &digest)?;
+        let other = image::brief(&work.txn, &image.account, &digest)?;
         if other.is_some_and(|other| {
             other.platform == image.platform
                 && (other.result.is_some() || other.analysis != AnalysisState::Failed)
@@ -178,8 +179,8 @@ fn compare(
     (tag, policy): (&str, &str),
     (last, current): (Digest, Digest),
 ) -> Result<()> {
-    let before = query::evaluation::latest(&work.txn, account, &last, tag, policy)?;
-    let now = query::evaluation::latest(&work.txn, account, &current, tag, policy)?;
+    let before = evaluation::latest(&work.txn, account, &last, tag, policy)?;
+    let now = evaluation::latest(&work.txn, account, &current, tag, policy)?;
     let (Some(before), Some(now)) = (before, now) else { return Ok(()) };
     if before.action.status() == now.action.status() {
         return Ok(());
@@ -200,5 +201,5 @@ fn compare(
         details,
         service: "policy_engine",
     };
-    record_event(work, account, draft)
+    event::record_for(work, account, draft)
 }

@@ -2,9 +2,10 @@
 //! so each change verifies that it is still needed and still new. No result is counted twice.
 
 use super::{key, query};
-use crate::apply::{Draft, Result, Work, add_image, record_event, reject};
-use crate::query::image;
+use crate::apply::{Result, Work, reject};
+use crate::event::{self, Draft};
 use crate::row::{self, at};
+use crate::{image, tag};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
 use kedge_model::account::{Account, AccountState};
@@ -55,7 +56,7 @@ pub(super) fn found(work: &mut Work<'_, '_>, found: &Found) -> Result<Answer> {
         return Ok(Answer::Ignored);
     }
     let SubscriptionTarget { registry, repository, tag } = place;
-    let known = image::tag(&work.txn, account, registry, repository, tag)?;
+    let known = tag::tag(&work.txn, account, registry, repository, tag)?;
     let history: Vec<Digest> =
         known.into_iter().flat_map(|tag| tag.history).map(|it| it.0).collect();
     for image in &found.images {
@@ -74,7 +75,7 @@ pub(super) fn found(work: &mut Work<'_, '_>, found: &Found) -> Result<Answer> {
             created_at: None,
         };
         let priority = if found.is_push { Priority::Push } else { Priority::Watch };
-        add_image(work, &command, priority)?;
+        image::add_as(work, &command, priority)?;
     }
     let has_moved = seen.is_some() || !history.is_empty();
     let moved_at = if has_moved { work.at() } else { Timestamp(0) };
@@ -100,7 +101,7 @@ fn record_tag_event(work: &mut Work<'_, '_>, found: &Found, history: &[Digest]) 
         details.push(("code".to_owned(), code.clone()));
         details.push(("digest".to_owned(), found.digest.to_string()));
         let kind = "system.image_analysis.registry_lookup_failed";
-        return record_event(
+        return event::record_for(
             work,
             &found.account,
             draft(kind, EventLevel::Error, message::verbatim(message), details),
@@ -117,7 +118,7 @@ fn record_tag_event(work: &mut Work<'_, '_>, found: &Found, history: &[Digest]) 
         }
         let message = message::tag_added();
         let draft = draft("user.image.tag.added", EventLevel::Info, message, details);
-        return record_event(work, &found.account, draft);
+        return event::record_for(work, &found.account, draft);
     };
     details.push(("last".to_owned(), before.to_string()));
     let message = match history.contains(&image.digest) {
@@ -125,7 +126,7 @@ fn record_tag_event(work: &mut Work<'_, '_>, found: &Found, history: &[Digest]) 
         false => message::tag_moved(),
     };
     let draft = draft("user.image.tag.moved", EventLevel::Info, message, details);
-    record_event(work, &found.account, draft)
+    event::record_for(work, &found.account, draft)
 }
 
 /// Returns true if a tag has its own active subscription, so that it is still checked after it
@@ -143,7 +144,7 @@ fn submitted_state(
     place: &SubscriptionTarget,
 ) -> Result<Option<WatchedTag>> {
     let SubscriptionTarget { registry, repository, tag } = place;
-    let tag = image::tag(&work.txn, account, registry, repository, tag)?;
+    let tag = tag::tag(&work.txn, account, registry, repository, tag)?;
     let newest = tag.and_then(|tag| tag.history.first().copied());
     let seen = |(digest, _)| WatchedTag { digest, moved_at: Timestamp(0), is_gone: false };
     Ok(newest.map(seen))
@@ -194,7 +195,7 @@ pub(super) fn gone(
         ],
         service: "catalog",
     };
-    record_event(work, account, draft)?;
+    event::record_for(work, account, draft)?;
     Ok(Answer::Done)
 }
 
@@ -244,7 +245,7 @@ pub(super) fn checked(
         let resource = ("repository", &*place.name());
         let (details, service) = (code.collect(), "catalog");
         let draft = Draft { kind, level, resource, message, details, service };
-        record_event(work, account, draft)?;
+        event::record_for(work, account, draft)?;
     }
     Ok(Answer::Done)
 }

@@ -1,8 +1,8 @@
 //! Subscription queries.
 
 use super::{COUNTER, key};
-use crate::query::image;
 use crate::row::{self, StateError, at};
+use crate::tag;
 use kedge_artifact::time::Timestamp;
 use kedge_model::image::Tag;
 use kedge_model::subscription::{
@@ -120,7 +120,7 @@ pub(super) fn is_analyzed(
     place: &SubscriptionTarget,
 ) -> Result<bool, StateError> {
     let SubscriptionTarget { registry, repository, tag } = place;
-    Ok(image::tag(view, account, registry, repository, tag)?.is_some())
+    Ok(tag::tag(view, account, registry, repository, tag)?.is_some())
 }
 
 /// Returns a tag's implicit subscription of a kind.
@@ -161,7 +161,7 @@ pub fn of_place(
         return Ok(None);
     }
     let SubscriptionTarget { registry, repository, tag } = place;
-    let Some(tag) = image::tag(view, account, registry, repository, tag)? else { return Ok(None) };
+    let Some(tag) = tag::tag(view, account, registry, repository, tag)? else { return Ok(None) };
     let follows_tags = watch(view, account, place)?.is_some_and(|watch| watch.follows_tags);
     Ok(implied(kind, &tag, follows_tags))
 }

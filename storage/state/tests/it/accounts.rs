@@ -3,7 +3,7 @@ use kedge_model::account::AccountState;
 use kedge_model::command::{Command, CreateAccount, Response};
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::AccountName;
-use kedge_state::query;
+use kedge_state::{account, image};
 
 fn create(name: &str) -> Command {
     Command::CreateAccount(Box::new(CreateAccount {
@@ -34,10 +34,10 @@ fn names_are_unique_reserved_and_free_again_after_a_deletion() {
     world.ok(user("admin", "admin"), set("acme", AccountState::Deleting));
     assert_eq!(world.code(user("admin", "admin"), create("acme")), RejectionCode::AccountExists);
     while world.ok(node(), Command::Prune) != Response::Count(0) {}
-    assert_eq!(query::account::user(&world.kv, "ann").unwrap(), None, "its users are gone");
-    assert_eq!(query::account::get(&world.kv, &"acme".into()).unwrap(), None);
+    assert_eq!(kedge_state::user::user(&world.kv, "ann").unwrap(), None, "its users are gone");
+    assert_eq!(account::get(&world.kv, &"acme".into()).unwrap(), None);
     world.ok(user("admin", "admin"), create("acme"));
-    assert_eq!(query::image::list(&world.kv, &"acme".into()).unwrap(), []);
+    assert_eq!(image::list(&world.kv, &"acme".into()).unwrap(), []);
 }
 
 #[test]
@@ -115,7 +115,7 @@ fn users_are_unique_and_do_not_delete_themselves() {
         user("ann", "acme"),
         Command::SetPassword { name: "ann".into(), password_hash: "n".into() },
     );
-    assert_eq!(query::account::user(&world.kv, "ann").unwrap().unwrap().password_hash, "n");
+    assert_eq!(kedge_state::user::user(&world.kv, "ann").unwrap().unwrap().password_hash, "n");
     assert_eq!(
         world.code(
             user("ann", "acme"),
@@ -124,7 +124,7 @@ fn users_are_unique_and_do_not_delete_themselves() {
         RejectionCode::Forbidden
     );
     world.ok(user("admin", "admin"), delete("acme"));
-    let users = query::account::users(&world.kv, &AccountName::from("acme")).unwrap();
+    let users = kedge_state::user::users(&world.kv, &AccountName::from("acme")).unwrap();
     assert!(users.is_empty());
 }
 
@@ -139,5 +139,5 @@ fn a_cluster_is_initialized_once() {
     };
     let command = Command::Bootstrap(Box::new(again));
     assert_eq!(world.code(node(), command), RejectionCode::Initialised);
-    assert_eq!(query::account::user(&world.kv, "mallory").unwrap(), None);
+    assert_eq!(kedge_state::user::user(&world.kv, "mallory").unwrap(), None);
 }

@@ -95,7 +95,7 @@ fn a_failed_verdict_opens_one_alert_and_a_passed_one_closes_it() {
     let closed = alerts(&world, true);
     assert!(alerts(&world, false).is_empty() && closed.len() == 1);
     assert_eq!(closed[0].closed.as_ref().unwrap().by, "");
-    let reported: Vec<String> = kedge_state::query::event::list(&world.kv, &acme())
+    let reported: Vec<String> = kedge_state::event::list(&world.kv, &acme())
         .unwrap()
         .into_iter()
         .map(|event| event.kind)

@@ -11,7 +11,7 @@ use kedge_model::lifecycle::{self, Conditions, Settings};
 use kedge_model::limits::IMAGE_TAGS_MAX;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::Caller;
-use kedge_state::{archive, query};
+use kedge_state::{archive, image, tag};
 
 fn entity(change: Change) -> Command {
     Command::Entity(Box::new(entities::Change::Archive(change)))
@@ -109,7 +109,7 @@ fn answer(world: &mut World, caller: Caller, command: Command) -> Answer {
 }
 
 fn named(world: &World, tag: &str) -> Vec<Digest> {
-    let tag = query::image::tag(&world.kv, &"acme".into(), "h.io", "team/app", tag).unwrap();
+    let tag = tag::tag(&world.kv, &"acme".into(), "h.io", "team/app", tag).unwrap();
     tag.map(|tag| tag.history.into_iter().map(|(digest, _)| digest).collect()).unwrap_or_default()
 }
 
@@ -133,7 +133,7 @@ fn an_image_is_restored_unchanged() {
     );
     assert_eq!(named(&world, "1"), [history[0], history[2]], "the newest and the oldest");
     assert_eq!(named(&world, "b-0"), [], "no tag points to it");
-    assert!(query::image::by_id(&world.kv, &"acme".into(), &result().image_id).unwrap().len() == 2);
+    assert!(image::by_id(&world.kv, &"acme".into(), &result().image_id).unwrap().len() == 2);
 
     assert!(matches!(answer(&mut world, ann(), restore("b")), Answer::Image(_)));
     let after = world.image("acme", "b");

@@ -12,7 +12,7 @@ use kedge_model::limits::{
 };
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::{Caller, NodeId};
-use kedge_state::query::{self, cluster};
+use kedge_state::{authority, event, job, token};
 
 fn admin() -> Caller {
     user("admin", "admin")
@@ -43,12 +43,12 @@ fn role(node: NodeId, role: NodeRole) -> Command {
 }
 
 fn stored(world: &World, id: NodeId) -> Node {
-    cluster::node(&world.kv, id).unwrap().unwrap()
+    kedge_state::node::node(&world.kv, id).unwrap().unwrap()
 }
 
 /// Returns the event types of the `admin` account, newest first.
 fn kinds(world: &World) -> Vec<String> {
-    let events = query::event::list(&world.kv, &"admin".into()).unwrap();
+    let events = event::list(&world.kv, &"admin".into()).unwrap();
     events.into_iter().map(|event| event.kind).collect()
 }
 
@@ -62,7 +62,7 @@ fn the_first_authority_brings_the_first_node_and_only_once() {
     assert_eq!((one.id, one.role, one.state), (NodeId(1), NodeRole::Voter, NodeState::Active));
     let again = install(2, Some(machine("other")));
     assert_eq!(world.code(node(), again), RejectionCode::Initialised);
-    assert_eq!(cluster::nodes(&world.kv).unwrap(), [one]);
+    assert_eq!(kedge_state::node::nodes(&world.kv).unwrap(), [one]);
     assert!(world.events.contains(&Event::ClusterChanged));
 }
 
@@ -71,7 +71,7 @@ fn the_newest_authority_signs_and_stays() {
     let mut world = World::new();
     world.ok(node(), install(2, None));
     let digests = |world: &World| -> Vec<u8> {
-        cluster::authorities(&world.kv).unwrap().iter().map(|known| known.digest[0]).collect()
+        authority::authorities(&world.kv).unwrap().iter().map(|known| known.digest[0]).collect()
     };
     assert_eq!(digests(&world), [2, 1], "newest first");
     assert_eq!(world.code(node(), install(2, None)), RejectionCode::AuthorityState);
@@ -102,8 +102,8 @@ fn a_token_is_used_once() {
     let refused = world.refused(node(), admit(7, "three"));
     assert_eq!(refused.code, RejectionCode::JoinTokenRefused);
     assert!(refused.message.contains(&two.id.to_string()), "{refused}");
-    assert_eq!(cluster::nodes(&world.kv).unwrap().len(), 2);
-    assert_eq!(cluster::token(&world.kv, &[7; 32]).unwrap().unwrap().used_by, Some(two.id));
+    assert_eq!(kedge_state::node::nodes(&world.kv).unwrap().len(), 2);
+    assert_eq!(token::token(&world.kv, &[7; 32]).unwrap().unwrap().used_by, Some(two.id));
 }
 
 #[test]
@@ -115,7 +115,7 @@ fn a_token_is_invalid_after_expiry_or_revocation() {
     assert_eq!(refused.code, RejectionCode::JoinTokenRefused);
     assert!(refused.message.contains("expired"), "{refused}");
     world.ok(admin(), token(8, 1_000));
-    assert_eq!(cluster::token(&world.kv, &[7; 32]).unwrap(), None, "spent ones are forgotten");
+    assert_eq!(token::token(&world.kv, &[7; 32]).unwrap(), None, "spent ones are forgotten");
     let revoke = || Command::RevokeJoinToken { hash: [8; 32] };
     assert_eq!(world.code(user("ann", "acme"), revoke()), RejectionCode::Forbidden);
     world.ok(admin(), revoke());
@@ -188,7 +188,7 @@ fn numbers_and_names_are_unique() {
     let long = "n".repeat(64);
     assert_eq!(keyed(&mut world, &long, "c").name, long);
     assert_eq!(keyed(&mut world, &long, "d").name, format!("{}-2", "n".repeat(62)));
-    let second = cluster::nodes(&world.kv).unwrap()[1].id;
+    let second = kedge_state::node::nodes(&world.kv).unwrap()[1].id;
     world.ok(admin(), remove(second, false));
     assert_eq!(keyed(&mut world, "one", "e").name, "one-2", "a removed node's name is free");
 }
@@ -199,13 +199,13 @@ fn nodes_and_voters_are_limited() {
     for n in 2..=VOTERS_MAX {
         world.join(&format!("v{n}"), NodeRole::Voter, None);
     }
-    let first = cluster::nodes(&world.kv).unwrap()[0].id;
+    let first = kedge_state::node::nodes(&world.kv).unwrap()[0].id;
     let worker = world.join("w", NodeRole::Learner, None);
     let refused = world.refused(admin(), role(worker.id, NodeRole::Voter));
     assert!(refused.message.contains("limit of 7 voters"), "{refused}");
     let instead = world.join("instead", NodeRole::Voter, Some(first));
     assert_eq!(instead.replaces, Some(first), "a replacement is no voter more");
-    for n in cluster::nodes(&world.kv).unwrap().len()..NODES_MAX {
+    for n in kedge_state::node::nodes(&world.kv).unwrap().len()..NODES_MAX {
         world.join(&format!("w{n}"), NodeRole::Worker, None);
     }
     world.ok(admin(), token(7, 1_000));
@@ -282,7 +282,7 @@ fn a_removed_node_s_jobs_are_free_at_once_and_cost_no_attempt() {
     let mine = world.lease_next(JobKind::Analyze, 1).unwrap();
     world.ok(admin(), remove(two, false));
     check_indexes(&world);
-    let state = |id| query::job::get(&world.kv, id).unwrap().unwrap().state;
+    let state = |id| job::get(&world.kv, id).unwrap().unwrap().state;
     assert_eq!((state(theirs.id), state(mine.id)), (JobState::Ready, JobState::Leased));
     assert!(world.lease_next(JobKind::Analyze, two.0).is_none(), "it gets nothing any more");
     let again = world.lease_next(JobKind::Analyze, 1).unwrap();
@@ -363,7 +363,7 @@ fn a_node_that_lost_its_log_comes_back_under_a_new_number() {
     assert_eq!((new.name.as_str(), new.role, new.replaces), ("two", NodeRole::Voter, Some(two)));
     let old = stored(&world, two);
     assert_eq!((old.name.as_str(), old.state), ("two-lost", NodeState::Draining));
-    let job = query::job::get(&world.kv, held.id).unwrap().unwrap();
+    let job = job::get(&world.kv, held.id).unwrap().unwrap();
     assert_eq!(job.state, JobState::Ready, "nobody works on it any more");
     assert_eq!(of(world.ok(Caller::Node(two), back(two))), new, "asked again, answered again");
     let other = ReadmitNode { old: two, public_key: [8; 32] };
@@ -396,6 +396,6 @@ fn every_change_records_an_admin_event() {
         "node.removed",
     ];
     assert_eq!(kinds, expected.map(|kind| format!("system.cluster.{kind}")));
-    let events = query::event::list(&world.kv, &"acme".into()).unwrap();
+    let events = event::list(&world.kv, &"acme".into()).unwrap();
     assert!(events.is_empty(), "tenants are told nothing of it");
 }

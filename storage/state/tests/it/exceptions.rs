@@ -89,7 +89,7 @@ fn covered_images_are_reevaluated() {
     let digest = add.digest;
     world.ok(user("ann", "acme"), Command::AddImage(Box::new(add)));
     let open = |world: &World| {
-        kedge_state::query::job::of_image(&world.kv, &"acme".into(), &digest).unwrap().len()
+        kedge_state::job::of_image(&world.kv, &"acme".into(), &digest).unwrap().len()
     };
     let before = open(&world);
     let missing = kedge_artifact::digest::Digest::of(b"gone");

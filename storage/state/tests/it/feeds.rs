@@ -13,7 +13,7 @@ use kedge_model::feed_sync::{Change, FeedProgress, Segments, SyncProgress};
 use kedge_model::job::{Job, JobKind, JobState, Task};
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::{AccountName, Caller, Epoch};
-use kedge_state::query::{self, feed};
+use kedge_state::{blobs, driver, event, feed, job, vex};
 
 fn admin() -> Caller {
     user("admin", "admin")
@@ -76,13 +76,13 @@ fn driver_settings_are_versioned_and_the_token_is_not_returned() {
     let answer = world.ok(admin(), command(put("osv", settings.clone(), Some(0))));
     let Response::Driver(first) = answer else { panic!("a driver was expected") };
     assert!(first.settings.sealed_token.is_empty(), "answers are kept");
-    assert_eq!(feed::driver(&world.kv, "osv").unwrap().unwrap().settings, settings);
+    assert_eq!(driver::driver(&world.kv, "osv").unwrap().unwrap().settings, settings);
 
     let again = command(put("osv", DriverSettings::default(), Some(0)));
     assert_eq!(world.code(admin(), again), RejectionCode::VersionConflict);
     let open = DriverSettings { enabled: Some(true), ..DriverSettings::default() };
     world.ok(admin(), command(put("osv", open.clone(), Some(first.version))));
-    assert_eq!(feed::driver(&world.kv, "osv").unwrap().unwrap().settings, open);
+    assert_eq!(driver::driver(&world.kv, "osv").unwrap().unwrap().settings, open);
 
     let long = DriverSettings { ca_pem: Some("x".repeat(16_385)), ..DriverSettings::default() };
     assert_eq!(world.code(admin(), command(put("osv", long, None))), RejectionCode::Limit);
@@ -103,7 +103,7 @@ fn outcomes_of_drivers_add_up() {
     let observed = ActivateGeneration { job: None, generation: None, drivers: vec![before] };
     world.ok(node(), Command::ActivateGeneration(Box::new(observed)));
     world.ok(node(), install(1, Some(machine("one"))));
-    assert_eq!(feed::reports(&world.kv).unwrap()[0].record_count, 5, "known from before");
+    assert_eq!(driver::reports(&world.kv).unwrap()[0].record_count, 5, "known from before");
 
     let good = |records, at| DriverReport {
         name: "osv".into(),
@@ -118,14 +118,14 @@ fn outcomes_of_drivers_add_up() {
     sync(&mut world, Some("b"), vec![good(12, 3)]);
     sync(&mut world, Some("b"), vec![bad(4)]);
     sync(&mut world, Some("b"), vec![bad(5)]);
-    let reports = feed::reports(&world.kv).unwrap();
+    let reports = driver::reports(&world.kv).unwrap();
     let names: Vec<&str> = reports.iter().map(|report| report.name.as_str()).collect();
     assert_eq!(names, ["epss", "osv"]);
     let osv = &reports[1];
     assert_eq!((osv.record_change, osv.failure_count), (2, 2));
     assert_eq!((osv.last_attempt, osv.last_success), (Some(Timestamp(5)), Some(Timestamp(3))));
     sync(&mut world, Some("b"), vec![good(12, 6)]);
-    let osv = feed::reports(&world.kv).unwrap().remove(1);
+    let osv = driver::reports(&world.kv).unwrap().remove(1);
     assert_eq!((osv.failure_count, osv.error.as_str()), (0, ""));
 }
 
@@ -146,7 +146,7 @@ fn a_rolled_back_generation_is_not_reactivated_automatically() {
     sync(&mut world, Some("bad"), Vec::new());
     sync(&mut world, Some("mended"), Vec::new());
     assert_eq!((active(&world).as_str(), waiting(&world).as_deref()), ("good", Some("mended")));
-    let referenced = query::blobs::referenced(&world.kv).unwrap();
+    let referenced = blobs::referenced(&world.kv).unwrap();
     assert!(referenced.contains(&Digest::of(b"mended")), "it must not be collected");
 
     world.ok(admin(), Command::ReleaseFeeds);
@@ -166,7 +166,7 @@ fn a_sync_without_a_usable_generation_changes_none() {
     sync(&mut world, Some("good"), Vec::new());
     let job = sync(&mut world, None, Vec::new());
     assert_eq!(active(&world), "good");
-    let job = query::job::get(&world.kv, job.id).unwrap().unwrap();
+    let job = job::get(&world.kv, job.id).unwrap().unwrap();
     assert_eq!(job.state, JobState::Leased, "its holder says next why it failed");
 }
 
@@ -199,7 +199,7 @@ fn image_changes_are_reported_once_and_queue_evaluations() {
     assert_eq!(first.task, of_a);
     world.ok(node(), Command::FinishJob { job: first.id, epoch: first.epoch });
     let job = world.lease_next(JobKind::Refresh, 1).unwrap();
-    let referenced = query::blobs::referenced(&world.kv).unwrap();
+    let referenced = blobs::referenced(&world.kv).unwrap();
     assert!(referenced.contains(&Digest::of(b"a")) && referenced.contains(&Digest::of(b"b")));
 
     let done = |name: &str| Some((AccountName::from("acme"), Digest::of(name.as_bytes())));
@@ -228,7 +228,7 @@ fn image_changes_are_reported_once_and_queue_evaluations() {
     world.ok(node(), Command::RecordChanges(Box::new(last)));
     assert!(world.lease_next(JobKind::Refresh, 1).is_none());
 
-    let events = query::event::list(&world.kv, &"acme".into()).unwrap();
+    let events = event::list(&world.kv, &"acme".into()).unwrap();
     let reported: Vec<_> = events
         .iter()
         .filter(|event| event.kind == "user.checks.tag.vulnerabilities.update")
@@ -259,10 +259,10 @@ fn vex_documents_belong_to_an_account() {
     world.ok(user("ann", "acme"), put("a"));
     world.ok(user("ann", "acme"), put("a"));
     assert_eq!(world.code(user("ann", "acme"), put("")), RejectionCode::Limit);
-    let stored = query::vex::list(&world.kv, &"acme".into()).unwrap();
+    let stored = vex::list(&world.kv, &"acme".into()).unwrap();
     assert_eq!((stored.len(), stored[0].added_by.as_str()), (1, "ann"));
-    assert!(query::vex::list(&world.kv, &"admin".into()).unwrap().is_empty());
-    assert!(query::blobs::referenced(&world.kv).unwrap().contains(&Digest::of(b"a")));
+    assert!(vex::list(&world.kv, &"admin".into()).unwrap().is_empty());
+    assert!(blobs::referenced(&world.kv).unwrap().contains(&Digest::of(b"a")));
     let delete = || Command::DeleteVex { account: "acme".into(), name: "a".into() };
     world.ok(user("ann", "acme"), delete());
     assert_eq!(world.code(user("ann", "acme"), delete()), RejectionCode::VexNotFound);
@@ -317,7 +317,7 @@ fn segments_are_kept_while_their_generation_is_in_use() {
         let Job { id: job, epoch, .. } = world.lease_next(JobKind::Refresh, 1).unwrap();
         world.ok(node(), Command::FinishJob { job, epoch });
     }
-    let referenced = query::blobs::referenced(&world.kv).unwrap();
+    let referenced = blobs::referenced(&world.kv).unwrap();
     assert_eq!(["a", "c", "d"].map(|id| referenced.contains(&segment(id))), [false, true, true]);
 }
 

@@ -15,7 +15,7 @@ use kedge_model::provider::{
 use kedge_model::rejection::RejectionCode;
 use kedge_model::role::RoleOrigin;
 use kedge_model::tokens::Caller;
-use kedge_state::{access, group as groups, key, provider as providers, query, role, session};
+use kedge_state::{access, group as groups, key, provider as providers, role, session};
 
 const GROUP: GroupId = [7; 16];
 
@@ -125,7 +125,7 @@ fn members_have_the_roles_of_their_groups() {
     assert!(
         may(&world, "eve", Permission::ListImages) && !may(&world, "eve", Permission::CreatePolicy)
     );
-    let row = query::account::user(&world.kv, "eve").unwrap().unwrap();
+    let row = kedge_state::user::user(&world.kv, "eve").unwrap().unwrap();
     let held = role::of_user(&world.kv, &row, None, world.now).unwrap();
     let through: Vec<_> = held.iter().map(|held| held.through).collect();
     assert_eq!(through, [RoleOrigin::Grant, RoleOrigin::Group { is_provided: true }]);
@@ -315,8 +315,8 @@ fn a_provider_is_deleted_with_its_users_and_keeps_its_issuer() {
     let role = grant("eve", Role::ReadWrite, None);
     world.ok(user("ann", "acme"), role);
     world.ok(admin(), of_provider(provider::Change::Delete { name: "corp".into() }));
-    assert!(query::account::user(&world.kv, "eve").unwrap().is_none());
-    assert!(query::account::user(&world.kv, "ann").unwrap().is_some());
+    assert!(kedge_state::user::user(&world.kv, "eve").unwrap().is_none());
+    assert!(kedge_state::user::user(&world.kv, "ann").unwrap().is_some());
     assert_eq!(
         world.code(node(), visitor("eve", "1234", Vec::new())),
         RejectionCode::ProviderNotFound

@@ -5,7 +5,7 @@ use kedge_model::image::AnalysisState;
 use kedge_model::job::JobKind;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::AccountName;
-use kedge_state::query;
+use kedge_state::{blobs, event, image, job, tag};
 
 fn add(content: &str) -> Command {
     Command::AddImage(Box::new(add_image("acme", content)))
@@ -20,7 +20,7 @@ fn adding_queues_one_analysis() {
     let mut world = World::new();
     world.ok(ann(), add("x"));
     world.ok(ann(), add("x"));
-    let jobs = query::job::list(&world.kv).unwrap();
+    let jobs = job::list(&world.kv).unwrap();
     assert_eq!(jobs.len(), 1, "the same image twice is analysed once");
     assert_eq!(world.image("acme", "x").analysis, AnalysisState::NotAnalyzed);
 }
@@ -40,15 +40,12 @@ fn analysis_is_stored_once_and_queues_the_evaluation() {
     assert_eq!(world.code(node(), finish()), RejectionCode::LeaseLost, "a second result is late");
     assert!(world.next(JobKind::Evaluate).is_some());
     let account = AccountName::from("acme");
-    let by_id = query::image::by_id(&world.kv, &account, &result().image_id).unwrap();
+    let by_id = image::by_id(&world.kv, &account, &result().image_id).unwrap();
     assert_eq!(by_id.len(), 1);
-    let events = query::event::list(&world.kv, &account).unwrap();
+    let events = event::list(&world.kv, &account).unwrap();
     assert_eq!(events.len(), 1);
     assert_eq!(events[0].kind, "user.image.analysis.completed");
-    assert_eq!(
-        query::event::get(&world.kv, &account, &events[0].id).unwrap(),
-        Some(events[0].clone())
-    );
+    assert_eq!(event::get(&world.kv, &account, &events[0].id).unwrap(), Some(events[0].clone()));
 }
 
 #[test]
@@ -75,7 +72,7 @@ fn a_tag_that_moves_keeps_its_history() {
     world.now = world.now.plus_ms(1_000);
     world.ok(ann(), add("new"));
     let account = AccountName::from("acme");
-    let tag = query::image::tag(&world.kv, &account, "h.io", "team/app", "1").unwrap().unwrap();
+    let tag = tag::tag(&world.kv, &account, "h.io", "team/app", "1").unwrap().unwrap();
     let digests: Vec<Digest> = tag.history.iter().map(|(digest, _)| *digest).collect();
     assert_eq!(digests, [Digest::of(b"new"), Digest::of(b"old")]);
 }
@@ -142,7 +139,7 @@ fn every_blob_a_row_names_is_referenced() {
         node(),
         Command::FinishAnalysis { job: job.id, epoch: job.epoch, result: Box::new(result()) },
     );
-    let blobs = query::blobs::referenced(&world.kv).unwrap();
+    let blobs = blobs::referenced(&world.kv).unwrap();
     for content in ["FROM scratch", "sbom", "files", "manifest", "config", "default policy"] {
         assert!(blobs.contains(&Digest::of(content.as_bytes())), "{content}");
     }

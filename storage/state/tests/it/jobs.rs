@@ -5,7 +5,7 @@ use kedge_model::job::{Job, JobKind, JobState};
 use kedge_model::limits::{JOB_ATTEMPTS_MAX, LEASE_MS_MAX};
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::{Epoch, NodeId};
-use kedge_state::{query, schedule};
+use kedge_state::{event, job, schedule};
 
 fn world_with_image() -> World {
     let mut world = World::new();
@@ -20,7 +20,7 @@ fn fail(job: &Job, transient: bool) -> Command {
 }
 
 fn stored(world: &World, job: &Job) -> Job {
-    query::job::get(&world.kv, job.id).unwrap().unwrap()
+    job::get(&world.kv, job.id).unwrap().unwrap()
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn a_transient_failure_is_tried_again_then_parked_with_its_reason() {
     let image = world.image("acme", "x");
     assert_eq!(image.analysis, AnalysisState::Failed);
     assert_eq!(image.failure.unwrap().code, "boom");
-    let events = query::event::list(&world.kv, &"acme".into()).unwrap();
+    let events = event::list(&world.kv, &"acme".into()).unwrap();
     assert_eq!(events[0].kind, "user.image.analysis.failed");
 }
 
@@ -167,7 +167,7 @@ fn a_repeated_request_gets_the_same_response_and_changes_nothing() {
     let again = world.apply(&entry);
     assert_eq!(first.response, again.response);
     assert!(again.events.is_empty());
-    assert_eq!(query::job::list(&world.kv).unwrap().len(), 1);
+    assert_eq!(job::list(&world.kv).unwrap().len(), 1);
 }
 
 #[test]
@@ -179,9 +179,9 @@ fn pruning_forgets_old_requests_and_jobs() {
     world.now = world.now.plus_ms(8 * 24 * 3_600_000);
     let Response::Count(count) = world.ok(node(), Command::Prune) else { panic!("a count") };
     assert!(count >= 2, "{count}");
-    assert_eq!(query::job::get(&world.kv, job.id).unwrap(), None);
+    assert_eq!(job::get(&world.kv, job.id).unwrap(), None);
     assert!(
-        query::job::of_image(&world.kv, &"acme".into(), &world.image("acme", "x").digest)
+        job::of_image(&world.kv, &"acme".into(), &world.image("acme", "x").digest)
             .unwrap()
             .is_empty()
     );
@@ -256,7 +256,7 @@ fn the_oldest_events_go_first() {
         world.ok(admin(), generation(n));
     }
     world.ok(node(), Command::Prune);
-    let events = query::event::list(&world.kv, &"admin".into()).unwrap();
+    let events = event::list(&world.kv, &"admin".into()).unwrap();
     assert_eq!(events.len(), EVENTS_KEPT_MAX);
     let newest = events[0].details.iter().find(|(key, _)| key == "generation").unwrap();
     assert_eq!(newest.1, (EVENTS_KEPT_MAX + 2).to_string());

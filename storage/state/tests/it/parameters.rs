@@ -4,7 +4,7 @@ use kedge_model::limits::{ANSWER_KEPT_MS, PARAMETER_BYTES_MAX, PARAMETER_NAME_BY
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::tokens::{Caller, NodeId, RequestId};
 use kedge_state::Applier;
-use kedge_state::query::cluster;
+use kedge_state::{parameter, version};
 use kedge_storage::keyspaces::{Key, Keyspace};
 use kedge_storage::kv::{Batch, Kv as _, Txn, View as _};
 use kedge_storage::memory::MemoryKv;
@@ -45,7 +45,7 @@ fn a_writer_that_names_a_version_writes_only_over_it() {
     assert_eq!(refused.code, RejectionCode::VersionConflict);
     assert!(refused.message.contains(&second.to_string()), "{refused}");
     version(world.ok(admin(), put("a", b"4", None)));
-    assert_eq!(cluster::parameter(&world.kv, "a").unwrap().unwrap().value, b"4");
+    assert_eq!(parameter::parameter(&world.kv, "a").unwrap().unwrap().value, b"4");
     assert_eq!(world.code(admin(), delete("a", Some(first))), RejectionCode::VersionConflict);
     world.ok(admin(), delete("a", None));
     assert_eq!(world.code(admin(), delete("a", None)), RejectionCode::ParameterNotFound);
@@ -59,7 +59,7 @@ fn a_repeated_write_does_not_write_over_a_later_one() {
     let first = world.apply(&entry).response;
     world.ok(admin(), put("a", b"2", None));
     assert_eq!(world.apply(&entry).response, first);
-    assert_eq!(cluster::parameter(&world.kv, "a").unwrap().unwrap().value, b"2");
+    assert_eq!(parameter::parameter(&world.kv, "a").unwrap().unwrap().value, b"2");
 }
 
 #[test]
@@ -77,7 +77,7 @@ fn fleeting_responses_are_kept_for_minutes() {
     world.now = world.now.plus_ms(ANSWER_KEPT_MS - 1);
     assert_eq!(world.ok(node(), Command::Prune), Response::Count(0));
     assert_eq!(entries.each_ref().map(|entry| world.apply(entry).response), first);
-    assert_eq!(cluster::parameter(&world.kv, "a").unwrap().unwrap().value, b"2");
+    assert_eq!(parameter::parameter(&world.kv, "a").unwrap().unwrap().value, b"2");
     world.now = world.now.plus_ms(1);
     assert_eq!(world.ok(node(), Command::Prune), Response::Count(3));
     assert_ne!(world.apply(&entries[0]).response, first[0]);
@@ -115,10 +115,10 @@ fn answers_of_one_moment_share_a_row() {
         first.push(world.apply(entries.last().unwrap()).response);
     }
     assert!((2..60).contains(&rows(&world)), "{} rows", rows(&world));
-    let before = cluster::parameters(&world.kv, None, 9).unwrap();
+    let before = parameter::parameters(&world.kv, None, 9).unwrap();
     let again: Vec<_> = entries.iter().map(|entry| world.apply(entry).response).collect();
     assert_eq!(codes(&again), codes(&first));
-    assert_eq!(cluster::parameters(&world.kv, None, 9).unwrap(), before);
+    assert_eq!(parameter::parameters(&world.kv, None, 9).unwrap(), before);
     let unknown = next(&world, "b");
     assert!(!first.contains(&world.apply(&unknown).response), "another request of that moment");
 
@@ -172,7 +172,7 @@ fn check_batches(before: u32, after: u32) {
     }
     let alone: Vec<_> = log.iter().map(|entry| world.apply(entry).response).collect();
     assert_eq!(codes(&alone)[4], codes(&alone)[3]);
-    assert_eq!(cluster::level(&world.kv).unwrap(), after);
+    assert_eq!(version::level(&world.kv).unwrap(), after);
     for length in [2, 7, 300] {
         let peer = MemoryKv::new();
         let mut batch = Batch::new();
@@ -219,7 +219,7 @@ fn pages_follow_each_other() {
         world.ok(admin(), put(name, b"", None));
     }
     let names = |after, limit| -> Vec<String> {
-        let page = cluster::parameters(&world.kv, after, limit).unwrap();
+        let page = parameter::parameters(&world.kv, after, limit).unwrap();
         page.into_iter().map(|parameter| parameter.name).collect()
     };
     assert_eq!(names(None, 2), ["a", "b"]);

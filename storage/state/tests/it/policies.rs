@@ -9,7 +9,7 @@ use kedge_model::job::{JobKind, JobState};
 use kedge_model::limits::{EVALUATIONS_KEPT_MAX, IMAGE_TAGS_MAX, POLICY_VERSIONS_MAX};
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::{AccountName, Epoch};
-use kedge_state::query;
+use kedge_state::{driver, evaluation, event, job, policy};
 
 fn put(id: &str, create: bool, active: Option<bool>) -> Command {
     Command::PutPolicy(Box::new(PutPolicy {
@@ -47,8 +47,8 @@ fn policy_versions_are_recorded() {
     let mut world = World::new();
     (6..=8).for_each(|level| world.raise_to(level));
     let versions = |world: &World, id: &str| {
-        let policy = query::policy::get(&world.kv, &"acme".into(), id).unwrap().unwrap();
-        let all = query::policy::versions(&world.kv, &policy).unwrap().into_iter();
+        let policy = policy::get(&world.kv, &"acme".into(), id).unwrap().unwrap();
+        let all = policy::versions(&world.kv, &policy).unwrap().into_iter();
         all.map(|it| (it.number, it.name, it.by)).collect::<Vec<_>>()
     };
     let row = |number: u64, name: &str, by: &str| (number, name.to_owned(), by.to_owned());
@@ -76,12 +76,11 @@ fn exactly_one_policy_is_active() {
     let ann = || user("ann", "acme");
     let account = AccountName::from("acme");
     world.ok(ann(), put("strict", true, None));
-    let active = |world: &World| query::policy::active(&world.kv, &account).unwrap().unwrap().id;
+    let active = |world: &World| policy::active(&world.kv, &account).unwrap().unwrap().id;
     assert_eq!(active(&world), "default");
     world.ok(ann(), put("strict", false, Some(true)));
     assert_eq!(active(&world), "strict");
-    let count =
-        query::policy::list(&world.kv, &account).unwrap().iter().filter(|p| p.active).count();
+    let count = policy::list(&world.kv, &account).unwrap().iter().filter(|p| p.active).count();
     assert_eq!(count, 1);
     assert_eq!(world.code(ann(), put("strict", false, Some(false))), RejectionCode::PolicyActive);
     assert_eq!(world.code(ann(), put("strict", true, None)), RejectionCode::PolicyExists);
@@ -126,11 +125,10 @@ fn evaluations_are_newest_first_bounded_and_changes_record_events() {
     }
     let digest = Digest::of(b"x");
     let history =
-        query::evaluation::history(&world.kv, &account, &digest, "h.io/team/app:1", "default")
-            .unwrap();
+        evaluation::history(&world.kv, &account, &digest, "h.io/team/app:1", "default").unwrap();
     assert_eq!(history.len(), EVALUATIONS_KEPT_MAX);
     assert_eq!(history[0].at, world.now);
-    let reported = query::event::list(&world.kv, &account)
+    let reported = event::list(&world.kv, &account)
         .unwrap()
         .into_iter()
         .filter(|event| event.kind == "user.checks.tag.policy_evaluation.update")
@@ -172,13 +170,12 @@ fn a_finished_evaluation_is_stored_whole_or_not_at_all() {
     );
     let stored = |world: &World| {
         let account = AccountName::from("acme");
-        query::evaluation::history(&world.kv, &account, &verdict.digest, &verdict.tag, "default")
-            .unwrap()
+        evaluation::history(&world.kv, &account, &verdict.digest, &verdict.tag, "default").unwrap()
     };
     assert_eq!(stored(&world), [], "a refused command stores nothing");
     world.ok(node(), finish(held.epoch, vec![verdict.clone()]));
     assert_eq!(stored(&world), std::slice::from_ref(&verdict));
-    let job = query::job::get(&world.kv, held.id).unwrap().unwrap();
+    let job = job::get(&world.kv, held.id).unwrap().unwrap();
     assert_eq!(job.state, JobState::Done);
     let again = finish(held.epoch, vec![verdict.clone()]);
     assert_eq!(world.code(node(), again), RejectionCode::LeaseLost);
@@ -196,10 +193,10 @@ fn a_failed_sync_reports_its_drivers_under_its_lease_and_goes_on() {
     };
     let late = report(Epoch(held.epoch.0 + 1));
     assert_eq!(world.code(node(), late), RejectionCode::LeaseLost);
-    assert_eq!(query::feed::reports(&world.kv).unwrap(), []);
+    assert_eq!(driver::reports(&world.kv).unwrap(), []);
     world.ok(node(), report(held.epoch));
-    assert_eq!(query::feed::reports(&world.kv).unwrap()[0].error, "no route");
-    let job = query::job::get(&world.kv, held.id).unwrap().unwrap();
+    assert_eq!(driver::reports(&world.kv).unwrap()[0].error, "no route");
+    let job = job::get(&world.kv, held.id).unwrap().unwrap();
     assert_eq!(job.state, JobState::Leased, "its holder says next why it failed");
 }
 

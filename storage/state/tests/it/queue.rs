@@ -8,16 +8,15 @@ use kedge_model::job::{Job, JobKind, JobState};
 use kedge_model::limits::{CLASS_TURN, JOBS_WOKEN_MAX, LEASE_MS_MAX};
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::{AccountName, NodeId};
-use kedge_state::query::{self, cluster};
 use kedge_state::row::{self, Share, at};
-use kedge_state::schedule;
+use kedge_state::{job, schedule, version};
 use kedge_storage::keyspaces::{Key, Keyspace};
 use kedge_storage::kv::View;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// Asserts that every index entry has a job and every job has its index entries.
 pub(crate) fn check_indexes(world: &World) {
-    let jobs = query::job::list(&world.kv).unwrap();
+    let jobs = job::list(&world.kv).unwrap();
     let far = Timestamp(i64::MAX);
     let ready: BTreeSet<_> = JobKind::ALL
         .into_iter()
@@ -33,7 +32,7 @@ pub(crate) fn check_indexes(world: &World) {
         let counter = at::counter("jobs_open", &account.into());
         assert_eq!(row::counter(&world.kv, counter).unwrap(), open.count() as u64);
     }
-    if cluster::level(&world.kv).unwrap() >= 2 {
+    if version::level(&world.kv).unwrap() >= 2 {
         check_queues(world, &jobs);
     } else {
         for keyspace in [Keyspace::JobsQueued, Keyspace::JobsDelayed, Keyspace::JobsByAccount] {
@@ -99,7 +98,7 @@ fn fail(job: &Job) -> Command {
 }
 
 fn stored(world: &World, job: &Job) -> Job {
-    query::job::get(&world.kv, job.id).unwrap().unwrap()
+    job::get(&world.kv, job.id).unwrap().unwrap()
 }
 
 /// Runs the jobs of nine accounts on four workers. Returns, for each of their jobs, the number of
@@ -272,7 +271,7 @@ fn a_silent_worker_loses_its_job_and_a_renewed_one_keeps_it() {
         add(&mut world, "acme", name);
         world.lease_next(JobKind::Analyze, 1).unwrap();
     }
-    let seen = query::job::held(&world.kv, 10).unwrap();
+    let seen = job::held(&world.kv, 10).unwrap();
     let held: Vec<_> = seen.iter().map(|held| (held.job, held.epoch, held.until)).collect();
     let renewed = &seen[0];
     // A worker whose clock is behind requests an expiry in the past.
@@ -280,7 +279,7 @@ fn a_silent_worker_loses_its_job_and_a_renewed_one_keeps_it() {
     world.ok(node(), Command::RenewLease { job, epoch, until: Timestamp(0) });
     assert_eq!(world.code(user("ann", "acme"), expire(&held)), RejectionCode::Forbidden);
     assert_eq!(world.ok(node(), expire(&held)), Response::Count(1));
-    let jobs = query::job::list(&world.kv).unwrap();
+    let jobs = job::list(&world.kv).unwrap();
     let state = |id| jobs.iter().find(|job| job.id == id).unwrap().state;
     assert_eq!(state(renewed.job), JobState::Leased, "it was heard of since");
     assert_eq!(state(seen[1].job), JobState::Ready);
@@ -336,12 +335,12 @@ fn queue_position_counts_jobs_of_the_same_account() {
     for name in ["x", "y", "z"] {
         add(&mut world, "acme", name);
     }
-    let jobs = query::job::of_account(&world.kv, &"acme".into(), None, 10).unwrap();
-    let ahead: Vec<_> = jobs.iter().map(|job| query::job::ahead(&world.kv, job).unwrap()).collect();
+    let jobs = job::of_account(&world.kv, &"acme".into(), None, 10).unwrap();
+    let ahead: Vec<_> = jobs.iter().map(|job| job::ahead(&world.kv, job).unwrap()).collect();
     assert_eq!(ahead, [Some(2), Some(1), Some(0)], "newest first");
     world.lease_next(JobKind::Analyze, 1).unwrap();
     let first = stored(&world, &jobs[2]);
-    assert_eq!(query::job::ahead(&world.kv, &first).unwrap(), None);
+    assert_eq!(job::ahead(&world.kv, &first).unwrap(), None);
 }
 
 #[test]
@@ -352,8 +351,7 @@ fn jobs_of_an_account_come_in_pages_newest_first() {
             add(&mut world, "acmes", &n.to_string());
         }
         let account = AccountName::from("acme");
-        let page =
-            |before, limit| query::job::of_account(&world.kv, &account, before, limit).unwrap();
+        let page = |before, limit| job::of_account(&world.kv, &account, before, limit).unwrap();
         let all = page(None, 100);
         assert_eq!(all.len(), 5);
         assert!(all.is_sorted_by(|a, b| a.id > b.id));

@@ -9,7 +9,7 @@ use kedge_model::limits::JOB_PATIENCE_MS;
 use kedge_model::reach::{Change, Reach, RegistryToken};
 use kedge_model::registry::{Registry, RegistryKind};
 use kedge_model::tokens::{AccountName, Caller, NodeId};
-use kedge_state::{query, reach};
+use kedge_state::{event, job, reach, registry};
 
 const NAME: &str = "123456789012.dkr.ecr.us-east-1.amazonaws.com";
 
@@ -73,11 +73,11 @@ pub(crate) fn changes(now: Timestamp) -> Vec<(Caller, Change)> {
 }
 
 fn row(world: &World) -> Registry {
-    query::registry::get(&world.kv, &AccountName::from("acme"), NAME).unwrap().unwrap()
+    registry::get(&world.kv, &AccountName::from("acme"), NAME).unwrap().unwrap()
 }
 
 fn kinds(world: &World) -> Vec<String> {
-    let rows = query::event::list(&world.kv, &"acme".into()).unwrap();
+    let rows = event::list(&world.kv, &"acme".into()).unwrap();
     rows.into_iter().map(|event| event.kind).filter(|kind| kind.contains(".login.")).collect()
 }
 
@@ -135,7 +135,7 @@ fn a_job_waits_for_a_registry_and_is_not_lost() {
         let until = world.now.plus_ms(3_600_000);
         let wait = Change::Wait { job: job.id, epoch: job.epoch, failure: failure(), until };
         world.ok(node(), entity(wait));
-        let job = query::job::get(&world.kv, job.id).unwrap().unwrap();
+        let job = job::get(&world.kv, job.id).unwrap().unwrap();
         assert_eq!((job.state, job.attempts, job.not_before), (JobState::Ready, 0, until));
         assert!(lease(&mut world).is_none(), "not before its time");
         world.now = until;
@@ -146,5 +146,5 @@ fn a_job_waits_for_a_registry_and_is_not_lost() {
     let until = world.now.plus_ms(3_600_000);
     let wait = Change::Wait { job: job.id, epoch: job.epoch, failure: failure(), until };
     world.ok(node(), entity(wait));
-    assert_eq!(query::job::get(&world.kv, job.id).unwrap().unwrap().attempts, 1);
+    assert_eq!(job::get(&world.kv, job.id).unwrap().unwrap().attempts, 1);
 }

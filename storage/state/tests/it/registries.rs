@@ -3,7 +3,7 @@ use kedge_model::command::{Command, PutRegistry, Response};
 use kedge_model::registry::{Registry, RegistryKind};
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::AccountName;
-use kedge_state::query;
+use kedge_state::registry;
 
 fn put(create: bool, sealed: Option<&[u8]>) -> Command {
     Command::PutRegistry(Box::new(PutRegistry {
@@ -40,9 +40,9 @@ fn create_update_delete() {
     assert_eq!(second.created_at, first.created_at);
     assert_eq!(second.last_updated, world.now);
     let account = AccountName::from("acme");
-    let fit = query::registry::fitting(&world.kv, &account, "h.io", "team/app").unwrap();
+    let fit = registry::fitting(&world.kv, &account, "h.io", "team/app").unwrap();
     assert_eq!(fit, Some(second));
-    assert_eq!(query::registry::fitting(&world.kv, &account, "h.io", "x").unwrap(), None);
+    assert_eq!(registry::fitting(&world.kv, &account, "h.io", "x").unwrap(), None);
     let delete =
         || Command::DeleteRegistry { account: "acme".into(), registry: "h.io/team/*".into() };
     world.ok(ann(), delete());

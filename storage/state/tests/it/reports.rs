@@ -7,7 +7,7 @@ use kedge_model::limits::REPORT_DAYS_MAX;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::report::{Answer, Change, Definition, Outcome, Run};
 use kedge_model::tokens::Caller;
-use kedge_state::{query, report};
+use kedge_state::{event, report};
 
 fn command(change: Change) -> Command {
     Command::Entity(Box::new(entities::Change::Report(change)))
@@ -77,7 +77,7 @@ fn overlapping_runs_are_skipped_and_reported() {
     world.ok(node(), end(&first.id, done()));
     assert_eq!(world.code(node(), end(&first.id, done())), RejectionCode::ReportNotFound);
     assert_eq!(run(&mut world, ann(), "weekly", false).outcome, Outcome::Running);
-    let events = query::event::list(&world.kv, &"acme".into()).unwrap();
+    let events = event::list(&world.kv, &"acme".into()).unwrap();
     let kinds: Vec<&str> = events.iter().map(|event| event.kind.as_str()).take(2).collect();
     assert_eq!(kinds, ["user.report.completed", "user.report.skipped"]);
 }

@@ -13,7 +13,7 @@ use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::Caller;
 use kedge_model::{backup, group};
 use kedge_state::audit::{after, dropped_through, latest, retention};
-use kedge_state::query;
+use kedge_state::event;
 use kedge_storage::keyspaces::Keyspace;
 use kedge_storage::kv::View;
 
@@ -192,7 +192,7 @@ fn other_events(world: &mut World, count: usize) {
 }
 
 fn decisions(world: &World) -> Vec<EventRecord> {
-    let mut events = query::event::list(&world.kv, &"admin".into()).unwrap();
+    let mut events = event::list(&world.kv, &"admin".into()).unwrap();
     assert!(events.is_sorted_by(|newer, older| newer.id > older.id));
     events.retain(|event| event.kind.starts_with("user.admission."));
     events
@@ -221,7 +221,7 @@ fn routine_decisions_do_not_push_out_breakglass() {
     assert!(breakglass.details.contains(&("breakglass".into(), "true".into())));
 
     let (account, ids) = ("admin".into(), vec![kept[1_500].id.clone(), breakglass.id.clone()]);
-    let found = query::event::get(&world.kv, &account, &breakglass.id).unwrap();
+    let found = event::get(&world.kv, &account, &breakglass.id).unwrap();
     assert_eq!(found.as_ref(), Some(breakglass));
     let removed = world.ok(admin(), Command::DeleteEvents { account, ids: ids.clone() });
     assert_eq!(removed, Response::Removed(ids));

@@ -8,7 +8,7 @@ use kedge_model::command::{Command, CreateAccount, Response};
 use kedge_model::rejection::RejectionCode;
 use kedge_model::role::{self, RoleMember};
 use kedge_model::tokens::Caller;
-use kedge_state::{query, role as state};
+use kedge_state::role as state;
 use kedge_storage::keyspaces::Keyspace;
 use kedge_storage::kv::View;
 
@@ -65,7 +65,7 @@ fn may_add_images(world: &mut World, caller: Caller) -> bool {
 }
 
 fn held(world: &World, name: &str) -> Vec<(Role, String)> {
-    let row = query::account::user(&world.kv, name).unwrap().unwrap();
+    let row = kedge_state::user::user(&world.kv, name).unwrap().unwrap();
     let held = state::of_user(&world.kv, &row, None, world.now).unwrap();
     held.into_iter()
         .map(|held| {

@@ -210,7 +210,7 @@ fn an_agent_that_falls_silent_is_an_event() {
         integration(integration::Change::Silent(found))
     };
     let events = |world: &World| {
-        let all = kedge_state::query::event::list(&world.kv, &"acme".into()).unwrap();
+        let all = kedge_state::event::list(&world.kv, &"acme".into()).unwrap();
         let of_agents = all.into_iter().filter(|it| it.kind.starts_with("user.integration."));
         of_agents.map(|it| it.kind).collect::<Vec<_>>()
     };
@@ -229,8 +229,7 @@ fn running_images_are_analyzed_without_moving_tags() {
     let place = add_image("acme", "");
     let (registry, repository) = (place.registry.as_str(), place.repository.as_str());
     let newest = |world: &World| {
-        let tag =
-            kedge_state::query::image::tag(&world.kv, &"acme".into(), registry, repository, "1");
+        let tag = kedge_state::tag::tag(&world.kv, &"acme".into(), registry, repository, "1");
         tag.unwrap().unwrap().history[0].0
     };
     world.ok(node(), analyze("1", b"new index", b"new"));

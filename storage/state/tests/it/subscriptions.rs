@@ -15,7 +15,7 @@ use kedge_model::subscription::{
     WatchedRepository,
 };
 use kedge_model::tokens::{AccountName, Caller};
-use kedge_state::{query, subscription};
+use kedge_state::{event, subscription, tag};
 
 fn place(tag: &str) -> SubscriptionTarget {
     SubscriptionTarget { registry: "h.io".into(), repository: "team/app".into(), tag: tag.into() }
@@ -124,7 +124,7 @@ fn queued(world: &mut World) -> usize {
 }
 
 fn recorded_events(world: &World) -> Vec<(String, String)> {
-    let mut events = query::event::list(&world.kv, &"acme".into()).unwrap();
+    let mut events = event::list(&world.kv, &"acme".into()).unwrap();
     events.retain(|event| event.kind.starts_with("user.image.tag."));
     events.into_iter().rev().map(|event| (event.kind, event.message)).collect()
 }
@@ -141,7 +141,7 @@ fn an_image_found_by_several_nodes_is_analyzed_once() {
     assert_eq!(answer(&mut world, found("1", None, "a")), Answer::Ignored);
     assert_eq!(answer(&mut world, found("1", Some("a"), "c")), Answer::Ignored);
     assert_eq!(queued(&mut world), 1);
-    let tag = query::image::tag(&world.kv, &"acme".into(), "h.io", "team/app", "1").unwrap();
+    let tag = tag::tag(&world.kv, &"acme".into(), "h.io", "team/app", "1").unwrap();
     assert_eq!(tag.unwrap().history[0].0, Digest::of(b"b"));
 }
 
@@ -251,7 +251,7 @@ fn a_watch_without_credentials_is_reported() {
     world.ok(ann(), put("h.io/team/*"));
     world.ok(ann(), watch(false));
     let without = |world: &World| {
-        let events = query::event::list(&world.kv, &"acme".into()).unwrap();
+        let events = event::list(&world.kv, &"acme".into()).unwrap();
         let named =
             events.into_iter().filter(|it| it.kind == "user.registry.watches_without_login");
         named.flat_map(|event| event.details).collect::<Vec<_>>()
@@ -277,7 +277,7 @@ fn failure_and_recovery_are_each_reported_once() {
     for news in [None, failure("the key is gone"), failure("still gone"), None, None] {
         answer(&mut world, checked(news));
     }
-    let events = query::event::list(&world.kv, &"acme".into()).unwrap();
+    let events = event::list(&world.kv, &"acme".into()).unwrap();
     let kinds: Vec<&str> = events.iter().rev().map(|event| event.kind.as_str()).collect();
     assert_eq!(
         kinds,

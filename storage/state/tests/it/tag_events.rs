@@ -10,7 +10,7 @@ use kedge_model::evaluation::{Action, Evaluation};
 use kedge_model::feed::Generation;
 use kedge_model::job::{JobKind, Task};
 use kedge_model::subscription::SubscriptionKind as Kind;
-use kedge_state::query;
+use kedge_state::event;
 
 const TAG: &str = "h.io/team/app:1";
 const ANALYSIS: &str = "user.image.analysis.completed";
@@ -93,7 +93,7 @@ fn refresh(world: &mut World, content: &str) {
 
 /// Returns one detail of each event of a type, oldest first; empty if the event lacks it.
 fn event_details(world: &World, kind: &str, detail: &str) -> Vec<String> {
-    let events = query::event::list(&world.kv, &"acme".into()).unwrap();
+    let events = event::list(&world.kv, &"acme".into()).unwrap();
     let events = events.into_iter().rev().filter(|event| event.kind == kind);
     let found = events.map(|event| event.details.into_iter().find(|(key, _)| key == detail));
     found.map(|pair| pair.unwrap_or_default().1).collect()

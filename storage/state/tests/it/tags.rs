@@ -9,10 +9,10 @@ use kedge_model::job::{JobKind, Task};
 use kedge_model::limits::{IMAGE_TAGS_MAX, LISTED_TAGS_MAX, TAG_HISTORY_MAX, TAGS_PER_IMAGE_MAX};
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::{AccountName, Caller};
-use kedge_state::query::image::TagName;
-use kedge_state::query::listing::{ListedImage, ListingFilter, select};
-use kedge_state::query::{self, cluster};
+use kedge_state::listing::{ListedImage, ListingFilter, select};
 use kedge_state::row::{self, at};
+use kedge_state::tag::{self, TagName};
+use kedge_state::{event, image, version};
 use kedge_storage::keyspaces::Keyspace;
 use kedge_storage::kv::{Kv, Txn, View};
 
@@ -107,7 +107,7 @@ fn an_image_is_found_by_each_of_a_thousand_tags() {
     // The row does not grow with the number of tags.
     let rows = world.kv.prefix(&[Keyspace::Images as u8], 2).unwrap();
     assert!(rows.len() == 1 && rows[0].1.len() < 4_096, "{}", rows[0].1.len());
-    let seen = query::image::seen_as(&world.kv, &image, &name(3)).unwrap().unwrap();
+    let seen = tag::seen_as(&world.kv, &image, &name(3)).unwrap().unwrap();
     assert_eq!(seen, image.tags[996], "also when it was seen first");
 }
 
@@ -191,9 +191,9 @@ fn an_index_is_looked_for_in_one_repository() {
     row::mark(&mut txn, at::image(&acme(), &Digest::of(b"unreadable"))).unwrap();
     let batch = txn.into_batch();
     world.kv.apply(batch).unwrap();
-    assert!(query::image::list(&world.kv, &acme()).is_err());
+    assert!(image::list(&world.kv, &acme()).is_err());
 
-    let found = query::image::of_index(&world.kv, &acme(), ("h.io", "team/app"), &index).unwrap();
+    let found = image::of_index(&world.kv, &acme(), ("h.io", "team/app"), &index).unwrap();
     let mut both = [Digest::of(b"amd"), Digest::of(b"arm")];
     both.sort();
     assert!(found.iter().map(|image| image.digest).eq(both), "{found:?}");
@@ -281,12 +281,12 @@ fn an_upgrade_completes_the_histories_of_tags() {
     for tag in 0..=IMAGE_TAGS_MAX {
         add(&mut world, tagged("x", tag));
     }
-    let dropped = query::image::tag(&world.kv, &acme(), "h.io", "team/app", "0").unwrap();
+    let dropped = tag::tag(&world.kv, &acme(), "h.io", "team/app", "0").unwrap();
     assert_eq!(dropped, None, "as every node of version 5 applies it");
     assert_eq!(count_of_new_rows(&world), 0);
     assert_eq!(by_tag(&world, "latest", true).len(), count, "from the images");
     world.raise_to(6);
-    assert_eq!(cluster::level(&world.kv).unwrap(), 6);
+    assert_eq!(version::level(&world.kv).unwrap(), 6);
     assert_eq!(count_of_new_rows(&world), 3);
     assert_eq!(by_tag(&world, "latest", true).len(), count, "from the history");
     for build in (1..count).rev() {
@@ -342,7 +342,7 @@ fn new_data_is_reported_for_the_newest_tags() {
     let changes =
         RecordChanges { job: job.id, epoch: job.epoch, changes: vec![change], done: None };
     world.ok(node(), Command::RecordChanges(Box::new(changes)));
-    let events = query::event::list(&world.kv, &acme()).unwrap();
+    let events = event::list(&world.kv, &acme()).unwrap();
     let reported: Vec<_> = events
         .iter()
         .filter(|event| event.kind == "user.checks.tag.vulnerabilities.update")

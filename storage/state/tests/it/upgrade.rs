@@ -7,7 +7,7 @@ use kedge_model::command::{AdmitNode, Command};
 use kedge_model::job::{JobKind, JobState};
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::{Caller, NodeId};
-use kedge_state::query::{self, cluster};
+use kedge_state::{event, job, parameter, version};
 
 fn raise(level: u32) -> Command {
     Command::SetClusterLevel { level }
@@ -20,13 +20,13 @@ fn update_node(node: NodeId, level: u32) -> Command {
 #[test]
 fn a_command_newer_than_the_cluster_is_refused_and_changes_nothing() {
     let mut world = World::of_version_1();
-    assert_eq!(cluster::level(&world.kv).unwrap(), 1);
+    assert_eq!(version::level(&world.kv).unwrap(), 1);
     let put = || Command::PutParameter { name: "a".into(), value: vec![], expect: None };
     let refused = world.refused(node(), put());
     assert_eq!(refused.code, RejectionCode::ClusterVersion);
     assert!(refused.message.contains("version 1") && refused.message.contains("version 2"));
     assert_eq!(world.code(node(), install(1, None)), RejectionCode::ClusterVersion);
-    assert_eq!(cluster::parameter(&world.kv, "a").unwrap(), None);
+    assert_eq!(parameter::parameter(&world.kv, "a").unwrap(), None);
     world.ok(node(), raise(5));
     world.ok(node(), put());
 }
@@ -37,7 +37,7 @@ fn the_first_node_brings_its_version() {
     let old = AdmitNode { level: 1, ..machine("one") };
     assert_eq!(world.code(node(), install(1, Some(old))), RejectionCode::ClusterVersion);
     world.ok(node(), install(1, Some(machine("one"))));
-    let version = cluster::version(&world.kv).unwrap().unwrap();
+    let version = version::version(&world.kv).unwrap().unwrap();
     assert_eq!((version.level, version.since), (5, world.now));
 }
 
@@ -54,10 +54,10 @@ fn a_version_is_raised_when_every_node_knows_it_and_never_lowered() {
     assert!(!refused.message.contains("two"), "{refused}");
     world.ok(node(), update_node(NodeId(1), 6));
     world.ok(admin(), raise(6));
-    assert_eq!(cluster::level(&world.kv).unwrap(), 6);
+    assert_eq!(version::level(&world.kv).unwrap(), 6);
     assert_eq!(world.code(admin(), raise(5)), RejectionCode::ClusterVersion);
     world.ok(admin(), raise(6));
-    let events = query::event::list(&world.kv, &"admin".into()).unwrap();
+    let events = event::list(&world.kv, &"admin".into()).unwrap();
     let raised = events.iter().filter(|event| event.kind == "system.cluster.version.raised");
     assert_eq!(raised.count(), 2, "from 1 to 5 and from 5 to 6, and not for what was so already");
 }
@@ -104,10 +104,10 @@ fn waiting_and_held_jobs_survive_the_upgrade() {
     let failure = kedge_model::image::Failure { code: "c".into(), message: "m".into() };
     let fail = Command::FailJob { job: failed.id, epoch: failed.epoch, failure, transient: true };
     world.ok(node(), fail);
-    let before = query::job::of_account(&world.kv, &"acme".into(), None, 10).unwrap();
+    let before = job::of_account(&world.kv, &"acme".into(), None, 10).unwrap();
     world.ok(node(), raise(5));
     check_indexes(&world);
-    let after = query::job::of_account(&world.kv, &"acme".into(), None, 10).unwrap();
+    let after = job::of_account(&world.kv, &"acme".into(), None, 10).unwrap();
     assert_eq!(before, after);
     assert_eq!(after.len(), 4);
     let finish = Command::FinishJob { job: held.id, epoch: held.epoch };
@@ -117,7 +117,7 @@ fn waiting_and_held_jobs_survive_the_upgrade() {
     assert!(world.lease_next(JobKind::Analyze, 1).is_none(), "the failed one waits");
     world.now = world.now.plus_ms(10_000);
     assert_eq!(world.lease_next(JobKind::Analyze, 1).unwrap().id, failed.id);
-    let done = query::job::get(&world.kv, held.id).unwrap().unwrap();
+    let done = job::get(&world.kv, held.id).unwrap().unwrap();
     assert_eq!(done.state, JobState::Done);
     check_indexes(&world);
 }

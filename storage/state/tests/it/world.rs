@@ -14,7 +14,7 @@ use kedge_model::image::AnalysisResult;
 use kedge_model::job::{Job, JobKind};
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::tokens::{AccountName, Caller, NodeId, RequestId};
-use kedge_state::{Applied, apply, query, schedule};
+use kedge_state::{Applied, apply, image, node, schedule, version};
 use kedge_storage::kv::{Kv, Txn};
 use kedge_storage::memory::MemoryKv;
 
@@ -120,7 +120,7 @@ impl World {
 
     /// Raises the cluster version from the preceding version.
     pub(crate) fn raise_to(&mut self, level: u32) {
-        for Node { id, address, version, .. } in query::cluster::nodes(&self.kv).unwrap() {
+        for Node { id, address, version, .. } in node::nodes(&self.kv).unwrap() {
             self.ok(Caller::Node(id), Command::UpdateNode { node: id, address, level, version });
         }
         self.ok(node(), Command::SetClusterLevel { level });
@@ -230,7 +230,7 @@ impl World {
         let token = *Digest::of(format!("{name} {}", self.index).as_bytes()).as_bytes();
         let make = Command::CreateJoinToken { hash: token, role, replaces, valid_ms: 60_000 };
         self.ok(user("admin", "admin"), make);
-        let level = query::cluster::level(&self.kv).expect("the store works");
+        let level = version::level(&self.kv).expect("the store works");
         let admit = AdmitNode { token, level, ..machine(name) };
         match self.ok(node(), Command::AdmitNode(Box::new(admit))) {
             Response::Node(node) => *node,
@@ -240,7 +240,7 @@ impl World {
 
     pub(crate) fn image(&self, account: &str, content: &str) -> kedge_model::image::Image {
         let digest = Digest::of(content.as_bytes());
-        query::image::get(&self.kv, &AccountName::from(account), &digest)
+        image::get(&self.kv, &AccountName::from(account), &digest)
             .expect("the store works")
             .expect("the image exists")
     }

@@ -1,0 +1,128 @@
+//! Evaluation history, stored newest first and limited in length.
+
+use crate::apply::{Result, Work, reject};
+use crate::row::{self, StateError, at};
+use crate::subscription::events;
+use crate::{alert, event, job};
+use kedge_artifact::digest::Digest;
+use kedge_model::command::Response;
+use kedge_model::evaluation::Evaluation;
+use kedge_model::event::{Event, EventLevel};
+use kedge_model::image::Image;
+use kedge_model::job::Task;
+use kedge_model::limits::{EVALUATIONS_KEPT_MAX, IMAGE_TAGS_MAX};
+use kedge_model::message;
+use kedge_model::rejection::RejectionCode;
+use kedge_model::subscription::SubscriptionKind;
+use kedge_model::tokens::{AccountName, Epoch, JobId};
+use kedge_storage::kv::View;
+
+type Read<T> = std::result::Result<T, StateError>;
+
+pub(crate) fn record(work: &mut Work<'_, '_>, evaluation: &Evaluation) -> Result<Response> {
+    let account = &evaluation.account;
+    let Some(image) = row::get::<Image>(&work.txn, at::image(account, &evaluation.digest))? else {
+        return reject(RejectionCode::ImageNotFound, message::image_deleted_during_job());
+    };
+    let prefix = at::evaluations(account, &evaluation.digest, &evaluation.tag, &evaluation.policy);
+    let before =
+        latest(&work.txn, account, &evaluation.digest, &evaluation.tag, &evaluation.policy)?;
+    let number = work.fresh();
+    row::put(&mut work.txn, prefix.clone().newest_first(number), evaluation)?;
+    let kept = row::keys(&work.txn, &prefix, EVALUATIONS_KEPT_MAX * 2)?;
+    for old in kept.into_iter().skip(EVALUATIONS_KEPT_MAX) {
+        work.txn.delete(old).map_err(StateError::from)?;
+    }
+    let changed = Event::ImageChanged { account: account.clone(), digest: evaluation.digest };
+    work.announce(changed);
+    alert::on_evaluation(work, evaluation)?;
+    if before.is_none() {
+        events::on_first_verdict(work, &image, evaluation)?;
+    }
+    if let Some(before) = before
+        && before.action.status() != evaluation.action.status()
+    {
+        announce_change(work, evaluation, &before)?;
+    }
+    Ok(Response::Done)
+}
+
+/// Stores the results of an evaluation job and finishes the job.
+pub(crate) fn finish(
+    work: &mut Work<'_, '_>,
+    id: JobId,
+    epoch: Epoch,
+    evaluations: &[Evaluation],
+) -> Result<Response> {
+    let held = job::still_held(work, id, epoch)?;
+    if evaluations.len() > IMAGE_TAGS_MAX {
+        return reject(RejectionCode::Limit, message::evaluation_batch_too_large(&IMAGE_TAGS_MAX));
+    }
+    let Task::Evaluate { digest } = held.task else {
+        return reject(RejectionCode::JobState, message::job_not_evaluation(&id));
+    };
+    for evaluation in evaluations {
+        if evaluation.account != held.account || evaluation.digest != digest {
+            return reject(
+                RejectionCode::JobState,
+                message::job_evaluates_other_image(&id, &evaluation.digest),
+            );
+        }
+        record(work, evaluation)?;
+    }
+    job::done(work, held)?;
+    Ok(Response::Done)
+}
+
+fn announce_change(
+    work: &mut Work<'_, '_>,
+    evaluation: &Evaluation,
+    before: &Evaluation,
+) -> Result<()> {
+    let mut details = vec![
+        ("current".to_owned(), evaluation.action.status().to_owned()),
+        ("image_digest".to_owned(), evaluation.digest.to_string()),
+        ("last".to_owned(), before.action.status().to_owned()),
+        ("policy_id".to_owned(), evaluation.policy.clone()),
+    ];
+    let subscription = (SubscriptionKind::PolicyEval, evaluation.tag.as_str());
+    events::mark(work, &evaluation.account, subscription, &mut details)?;
+    event::record_for(
+        work,
+        &evaluation.account,
+        event::Draft {
+            kind: "user.checks.tag.policy_evaluation.update",
+            level: EventLevel::Info,
+            resource: ("image_tag", &evaluation.tag),
+            message: message::evaluation_changed(),
+            details,
+            service: "policy_engine",
+        },
+    )
+}
+
+/// Returns an image's evaluations for a tag and policy, newest first.
+pub fn history(
+    view: &dyn View,
+    account: &AccountName,
+    digest: &Digest,
+    tag: &str,
+    policy: &str,
+) -> Read<Vec<Evaluation>> {
+    let prefix = at::evaluations(account, digest, tag, policy);
+    let page = row::page::<Evaluation>(view, prefix, None, EVALUATIONS_KEPT_MAX)?;
+    Ok(page.into_iter().map(|(_, evaluation)| evaluation).collect())
+}
+
+/// Returns an image's newest evaluation for a tag and policy.
+pub fn latest(
+    view: &dyn View,
+    account: &AccountName,
+    digest: &Digest,
+    tag: &str,
+    policy: &str,
+) -> Read<Option<Evaluation>> {
+    let prefix = at::evaluations(account, digest, tag, policy);
+    let page = row::page::<Evaluation>(view, prefix, None, 1)?;
+    Ok(page.into_iter().next().map(|(_, evaluation)| evaluation))
+}

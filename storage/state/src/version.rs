@@ -1,0 +1,128 @@
+//! The cluster version: which commands it allows, and the migrations that run when it is raised.
+
+use crate::apply::{Result, Work, reject};
+use crate::job::queue;
+use crate::row::{self, StateError, at};
+use crate::{event, node, tag};
+use kedge_artifact::time::Timestamp;
+use kedge_model::cluster::{ClusterVersion, LEVEL_FIRST, NodeState};
+use kedge_model::command::{Command, Response};
+use kedge_model::message;
+use kedge_model::rejection::RejectionCode;
+use kedge_model::tokens::Caller;
+use kedge_storage::kv::View;
+
+type Read<T> = std::result::Result<T, StateError>;
+
+/// The first cluster version that stores the tags and histories that overflow image and tag rows.
+pub(crate) const OLDER_TAGS_SINCE: u32 = 6;
+
+/// Returns the cluster version, which is 1 if it was never raised.
+pub(crate) fn now(view: &dyn View) -> std::result::Result<ClusterVersion, StateError> {
+    let first = ClusterVersion { level: 1, since: Timestamp::default() };
+    Ok(version(view)?.unwrap_or(first))
+}
+
+/// Rejects proposals from a removed node. Peers refuse its connections, but a peer may not have
+/// seen the removal yet. `LeaseNext` is not rejected; for a removed node it returns no job.
+pub(crate) fn fence(work: &Work<'_, '_>, command: &Command) -> Result<()> {
+    let Caller::Node(id) = work.entry.caller else { return Ok(()) };
+    if !work.has_version() || matches!(command, Command::LeaseNext { .. }) {
+        return Ok(());
+    }
+    match node::node(&work.txn, id)? {
+        Some(node) if node.state == NodeState::Removed => {
+            reject(RejectionCode::NodeState, message::proposer_removed(&node.name, &id))
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// Rejects a command that is newer than the cluster version, because a node with an older binary
+/// could not apply it.
+///
+/// Installing the first CA is exempt. That command also adds the first node, which is then the
+/// whole cluster, and raises the cluster version to the version of that node. No other command may
+/// raise the version implicitly.
+///
+/// No command may take the version from the binary that applies it, because a later binary that
+/// replays the same log would reach a different state.
+pub(crate) fn gate(work: &Work<'_, '_>, command: &Command) -> Result<()> {
+    let needed = command.level();
+    let is_first = matches!(command, Command::InstallAuthority(install) if install.first.is_some());
+    if needed <= 1 || is_first {
+        return Ok(());
+    }
+    Ok(kedge_model::cluster::check_level(work.level, needed)?)
+}
+
+/// Raises the cluster version and runs each version's migration in order.
+pub(crate) fn raise(work: &mut Work<'_, '_>, level: u32) -> Result<()> {
+    let before = work.level;
+    if level <= before {
+        return Ok(());
+    }
+    work.level = level;
+    if before < LEVEL_FIRST && level >= LEVEL_FIRST {
+        queue::build(work)?;
+    }
+    if before < OLDER_TAGS_SINCE && level >= OLDER_TAGS_SINCE {
+        tag::build(work)?;
+    }
+    let version = ClusterVersion { level, since: work.at() };
+    row::put(&mut work.txn, at::cluster_version(), &version)?;
+    event::record_cluster_event(
+        work,
+        event::ClusterEvent {
+            kind: "system.cluster.version.raised",
+            resource: ("cluster", "version"),
+            message: message::upgrade_finalized(),
+            details: vec![
+                ("before".to_owned(), before.to_string()),
+                ("version".to_owned(), level.to_string()),
+            ],
+        },
+    )
+}
+
+pub(crate) fn set(work: &mut Work<'_, '_>, level: u32) -> Result<Response> {
+    let before = work.level;
+    if level < before {
+        return reject(
+            RejectionCode::ClusterVersion,
+            message::cluster_version_downgrade(&before, &level),
+        );
+    }
+    let nodes = node::nodes(&work.txn)?;
+    // If no nodes are registered, the proposing node is the whole cluster. Its proposal confirms
+    // that its binary supports the version.
+    let is_vouched = !nodes.is_empty() || matches!(work.entry.caller, Caller::Node(_));
+    if !is_vouched && level > before {
+        return reject(RejectionCode::ClusterVersion, message::cluster_version_unconfirmed(&level));
+    }
+    let older: Vec<String> = nodes
+        .iter()
+        .filter(|node| node.state != NodeState::Removed && node.level < level)
+        .map(|node| {
+            format!("{} ({}, program {}, version {})", node.name, node.id, node.version, node.level)
+        })
+        .collect();
+    if !older.is_empty() {
+        return reject(
+            RejectionCode::ClusterVersion,
+            message::nodes_too_old(&level, &older.join(", ")),
+        );
+    }
+    raise(work, level)?;
+    Ok(Response::Done)
+}
+
+/// Returns the cluster version; `None` if it was never raised.
+pub fn version(view: &dyn View) -> Read<Option<ClusterVersion>> {
+    row::get(view, at::cluster_version())
+}
+
+/// Returns the cluster version number; 1 if it was never raised.
+pub fn level(view: &dyn View) -> Read<u32> {
+    Ok(version(view)?.map_or(1, |version| version.level))
+}
