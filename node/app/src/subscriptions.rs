@@ -13,7 +13,7 @@ use kedge_model::command::{Command, Response};
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::subscription::{Answer, Change, SubscriptionKind, SubscriptionTarget, Watch};
-use kedge_state::query::image::TagName;
+use kedge_state::image::TagName;
 use kedge_state::row::StateError;
 use kedge_state::subscription::{self, EffectiveSubscription};
 use serde_json::{Value, json};
