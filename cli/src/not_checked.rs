@@ -45,16 +45,6 @@ impl AllowedGaps {
     }
 }
 
-pub(crate) fn to_api(gaps: &[NotChecked]) -> Vec<api::NotChecked> {
-    let row = |gap: &NotChecked| api::NotChecked {
-        code: gap.code.clone(),
-        message: gap.message.clone(),
-        count: gap.count as u64,
-        places: gap.places.clone(),
-    };
-    gaps.iter().map(row).collect()
-}
-
 pub(crate) fn from_api(gaps: Vec<api::NotChecked>) -> Vec<NotChecked> {
     let gap = |row: api::NotChecked| NotChecked {
         code: row.code,

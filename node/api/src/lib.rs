@@ -6,8 +6,9 @@
 //! `openapi` generates the document.
 //!
 //! The server, the CLI and the console all compile against these types, so the crate uses no HTTP
-//! library, does no IO, and depends on no workspace crate except `kedge-model` (for permissions).
-//! The server converts between these types and the domain types.
+//! library, does no IO, and depends on no workspace crate except `kedge-model` (for permissions)
+//! and `kedge-artifact` (for times, digests and findings). The server converts between these types
+//! and the domain types; the conversion of findings is here, because local scans also use it.
 //!
 //! Every body follows these rules:
 //! - A property without a value is omitted. It is `null` only if the contract marks it nullable.

@@ -2,11 +2,11 @@
 
 use super::DatabaseFlags;
 use crate::Session;
-use crate::commands::scan::document::fix_word;
 use crate::exit::{Exit, Failure};
 use crate::output::list::{ListOutput, column, wide};
 use crate::output::table::Cell;
 use clap::Args;
+use kedge_api::kedge::findings::convert::fix_word;
 use kedge_artifact::advisory::{
     Affected, SeverityRank, Verdict, Vulnerability, VulnerabilityStatus,
 };

@@ -4,7 +4,6 @@ use super::report::{VulnOutput, rank};
 use super::{OUTDATED, find_named, first_sync, ignored};
 use crate::Session;
 use crate::commands::feed::generation::describe_age;
-use crate::commands::scan::document::fix_word;
 use crate::commands::scan::ignore::IgnoreFile;
 use crate::commands::scan::render::totals;
 use crate::commands::scan::{fix_state, severity};
@@ -17,6 +16,7 @@ use kedge_api::anchore::vulnerabilities::{
     GetImageVulnerabilitiesByDigestCyclonedxXml, ImagePackageVulnerability, NOT_CHECKED,
     VulnerabilitiesQuery, VulnerabilityDocumentQuery,
 };
+use kedge_api::kedge::findings::convert::fix_word;
 use kedge_api::kedge::findings::{self as api, FindingsQuery, GetImageFindings, ImageFindings};
 use kedge_artifact::advisory::{FixState, SeverityRank};
 use kedge_artifact::digest::Digest;

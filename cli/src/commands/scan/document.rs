@@ -4,15 +4,12 @@
 //! has no timestamp of the run, so the same input and data always produce the same bytes.
 
 use crate::exit::Failure;
-use crate::not_checked::to_api;
 use crate::output::API_VERSION;
 use kedge_api::kedge::analyzers::SecretReport;
-use kedge_api::kedge::findings as api;
-use kedge_artifact::advisory::{FixState, SeverityScheme};
+use kedge_api::kedge::findings::{self as api, convert};
 use kedge_artifact::extras::{State, analyzer};
-use kedge_artifact::finding::{Coverage, Finding, MatchRule, Matches, Suppressed};
+use kedge_artifact::finding::Matches;
 use kedge_artifact::not_checked::{NotChecked, not_checked};
-use kedge_artifact::problem::{Problem, ProblemSeverity};
 use kedge_policy::Evaluation;
 use serde::{Deserialize, Serialize};
 
@@ -111,11 +108,11 @@ impl ScanDocument {
             },
             generation: matches.generation.clone(),
             engine: matches.engine.clone(),
-            findings: matches.findings.iter().map(finding).collect(),
-            suppressed: matches.suppressed.iter().map(suppressed).collect(),
-            coverage: matches.coverage.iter().map(coverage).collect(),
-            problems: sources.map(problem).collect(),
-            not_checked: to_api(&reported_gaps(gaps, matches)),
+            findings: matches.findings.iter().map(convert::finding).collect(),
+            suppressed: matches.suppressed.iter().map(convert::suppressed).collect(),
+            coverage: matches.coverage.iter().map(convert::coverage).collect(),
+            problems: sources.map(convert::problem).collect(),
+            not_checked: convert::not_checked(&reported_gaps(gaps, matches)),
             development_not_judged: 0,
             policy,
             secrets: secrets(content),
@@ -150,128 +147,4 @@ pub(crate) fn secrets(content: &super::target::Content) -> Option<Vec<SecretRepo
         removed: found.removed,
     };
     Some(extras.secrets.iter().map(report).collect())
-}
-
-pub(crate) const fn fix_word(state: FixState) -> &'static str {
-    match state {
-        FixState::Fixed => "fixed",
-        FixState::NotFixed => "not_fixed",
-        FixState::WontFix => "wont_fix",
-        FixState::Deferred => "deferred",
-        FixState::Unknown => "unknown",
-    }
-}
-
-const fn scheme_word(scheme: SeverityScheme) -> &'static str {
-    match scheme {
-        SeverityScheme::Word => "word",
-        SeverityScheme::Cvss2 => "cvss2",
-        SeverityScheme::Cvss30 => "cvss30",
-        SeverityScheme::Cvss31 => "cvss31",
-        SeverityScheme::Cvss40 => "cvss40",
-    }
-}
-
-const fn rule_word(rule: MatchRule) -> &'static str {
-    match rule {
-        MatchRule::Distro => "distro",
-        MatchRule::DistroSource => "distro_source",
-        MatchRule::Cpe => "cpe",
-        MatchRule::Ecosystem => "ecosystem",
-    }
-}
-
-pub(crate) const fn weight_word(severity: ProblemSeverity) -> &'static str {
-    match severity {
-        ProblemSeverity::Info => "info",
-        ProblemSeverity::Degraded => "degraded",
-        ProblemSeverity::Error => "error",
-    }
-}
-
-/// Converts a finding to its API type.
-pub(crate) fn finding(finding: &Finding) -> api::Finding {
-    let severities = finding.severities.iter().map(|severity| api::SeverityStatement {
-        scheme: scheme_word(severity.scheme).to_owned(),
-        value: severity.value.clone(),
-        source: severity.source.clone(),
-        score: severity.score,
-    });
-    api::Finding {
-        vulnerability: finding.vulnerability.clone(),
-        aliases: finding.aliases.clone(),
-        cves: finding.cves.clone(),
-        severity: finding.severity.as_str().to_owned(),
-        severities: severities.collect(),
-        package: api::FindingPackage {
-            id: finding.package.to_string(),
-            kind: finding.package_kind.to_string(),
-            name: finding.package_name.clone(),
-            version: finding.package_version.clone(),
-            purl: finding.purl.clone(),
-            path: finding.path.clone(),
-        },
-        fix: api::FindingFix {
-            state: fix_word(finding.fix.state).to_owned(),
-            versions: finding.fix.versions.clone(),
-            advisory: finding.fix.advisory.clone(),
-            available: finding.fix.available.map(|time| time.to_string()),
-        },
-        summary: finding.summary.clone(),
-        details: finding.details.clone(),
-        references: finding.references.iter().map(|link| link.url.clone()).collect(),
-        published: finding.published.map(|time| time.to_string()),
-        epss: finding.epss.map(|epss| api::Epss {
-            score: epss.score,
-            percentile: epss.percentile,
-            date: epss.date.to_string(),
-        }),
-        kev: finding.kev.as_ref().map(|kev| api::Kev {
-            added: kev.added.to_string(),
-            due: kev.due.map(|time| time.to_string()),
-            ransomware: kev.ransomware,
-            action: kev.action.clone(),
-        }),
-        why: why(finding),
-    }
-}
-
-fn why(finding: &Finding) -> api::Why {
-    api::Why {
-        rule: rule_word(finding.why.rule).to_owned(),
-        scope: finding.scope.label(),
-        driver: finding.driver.clone(),
-        searched_name: finding.why.searched_name.clone(),
-        compared_version: finding.why.compared_version.clone(),
-        scheme: finding.why.scheme.clone(),
-        range: finding.why.range.clone(),
-        record: finding.why.record.clone(),
-        related: finding.why.related.clone(),
-        assumed: Some(finding.why.assumed.clone()).filter(|text| !text.is_empty()),
-    }
-}
-
-fn suppressed(item: &Suppressed) -> api::SuppressedFinding {
-    api::SuppressedFinding {
-        finding: finding(&item.finding),
-        rule: item.rule.clone(),
-        reason: item.reason.clone(),
-    }
-}
-
-fn coverage(coverage: &Coverage) -> api::Coverage {
-    api::Coverage {
-        scope: coverage.scope.clone(),
-        package_count: coverage.package_count,
-        fetched: coverage.fetched.map(|time| time.to_string()),
-    }
-}
-
-fn problem(problem: &Problem) -> api::Problem {
-    api::Problem {
-        code: problem.code.clone(),
-        severity: weight_word(problem.severity).to_owned(),
-        place: problem.place.clone(),
-        message: problem.message.clone(),
-    }
 }

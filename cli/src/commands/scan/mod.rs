@@ -28,6 +28,7 @@ use crate::text;
 use crate::{Session, input};
 use clap::Args;
 use ignore::IgnoreFile;
+use kedge_api::kedge::findings::convert::fix_word;
 use kedge_artifact::advisory::{FixState, SeverityRank};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::{Finding, Matches, Suppressed};
@@ -284,7 +285,7 @@ fn filter(matches: &mut Matches, args: &ScanArgs) {
         if finding.is_malware() {
             None
         } else if args.ignore_states.contains(&finding.fix.state) {
-            let state = document::fix_word(finding.fix.state).replace('_', "-");
+            let state = fix_word(finding.fix.state).replace('_', "-");
             Some(("ignored_state", format!("--ignore-states {state}")))
         } else if let Some(least) = args.severity.filter(|least| finding.severity < *least) {
             Some(("severity", format!("--severity {least}")))

@@ -1,12 +1,13 @@
 //! Renders a scan result in each output format.
 
-use super::document::{ScanDocument, fix_word, secrets, weight_word};
+use super::document::{ScanDocument, secrets};
 use super::reports;
 use super::target::Content;
 use crate::exit::Failure;
 use crate::not_checked::repeats_gap;
 use crate::output::table::{Cell, Table, Tone, plain};
 use crate::output::{Out, Spec, named, pretty};
+use kedge_api::kedge::findings::convert::{fix_word, weight_word};
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::extras::{State, analyzer};
 use kedge_artifact::finding::{Finding, Matches};

@@ -1,6 +1,8 @@
 //! Image findings in the native format. Unlike the contract's format, the native format includes
 //! suppressed findings, gaps and the reason for each match.
 
+pub mod convert;
+
 use crate::routes::Access::InAccount;
 use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;

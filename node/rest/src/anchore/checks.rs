@@ -3,13 +3,13 @@
 use crate::frame::answer::{Serialized, convert, large};
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::kedge::findings::not_checked;
 use kedge_api::anchore::checks::{
     CheckQuery, GetImagePolicyCheckByDigest, Operations, PolicyAction, PolicyEvaluation,
     PolicyEvaluationDetails, PolicyEvaluationFinding, PolicyEvaluationRemediation,
     PolicyEvaluationRemediationSuggestion, PolicyEvaluationResult, PolicyFindingAllowlistMatch,
     PolicyStatus,
 };
+use kedge_api::kedge::findings::convert::not_checked;
 use kedge_app::App;
 use kedge_app::checks::{CheckInput, Checked, PolicyFinding, Verdict};
 use kedge_app::identity::Identity;

@@ -4,7 +4,6 @@ use crate::anchore::imports;
 use crate::frame::answer::{Serialized, large};
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::kedge::findings::not_checked;
 use kedge_api::anchore::ancestors::{ImageAncestor, ImageAncestorBasis};
 use kedge_api::anchore::images::{
     AddImage, AddImageQuery, AnalysisArchiveSource, AnalysisCompleteness, AnalysisStatus,
@@ -15,6 +14,7 @@ use kedge_api::anchore::images::{
     RegistryDigestSource, RegistryTagSource,
 };
 use kedge_api::anchore::imports::ImageImportManifest;
+use kedge_api::kedge::findings::convert::not_checked;
 use kedge_app::App;
 use kedge_app::identity::Identity;
 use kedge_app::images::{

@@ -6,13 +6,13 @@ use crate::frame::answer::{Serialized, large};
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
 use crate::frame::extract::{check_length, receive_body, take_caller};
-use crate::kedge::findings::not_checked;
 use crate::limits::SBOM_BODY_BYTES_MAX;
 use axum::extract::Request;
 use kedge_api::anchore::scans::{
     Operations, SbomVulnerabilitiesResponse, ScanQuery, ScanResponse, StatelessScan,
     VulnerabilityScanQuery, VulnerabilityScanSbom,
 };
+use kedge_api::kedge::findings::convert::not_checked;
 use kedge_app::App;
 use kedge_app::identity::Identity;
 use kedge_app::imports::Scanned;

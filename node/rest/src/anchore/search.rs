@@ -4,11 +4,11 @@ use crate::anchore::vulnerabilities::{Rated, nvd, vendor};
 use crate::frame::answer::{Serialized, large};
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::{Failure, unknown};
-use crate::kedge::findings::not_checked;
 use kedge_api::anchore::search as api;
 use kedge_api::anchore::search::{
     Operations, QueryImagesByPackage, QueryVulnerabilities, SEARCH_IDS_MAX, SEARCH_PAGE_MAX,
 };
+use kedge_api::kedge::findings::convert::not_checked;
 use kedge_api::text_or_none;
 use kedge_app::App;
 use kedge_app::content::type_word;

@@ -6,7 +6,6 @@ use crate::anchore::vulnerabilities::{unchecked, vulnerability};
 use crate::frame::answer::{Serialized, convert, large};
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::{Failure, unknown};
-use crate::kedge::findings::not_checked;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use kedge_api::anchore::checks::PolicyStatus;
@@ -22,6 +21,7 @@ use kedge_api::anchore::sources::{
     SourceVulnerabilitiesQuery, SourcesList,
 };
 use kedge_api::anchore::vulnerabilities::VULNERABILITY_TYPES;
+use kedge_api::kedge::findings::convert::not_checked;
 use kedge_app::App;
 use kedge_app::content::kinds_of;
 use kedge_app::identity::Identity;

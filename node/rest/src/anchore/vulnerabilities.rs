@@ -3,7 +3,6 @@
 use crate::frame::answer::{Serialized, large};
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::{Failure, unknown};
-use crate::kedge::findings::{fix_word, not_checked};
 use crate::kedge::generations::feed_age;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
@@ -14,6 +13,7 @@ use kedge_api::anchore::vulnerabilities::{
     NOT_CHECKED, NvdDataObject, Operations, PackageEpss, VULNERABILITY_TYPES, VendorDataObject,
     VulnerabilitiesQuery, VulnerabilityDocumentQuery,
 };
+use kedge_api::kedge::findings::convert::{fix_word, not_checked};
 use kedge_api::{NONE_TEXT, text_or_none};
 use kedge_app::content::type_word;
 use kedge_app::identity::Identity;

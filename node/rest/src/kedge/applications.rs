@@ -4,7 +4,6 @@ use crate::anchore::images::analysis_status;
 use crate::frame::answer::{Serialized, large};
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::kedge::findings::not_checked;
 use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use kedge_api::kedge::applications as api;
@@ -12,6 +11,7 @@ use kedge_api::kedge::applications::{
     ComposeVersion, GetVersionComposition, GetVersionFindings, GetVersionPackages, GetVersionSbom,
     GetVersionVerdict, GetVersionVex, Operations,
 };
+use kedge_api::kedge::findings::convert::not_checked;
 use kedge_app::App;
 use kedge_app::applications::{
     ArtifactName, ArtifactTarget, Composition, JoinedFinding, Member, MemberVerdict,

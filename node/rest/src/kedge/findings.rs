@@ -5,139 +5,15 @@ use crate::frame::answer::{Serialized, large};
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::{Failure, unknown};
 use kedge_api::kedge::findings as api;
-use kedge_api::kedge::findings::{ExplainVulnerability, GetImageFindings, Operations};
+use kedge_api::kedge::findings::{ExplainVulnerability, GetImageFindings, Operations, convert};
 use kedge_app::App;
 use kedge_app::content::Inventory;
 use kedge_app::identity::Identity;
-use kedge_artifact::advisory::{Epss, FixState, Kev, SeverityRank, SeverityScheme};
-use kedge_artifact::finding::{Finding, MatchRule, Matches, Reason, ReasonKind, Suppressed};
-use kedge_artifact::not_checked::NotChecked;
-use kedge_artifact::problem::{Problem, ProblemSeverity};
+use kedge_artifact::advisory::SeverityRank;
+use kedge_artifact::finding::{Finding, Matches, Reason, ReasonKind};
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new().add(get_image_findings).add(explain_vulnerability)
-}
-
-const fn scheme_word(scheme: SeverityScheme) -> &'static str {
-    match scheme {
-        SeverityScheme::Word => "word",
-        SeverityScheme::Cvss2 => "cvss2",
-        SeverityScheme::Cvss30 => "cvss30",
-        SeverityScheme::Cvss31 => "cvss31",
-        SeverityScheme::Cvss40 => "cvss40",
-    }
-}
-
-pub(crate) const fn fix_word(state: FixState) -> &'static str {
-    match state {
-        FixState::Fixed => "fixed",
-        FixState::NotFixed => "not_fixed",
-        FixState::WontFix => "wont_fix",
-        FixState::Deferred => "deferred",
-        FixState::Unknown => "unknown",
-    }
-}
-
-const fn rule_word(rule: MatchRule) -> &'static str {
-    match rule {
-        MatchRule::Distro => "distro",
-        MatchRule::DistroSource => "distro_source",
-        MatchRule::Ecosystem => "ecosystem",
-        MatchRule::Cpe => "cpe",
-    }
-}
-
-pub(crate) fn problem(problem: &Problem) -> api::Problem {
-    let severity = match problem.severity {
-        ProblemSeverity::Info => "info",
-        ProblemSeverity::Degraded => "degraded",
-        ProblemSeverity::Error => "error",
-    };
-    api::Problem {
-        code: problem.code.clone(),
-        severity: severity.to_owned(),
-        place: problem.place.clone(),
-        message: problem.message.clone(),
-    }
-}
-
-pub(crate) fn not_checked(gaps: &[NotChecked]) -> Vec<api::NotChecked> {
-    let row = |gap: &NotChecked| api::NotChecked {
-        code: gap.code.clone(),
-        message: gap.message.clone(),
-        count: gap.count as u64,
-        places: gap.places.clone(),
-    };
-    gaps.iter().map(row).collect()
-}
-
-fn severities(finding: &Finding) -> Vec<api::SeverityStatement> {
-    let statements = finding.severities.iter().map(|severity| api::SeverityStatement {
-        scheme: scheme_word(severity.scheme).to_owned(),
-        value: severity.value.clone(),
-        source: severity.source.clone(),
-        score: severity.score,
-    });
-    statements.collect()
-}
-
-fn why(finding: &Finding) -> api::Why {
-    api::Why {
-        rule: rule_word(finding.why.rule).to_owned(),
-        scope: finding.scope.label(),
-        driver: finding.driver.clone(),
-        searched_name: finding.why.searched_name.clone(),
-        compared_version: finding.why.compared_version.clone(),
-        scheme: finding.why.scheme.clone(),
-        range: finding.why.range.clone(),
-        record: finding.why.record.clone(),
-        related: finding.why.related.clone(),
-        assumed: Some(finding.why.assumed.clone()).filter(|text| !text.is_empty()),
-    }
-}
-
-pub(crate) fn epss(epss: Epss) -> api::Epss {
-    api::Epss { score: epss.score, percentile: epss.percentile, date: epss.date.to_string() }
-}
-
-pub(crate) fn kev(kev: &Kev) -> api::Kev {
-    api::Kev {
-        added: kev.added.to_string(),
-        due: kev.due.map(|at| at.to_string()),
-        ransomware: kev.ransomware,
-        action: kev.action.clone(),
-    }
-}
-
-fn row(finding: &Finding) -> api::Finding {
-    api::Finding {
-        vulnerability: finding.vulnerability.clone(),
-        aliases: finding.aliases.clone(),
-        cves: finding.cves.clone(),
-        severity: finding.severity.as_str().to_owned(),
-        severities: severities(finding),
-        package: api::FindingPackage {
-            id: finding.package.0.clone(),
-            kind: finding.package_kind.as_str().to_owned(),
-            name: finding.package_name.clone(),
-            version: finding.package_version.clone(),
-            purl: finding.purl.clone(),
-            path: finding.path.clone(),
-        },
-        fix: api::FindingFix {
-            state: fix_word(finding.fix.state).to_owned(),
-            versions: finding.fix.versions.clone(),
-            advisory: finding.fix.advisory.clone(),
-            available: finding.fix.available.map(|at| at.to_string()),
-        },
-        summary: finding.summary.clone(),
-        details: finding.details.clone(),
-        references: finding.references.iter().map(|link| link.url.clone()).collect(),
-        published: finding.published.map(|at| at.to_string()),
-        epss: finding.epss.map(epss),
-        kev: finding.kev.as_ref().map(kev),
-        why: why(finding),
-    }
 }
 
 /// A query, read.
@@ -179,14 +55,6 @@ async fn get_image_findings(
     .await
 }
 
-fn suppressed_finding(found: &Suppressed) -> api::SuppressedFinding {
-    api::SuppressedFinding {
-        finding: row(&found.finding),
-        rule: found.rule.clone(),
-        reason: found.reason.clone(),
-    }
-}
-
 /// A reason's word, as it is written everywhere else.
 fn code(kind: ReasonKind) -> String {
     match serde_json::to_value(kind) {
@@ -217,8 +85,8 @@ async fn explain_vulnerability(
         Ok(api::Explanation {
             image_digest: inventory.image.digest.to_string(),
             generation: matches.generation.clone(),
-            findings: findings.map(row).collect(),
-            suppressed: suppressed.chain(&in_headers).map(suppressed_finding).collect(),
+            findings: findings.map(convert::finding).collect(),
+            suppressed: suppressed.chain(&in_headers).map(convert::suppressed).collect(),
             absences,
             vulnerability: id,
         })
@@ -227,13 +95,9 @@ async fn explain_vulnerability(
 }
 
 fn image_findings(inventory: &Inventory, matches: &Matches, wanted: &Filter) -> api::ImageFindings {
-    let findings = matches.findings.iter().filter(|finding| wanted.keeps(finding)).map(row);
+    let findings =
+        matches.findings.iter().filter(|finding| wanted.keeps(finding)).map(convert::finding);
     let suppressed = matches.suppressed.iter().filter(|found| wanted.keeps(&found.finding));
-    let coverage = matches.coverage.iter().map(|coverage| api::Coverage {
-        scope: coverage.scope.clone(),
-        package_count: coverage.package_count,
-        fetched: coverage.fetched.map(|at| at.to_string()),
-    });
     let problems = || matches.problems.iter().chain(&inventory.sbom.problems);
     api::ImageFindings {
         image_digest: inventory.image.digest.to_string(),
@@ -241,10 +105,10 @@ fn image_findings(inventory: &Inventory, matches: &Matches, wanted: &Filter) -> 
         engine: matches.engine.clone(),
         running: 0,
         findings: findings.collect(),
-        suppressed: suppressed.map(suppressed_finding).collect(),
-        coverage: coverage.collect(),
-        problems: problems().map(problem).collect(),
-        not_checked: not_checked(&kedge_artifact::not_checked::not_checked(
+        suppressed: suppressed.map(convert::suppressed).collect(),
+        coverage: matches.coverage.iter().map(convert::coverage).collect(),
+        problems: problems().map(convert::problem).collect(),
+        not_checked: convert::not_checked(&kedge_artifact::not_checked::not_checked(
             &matches.gaps(&inventory.sbom),
         )),
     }

@@ -4,9 +4,9 @@ use crate::anchore::search::{Page, check_ids, image, looked_at, severity, versio
 use crate::frame::answer::{Serialized, large};
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
-use crate::kedge::findings::{epss, fix_word, kev, not_checked};
 use crate::kedge::images::{action, verdict};
 use kedge_api::anchore::search::SEARCH_PAGE_MAX;
+use kedge_api::kedge::findings::convert::{epss, fix_word, kev, not_checked};
 use kedge_api::kedge::search as api;
 use kedge_api::kedge::search::{Operations, QueryImagesByVulnerability, SearchVulnerabilities};
 use kedge_app::App;
