@@ -74,9 +74,19 @@ pub(crate) fn ago(time: Timestamp, now: Timestamp) -> String {
     format!("{} ago", span(now.0.saturating_sub(time.0)))
 }
 
+/// Formats `time` as RFC 3339, or returns `absent` if there is none.
+pub(crate) fn time_or(time: Option<Timestamp>, absent: &str) -> String {
+    time.map_or_else(|| absent.to_owned(), |time| time.to_string())
+}
+
+/// Formats how long ago `time` was.
+pub(crate) fn age(time: Timestamp) -> String {
+    ago(time, now())
+}
+
 /// Formats the age of an RFC 3339 time. Other text is returned unchanged.
 pub(crate) fn ago_text(time: &str) -> String {
-    time.parse::<Timestamp>().map_or_else(|_| time.to_owned(), |time| ago(time, now()))
+    time.parse::<Timestamp>().map_or_else(|_| time.to_owned(), age)
 }
 
 /// `142.0 MB`.

@@ -63,7 +63,7 @@ pub(crate) async fn run(session: &Session, command: AccountCommand) -> Result<Ex
                 column("NAME", |row: &Account| row.name.as_str().into()),
                 column("TYPE", |row: &Account| kind(row.kind).into()),
                 column("STATE", |row: &Account| state(row.state)),
-                column("CREATED", |row: &Account| text::ago_text(&row.created_at).into()),
+                column("CREATED", |row: &Account| text::age(row.created_at).into()),
                 wide("EMAIL", |row: &Account| row.email.clone().unwrap_or_default().into()),
             ];
             output.list(session.out, "AccountList", &rows, &columns)?;
@@ -110,7 +110,7 @@ fn show(session: &Session, output: &ListOutput, account: &Account) -> Result<(),
         ("type", kind(account.kind).into()),
         ("state", state(account.state)),
         ("email", account.email.clone().unwrap_or_default().into()),
-        ("created", account.created_at.as_str().into()),
+        ("created", account.created_at.to_string().into()),
     ];
     output.object(session.out, "Account", account, facts)
 }

@@ -180,6 +180,6 @@ fn columns() -> [Column<AdmissionWebhook>; 4] {
         column("WEBHOOK", |row| row.name.as_str().into()),
         column("RULES", |row| row.rules.len().to_string().into()),
         column("UNMATCHED", |row| row.unmatched.as_str().into()),
-        column("UPDATED", |row| text::ago_text(&row.last_updated).into()),
+        column("UPDATED", |row| text::age(row.last_updated).into()),
     ]
 }

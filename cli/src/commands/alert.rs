@@ -10,7 +10,7 @@ use kedge_api::anchore::actions::{
     ActionPlan, ActionPlanResolution, ActionPlansQuery, AddActionPlan, GetActionPlans,
 };
 use kedge_api::kedge::alerts::{
-    Alert, AlertUpdate, GetAlert, ListAlerts, ListAlertsQuery, UpdateAlert,
+    Alert, AlertStatus, AlertUpdate, GetAlert, ListAlerts, ListAlertsQuery, UpdateAlert,
 };
 
 const NOTES: &str = "\
@@ -231,7 +231,7 @@ async fn plan(session: &Session, args: PlanArgs) -> Result<(), Failure> {
     };
     let plan = ActionPlan {
         image_tag: alert.tag.clone(),
-        image_digest: alert.image_digest,
+        image_digest: alert.image_digest.to_string(),
         policy_id: alert.policy_id,
         resolutions,
         subject: args.subject.unwrap_or_else(|| format!("{} fails the policy", alert.tag)),
@@ -255,12 +255,12 @@ fn facts(alert: &Alert) -> Vec<(&'static str, Cell)> {
         ("id", alert.id.as_str().into()),
         ("state", state(alert)),
         ("tag", alert.tag.as_str().into()),
-        ("image", alert.image_digest.as_str().into()),
+        ("image", alert.image_digest.to_string().into()),
         ("policy", alert.policy_id.as_str().into()),
         ("violations", violations(alert)),
-        ("since", alert.created_at.as_str().into()),
+        ("since", alert.created_at.to_string().into()),
         ("assignee", text(&alert.assignee)),
-        ("snoozed until", text(&alert.snoozed_until)),
+        ("snoozed until", text::time_or(alert.snoozed_until, "–").into()),
         ("closed by", text(&alert.closed_by)),
         ("reason", text(&alert.closed_reason)),
     ]
@@ -271,8 +271,8 @@ fn violations(alert: &Alert) -> Cell {
 }
 
 fn state(alert: &Alert) -> Cell {
-    let tone = if alert.state == "open" { Tone::Bad } else { Tone::Dim };
-    Cell::toned(&alert.state, tone)
+    let tone = if alert.state == AlertStatus::Open { Tone::Bad } else { Tone::Dim };
+    Cell::toned(alert.state.as_str(), tone)
 }
 
 fn columns() -> [Column<Alert>; 9] {
@@ -280,11 +280,11 @@ fn columns() -> [Column<Alert>; 9] {
         column("TAG", |row| row.tag.as_str().into()),
         whole("STATE", state),
         column("VIOLATIONS", violations),
-        column("SINCE", |row| text::ago_text(&row.created_at).into()),
+        column("SINCE", |row| text::age(row.created_at).into()),
         column("ASSIGNEE", |row| row.assignee.as_deref().unwrap_or("–").into()),
         column("ID", |row| row.id.as_str().into()),
         wide("POLICY", |row| row.policy_id.as_str().into()),
-        wide("SNOOZED UNTIL", |row| row.snoozed_until.as_deref().unwrap_or("–").into()),
+        wide("SNOOZED UNTIL", |row| text::time_or(row.snoozed_until, "–").into()),
         wide("CLOSED", |row| row.closed_reason.as_deref().unwrap_or("–").into()),
     ]
 }

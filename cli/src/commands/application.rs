@@ -284,7 +284,7 @@ fn applications() -> [Column<Application>; 5] {
                 row.application_versions.iter().flatten().map(|it| it.version_name.as_str());
             names.collect::<Vec<_>>().join(", ").into()
         }),
-        column("UPDATED", |row| text::ago_text(&row.last_updated).into()),
+        column("UPDATED", |row| text::age(row.last_updated).into()),
         wide("DESCRIPTION", |row| row.description.as_str().into()),
         wide("ID", |row| row.application_id.as_str().into()),
     ]

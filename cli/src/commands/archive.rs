@@ -215,7 +215,7 @@ async fn images(session: &Session, client: &Client, command: ImageCommand) -> Re
         }
         ImageCommand::Restore(args) => {
             for name in &args.images {
-                let digest = find(client, name).await?.image_digest;
+                let digest = find(client, name).await?.image_digest.to_string();
                 let archive = Some(AnalysisArchiveSource { digest });
                 let source = Some(ImageSource { archive, ..ImageSource::default() });
                 let body = ImageAnalysisRequest { source, ..ImageAnalysisRequest::default() };
@@ -227,7 +227,7 @@ async fn images(session: &Session, client: &Client, command: ImageCommand) -> Re
         ImageCommand::Delete(args) => {
             let mut digests = Vec::new();
             for name in &args.images {
-                digests.push(find(client, name).await?.image_digest);
+                digests.push(find(client, name).await?.image_digest.to_string());
             }
             let count = text::count(digests.len(), "archived image");
             session.confirm(&format!("permanently delete {count}?"))?;
@@ -269,7 +269,7 @@ async fn find(client: &Client, name: &str) -> Result<ArchivedAnalysis, Failure> 
     let rows = client.call(ListAnalysisArchive {}).await?;
     let is_it = |row: &ArchivedAnalysis| {
         let mut tags = row.image_detail.iter().map(|detail| detail.pull_string.as_str());
-        wanted.is(&row.image_digest) || tags.any(|tag| wanted.is(tag))
+        wanted.is(&row.image_digest.to_string()) || tags.any(|tag| wanted.is(tag))
     };
     let missing = || {
         let hint = "list archived images with 'kedgectl archive image list'";
@@ -312,11 +312,11 @@ async fn preview(
     let found = client.call(PreviewArchive { body }).await?;
     let columns = [
         column("IMAGE", |row: &PlannedTransition| {
-            row.tags.first().unwrap_or(&row.image_digest).as_str().into()
+            row.tags.first().cloned().unwrap_or_else(|| row.image_digest.to_string()).into()
         }),
-        column("DIGEST", |row| text::short_digest(&row.image_digest).into()),
+        column("DIGEST", |row| row.image_digest.short().into()),
         column("WOULD", |row| transition(row.transition).into()),
-        column("SINCE", |row| text::ago_text(&row.since).into()),
+        column("SINCE", |row| text::age(row.since).into()),
         wide("RULES", |row| row.rule_ids.join(" ").into()),
     ];
     output.list(session.out, "ArchivePreview", &found.images, &columns)?;
@@ -339,13 +339,14 @@ const fn transition(transition: ArchiveTransition) -> &'static str {
 fn image_columns() -> [Column<ArchivedAnalysis>; 6] {
     [
         column("TAG", |row| {
-            row.image_detail.first().map_or(&*row.image_digest, |tag| &tag.pull_string).into()
+            let tag = row.image_detail.first().map(|tag| tag.pull_string.clone());
+            tag.unwrap_or_else(|| row.image_digest.to_string()).into()
         }),
-        column("DIGEST", |row| text::short_digest(&row.image_digest).into()),
-        column("ANALYZED", |row| text::ago_text(&row.analyzed_at).into()),
-        column("ARCHIVED", |row| text::ago_text(&row.created_at).into()),
+        column("DIGEST", |row| row.image_digest.short().into()),
+        column("ANALYZED", |row| text::age(row.analyzed_at).into()),
+        column("ARCHIVED", |row| text::age(row.created_at).into()),
         column("SIZE", |row| text::bytes(row.archive_size_bytes).into()),
-        wide("IMAGE DIGEST", |row| row.image_digest.as_str().into()),
+        wide("IMAGE DIGEST", |row| row.image_digest.to_string().into()),
     ]
 }
 

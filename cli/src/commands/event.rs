@@ -86,7 +86,7 @@ pub(crate) async fn run(session: &Session, command: EventCommand) -> Result<Exit
             let event = session.client()?.call(GetEvent { event_id: args.id }).await?;
             let facts = vec![
                 ("event", event.event_id.as_str().into()),
-                ("time", event.event.timestamp.as_str().into()),
+                ("time", event.event.timestamp.to_string().into()),
                 ("level", level(&event)),
                 ("type", event.event.kind.as_str().into()),
                 ("message", event.event.message.as_str().into()),
@@ -189,7 +189,7 @@ fn resource(event: &EventResponse) -> String {
 fn columns() -> [Column<EventResponse>; 7] {
     [
         column("EVENT", |row| row.event_id.as_str().into()),
-        whole("TIME", |row| text::ago_text(&row.event.timestamp).into()),
+        whole("TIME", |row| text::age(row.event.timestamp).into()),
         whole("LEVEL", level),
         spare("TYPE", |row| row.event.kind.as_str().into()),
         wraps("MESSAGE", |row| row.event.message.as_str().into()),

@@ -103,7 +103,7 @@ async fn add(session: &Session, args: AddArgs) -> Result<(), Failure> {
         let columns = [
             column("IMAGE", |found: &kedge_api::kedge::search::VulnerableImage| {
                 let tag = found.image.tag_history.first().map(|tag| tag.full_tag.as_str());
-                tag.unwrap_or(&found.image.image_digest).into()
+                tag.map_or_else(|| found.image.image_digest.to_string(), str::to_owned).into()
             }),
             column("PACKAGES", |found| {
                 let names = found.affected_packages.iter();
@@ -111,7 +111,7 @@ async fn add(session: &Session, args: AddArgs) -> Result<(), Failure> {
                     names.map(|it| format!("{} {}", it.name, it.version)).collect();
                 names.join(", ").into()
             }),
-            wide("IMAGE DIGEST", |found| found.image.image_digest.as_str().into()),
+            wide("IMAGE DIGEST", |found| found.image.image_digest.to_string().into()),
         ];
         args.output.list(session.out, "ExceptionPreview", &found.images, &columns)?;
         if found.images.is_empty() {
@@ -126,7 +126,7 @@ async fn add(session: &Session, args: AddArgs) -> Result<(), Failure> {
         ("id", made.id.as_str().into()),
         ("vulnerability", made.subject.vulnerability.as_str().into()),
         ("owner", made.owner.as_str().into()),
-        ("expires", made.expires_at.as_deref().unwrap_or("never").into()),
+        ("expires", text::time_or(made.expires_at, "never").into()),
     ];
     args.output.object(session.out, "Exception", &made, facts)
 }
@@ -144,12 +144,12 @@ fn columns() -> [Column<Exception>; 8] {
         column("SCOPE", |row| scope(&row.subject).into()),
         column("EXPIRES", |row| match (&row.expires_at, row.active) {
             (None, _) => "never".into(),
-            (Some(end), true) => end.as_str().into(),
+            (Some(end), true) => end.to_string().into(),
             (Some(_), false) => Cell::toned("expired", Tone::Dim),
         }),
         spare("OWNER", |row| row.owner.as_str().into()),
         wide("REASON", |row| row.reason.as_str().into()),
-        wide("CREATED", |row| text::ago_text(&row.created_at).into()),
+        wide("CREATED", |row| text::age(row.created_at).into()),
     ]
 }
 

@@ -17,6 +17,7 @@ use kedge_api::anchore::feeds::{FailedDriver, GetSystemFeeds};
 use kedge_api::kedge::feeds::{
     ExportFeeds, FeedGeneration, ImportFeeds, SyncDriversQuery, SyncFeedDrivers,
 };
+use kedge_artifact::time::Timestamp;
 use kedge_client::Request;
 use kedge_fetch::Draft;
 use kedge_fetch::bundle::{self, SigningKey};
@@ -85,7 +86,7 @@ struct Row {
     group: String,
     records: u64,
     enabled: bool,
-    last_sync: Option<String>,
+    last_sync: Option<Timestamp>,
 }
 
 pub(crate) async fn run(session: &Session, command: FeedCommand) -> Result<Exit, Failure> {
@@ -124,7 +125,7 @@ async fn list(session: &Session, output: &ListOutput) -> Result<(), Failure> {
                 group: group.name.clone(),
                 records: group.record_count,
                 enabled: feed.enabled && group.enabled,
-                last_sync: group.last_sync.clone().or_else(|| feed.last_full_sync.clone()),
+                last_sync: group.last_sync.or(feed.last_full_sync),
             });
         }
     }
@@ -132,7 +133,7 @@ async fn list(session: &Session, output: &ListOutput) -> Result<(), Failure> {
         column("FEED", |row: &Row| row.feed.as_str().into()),
         column("GROUP", |row: &Row| row.group.as_str().into()),
         column("RECORDS", |row: &Row| row.records.to_string().into()),
-        column("SYNCED", |row: &Row| synced(row.last_sync.as_deref())),
+        column("SYNCED", |row: &Row| synced(row.last_sync)),
         wide("ENABLED", |row: &Row| if row.enabled { "yes".into() } else { "no".into() }),
     ];
     output.list(session.out, "FeedList", &rows, &columns)?;
@@ -149,8 +150,8 @@ async fn list(session: &Session, output: &ListOutput) -> Result<(), Failure> {
     Ok(())
 }
 
-fn synced(time: Option<&str>) -> Cell {
-    time.map_or_else(|| Cell::toned("never", Tone::Warn), |time| text::ago_text(time).into())
+fn synced(time: Option<Timestamp>) -> Cell {
+    time.map_or_else(|| Cell::toned("never", Tone::Warn), |time| text::age(time).into())
 }
 
 async fn import(session: &Session, path: &Path) -> Result<(), Failure> {
@@ -167,7 +168,7 @@ fn headline(generation: &FeedGeneration) -> String {
     format!(
         "generation {}, built {}, {}",
         generation.id.chars().take(12).collect::<String>(),
-        text::ago_text(&generation.built_at),
+        text::age(generation.built_at),
         text::count_u64(generation.record_count, "record")
     )
 }

@@ -128,9 +128,10 @@ fn images() -> [Column<RunningImage>; 6] {
         column("CONTAINERS", |row| row.container_count.to_string().into()),
         column("WHERE", |row| places(row).into()),
         column("ANALYSIS", |row| row.analysis_status.as_deref().unwrap_or("not added").into()),
-        column("SEEN", |row| text::ago_text(&row.last_seen).into()),
+        column("SEEN", |row| text::age(row.last_seen).into()),
         wide("DIGEST", |row| {
-            row.image_digest.as_deref().or(row.reported_digest.as_deref()).unwrap_or("").into()
+            let digest = row.image_digest.map(|digest| digest.to_string());
+            digest.or_else(|| row.reported_digest.clone()).unwrap_or_default().into()
         }),
     ]
 }
@@ -145,7 +146,7 @@ fn agents() -> [Column<Integration>; 6] {
         column("HEALTH", |row| {
             row.reported_status.as_ref().map_or("", |own| own.state.as_str()).into()
         }),
-        column("SEEN", |row| text::ago_text(&row.last_seen).into()),
+        column("SEEN", |row| text::age(row.last_seen).into()),
         wide("ID", |row| row.uuid.as_str().into()),
     ]
 }

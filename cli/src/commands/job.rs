@@ -140,8 +140,8 @@ fn show(session: &Session, output: &ListOutput, job: &Job) -> Result<(), Failure
         ("node", job.node.clone().unwrap_or_default().into()),
         ("error", job.last_error.clone().unwrap_or_default().into()),
         ("problems", problems.join("; ").into()),
-        ("created", job.created_at.as_str().into()),
-        ("updated", job.updated_at.as_str().into()),
+        ("created", job.created_at.to_string().into()),
+        ("updated", job.updated_at.to_string().into()),
     ];
     output.object(session.out, "Job", job, facts)
 }
@@ -153,7 +153,7 @@ fn columns() -> [Column<Job>; 8] {
         column("SUBJECT", |job| text::short_digest(&job.subject).into()),
         whole("STATE", state),
         spare("ATTEMPTS", |job| format!("{}/{}", job.attempts, job.attempts_max).into()),
-        spare("UPDATED", |job| text::ago_text(&job.updated_at).into()),
+        spare("UPDATED", |job| text::age(job.updated_at).into()),
         wide("ERROR", |job| job.last_error.clone().unwrap_or_default().into()),
         wide("NODE", |job| job.node.clone().unwrap_or_default().into()),
     ]

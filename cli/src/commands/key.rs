@@ -159,7 +159,7 @@ async fn create(session: &Session, client: &Client, args: CreateArgs) -> Result<
         ("name", key.name.as_str().into()),
         ("user", key.username.as_str().into()),
         ("scope", scope(&key).into()),
-        ("until", key.expires_at.as_str().into()),
+        ("until", key.expires_at.to_string().into()),
     ];
     args.output.object(session.out, "ApiKey", &key, facts)?;
     session.ui.note("save the key now: it cannot be shown again");
@@ -184,12 +184,10 @@ fn columns() -> [Column<Key>; 8] {
         column("NAME", |row| row.name.as_str().into()),
         column("STATUS", |row| status(row.status)),
         column("SCOPE", |row| scope(row).into()),
-        column("UNTIL", |row| row.expires_at.as_str().into()),
-        column("LAST USED", |row| {
-            row.last_used_at.as_deref().map(text::ago_text).unwrap_or_default().into()
-        }),
+        column("UNTIL", |row| row.expires_at.to_string().into()),
+        column("LAST USED", |row| row.last_used_at.map(text::age).unwrap_or_default().into()),
         wide("USER", |row| row.username.as_str().into()),
-        wide("CREATED", |row| text::ago_text(&row.created_at).into()),
+        wide("CREATED", |row| text::age(row.created_at).into()),
         wide("DESCRIPTION", |row| row.description.clone().unwrap_or_default().into()),
     ]
 }

@@ -131,12 +131,12 @@ async fn preview(
     let found = client.call(PreviewLifecycle { body: conditions }).await?;
     let columns = [
         column("IMAGE", |row: &ExpiredImage| {
-            row.tags.first().unwrap_or(&row.image_digest).as_str().into()
+            row.tags.first().cloned().unwrap_or_else(|| row.image_digest.to_string()).into()
         }),
-        column("DIGEST", |row| text::short_digest(&row.image_digest).into()),
+        column("DIGEST", |row| row.image_digest.short().into()),
         column("ACCOUNT", |row| row.account_name.as_str().into()),
         column("ANALYZED", |row| {
-            row.analyzed_at.as_deref().map_or_else(|| "failed".to_owned(), text::ago_text).into()
+            row.analyzed_at.map_or_else(|| "failed".to_owned(), text::age).into()
         }),
     ];
     output.list(session.out, "LifecyclePreview", &found.images, &columns)?;

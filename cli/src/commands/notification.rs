@@ -231,7 +231,7 @@ fn at(endpoint: &Target) -> String {
 }
 
 fn status(endpoint: &Target) -> &str {
-    if endpoint.enabled { &endpoint.status } else { "off" }
+    if endpoint.enabled { endpoint.status.as_str() } else { "off" }
 }
 
 fn show(session: &Session, output: &ListOutput, endpoint: &Target) -> Result<(), Failure> {
@@ -318,6 +318,6 @@ fn message_facts(message: &NotificationMessage) -> Vec<(&'static str, Cell)> {
         ("state", message.state.as_str().into()),
         ("attempts", message.attempts.to_string().into()),
         ("last response", message.answer.as_deref().unwrap_or_default().into()),
-        ("next attempt", message.due_at.as_deref().unwrap_or_default().into()),
+        ("next attempt", text::time_or(message.due_at, "").into()),
     ]
 }

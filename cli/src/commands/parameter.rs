@@ -155,6 +155,6 @@ fn columns() -> [Column<Parameter>; 4] {
         column("NAME", |row| row.name.as_str().into()),
         column("VERSION", |row| row.version.to_string().into()),
         column("BYTES", |row| row.bytes.to_string().into()),
-        column("UPDATED", |row| text::ago_text(&row.last_updated).into()),
+        column("UPDATED", |row| text::age(row.last_updated).into()),
     ]
 }

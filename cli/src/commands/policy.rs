@@ -295,7 +295,7 @@ fn show(session: &Session, output: &ListOutput, record: &PolicyRecord) -> Result
         ("active", active(record)),
         ("description", record.description.clone().unwrap_or_default().into()),
         ("source", record.policy_source.as_str().into()),
-        ("updated", text::ago_text(&record.last_updated).into()),
+        ("updated", text::age(record.last_updated).into()),
     ];
     output.object(session.out, "Policy", record, facts)
 }
@@ -309,7 +309,7 @@ fn columns() -> [Column<PolicyRecord>; 6] {
         column("POLICY", |row| row.policy_id.as_str().into()),
         column("NAME", |row| row.name.as_str().into()),
         column("ACTIVE", active),
-        column("UPDATED", |row| text::ago_text(&row.last_updated).into()),
+        column("UPDATED", |row| text::age(row.last_updated).into()),
         wide("SOURCE", |row| row.policy_source.as_str().into()),
         wide("DESCRIPTION", |row| row.description.clone().unwrap_or_default().into()),
     ]

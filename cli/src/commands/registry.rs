@@ -258,7 +258,7 @@ fn columns() -> [Column<RegistryConfiguration>; 9] {
         wraps("PROBLEM", |row| {
             row.registry_problem.as_ref().map_or("–", |problem| problem.message.as_str()).into()
         }),
-        column("UPDATED", |row| text::ago_text(&row.last_updated).into()),
+        column("UPDATED", |row| text::age(row.last_updated).into()),
         wide("ACCOUNT", |row| row.account_name.as_str().into()),
         wide("PULLS LEFT", |row| match &row.registry_pull_budget {
             Some(budget) => format!("{} of {}", budget.remaining, budget.limit).into(),

@@ -193,7 +193,7 @@ fn state(row: &Repository) -> Cell {
 }
 
 fn checked(row: &Repository) -> Cell {
-    row.checked_at.as_deref().map(text::ago_text).unwrap_or_default().into()
+    row.checked_at.map(text::age).unwrap_or_default().into()
 }
 
 fn selection(row: &Repository) -> String {

@@ -195,7 +195,7 @@ async fn grant(session: &Session, client: &Client, args: GrantArgs) -> Result<()
         ("user", member.username.as_str().into()),
         ("role", member.role.as_str().into()),
         ("account", member.account.as_str().into()),
-        ("until", member.expires_at.clone().unwrap_or_else(|| "revoked".to_owned()).into()),
+        ("until", text::time_or(member.expires_at, "revoked").into()),
     ];
     args.output.object(session.out, "RoleMember", &member, facts)
 }
@@ -251,8 +251,8 @@ fn columns() -> [Column<Member>; 7] {
         column("USER", |row| row.username.as_str().into()),
         column("ROLE", |row| row.role.as_str().into()),
         column("ACCOUNT", |row| row.account.as_str().into()),
-        column("UNTIL", |row| row.expires_at.clone().unwrap_or_default().into()),
-        wide("SINCE", |row| text::ago_text(&row.granted_at).into()),
+        column("UNTIL", |row| text::time_or(row.expires_at, "").into()),
+        wide("SINCE", |row| text::age(row.granted_at).into()),
         wide("BY", |row| row.granted_by.clone().unwrap_or_default().into()),
         wide("GROUP", |row| row.group.clone().unwrap_or_default().into()),
     ]

@@ -42,9 +42,9 @@ pub(crate) async fn run(session: &Session, command: SessionCommand) -> Result<Ex
             let columns = [
                 column("ID", |row: &SessionReport| row.id.as_str().into()),
                 column("ADDRESS", |row: &SessionReport| row.address.as_str().into()),
-                column("LAST USED", |row: &SessionReport| text::ago_text(&row.last_used_at).into()),
+                column("LAST USED", |row: &SessionReport| text::age(row.last_used_at).into()),
                 column("BROWSER", |row: &SessionReport| row.user_agent.as_str().into()),
-                wide("BEGAN", |row: &SessionReport| text::ago_text(&row.created_at).into()),
+                wide("BEGAN", |row: &SessionReport| text::age(row.created_at).into()),
             ];
             args.output.list(session.out, "SessionList", &list.sessions, &columns)?;
         }

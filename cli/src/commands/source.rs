@@ -270,7 +270,7 @@ fn show(session: &Session, output: &ListOutput, row: &SourceManifest) -> Result<
         ("sbom by", row.kedge_generator.as_str().into()),
         ("branch", branch.into()),
         ("builds", row.metadata_records.len().to_string().into()),
-        ("updated", text::ago_text(&row.source.last_updated).into()),
+        ("updated", text::age(row.source.last_updated).into()),
     ];
     output.object(session.out, "Source", row, facts)
 }
@@ -280,7 +280,7 @@ fn columns() -> [Column<Source>; 5] {
         column("HOST", |row| row.host.as_str().into()),
         column("REPOSITORY", |row| row.repository_name.as_str().into()),
         column("COMMIT", |row| row.revision.as_str().into()),
-        column("UPDATED", |row| text::ago_text(&row.last_updated).into()),
+        column("UPDATED", |row| text::age(row.last_updated).into()),
         wide("ID", |row| row.uuid.as_str().into()),
     ]
 }
@@ -333,7 +333,7 @@ async fn check(session: &Session, client: &Client, args: &CheckArgs) -> Result<E
         ("evaluation", action_cell(status)),
         ("findings", evaluation.number_of_findings.to_string().into()),
         ("policy", evaluation.policy.id.as_str().into()),
-        ("evaluated", text::ago_text(&evaluation.evaluation_time).into()),
+        ("evaluated", text::age(evaluation.evaluation_time).into()),
     ];
     args.output.object(session.out, "SourceEvaluation", &evaluation, facts)?;
     for finding in evaluation.findings.iter().filter(|_| args.output.is_plain()) {

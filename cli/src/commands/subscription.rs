@@ -171,7 +171,7 @@ fn columns() -> [Column<Subscription>; 5] {
         column("KEY", |row| row.subscription_key.as_str().into()),
         whole("TYPE", |row| row.subscription_type.as_str().into()),
         whole("ACTIVE", active),
-        spare("UPDATED", |row| text::ago_text(&row.last_updated).into()),
+        spare("UPDATED", |row| text::age(row.last_updated).into()),
         wide("ID", |row| row.subscription_id.as_str().into()),
     ]
 }

@@ -189,9 +189,9 @@ async fn list(session: &Session, client: &Client, args: &ListArgs) -> Result<(),
         column("USER", |row: &User| row.username.as_str().into()),
         column("ACCOUNT", |row: &User| row.account_name.as_str().into()),
         column("ROLES", |row: &User| roles(row).into()),
-        column("CREATED", |row: &User| text::ago_text(&row.created_at).into()),
+        column("CREATED", |row: &User| text::age(row.created_at).into()),
         wide("PASSWORD CHANGED", |row: &User| {
-            row.password_last_updated.as_deref().map(text::ago_text).unwrap_or_default().into()
+            row.password_last_updated.map(text::age).unwrap_or_default().into()
         }),
         wide("SSO", |row: &User| row.idp_name.clone().unwrap_or_default().into()),
     ];
@@ -210,7 +210,7 @@ fn show(session: &Session, output: &ListOutput, user: &User) -> Result<(), Failu
         ("account", user.account_name.as_str().into()),
         ("roles", roles(user).into()),
         ("logs in through", user.idp_name.clone().unwrap_or_default().into()),
-        ("created", user.created_at.as_str().into()),
+        ("created", user.created_at.to_string().into()),
     ];
     output.object(session.out, "User", user, facts)
 }

@@ -128,7 +128,7 @@ async fn add(session: &Session, args: AddArgs) -> Result<(), Failure> {
             "usable",
             added.usable_statement_count.map(|count| count.to_string()).unwrap_or_default().into(),
         ),
-        ("digest", added.digest.as_str().into()),
+        ("digest", added.digest.to_string().into()),
     ];
     for UnusableStatements { reason, count, example } in added.unusable_statements.iter().flatten()
     {
@@ -148,8 +148,8 @@ fn columns() -> [Column<VexDocument>; 7] {
             Some(count) => count.to_string().into(),
             None => "".into(),
         }),
-        column("UPDATED", |row| text::ago_text(&row.last_updated).into()),
+        column("UPDATED", |row| text::age(row.last_updated).into()),
         wide("BY", |row| row.added_by.as_str().into()),
-        wide("DIGEST", |row| row.digest.as_str().into()),
+        wide("DIGEST", |row| row.digest.to_string().into()),
     ]
 }

@@ -182,10 +182,10 @@ fn format_record(record: &VulnerabilityRecord) -> String {
     };
     line("summary", &record.summary);
     line("severity", &record.severity);
-    line("status", &record.status);
+    line("status", record.status.as_str());
     line("also", &record.aliases.join(", "));
     line("about", &record.upstream.join(", "));
-    line("published", record.published.as_deref().unwrap_or_default());
+    line("published", &text::time_or(record.published, ""));
     if let Some(epss) = &record.epss {
         line("epss", &format!("{:.2}% in 30 days", epss.score * 100.0));
     }
@@ -237,9 +237,9 @@ pub(crate) async fn images(
     let columns: [Column<VulnerableImage>; 8] = [
         column("TAG", |row| {
             let tag = row.image.tag_history.first().map(|tag| tag.full_tag.as_str());
-            tag.unwrap_or(&row.image.image_digest).into()
+            tag.map_or_else(|| row.image.image_digest.to_string(), str::to_owned).into()
         }),
-        column("DIGEST", |row| text::short_digest(&row.image.image_digest).into()),
+        column("DIGEST", |row| row.image.image_digest.short().into()),
         column("VERDICT", |row| verdict(row.verdict)),
         wide("RUNNING", |row| row.running.map_or_else(String::new, |it| it.to_string()).into()),
         column("PACKAGES", |row| {
@@ -335,7 +335,7 @@ fn columns() -> [Column<VulnerabilityRecord>; 8] {
         }),
         wraps("SUMMARY", |row| row.summary.as_str().into()),
         wide("ALSO", |row| row.aliases.join(" ").into()),
-        wide("PUBLISHED", |row| row.published.clone().unwrap_or_default().into()),
+        wide("PUBLISHED", |row| text::time_or(row.published, "").into()),
         wide("AFFECTED", |row| {
             row.affected.iter().map(affected).collect::<Vec<_>>().join(" | ").into()
         }),

@@ -18,6 +18,8 @@
 
 #[macro_use]
 pub mod operation;
+#[macro_use]
+mod states;
 
 pub mod anchore;
 pub mod harbor;

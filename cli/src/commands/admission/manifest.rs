@@ -318,7 +318,8 @@ mod tests {
 
     fn printed(base: &str, agent: bool) -> String {
         let webhook = serde_json::json!({"name": "prod", "account_name": "Team_A", "unmatched": "allow",
-            "rules": [{"name": "all", "pin": "on"}], "created_at": "", "last_updated": ""});
+            "rules": [{"name": "all", "pin": "on"}],
+            "created_at": "2026-01-01T00:00:00Z", "last_updated": "2026-01-01T00:00:00Z"});
         let args = ManifestArgs { agent, ..args("kedge") };
         let endpoint = Endpoint::new(base, PATH, "", &args);
         manifest(&serde_json::from_value(webhook).unwrap(), &endpoint, &args)

@@ -74,7 +74,7 @@ fn columns() -> [Column<Member>; 9] {
         whole("STATE", state),
         whole("ADDRESS", |member| member.address.as_str().into()),
         spare("VERSION", |member| member.version.as_str().into()),
-        spare("ADDED", |member| text::ago_text(&member.added_at).into()),
+        spare("ADDED", |member| text::age(member.added_at).into()),
         wide("REPLACES", |member| member.replaces.clone().unwrap_or_default().into()),
         wide("KEY", |member| member.public_key.as_str().into()),
     ]

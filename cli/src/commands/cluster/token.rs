@@ -11,7 +11,6 @@ use kedge_api::kedge::cluster::{
     ClusterStatus, CreateJoinToken, GetClusterStatus, GetMember, JoinToken, JoinTokenRequest,
     ListJoinTokens, NewJoinToken, RevokeJoinToken,
 };
-use kedge_artifact::time::Timestamp;
 use std::time::Duration;
 
 /// Create a single-use join token for a new node
@@ -126,7 +125,7 @@ async fn create(
             ("token", made.token.as_str().into()),
             ("id", made.about.id.as_str().into()),
             ("role", role_word(made.about.role).into()),
-            ("expires", made.about.expires_at.as_str().into()),
+            ("expires", made.about.expires_at.to_string().into()),
         ];
         output.object(session.out, "NewJoinToken", &made, facts)?;
     }
@@ -147,7 +146,7 @@ fn join_address(status: &ClusterStatus) -> Option<String> {
 }
 
 fn hint(made: &NewJoinToken, address: Option<&str>) -> String {
-    let left = made.about.expires_at.parse::<Timestamp>().map_or(0, |at| at.0 - text::now().0);
+    let left = made.about.expires_at.0 - text::now().0;
     format!(
         "single-use token, valid for {} ({} {}); run this on the new machine:\n  kedge join {} --token {} \
          --data-dir DIR --listen ADDR:PORT --peer-listen ADDR:PORT",
@@ -163,11 +162,11 @@ fn token_state(token: &JoinToken) -> Cell {
     if let Some(node) = &token.used_by {
         return Cell::toned(format!("used by {node}"), Tone::Dim);
     }
-    match token.expires_at.parse::<Timestamp>() {
-        Ok(at) if at.0 > text::now().0 => {
-            Cell::toned(format!("valid for {}", text::span(at.0 - text::now().0)), Tone::Good)
-        }
-        Ok(_) | Err(_) => Cell::toned("expired", Tone::Dim),
+    let left = token.expires_at.0 - text::now().0;
+    if left > 0 {
+        Cell::toned(format!("valid for {}", text::span(left)), Tone::Good)
+    } else {
+        Cell::toned("expired", Tone::Dim)
     }
 }
 
@@ -178,7 +177,7 @@ fn columns() -> [Column<JoinToken>; 6] {
         column("STATE", token_state),
         column("BY", |token| token.created_by.as_str().into()),
         column("REPLACES", |token| token.replaces.clone().unwrap_or_default().into()),
-        wide("CREATED", |token| token.created_at.as_str().into()),
+        wide("CREATED", |token| token.created_at.to_string().into()),
     ]
 }
 

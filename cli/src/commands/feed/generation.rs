@@ -29,7 +29,7 @@ fn generation_cell(generation: Option<&FeedGeneration>) -> Cell {
     format!(
         "{}, built {}, {}",
         short(&generation.id),
-        text::ago_text(&generation.built_at),
+        text::age(generation.built_at),
         text::count_u64(generation.record_count, "record")
     )
     .into()
@@ -37,7 +37,7 @@ fn generation_cell(generation: Option<&FeedGeneration>) -> Cell {
 
 /// Formats a feed's age, such as `npm (feed osv), fetched 20 days ago`.
 pub(crate) fn describe_age(age: &FeedAge) -> String {
-    format!("{} (feed {}), fetched {}", age.scope, age.feed, text::ago_text(&age.fetched))
+    format!("{} (feed {}), fetched {}", age.scope, age.feed, text::age(age.fetched))
 }
 
 fn short(id: &str) -> String {
@@ -53,7 +53,7 @@ fn show(session: &Session, output: &ListOutput, status: &FeedStatus) -> Result<(
     let mut facts = vec![
         ("in use", generation_cell(status.active.as_ref())),
         ("before", generation_cell(status.previous.as_ref())),
-        ("last sync", super::synced(status.last_sync.as_deref())),
+        ("last sync", super::synced(status.last_sync)),
         ("syncing", if status.is_syncing { "yes".into() } else { "no".into() }),
     ];
     for it in status.progress.iter().filter(|it| it.stage != "done" || it.record_count > 0) {
@@ -74,7 +74,7 @@ fn show(session: &Session, output: &ListOutput, status: &FeedStatus) -> Result<(
              'kedgectl feed release'",
             hold.by,
             short(&hold.refused),
-            text::ago_text(&hold.since)
+            text::age(hold.since)
         );
         facts.push(("held", Cell::toned(text, Tone::Warn)));
         facts.push(("waiting", generation_cell(Some(&hold.waiting))));

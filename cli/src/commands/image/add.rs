@@ -77,7 +77,7 @@ pub(crate) async fn add(session: &Session, args: AddArgs) -> Result<Exit, Failur
         None => submit(session, &client, &args).await?,
     };
     let image = if args.wait {
-        follow(session, &client, &image.image_digest, args.timeout).await?
+        follow(session, &client, &image.image_digest.to_string(), args.timeout).await?
     } else {
         image
     };
@@ -99,7 +99,7 @@ async fn submit(
     };
     let stage = session.ui.stage(&format!("Submitting {}", args.image));
     let image = client.call(AddImage { query, body }).await?;
-    stage.done("Submitted", &image.image_digest);
+    stage.done("Submitted", &image.image_digest.to_string());
     Ok(image)
 }
 

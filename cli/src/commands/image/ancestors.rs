@@ -24,7 +24,12 @@ pub(crate) async fn run(session: &Session, args: AncestorsArgs) -> Result<Exit, 
     let ancestors = client.call(GetImageAncestors { image_digest }).await?;
     let columns = [
         column("IMAGE", |ancestor: &ImageAncestor| {
-            ancestor.tags.first().unwrap_or(&ancestor.image_digest).as_str().into()
+            ancestor
+                .tags
+                .first()
+                .cloned()
+                .unwrap_or_else(|| ancestor.image_digest.to_string())
+                .into()
         }),
         column("BASE", |ancestor| match ancestor.chosen_base_image {
             true => Cell::toned("yes", Tone::Good),
@@ -32,7 +37,7 @@ pub(crate) async fn run(session: &Session, args: AncestorsArgs) -> Result<Exit, 
         }),
         column("KNOWN BY", |ancestor| ancestor.kedge_basis.as_str().into()),
         column("LAYERS", |ancestor| ancestor.layers.len().to_string().into()),
-        wide("IMAGE DIGEST", |ancestor| ancestor.image_digest.as_str().into()),
+        wide("IMAGE DIGEST", |ancestor| ancestor.image_digest.to_string().into()),
     ];
     args.output.list(session.out, "ImageAncestorList", &ancestors, &columns)?;
     Ok(Exit::Ok)

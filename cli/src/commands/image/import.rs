@@ -99,7 +99,7 @@ pub(super) async fn send(
     let stage = session.ui.stage(&format!("Sending {}", args.image));
     let upload = Request::new(ImportImage {}).with_body(&media_type, bytes);
     let image: AnchoreImage = client.json(&client.fetch(upload).await?.bytes)?;
-    stage.done("Sent", &image.image_digest);
+    stage.done("Sent", &image.image_digest.to_string());
     Ok(image)
 }
 

@@ -5,7 +5,6 @@ use crate::Session;
 use crate::commands::package::{next_page, report_index_coverage};
 use crate::exit::{Exit, Failure};
 use crate::output::list::{Column, ListOutput, column};
-use crate::text;
 use clap::{Args, ValueEnum};
 use kedge_api::anchore::images::{AnalysisStatus, ListImages, ListImagesQuery, VerdictAction};
 use kedge_api::anchore::search::{
@@ -245,9 +244,9 @@ async fn with_package(
     let columns: [Column<ImageWithPackages>; 3] = [
         column("TAG", |row| {
             let tag = row.image.tag_history.first().map(|tag| tag.full_tag.as_str());
-            tag.unwrap_or(&row.image.image_digest).into()
+            tag.map_or_else(|| row.image.image_digest.to_string(), str::to_owned).into()
         }),
-        column("DIGEST", |row| text::short_digest(&row.image.image_digest).into()),
+        column("DIGEST", |row| row.image.image_digest.short().into()),
         column("PACKAGES", |row| {
             let packages =
                 row.packages.iter().map(|p| format!("{} {} ({})", p.name, p.version, p.kind));

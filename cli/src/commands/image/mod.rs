@@ -106,7 +106,7 @@ pub(crate) async fn run(session: &Session, command: ImageCommand) -> Result<Exit
         ImageCommand::Get(args) => {
             let client = session.client()?;
             let image = find_named(session, &client, &args.image).await?.0;
-            let running = running(&client, &image.image_digest).await;
+            let running = running(&client, &image.image_digest.to_string()).await;
             show_running(session, &args.output, &image, running)?;
             Ok(Exit::Ok)
         }
@@ -209,7 +209,8 @@ async fn find_exact(client: &Client, text: &str) -> Result<AnchoreImage, Failure
         ImageName::Short(short) => {
             let query = ListImagesQuery { history: Some(true), ..Default::default() };
             let list = client.call(ListImages { query }).await?;
-            let mut found = list.items.into_iter().filter(|i| i.image_digest.starts_with(&short));
+            let mut found =
+                list.items.into_iter().filter(|i| i.image_digest.to_string().starts_with(&short));
             match (found.next(), found.next()) {
                 (Some(image), None) => Ok(image),
                 (Some(_), Some(_)) => Err(Failure::usage(format!(
@@ -235,14 +236,18 @@ pub(crate) async fn digest(
     match parse(text)? {
         ImageName::Digest(digest) => Ok(digest),
         ImageName::Short(_) | ImageName::Tag(_) => {
-            Ok(find_named(session, client, text).await?.0.image_digest)
+            Ok(find_named(session, client, text).await?.0.image_digest.to_string())
         }
     }
 }
 
 /// Returns the digest of the image index that lists this image, or an empty string.
-fn index(image: &AnchoreImage) -> &str {
-    if image.parent_digest == image.image_digest { "" } else { &image.parent_digest }
+fn index(image: &AnchoreImage) -> String {
+    if image.parent_digest == image.image_digest {
+        String::new()
+    } else {
+        image.parent_digest.to_string()
+    }
 }
 
 fn status_cell(status: AnalysisStatus) -> Cell {
@@ -273,13 +278,13 @@ fn columns() -> [Column<AnchoreImage>; 11] {
     [
         column("TAG", |image| {
             let tag = tag(image);
-            if tag.is_empty() { image.image_digest.as_str().into() } else { tag.into() }
+            if tag.is_empty() { image.image_digest.to_string().into() } else { tag.into() }
         }),
-        whole("DIGEST", |image| text::short_digest(&image.image_digest).into()),
+        whole("DIGEST", |image| image.image_digest.short().into()),
         whole("STATUS", |image| status_cell(image.analysis_status)),
         spare("DISTRO", |image| distro(image).into()),
-        spare("ADDED", |image| text::ago_text(&image.created_at).into()),
-        wide("IMAGE DIGEST", |image| image.image_digest.as_str().into()),
+        spare("ADDED", |image| text::age(image.created_at).into()),
+        wide("IMAGE DIGEST", |image| image.image_digest.to_string().into()),
         wide("IMAGE ID", |image| {
             image.image_detail.first().map(|d| d.image_id.clone()).unwrap_or_default().into()
         }),
@@ -359,7 +364,7 @@ fn show_running(
         image.annotations.iter().map(|(key, value)| format!("{key}={value}")).collect();
     let id = image.image_detail.first().map(|d| d.image_id.clone()).unwrap_or_default();
     let facts = vec![
-        ("digest", image.image_digest.as_str().into()),
+        ("digest", image.image_digest.to_string().into()),
         ("index", index(image).into()),
         ("tags", tags.join(", ").into()),
         ("status", status_cell(image.analysis_status)),
@@ -373,7 +378,7 @@ fn show_running(
         ("layers", metadata.layer_count.map(|n| n.to_string()).unwrap_or_default().into()),
         ("annotations", annotations.join(", ").into()),
         ("account", image.account_name.as_str().into()),
-        ("added", format!("{} ({})", text::ago_text(&image.created_at), image.created_at).into()),
+        ("added", format!("{} ({})", text::age(image.created_at), image.created_at).into()),
     ];
     output.object(session.out, "Image", image, facts)?;
     warn_if_outdated(session, std::slice::from_ref(image));
@@ -389,7 +394,7 @@ async fn delete(session: &Session, args: DeleteArgs) -> Result<Exit, Failure> {
         let digest = match parse(image)? {
             ImageName::Digest(digest) => digest,
             ImageName::Short(_) | ImageName::Tag(_) => {
-                find_exact(&client, image).await?.image_digest
+                find_exact(&client, image).await?.image_digest.to_string()
             }
         };
         digests.push((image, digest));

@@ -104,6 +104,6 @@ fn columns() -> [Column<StigMetadataResponse>; 6] {
         column("PASSED", |row| row.kedge_passed.to_string().into()),
         column("FAILED", |row| row.kedge_failed.to_string().into()),
         column("OTHER", |row| row.kedge_other.to_string().into()),
-        column("ADDED", |row| text::ago_text(&row.uploaded_at).into()),
+        column("ADDED", |row| text::age(row.uploaded_at).into()),
     ]
 }

@@ -58,7 +58,7 @@ pub(crate) async fn run(session: &Session, args: CheckArgs) -> Result<Exit, Fail
         base_digest: None,
     };
     let stage = session.ui.stage("Evaluating");
-    let image_digest = image.image_digest;
+    let image_digest = image.image_digest.to_string();
     let evaluation = client.call(GetImagePolicyCheckByDigest { image_digest, query }).await?;
     drop(stage);
     let Some(result) = evaluation.evaluations.first() else {
@@ -139,7 +139,7 @@ fn headline(evaluation: &PolicyEvaluation, result: &PolicyEvaluationResult) -> S
         action(result.final_action),
         evaluation.policy_id,
         evaluation.evaluated_tag,
-        text::ago_text(&result.evaluation_time)
+        text::age(result.evaluation_time)
     )
 }
 
@@ -161,8 +161,8 @@ fn show(
         ("findings", result.number_of_findings.to_string().into()),
         ("policy", evaluation.policy_id.as_str().into()),
         ("tag", evaluation.evaluated_tag.as_str().into()),
-        ("digest", evaluation.image_digest.as_str().into()),
-        ("evaluated", text::ago_text(&result.evaluation_time).into()),
+        ("digest", evaluation.image_digest.to_string().into()),
+        ("evaluated", text::age(result.evaluation_time).into()),
     ];
     output.object(session.out, "PolicyEvaluation", evaluation, facts)
 }
@@ -183,7 +183,7 @@ fn columns() -> [Column<PolicyEvaluationFinding>; 7] {
 
 fn history_columns() -> [Column<PolicyEvaluationResult>; 5] {
     [
-        whole("EVALUATED", |row| row.evaluation_time.as_str().into()),
+        whole("EVALUATED", |row| row.evaluation_time.to_string().into()),
         column("EVALUATION", |row| action_cell(status(row.status))),
         column("ACTION", |row| action_cell(action(row.final_action))),
         column("FINDINGS", |row| row.number_of_findings.to_string().into()),

@@ -97,7 +97,7 @@ pub(crate) async fn run(session: &Session, args: VulnArgs) -> Result<Exit, Failu
         Ok(digest) => (digest.to_string(), args.image.clone()),
         Err(_) => {
             let (image, name) = find_named(session, &client, &args.image).await?;
-            (image.image_digest, name)
+            (image.image_digest.to_string(), name)
         }
     };
     let query = VulnerabilitiesQuery {

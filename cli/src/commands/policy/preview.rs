@@ -103,7 +103,7 @@ pub(crate) async fn run(session: &Session, args: PreviewArgs) -> Result<(), Fail
         }),
         wraps("BECAUSE", cause),
         wide("RULES", rules),
-        wide("DIGEST", |row: &VerdictChange| row.image_digest.as_str().into()),
+        wide("DIGEST", |row: &VerdictChange| row.image_digest.to_string().into()),
     ];
     args.output.list_in(session.out, "PolicyPreview", &preview, &preview.changes, &columns)?;
     print_summary(session, &preview);

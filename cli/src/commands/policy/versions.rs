@@ -34,7 +34,7 @@ pub(crate) async fn history(session: &Session, args: &HistoryArgs) -> Result<(),
     let list = list(session, &args.id).await?;
     let columns = [
         column("VERSION", |row: &PolicyVersion| row.version.to_string().into()),
-        column("CHANGED", |row| text::ago_text(&row.changed_at).into()),
+        column("CHANGED", |row| text::age(row.changed_at).into()),
         column("BY", |row| row.changed_by.clone().unwrap_or_default().into()),
         wraps("NAME", |row| row.name.as_str().into()),
     ];

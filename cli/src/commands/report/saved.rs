@@ -77,7 +77,7 @@ pub(super) async fn list(session: &Session, output: &ListOutput) -> Result<(), F
         column("NAME", |row| row.name.as_str().into()),
         column("TEMPLATE", |row| row.template.as_str().into()),
         column("SCHEDULE", |row| row.schedule.as_deref().unwrap_or("never").into()),
-        column("NEXT", |row| row.next_at.as_deref().unwrap_or_default().into()),
+        column("NEXT", |row| text::time_or(row.next_at, "").into()),
         wraps("LAST RUN", |row| row.runs.first().map_or_else(|| "".into(), run_summary)),
         wide("FILTERS", |row| {
             let filters = row.filters.iter().map(|(name, value)| format!("{name}={value}"));
@@ -89,14 +89,16 @@ pub(super) async fn list(session: &Session, output: &ListOutput) -> Result<(), F
 }
 
 fn run_summary(run: &ReportRun) -> Cell {
-    let when = text::ago_text(&run.started_at);
+    let when = text::age(run.started_at);
     match (run.row_count, &run.problem) {
         (Some(count), _) => {
             let count = usize::try_from(count).unwrap_or(usize::MAX);
             format!("{}, {when}", text::count(count, "row")).into()
         }
-        (None, Some(problem)) => Cell::toned(format!("{} {when}: {problem}", run.state), Tone::Bad),
-        (None, None) => format!("{}, {when}", run.state).into(),
+        (None, Some(problem)) => {
+            Cell::toned(format!("{} {when}: {problem}", run.state.as_str()), Tone::Bad)
+        }
+        (None, None) => format!("{}, {when}", run.state.as_str()).into(),
     }
 }
 
@@ -105,10 +107,10 @@ pub(super) async fn show(session: &Session, args: ShowArgs) -> Result<(), Failur
     let Some(output) = args.output else {
         let columns: [Column<ReportRun>; 5] = [
             column("RUN", |row| row.id.as_str().into()),
-            column("STARTED", |row| row.started_at.as_str().into()),
+            column("STARTED", |row| row.started_at.to_string().into()),
             column("TRIGGER", |row| if row.scheduled { "schedule" } else { "manual" }.into()),
             wraps("RESULT", run_summary),
-            spare("KEPT UNTIL", |row| row.kept_until.as_str().into()),
+            spare("KEPT UNTIL", |row| row.kept_until.to_string().into()),
         ];
         let output = ListOutput::default();
         output.list(session.out, "ReportRunList", &found.runs, &columns)?;

@@ -52,8 +52,8 @@ pub(super) async fn run(session: &Session, command: BackupsCommand) -> Result<()
 fn columns() -> [Column<ScheduledBackup>; 4] {
     [
         column("BACKUP", |row| row.name.as_str().into()),
-        column("CREATED", |row| row.created_at.as_str().into()),
+        column("CREATED", |row| row.created_at.to_string().into()),
         column("SIZE", |row| text::bytes(row.bytes).into()),
-        column("RESTORE TESTED", |row| row.restored_at.as_deref().unwrap_or("never").into()),
+        column("RESTORE TESTED", |row| text::time_or(row.restored_at, "never").into()),
     ]
 }

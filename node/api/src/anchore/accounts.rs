@@ -2,6 +2,7 @@
 
 use crate::routes::Access::{InAccount, InPathAccount, InSystem};
 use crate::routes::ApiFamily;
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
@@ -53,10 +54,8 @@ pub struct Account {
     /// Contact email address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub email: Option<String>,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_updated: String,
+    pub created_at: Timestamp,
+    pub last_updated: Timestamp,
 }
 
 /// Account type.

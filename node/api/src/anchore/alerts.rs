@@ -3,6 +3,8 @@
 use crate::query::list;
 use crate::routes::Access::InAccount;
 use crate::routes::{ApiFamily, Repeat};
+use kedge_artifact::digest::Digest;
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
@@ -99,10 +101,8 @@ pub struct ComplianceViolationAlert {
     pub closed_by: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub closed_reason: Option<String>,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_updated: String,
+    pub created_at: Timestamp,
+    pub last_updated: Timestamp,
     /// Source of the verdict: `policy_evaluation` or `denylisted`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compliance_status_reason: Option<String>,
@@ -116,7 +116,8 @@ pub struct ComplianceViolationAlert {
 #[cfg_attr(test, derive(ToSchema))]
 pub struct ComplianceResource {
     /// Digest of the image that failed most recently.
-    pub image_digest: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    pub image_digest: Digest,
     pub policy_id: String,
     /// Tag, as `registry/repository:tag`.
     pub image_tag: String,
@@ -125,8 +126,7 @@ pub struct ComplianceResource {
     pub repository: String,
     /// ID of the evaluation that produced the verdict.
     pub evaluation_id: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub evaluated_at: String,
+    pub evaluated_at: Timestamp,
 }
 
 /// Body of `PATCH /v2/alerts/compliance-violations/{uuid}`.
@@ -155,10 +155,8 @@ pub struct AlertSummary {
     pub closed_by: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub closed_reason: Option<String>,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_updated: String,
+    pub created_at: Timestamp,
+    pub last_updated: Timestamp,
 }
 
 /// A label that identifies the subject of an alert.

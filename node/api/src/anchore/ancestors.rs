@@ -1,17 +1,20 @@
 //! Base images.
 
+use kedge_artifact::digest::Digest;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
 use utoipa::ToSchema;
 
 /// An image that another image was built on.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct ImageAncestor {
     /// Manifest digest.
-    pub image_digest: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    pub image_digest: Digest,
     /// Image index digest.
-    pub parent_digest: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    pub parent_digest: Digest,
     pub tags: Vec<String>,
     pub layers: Vec<String>,
     /// Whether a user marked this image as a base image.

@@ -5,6 +5,8 @@ use crate::anchore::vulnerabilities::CvssScores;
 use crate::query::{flag, list};
 use crate::routes::Access::InAccount;
 use crate::routes::{ApiFamily, Reads};
+use kedge_artifact::digest::Digest;
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -142,10 +144,8 @@ pub struct Application {
     /// Versions, newest first. Present only if requested.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub application_versions: Option<Vec<ApplicationVersion>>,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_updated: String,
+    pub created_at: Timestamp,
+    pub last_updated: Timestamp,
 }
 
 /// Request to create or update an application.
@@ -168,10 +168,8 @@ pub struct ApplicationVersion {
     pub application_id: String,
     /// Version name, unique within the application.
     pub version_name: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_updated: String,
+    pub created_at: Timestamp,
+    pub last_updated: Timestamp,
 }
 
 /// Request to create or rename a version.
@@ -195,10 +193,8 @@ pub struct ArtifactListResponse {
 #[cfg_attr(test, derive(ToSchema))]
 pub struct ArtifactAssociationMetadata {
     pub association_id: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_updated: String,
+    pub created_at: Timestamp,
+    pub last_updated: Timestamp,
 }
 
 /// A source repository of a version.
@@ -222,7 +218,8 @@ pub struct AssociatedImageArtifact {
 #[cfg_attr(test, derive(ToSchema))]
 pub struct ImageArtifact {
     pub account_name: String,
-    pub image_digest: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    pub image_digest: Digest,
     /// Linux distribution, if detected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub distro: Option<String>,
@@ -231,12 +228,9 @@ pub struct ImageArtifact {
     pub analysis_status: String,
     pub image_status: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub analyzed_at: Option<String>,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_updated: String,
+    pub analyzed_at: Option<Timestamp>,
+    pub created_at: Timestamp,
+    pub last_updated: Timestamp,
 }
 
 /// Artifact type.
@@ -278,8 +272,7 @@ pub struct ApplicationVersionSbom {
     pub application: Application,
     pub application_version: ApplicationVersion,
     /// Time at which this document was generated.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
+    pub created_at: Timestamp,
     #[cfg_attr(test, schema(value_type = Vec<Object>))]
     pub source_sboms: Vec<Value>,
     #[cfg_attr(test, schema(value_type = Vec<Object>))]
@@ -330,10 +323,11 @@ pub struct VersionVulnerabilityReportSource {
 }
 
 /// An image of a version.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct VersionVulnerabilityReportImage {
-    pub image_digest: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    pub image_digest: Digest,
 }
 
 /// A vulnerability of a version.

@@ -3,6 +3,8 @@
 use crate::query::flag;
 use crate::routes::Access::InAccount;
 use crate::routes::ApiFamily;
+use kedge_artifact::digest::Digest;
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -76,8 +78,7 @@ pub struct AnalysisArchiveSummary {
     pub total_data_bytes: u64,
     /// Time at which an image was last archived. Omitted if the archive is empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_updated: Option<String>,
+    pub last_updated: Option<Timestamp>,
 }
 
 /// Totals for archive rules.
@@ -88,8 +89,7 @@ pub struct AnalysisArchiveRulesSummary {
     pub count: u64,
     /// Creation time of the newest rule. Omitted if there are no rules.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_updated: Option<String>,
+    pub last_updated: Option<Timestamp>,
 }
 
 /// Archive status of an image.
@@ -107,9 +107,11 @@ pub enum ArchiveStatus {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct ArchivedAnalysis {
-    pub image_digest: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    pub image_digest: Digest,
     /// Digest of the image index, or of the manifest if there is no index.
-    pub parent_digest: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    pub parent_digest: Digest,
     /// User-defined key-value pairs.
     #[cfg_attr(test, schema(value_type = Object))]
     pub annotations: BTreeMap<String, String>,
@@ -118,12 +120,9 @@ pub struct ArchivedAnalysis {
     /// Tags, newest first.
     pub image_detail: Vec<ArchiveTagEntry>,
     /// Time at which the image was archived.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_updated: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub analyzed_at: String,
+    pub created_at: Timestamp,
+    pub last_updated: Timestamp,
+    pub analyzed_at: Timestamp,
     /// Size of the archived documents, in bytes.
     pub archive_size_bytes: u64,
 }
@@ -139,13 +138,10 @@ pub struct ArchiveTagEntry {
     pub repository: String,
     pub tag: String,
     /// Time at which the tag was first seen pointing to the image.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub detected_at: String,
+    pub detected_at: Timestamp,
     /// Time at which the image was archived.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_updated: String,
+    pub created_at: Timestamp,
+    pub last_updated: Timestamp,
 }
 
 /// Outcome of a request to archive an image.

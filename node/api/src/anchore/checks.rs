@@ -5,6 +5,8 @@ use crate::kedge::findings::NotChecked;
 use crate::query::flag;
 use crate::routes::Access::InAccount;
 use crate::routes::{ApiFamily, ConcurrencyLimit};
+use kedge_artifact::digest::Digest;
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
@@ -50,7 +52,8 @@ pub struct CheckQuery {
 #[cfg_attr(test, derive(ToSchema))]
 pub struct PolicyEvaluation {
     pub policy_id: String,
-    pub image_digest: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    pub image_digest: Digest,
     pub evaluated_tag: String,
     /// Evaluation results. Never empty.
     pub evaluations: Vec<PolicyEvaluationResult>,
@@ -102,8 +105,7 @@ pub struct PolicyEvaluationResult {
     pub details: Option<PolicyEvaluationDetails>,
     /// Digest of the base image used for comparison.
     pub comparison_image_digest: Option<String>,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub evaluation_time: String,
+    pub evaluation_time: Timestamp,
     /// Problems encountered during the evaluation.
     pub evaluation_problems: Vec<PolicyEvaluationProblem>,
     pub status: PolicyStatus,

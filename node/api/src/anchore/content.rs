@@ -2,6 +2,7 @@
 
 use crate::routes::Access::InAccount;
 use crate::routes::ApiFamily;
+use kedge_artifact::digest::Digest;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -100,7 +101,8 @@ pub struct ContentCount {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct ContentFilesResponse {
-    pub image_digest: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    pub image_digest: Digest,
     /// Always `files`.
     pub content_type: String,
     pub content: Vec<FilesContent>,
@@ -131,7 +133,8 @@ pub struct FilesContent {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct ContentMalwareResponse {
-    pub image_digest: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    pub image_digest: Digest,
     /// Always `malware`.
     pub content_type: String,
     /// One entry per scanner.
@@ -165,7 +168,8 @@ pub struct MalwareFinding {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct ContentJavaPackageResponse {
-    pub image_digest: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    pub image_digest: Digest,
     /// Always `java`.
     pub content_type: String,
     pub content: Vec<JavaPackageContent>,
@@ -202,7 +206,8 @@ pub struct JavaPackageContent {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct ContentPackageResponse {
-    pub image_digest: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    pub image_digest: Digest,
     /// One of [`CONTENT_TYPES`].
     pub content_type: String,
     pub content: Vec<PackageContent>,
@@ -299,7 +304,8 @@ pub enum LicenseSource {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct MetadataResponse {
-    pub image_digest: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    pub image_digest: Digest,
     /// One of [`METADATA_TYPES`].
     pub metadata_type: String,
     /// Base64-encoded content.

@@ -3,6 +3,7 @@
 use crate::query::limit;
 use crate::routes::Access::InAccount;
 use crate::routes::ApiFamily;
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -95,8 +96,7 @@ pub struct EventsList {
 #[cfg_attr(test, derive(ToSchema))]
 pub struct EventResponse {
     pub event_id: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
+    pub created_at: Timestamp,
     pub event: Event,
 }
 
@@ -117,8 +117,7 @@ pub struct Event {
     /// Event-specific data. Always an object.
     #[cfg_attr(test, schema(value_type = Object))]
     pub details: Value,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub timestamp: String,
+    pub timestamp: Timestamp,
 }
 
 /// The service that reported an event.

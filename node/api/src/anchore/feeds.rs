@@ -3,6 +3,7 @@
 use crate::query::flag;
 use crate::routes::Access::{AnyUser, InAccount, InSystem};
 use crate::routes::{ApiFamily, Body, Repeat, Timeout};
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
@@ -46,26 +47,21 @@ pub struct FeedMetadata {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: Option<String>,
+    pub created_at: Option<Timestamp>,
     /// Time of the last sync attempt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub updated_at: Option<String>,
+    pub updated_at: Option<Timestamp>,
     /// When the data was built, RFC 3339.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub data_service_built_at: Option<String>,
+    pub data_service_built_at: Option<Timestamp>,
     /// Time at which kedge received the data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub enterprise_received_at: Option<String>,
+    pub enterprise_received_at: Option<Timestamp>,
     /// Feed groups. Always present, even if empty.
     pub groups: Vec<FeedGroupMetadata>,
     /// Time of the last complete sync. Clients wait for this field to appear.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_full_sync: Option<String>,
+    pub last_full_sync: Option<Timestamp>,
     /// Whether syncing is enabled.
     pub enabled: bool,
     /// One of [`DATASETS`].
@@ -90,19 +86,15 @@ pub struct FeedGroupMetadata {
     pub name: String,
     /// When the data was built, RFC 3339.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub data_service_built_at: Option<String>,
+    pub data_service_built_at: Option<Timestamp>,
     /// Time at which kedge received the data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub enterprise_received_at: Option<String>,
+    pub enterprise_received_at: Option<Timestamp>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: Option<String>,
+    pub created_at: Option<Timestamp>,
     /// Time of the last sync. Always ends in `Z`, because clients otherwise append a `Z`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_sync: Option<String>,
+    pub last_sync: Option<Timestamp>,
     pub record_count: u64,
     /// Whether syncing is enabled.
     pub enabled: bool,
@@ -182,9 +174,7 @@ pub struct FeedDataRecord {
     /// Version of the format.
     pub version: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub data_service_built_at: Option<String>,
+    pub data_service_built_at: Option<Timestamp>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub enterprise_received_at: Option<String>,
+    pub enterprise_received_at: Option<Timestamp>,
 }

@@ -3,6 +3,7 @@
 use crate::query::list;
 use crate::routes::Access::{AnyUser, InSystem};
 use crate::routes::ApiFamily;
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
@@ -80,10 +81,8 @@ pub struct UserGroup {
     pub name: String,
     pub description: String,
     pub group_uuid: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_updated: String,
+    pub created_at: Timestamp,
+    pub last_updated: Timestamp,
     /// The group's roles, by account.
     pub account_roles: UserGroupRoles,
 }
@@ -114,8 +113,7 @@ pub struct GroupRole {
     /// Role name.
     pub role: String,
     /// Time at which the role was granted.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
+    pub created_at: Timestamp,
     /// ID used to revoke the role.
     pub membership_id: String,
 }
@@ -172,8 +170,7 @@ pub struct UserGroupUsers {
 pub struct UserGroupUser {
     pub username: String,
     /// Time at which the user was added.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub added_on: String,
+    pub added_on: Timestamp,
 }
 
 /// Body of `POST /v2/system/user-groups/{group_uuid}/users`.

@@ -6,6 +6,8 @@ use crate::kedge::findings::NotChecked;
 use crate::query::{flag, list};
 use crate::routes::Access::InAccount;
 use crate::routes::ApiFamily;
+use kedge_artifact::digest::Digest;
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
@@ -104,9 +106,11 @@ pub enum ImageStatusFilter {
 #[cfg_attr(test, derive(ToSchema))]
 pub struct AnchoreImage {
     /// Digest of the manifest.
-    pub image_digest: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    pub image_digest: Digest,
     /// Digest of the image index, or of the manifest if there is no index.
-    pub parent_digest: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    pub parent_digest: Digest,
     pub account_name: String,
     pub image_status: ImageStatus,
     pub analysis_status: AnalysisStatus,
@@ -150,10 +154,8 @@ pub struct AnchoreImage {
     /// User-defined key-value pairs.
     #[serde(default)]
     pub annotations: BTreeMap<String, String>,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_updated: String,
+    pub created_at: Timestamp,
+    pub last_updated: Timestamp,
 }
 
 /// Completeness of an analysis.
@@ -197,8 +199,7 @@ pub enum VerdictAction {
 pub struct AnalysisStatusDetail {
     pub from_status: String,
     pub to_status: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub timestamp: String,
+    pub timestamp: Timestamp,
     /// The service that made the change.
     pub source: ServiceAnalysisReference,
 }
@@ -279,17 +280,15 @@ pub struct ImageDetail {
     pub repo: String,
     pub tag: String,
     /// Digest of the manifest.
-    pub image_digest: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    pub image_digest: Digest,
     /// Base64-encoded Dockerfile.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dockerfile: Option<String>,
     /// Time at which the tag was first seen pointing to this digest.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub tag_detected_at: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_updated: String,
+    pub tag_detected_at: Timestamp,
+    pub created_at: Timestamp,
+    pub last_updated: Timestamp,
 }
 
 /// Query of `GET /v2/images`.

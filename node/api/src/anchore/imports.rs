@@ -4,6 +4,8 @@
 use crate::anchore::sources::SourceManifest;
 use crate::routes::Access::InAccount;
 use crate::routes::{ApiFamily, Body, Reads, Repeat, Timeout};
+use kedge_artifact::digest::Digest;
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
@@ -216,10 +218,8 @@ pub struct ImageImportOperation {
     pub uuid: String,
     pub status: ImportOperationStatus,
     /// Deadline for uploads.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub expires_at: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
+    pub expires_at: Timestamp,
+    pub created_at: Timestamp,
 }
 
 /// A source repository import.
@@ -230,12 +230,9 @@ pub struct SourceImportOperation {
     pub uuid: String,
     pub status: ImportOperationStatus,
     /// Deadline for uploads.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub expires_at: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_updated: String,
+    pub expires_at: Timestamp,
+    pub created_at: Timestamp,
+    pub last_updated: Timestamp,
 }
 
 /// An uploaded document.
@@ -243,9 +240,9 @@ pub struct SourceImportOperation {
 #[cfg_attr(test, derive(ToSchema))]
 pub struct ImageImportContentResponse {
     /// SHA-256 digest of the upload. Identifies the document when the image is added.
-    pub digest: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    pub digest: Digest,
+    pub created_at: Timestamp,
 }
 
 /// An uploaded SBOM.
@@ -253,9 +250,9 @@ pub struct ImageImportContentResponse {
 #[cfg_attr(test, derive(ToSchema))]
 pub struct SourceImportContentResponse {
     /// SHA-256 digest of the upload. Identifies the document when the import is finalized.
-    pub digest: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    pub digest: Digest,
+    pub created_at: Timestamp,
 }
 
 /// Metadata of the source repository that an import creates.

@@ -3,6 +3,7 @@
 use crate::query::flag;
 use crate::routes::Access::InAccount;
 use crate::routes::{ApiFamily, Repeat};
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -122,8 +123,7 @@ pub struct IntegrationState {
     #[serde(default)]
     pub reason: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub updated_at: Option<String>,
+    pub updated_at: Option<Timestamp>,
 }
 
 /// A registered agent.
@@ -144,11 +144,9 @@ pub struct Integration {
     /// Status determined by the server: `registered`, `active` or `inactive`.
     pub integration_status: IntegrationState,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub started_at: Option<String>,
+    pub started_at: Option<Timestamp>,
     /// Time of the last registration or report.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_seen: String,
+    pub last_seen: Timestamp,
     /// Uptime in seconds.
     pub uptime: f64,
     /// Account that the agent reports to if its configuration specifies none.

@@ -3,6 +3,7 @@
 use crate::query::{limit, page_number};
 use crate::routes::Access::InAccount;
 use crate::routes::{ApiFamily, Body, Repeat};
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -294,14 +295,11 @@ pub struct InventoryItem {
     pub image_tag: String,
     pub image_digest: String,
     /// Time of the context's first report.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
+    pub created_at: Timestamp,
     /// Time of the last report.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_updated: String,
+    pub last_updated: Timestamp,
     /// Time of the last report.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_seen: String,
+    pub last_seen: Timestamp,
 }
 
 /// Response of `GET /v2/kubernetes-namespaces`.

@@ -3,6 +3,7 @@
 use crate::query::flag;
 use crate::routes::Access::InSystem;
 use crate::routes::ApiFamily;
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
@@ -115,10 +116,8 @@ pub struct ArtifactLifecyclePolicyResponse {
     pub policy_conditions: Vec<ArtifactLifecyclePolicyConditions>,
     /// Whether the policy is applied.
     pub enabled: bool,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub updated_at: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
+    pub updated_at: Timestamp,
+    pub created_at: Timestamp,
 }
 
 /// A list of lifecycle policies.

@@ -3,6 +3,7 @@
 use super::users::Secret;
 use crate::routes::Access::{InAccount, InSystem};
 use crate::routes::ApiFamily;
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission as P;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
@@ -108,8 +109,7 @@ pub struct NotificationEndpoint {
     pub name: String,
     /// Whether endpoints of this type receive notifications.
     pub enabled: bool,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_updated: String,
+    pub last_updated: Timestamp,
 }
 
 /// Whether an endpoint type is enabled.

@@ -8,6 +8,7 @@ use crate::anchore::system::ArtifactType;
 use crate::query::flag;
 use crate::routes::Access::InAccount;
 use crate::routes::{ApiFamily, Body};
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -77,10 +78,8 @@ pub struct PolicyRecord {
     /// The policy document, if requested.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policy: Option<Policy>,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_updated: String,
+    pub created_at: Timestamp,
+    pub last_updated: Timestamp,
 }
 
 /// Request to update a policy: a previously retrieved [`PolicyRecord`] with the desired changes.

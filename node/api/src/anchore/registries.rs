@@ -4,6 +4,7 @@ use crate::anchore::users::Secret;
 use crate::query::flag;
 use crate::routes::Access::InAccount;
 use crate::routes::ApiFamily;
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
@@ -53,10 +54,8 @@ pub struct RegistryConfiguration {
     /// Whether TLS certificates are verified.
     pub registry_verify: bool,
     pub account_name: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_updated: String,
+    pub created_at: Timestamp,
+    pub last_updated: Timestamp,
     /// Additional trusted CA certificates (PEM).
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub registry_cacert: String,
@@ -98,8 +97,7 @@ pub struct RegistryProblem {
     pub code: String,
     pub message: String,
     /// Time at which the problem began.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub since: String,
+    pub since: Timestamp,
 }
 
 /// Request to add or replace a registry.

@@ -3,6 +3,7 @@
 use crate::anchore::accounts::Account;
 use crate::routes::Access::{AnyUser, InAccount, InNamedAccount};
 use crate::routes::ApiFamily;
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
@@ -112,8 +113,7 @@ pub struct RoleMembership {
     /// Account in which the role applies.
     pub domain_name: String,
     /// Time at which the role was granted.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
+    pub created_at: Timestamp,
 }
 
 /// Query of `GET /v2/rbac-manager/roles/{role_name}/members`.

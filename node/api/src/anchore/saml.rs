@@ -3,6 +3,7 @@
 use crate::query::list;
 use crate::routes::Access::{InSystem, Open};
 use crate::routes::{ApiFamily, ConcurrencyLimit, Repeat};
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission::{GetSystemConfig, UpdateSystemConfig};
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
@@ -138,8 +139,7 @@ pub struct IdpUserGroup {
     pub user_group_uuid: String,
     pub user_group_name: String,
     /// Time at which the provider was last updated.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub mapped_on: String,
+    pub mapped_on: Timestamp,
 }
 
 /// Body of `POST /v2/rbac-manager/saml/idps/{name}/user-group-mappings`.

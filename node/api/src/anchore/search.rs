@@ -5,6 +5,8 @@ use crate::kedge::findings::NotChecked;
 use crate::query::{limit, list, page};
 use crate::routes::Access::{AnyUser, InAccount};
 use crate::routes::ApiFamily;
+use kedge_artifact::digest::Digest;
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
@@ -177,13 +179,14 @@ pub struct ImageWithPackages {
 #[cfg_attr(test, derive(ToSchema))]
 pub struct ImageReference {
     /// Manifest digest.
-    pub image_digest: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    pub image_digest: Digest,
     /// Digest of the image configuration, without `sha256:`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_id: Option<String>,
     /// Time of the analysis (RFC 3339).
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub analyzed_at: Option<String>,
+    pub analyzed_at: Option<Timestamp>,
     /// Tags that have pointed to the image.
     pub tag_history: Vec<TagEntry>,
     /// Number of older tags omitted from a long list, if any. `GET /v2/images/{image_digest}`
@@ -202,6 +205,5 @@ pub struct TagEntry {
     pub registry: String,
     pub repo: String,
     pub tag: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub tag_detected_at: String,
+    pub tag_detected_at: Timestamp,
 }

@@ -11,6 +11,7 @@ use crate::kedge::findings::NotChecked;
 use crate::query::{flag, parse_flag};
 use crate::routes::Access::InAccount;
 use crate::routes::{ApiFamily, Reads};
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
@@ -113,10 +114,8 @@ pub struct Source {
     pub revision: String,
     pub analysis_status: AnalysisStatus,
     pub source_status: SourceStatus,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_updated: String,
+    pub created_at: Timestamp,
+    pub last_updated: Timestamp,
 }
 
 /// A source repository and the builds that uploaded its SBOM.
@@ -142,8 +141,7 @@ pub struct SourceManifestMetadataRecord {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ci_workflow_name: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub ci_workflow_execution_time: Option<String>,
+    pub ci_workflow_execution_time: Option<Timestamp>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub branch_name: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -234,8 +232,7 @@ pub struct SourcePolicyEvaluation {
     pub findings: Vec<PolicyEvaluationFinding>,
     /// Total number of findings, including any omitted from a truncated list.
     pub number_of_findings: u64,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub evaluation_time: String,
+    pub evaluation_time: Timestamp,
     pub final_action: PolicyAction,
     pub final_action_reason: FinalActionReason,
     /// Problems encountered during the evaluation.

@@ -3,6 +3,7 @@
 
 use crate::routes::Access::InAccount;
 use crate::routes::{ApiFamily, Body, Repeat};
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -53,8 +54,7 @@ pub struct StigMetadataResponseList {
 #[cfg_attr(test, derive(ToSchema), schema(as = STIGMetadataResponse))]
 pub struct StigMetadataResponse {
     pub evaluation_uuid: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub uploaded_at: String,
+    pub uploaded_at: Timestamp,
     /// The profile that was evaluated.
     pub stig_profile: String,
     /// Always `hdfjson`.

@@ -3,6 +3,7 @@
 use crate::query::flag;
 use crate::routes::Access::InAccount;
 use crate::routes::ApiFamily;
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
@@ -53,10 +54,8 @@ pub struct Subscription {
     pub account_name: String,
     pub active: bool,
     pub subscription_id: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_updated: String,
+    pub created_at: Timestamp,
+    pub last_updated: Timestamp,
 }
 
 /// Request to create a subscription.

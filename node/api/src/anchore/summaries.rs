@@ -4,6 +4,7 @@ use crate::anchore::images::{AnalysisStatus, ImageStatus};
 use crate::query::{flag, limit, list, page};
 use crate::routes::Access::InAccount;
 use crate::routes::ApiFamily;
+use kedge_artifact::digest::Digest;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
@@ -81,9 +82,11 @@ pub struct AnchoreImageTagSummaryList {
 #[cfg_attr(test, derive(ToSchema))]
 pub struct AnchoreImageTagSummary {
     /// Digest of the manifest.
-    pub image_digest: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    pub image_digest: Digest,
     /// Digest of the image index, or of the manifest if there is no index.
-    pub parent_digest: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    pub parent_digest: Digest,
     /// Digest of the image configuration, without `sha256:`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_id: Option<String>,

@@ -3,6 +3,7 @@
 use crate::operation::Raw;
 use crate::routes::Access::{AnyUser, InSystem};
 use crate::routes::{ApiFamily, Reads};
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
@@ -85,8 +86,7 @@ pub struct DeploymentHistory {
     pub to_database_version: String,
     /// Always `success`.
     pub outcome: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
+    pub created_at: Timestamp,
 }
 
 /// Availability of optional features.

@@ -2,6 +2,7 @@
 
 use crate::routes::Access::{AnyUser, InPathAccount, InSystem};
 use crate::routes::ApiFamily;
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -121,16 +122,13 @@ pub struct User {
     /// Entity ID of the identity provider.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_updated: String,
+    pub created_at: Timestamp,
+    pub last_updated: Timestamp,
     /// Name of the identity provider.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub idp_name: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub password_last_updated: Option<String>,
+    pub password_last_updated: Option<Timestamp>,
     #[serde(default)]
     pub unified_roles: Vec<UnifiedRole>,
 }
@@ -147,8 +145,7 @@ pub struct UnifiedRole {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub granter: Option<String>,
     pub grant_type: GrantType,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub granted_at: String,
+    pub granted_at: Timestamp,
 }
 
 /// How a role was granted.
@@ -211,7 +208,7 @@ pub struct AccessCredential {
     /// Always [`MASKED`].
     pub value: String,
     /// Creation time (RFC 3339).
-    pub created_at: String,
+    pub created_at: Timestamp,
 }
 
 /// Response of `POST …/credentials`. It has the credential, as the contract specifies. It also has
@@ -225,17 +222,14 @@ pub struct CredentialResponse {
     /// Always masked.
     pub value: String,
     /// Time at which the password was set.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
+    pub created_at: Timestamp,
     pub username: String,
     /// The account that the user belongs to.
     pub account_name: String,
     /// Time at which the user was last updated.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_updated: String,
+    pub last_updated: Timestamp,
     /// Time at which the password was set.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub password_last_updated: String,
+    pub password_last_updated: Timestamp,
     pub unified_roles: Vec<UnifiedRole>,
 }
 

@@ -7,6 +7,8 @@ use crate::operation::Raw;
 use crate::query::flag;
 use crate::routes::Access::InAccount;
 use crate::routes::ApiFamily;
+use kedge_artifact::digest::Digest;
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -86,7 +88,8 @@ pub struct VulnerabilityDocumentQuery {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct ImagePackageVulnerabilityResponse {
-    pub image_digest: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    pub image_digest: Digest,
     /// The requested base image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub base_digest: Option<String>,
@@ -164,12 +167,10 @@ pub struct ImagePackageVulnerability {
     /// Scores from other sources.
     pub vendor_data: Vec<VendorDataObject>,
     /// Time at which kedge first detected the vulnerability.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub detected_at: String,
+    pub detected_at: Timestamp,
     /// Time at which the fix was first seen.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub fix_observed_at: Option<String>,
+    pub fix_observed_at: Option<Timestamp>,
     /// The version to upgrade to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub suggested_fix_version: Option<String>,

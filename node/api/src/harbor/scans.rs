@@ -2,6 +2,7 @@
 
 use crate::routes::Access::InAccount;
 use crate::routes::{ApiFamily, Body, ConcurrencyLimit, Reads, Repeat, Timeout};
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -166,8 +167,7 @@ pub struct ScanReportQuery {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct VulnerabilityReport {
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub generated_at: String,
+    pub generated_at: Timestamp,
     pub artifact: ScanArtifact,
     pub scanner: Scanner,
     /// Highest severity found.
@@ -219,8 +219,7 @@ pub struct ScannerCvss {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct SbomReport {
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub generated_at: String,
+    pub generated_at: Timestamp,
     pub artifact: ScanArtifact,
     pub scanner: Scanner,
     /// Scanner-specific attributes.

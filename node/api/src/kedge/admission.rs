@@ -12,6 +12,7 @@ pub use review::{ParsedReview, REVIEW_TREE_BYTES_MAX, parse_review};
 use crate::anchore::users::Secret;
 use crate::routes::Access::{InAccount, Open};
 use crate::routes::{ApiFamily, Body, ConcurrencyLimit, Repeat};
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -139,10 +140,8 @@ pub struct AdmissionWebhook {
     pub rules: Vec<AdmissionRule>,
     /// Action for images that match no rule.
     pub unmatched: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_updated: String,
+    pub created_at: Timestamp,
+    pub last_updated: Timestamp,
 }
 
 /// Response of `GET /kedge/v1/admission`.

@@ -2,6 +2,8 @@
 
 use crate::routes::Access::InAccount;
 use crate::routes::{ApiFamily, Repeat};
+use kedge_artifact::digest::Digest;
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
@@ -55,36 +57,42 @@ pub struct AlertList {
     pub has_more: bool,
 }
 
+states! {
+    /// State of an alert.
+    AlertStatus {
+        Open = "open",
+        Snoozed = "snoozed",
+        Closed = "closed",
+    }
+}
+
 /// An alert for a tag that fails, or previously failed, the active policy.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema), schema(as = TagAlert))]
 pub struct Alert {
     /// Alert ID.
     pub id: String,
-    /// `open`, `snoozed` or `closed`.
-    pub state: String,
+    #[cfg_attr(test, schema(inline))]
+    pub state: AlertStatus,
     /// Tag, as `registry/repository:tag`.
     pub tag: String,
     /// Digest of the image that failed most recently.
-    pub image_digest: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    pub image_digest: Digest,
     pub policy_id: String,
     /// Number of findings with the `stop` action. Omitted if the verdict is currently unavailable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub violation_count: Option<u64>,
     /// Time of the latest evaluation.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub evaluated_at: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_updated: String,
+    pub evaluated_at: Timestamp,
+    pub created_at: Timestamp,
+    pub last_updated: Timestamp,
     /// Assigned person or team. Omitted if unassigned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub assignee: Option<String>,
     /// Time until which the alert is snoozed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub snoozed_until: Option<String>,
+    pub snoozed_until: Option<Timestamp>,
     /// User who closed the alert, or `system` if it was closed automatically.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub closed_by: Option<String>,

@@ -2,6 +2,7 @@
 
 use crate::routes::Access::InAccount;
 use crate::routes::ApiFamily;
+use kedge_artifact::digest::Digest;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
@@ -20,7 +21,8 @@ operations! {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct ImageAnalyzers {
-    pub image_digest: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    pub image_digest: Digest,
     /// Status of every available analyzer.
     pub analyzers: Vec<AnalyzerReport>,
     /// Secrets, sorted by path and line.
@@ -29,13 +31,23 @@ pub struct ImageAnalyzers {
     pub accounts: Vec<AccountReport>,
 }
 
+states! {
+    /// How much of an image an analyzer covered.
+    AnalyzerState {
+        Off = "off",
+        NotRun = "not_run",
+        Partial = "partial",
+        Done = "done",
+    }
+}
+
 /// Status of one analyzer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct AnalyzerReport {
     pub name: String,
-    /// `off`, `not_run`, `partial` or `done`.
-    pub state: String,
+    #[cfg_attr(test, schema(inline))]
+    pub state: AnalyzerState,
     /// Why the analyzer did not finish, and what it skipped.
     pub why: String,
 }

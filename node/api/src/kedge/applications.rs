@@ -6,6 +6,7 @@ use crate::kedge::findings::NotChecked;
 use crate::operation::Raw;
 use crate::routes::Access::InAccount;
 use crate::routes::ApiFamily;
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -223,8 +224,7 @@ pub struct MemberVerdict {
     pub action: Option<String>,
     /// Time of the evaluation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub at: Option<String>,
+    pub at: Option<Timestamp>,
     /// Gaps: checks that were skipped or could not be evaluated, one entry per kind.
     #[serde(default)]
     pub not_checked: Vec<NotChecked>,

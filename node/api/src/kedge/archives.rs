@@ -4,6 +4,8 @@ use crate::anchore::archives::{AnalysisArchiveTransitionRule, ArchiveTransition}
 use crate::anchore::lifecycle::ArtifactLifecyclePolicyConditions;
 use crate::routes::Access::{InAccount, InSystem};
 use crate::routes::ApiFamily;
+use kedge_artifact::digest::Digest;
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
@@ -50,14 +52,14 @@ pub struct ArchivePreview {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct PlannedTransition {
-    pub image_digest: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    pub image_digest: Digest,
     pub tags: Vec<String>,
     pub transition: ArchiveTransition,
     /// IDs of the matching rules. Empty when previewing an unsaved rule.
     pub rule_ids: Vec<String>,
     /// Time at which the image was analyzed or, for a deletion, archived.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub since: String,
+    pub since: Timestamp,
 }
 
 /// The effect that a lifecycle policy would have now.
@@ -75,10 +77,10 @@ pub struct LifecyclePreview {
 #[cfg_attr(test, derive(ToSchema))]
 pub struct ExpiredImage {
     pub account_name: String,
-    pub image_digest: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    pub image_digest: Digest,
     pub tags: Vec<String>,
     /// Time of the analysis. Omitted if the analysis failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub analyzed_at: Option<String>,
+    pub analyzed_at: Option<Timestamp>,
 }

@@ -4,6 +4,7 @@ use crate::anchore::users::Secret;
 use crate::operation::Raw;
 use crate::routes::Access::InSystem;
 use crate::routes::{ApiFamily, Body, Reads, Repeat, Timeout};
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
@@ -43,12 +44,12 @@ pub struct ScheduledBackup {
     /// Filename.
     pub name: String,
     /// Creation time.
-    pub created_at: String,
+    pub created_at: Timestamp,
     /// Size in bytes.
     pub bytes: u64,
     /// Time of the last test restore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub restored_at: Option<String>,
+    pub restored_at: Option<Timestamp>,
 }
 
 /// Response of `/kedge/v1/system/backups`.

@@ -2,6 +2,7 @@
 
 use crate::routes::Access::InAccount;
 use crate::routes::ApiFamily;
+use kedge_artifact::digest::Digest;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
@@ -25,10 +26,11 @@ pub struct ImageChangesQuery {
 }
 
 /// Response of `GET /kedge/v1/images/{image_digest}/changes`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct ImageChanges {
-    pub image_digest: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    pub image_digest: Digest,
     /// Digest of the image used for comparison.
     pub from: String,
     /// Changed packages, sorted by type and name.

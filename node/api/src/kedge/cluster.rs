@@ -3,6 +3,7 @@
 use crate::query::flag;
 use crate::routes::Access::InSystem;
 use crate::routes::{ApiFamily, ConcurrencyLimit, Reads};
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
@@ -215,11 +216,9 @@ pub struct Member {
     /// The old node that is replaced once this node becomes a voter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaces: Option<String>,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub added_at: String,
+    pub added_at: Timestamp,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub removed_at: Option<String>,
+    pub removed_at: Option<Timestamp>,
 }
 
 /// Cluster members, with removed nodes last.
@@ -287,10 +286,8 @@ pub struct JoinToken {
     /// Node to replace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaces: Option<String>,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub expires_at: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
+    pub expires_at: Timestamp,
+    pub created_at: Timestamp,
     pub created_by: String,
     /// Node that joined with this token.
     #[serde(default, skip_serializing_if = "Option::is_none")]

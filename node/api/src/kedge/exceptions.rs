@@ -4,6 +4,7 @@ use crate::anchore::search::LookedAt;
 use crate::kedge::search::VulnerableImage;
 use crate::routes::Access::InAccount;
 use crate::routes::{ApiFamily, Reads, Repeat};
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
@@ -83,13 +84,11 @@ pub struct Exception {
     pub owner: String,
     /// Expiration time. Omitted if the exception never expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub expires_at: Option<String>,
+    pub expires_at: Option<Timestamp>,
     /// Whether the exception is currently in effect.
     pub active: bool,
     /// Time at which the exception was created or replaced.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
+    pub created_at: Timestamp,
     /// User who created or replaced the exception.
     pub created_by: String,
 }

@@ -6,6 +6,7 @@ use crate::operation::Raw;
 use crate::query::{flag, list};
 use crate::routes::Access::{AnyUser, InSystem};
 use crate::routes::{ApiFamily, Body, Repeat, Timeout};
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
@@ -116,12 +117,10 @@ pub struct FeedDriver {
     pub version: u64,
     /// Time of the last sync attempt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_attempt: Option<String>,
+    pub last_attempt: Option<Timestamp>,
     /// Time of the last successful sync, which determines the age of the data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_success: Option<String>,
+    pub last_success: Option<Timestamp>,
     /// Seconds since the last successful sync.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub age_s: Option<u64>,
@@ -182,8 +181,7 @@ pub struct SetFeedDriverRequest {
 pub struct FeedGeneration {
     /// Digest of the generation's content.
     pub id: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub built_at: String,
+    pub built_at: Timestamp,
     pub record_count: u64,
     /// Size in bytes.
     pub size: u64,

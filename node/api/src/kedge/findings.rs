@@ -5,6 +5,8 @@ pub mod convert;
 
 use crate::routes::Access::InAccount;
 use crate::routes::ApiFamily;
+use kedge_artifact::digest::Digest;
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
@@ -41,7 +43,8 @@ pub struct FindingsQuery {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct Explanation {
-    pub image_digest: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    pub image_digest: Digest,
     /// The requested vulnerability.
     pub vulnerability: String,
     /// Generation of the advisory data.
@@ -76,7 +79,8 @@ pub struct Absence {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct ImageFindings {
-    pub image_digest: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    pub image_digest: Digest,
     /// Generation of the advisory data.
     pub generation: String,
     /// Version of the matching rules.
@@ -136,8 +140,7 @@ pub struct Finding {
     pub references: Vec<String>,
     /// Publication time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub published: Option<String>,
+    pub published: Option<Timestamp>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub epss: Option<Epss>,
     /// CISA KEV entry, if the vulnerability is known to be exploited.
@@ -189,8 +192,7 @@ pub struct FindingFix {
     pub advisory: String,
     /// Time at which the fix became available.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub available: Option<String>,
+    pub available: Option<Timestamp>,
 }
 
 /// A FIRST EPSS (Exploit Prediction Scoring System) score.
@@ -202,7 +204,7 @@ pub struct Epss {
     /// Proportion of vulnerabilities with the same or a lower score, from 0 to 1.
     pub percentile: f64,
     /// Date of the score (RFC 3339).
-    pub date: String,
+    pub date: Timestamp,
 }
 
 /// An entry in CISA's catalog of known exploited vulnerabilities (KEV).
@@ -210,10 +212,10 @@ pub struct Epss {
 #[cfg_attr(test, derive(ToSchema))]
 pub struct Kev {
     /// Date added to the catalog (RFC 3339).
-    pub added: String,
+    pub added: Timestamp,
     /// Remediation due date (RFC 3339).
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub due: Option<String>,
+    pub due: Option<Timestamp>,
     /// Whether the vulnerability is used in ransomware campaigns.
     pub ransomware: bool,
     /// Required action.
@@ -269,8 +271,7 @@ pub struct Coverage {
     pub package_count: u32,
     /// Time at which the scope's data was downloaded. Omitted if the scope was not checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub fetched: Option<String>,
+    pub fetched: Option<Timestamp>,
 }
 
 /// A problem with one part of an otherwise usable input.

@@ -3,6 +3,7 @@
 use crate::kedge::feeds::FeedGeneration;
 use crate::routes::Access::{AnyUser, InSystem};
 use crate::routes::ApiFamily;
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
@@ -41,8 +42,7 @@ pub struct FeedStatus {
     pub hold: Option<FeedHold>,
     /// Time at which the last sync finished.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_sync: Option<String>,
+    pub last_sync: Option<Timestamp>,
     /// Whether a sync is queued or running.
     pub is_syncing: bool,
     /// Whether the first sync is queued or running, meaning that no sync or import has finished
@@ -86,8 +86,7 @@ pub struct FeedAge {
     /// `debian:12`, `npm`, or the driver's name for data without a scope.
     pub scope: String,
     /// Time at which the data was last known to be current.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub fetched: String,
+    pub fetched: Timestamp,
     /// Whether the data is more than three days old.
     pub is_stale: bool,
 }
@@ -101,8 +100,7 @@ pub struct FeedHold {
     /// The newest generation. Initially the generation that was rolled back.
     pub waiting: FeedGeneration,
     /// Time of the rollback.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub since: String,
+    pub since: Timestamp,
     /// User who rolled back.
     pub by: String,
 }

@@ -3,6 +3,7 @@
 use crate::kedge::findings::Problem;
 use crate::routes::Access::InAccount;
 use crate::routes::ApiFamily;
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
@@ -107,20 +108,16 @@ pub struct Job {
     pub epoch: Option<u64>,
     /// Expiration time of the lease.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub lease_until: Option<String>,
+    pub lease_until: Option<Timestamp>,
     /// Earliest time of the next attempt after a failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub not_before: Option<String>,
+    pub not_before: Option<Timestamp>,
     /// Error of the last attempt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_error: Option<String>,
     /// Problems with parts of the input.
     #[serde(default)]
     pub problems: Vec<Problem>,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub updated_at: String,
+    pub created_at: Timestamp,
+    pub updated_at: Timestamp,
 }

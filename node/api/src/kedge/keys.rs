@@ -4,6 +4,7 @@ use crate::anchore::keys::ApiKeyStatus;
 use crate::anchore::users::Secret;
 use crate::routes::Access::AnyUser;
 use crate::routes::ApiFamily;
+use kedge_artifact::time::Timestamp;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
@@ -51,15 +52,12 @@ pub struct Key {
     /// Whether the key is valid only in its user's own account.
     #[serde(default)]
     pub account_only: bool,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
+    pub created_at: Timestamp,
     /// Expiration time.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub expires_at: String,
+    pub expires_at: Timestamp,
     /// Time of last use, accurate to a few minutes. Omitted if the key was never used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_used_at: Option<String>,
+    pub last_used_at: Option<Timestamp>,
     /// The secret value. Returned only when the key is created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(value_type = Option<String>))]

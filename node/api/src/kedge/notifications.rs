@@ -4,6 +4,7 @@ use crate::anchore::notifications::{NotificationConfiguration, NotificationTestR
 use crate::anchore::users::Secret;
 use crate::routes::Access::InAccount;
 use crate::routes::{ApiFamily, Repeat};
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission as P;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -121,8 +122,17 @@ pub struct TargetRequest {
     pub console_url: Option<String>,
 }
 
+states! {
+    /// Health of an endpoint, based on its last response.
+    TargetStatus {
+        Unknown = "unknown",
+        Healthy = "healthy",
+        Unhealthy = "unhealthy",
+    }
+}
+
 /// A notification endpoint.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema), schema(as = NotificationTarget))]
 pub struct Target {
     /// Endpoint ID.
@@ -150,15 +160,14 @@ pub struct Target {
     pub body_template: String,
     /// Console URL used for links in messages.
     pub console_url: String,
-    /// `unknown`, `healthy` or `unhealthy`.
-    pub status: String,
+    #[cfg_attr(test, schema(inline))]
+    pub status: TargetStatus,
     /// The endpoint's last response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_answer: Option<String>,
     /// Time of the endpoint's last response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub answered_at: Option<String>,
+    pub answered_at: Option<Timestamp>,
     /// Number of pending messages.
     pub waiting: u32,
 }
@@ -264,8 +273,20 @@ pub struct MessageList {
     pub next: Option<String>,
 }
 
+states! {
+    /// Delivery state of a message.
+    MessageState {
+        Open = "open",
+        Sending = "sending",
+        Waiting = "waiting",
+        Delivered = "delivered",
+        Dead = "dead",
+        Held = "held",
+    }
+}
+
 /// A notification message.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct NotificationMessage {
     /// Message ID. Receivers can use it to discard duplicates.
@@ -278,8 +299,8 @@ pub struct NotificationMessage {
     /// The endpoint's type. Omitted if the endpoint was deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
-    /// `open`, `sending`, `waiting`, `delivered`, `dead` or `held`.
-    pub state: String,
+    #[cfg_attr(test, schema(inline))]
+    pub state: MessageState,
     /// Number of delivery attempts so far.
     pub attempts: u32,
     /// The endpoint's last response to this message.
@@ -287,15 +308,13 @@ pub struct NotificationMessage {
     pub answer: Option<String>,
     /// Time of the last response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub answered_at: Option<String>,
+    pub answered_at: Option<Timestamp>,
     /// Time of the message's first event.
     #[cfg_attr(test, schema(format = DateTime))]
     pub created_at: String,
     /// Time of the next delivery attempt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub due_at: Option<String>,
+    pub due_at: Option<Timestamp>,
     /// Events grouped by type, as passed to templates and webhooks.
     #[cfg_attr(test, schema(value_type = Vec<Object>))]
     pub topics: Value,

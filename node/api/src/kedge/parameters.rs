@@ -3,6 +3,7 @@
 use crate::operation::Raw;
 use crate::routes::Access::InSystem;
 use crate::routes::{ApiFamily, Body, Header, Reads};
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
@@ -78,8 +79,7 @@ pub struct Parameter {
     pub version: u64,
     /// Size of the value, in bytes.
     pub bytes: u64,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_updated: String,
+    pub last_updated: Timestamp,
 }
 
 /// A page of parameters.

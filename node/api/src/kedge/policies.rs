@@ -4,6 +4,8 @@ use crate::anchore::images::VerdictAction;
 use crate::anchore::policies::{Policy, PolicyRecord};
 use crate::routes::Access::InAccount;
 use crate::routes::{ApiFamily, Body, Repeat};
+use kedge_artifact::digest::Digest;
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -60,8 +62,7 @@ pub struct PolicyVersion {
     pub version: u64,
     /// Name in the policy document.
     pub name: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub changed_at: String,
+    pub changed_at: Timestamp,
     /// User who made the change. Omitted if unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub changed_by: Option<String>,
@@ -253,7 +254,8 @@ pub struct PreviewRule {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct VerdictChange {
-    pub image_digest: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    pub image_digest: Digest,
     /// The image's tag. If there are several, the tag with the strictest new verdict.
     pub tag: String,
     /// Verdict of the policy used for comparison.

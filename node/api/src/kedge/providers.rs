@@ -5,6 +5,7 @@ use crate::operation::Raw;
 use crate::query::flag;
 use crate::routes::Access::{InSystem, Open};
 use crate::routes::{ApiFamily, ConcurrencyLimit, Repeat};
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
@@ -231,10 +232,8 @@ pub struct IdentityProvider {
     pub new_users: Option<String>,
     /// Mappings from provider groups to user groups.
     pub groups: Vec<ProviderGroup>,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_updated: String,
+    pub created_at: Timestamp,
+    pub last_updated: Timestamp,
 }
 
 /// Response of `GET /kedge/v1/identity-providers`.

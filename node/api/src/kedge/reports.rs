@@ -4,6 +4,7 @@ use crate::operation::Raw;
 use crate::query::{flag, list};
 use crate::routes::Access::InAccount;
 use crate::routes::{ApiFamily, Timeout};
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -193,17 +194,25 @@ pub struct Report {
     pub schedule: Option<String>,
     /// Time of the next run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub next_at: Option<String>,
+    pub next_at: Option<Timestamp>,
     /// Retention of results, in days.
     pub keep_days: u32,
     /// Time at which the report was saved.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub changed_at: String,
+    pub changed_at: Timestamp,
     /// User who saved the report.
     pub changed_by: String,
     /// Retained runs, newest first.
     pub runs: Vec<ReportRun>,
+}
+
+states! {
+    /// State of a report run. `skipped` means that the previous run was still in progress.
+    RunState {
+        Running = "running",
+        Done = "done",
+        Failed = "failed",
+        Skipped = "skipped",
+    }
 }
 
 /// A run of a saved report.
@@ -212,22 +221,19 @@ pub struct Report {
 pub struct ReportRun {
     /// Run ID.
     pub id: String,
-    /// `running`, `done`, `failed`, or `skipped` if the previous run was still in progress.
-    pub state: String,
+    #[cfg_attr(test, schema(inline))]
+    pub state: RunState,
     /// Reason why the run has no result.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
     /// Whether the run was started by the schedule.
     pub scheduled: bool,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub started_at: String,
+    pub started_at: Timestamp,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub ended_at: Option<String>,
+    pub ended_at: Option<Timestamp>,
     /// Number of rows in the result.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub row_count: Option<u64>,
     /// Time at which the run is deleted.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub kept_until: String,
+    pub kept_until: Timestamp,
 }

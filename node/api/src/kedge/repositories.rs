@@ -3,6 +3,7 @@
 use crate::anchore::users::Secret;
 use crate::routes::Access::{InAccount, Open};
 use crate::routes::{ApiFamily, Body, ConcurrencyLimit, Repeat};
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
@@ -98,8 +99,7 @@ pub struct Repository {
     pub selected_count: u32,
     /// Time of the last check, accurate to a few minutes. Omitted before the first check.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub checked_at: Option<String>,
+    pub checked_at: Option<Timestamp>,
     /// Code of the error that prevents the watch from working.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure_code: Option<String>,

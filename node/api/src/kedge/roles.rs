@@ -2,6 +2,7 @@
 
 use crate::routes::Access::{AnyUser, InNamedAccount, InSystem};
 use crate::routes::ApiFamily;
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
@@ -73,8 +74,7 @@ pub struct Member {
     pub role: String,
     /// Account in which the role applies.
     pub account: String,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub granted_at: String,
+    pub granted_at: Timestamp,
     /// User who granted the role. Omitted for a user's initial role.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub granted_by: Option<String>,
@@ -83,8 +83,7 @@ pub struct Member {
     pub group: Option<String>,
     /// Expiration time of the grant.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub expires_at: Option<String>,
+    pub expires_at: Option<Timestamp>,
 }
 
 /// Response of `GET /kedge/v1/role-members`.

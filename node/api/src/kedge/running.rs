@@ -3,6 +3,8 @@
 use crate::query::flag;
 use crate::routes::Access::InAccount;
 use crate::routes::ApiFamily;
+use kedge_artifact::digest::Digest;
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
@@ -62,7 +64,7 @@ pub struct RunningImageList {
 }
 
 /// A running image.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct RunningImage {
     /// Image reference, as reported by the agent.
@@ -73,7 +75,8 @@ pub struct RunningImage {
     pub reported_digest: Option<String>,
     /// Digest of the matching image in this account, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub image_digest: Option<String>,
+    #[cfg_attr(test, schema(value_type = Option<String>))]
+    pub image_digest: Option<Digest>,
     /// Analysis status. Omitted if the image is not in the account.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub analysis_status: Option<String>,
@@ -81,8 +84,7 @@ pub struct RunningImage {
     /// Whether the image was reported in the last 30 minutes.
     pub is_running: bool,
     /// Time of the last report.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_seen: String,
+    pub last_seen: Timestamp,
     /// Locations where the image runs.
     pub places: Vec<RunningPlace>,
 }
@@ -98,6 +100,5 @@ pub struct RunningPlace {
     pub namespace: String,
     pub container_count: u64,
     /// Time of the last report.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_seen: String,
+    pub last_seen: Timestamp,
 }

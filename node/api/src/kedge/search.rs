@@ -6,6 +6,7 @@ use crate::kedge::findings::{Epss, Kev, NotChecked};
 use crate::query::{flag, limit, list, page};
 use crate::routes::Access::{AnyUser, InAccount};
 use crate::routes::ApiFamily;
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
@@ -166,6 +167,17 @@ pub struct VulnerabilityRecordList {
     pub next: Option<String>,
 }
 
+states! {
+    /// Status of a vulnerability record.
+    RecordStatus {
+        Active = "active",
+        Analyzing = "analyzing",
+        Disputed = "disputed",
+        Rejected = "rejected",
+        Withdrawn = "withdrawn",
+    }
+}
+
 /// An advisory: one feed's record of a vulnerability.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
@@ -178,8 +190,8 @@ pub struct VulnerabilityRecord {
     pub aliases: Vec<String>,
     /// IDs of the vulnerabilities that the advisory fixes or groups.
     pub upstream: Vec<String>,
-    /// `active`, `analyzing`, `disputed`, `rejected` or `withdrawn`.
-    pub status: String,
+    #[cfg_attr(test, schema(inline))]
+    pub status: RecordStatus,
     /// Severity, in lowercase.
     pub severity: String,
     /// One-line summary.
@@ -190,12 +202,10 @@ pub struct VulnerabilityRecord {
     pub references: Vec<String>,
     /// Publication time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub published: Option<String>,
+    pub published: Option<Timestamp>,
     /// Time of the last modification.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub modified: Option<String>,
+    pub modified: Option<Timestamp>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub epss: Option<Epss>,
     /// CISA KEV entry, if the vulnerability is known to be exploited.

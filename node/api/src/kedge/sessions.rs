@@ -3,6 +3,7 @@
 use crate::anchore::users::Secret;
 use crate::routes::Access::{AnyUser, Open};
 use crate::routes::{ApiFamily, ConcurrencyLimit, Header, Repeat};
+use kedge_artifact::time::Timestamp;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
@@ -64,8 +65,7 @@ pub struct Session {
     #[cfg_attr(test, schema(value_type = String))]
     pub csrf_token: Secret,
     /// Absolute expiration time, regardless of activity.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub expires_at: String,
+    pub expires_at: Timestamp,
 }
 
 /// Selects the user whose sessions are managed.
@@ -85,14 +85,11 @@ pub struct SessionReport {
     pub id: String,
     /// Whether this session made the request.
     pub is_current: bool,
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub created_at: String,
+    pub created_at: Timestamp,
     /// Time of last use, accurate to a few minutes.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_used_at: String,
+    pub last_used_at: Timestamp,
     /// Absolute expiration time, regardless of activity.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub expires_at: String,
+    pub expires_at: Timestamp,
     /// Client address at login.
     pub address: String,
     pub user_agent: String,

@@ -5,6 +5,7 @@ use crate::kedge::jobs::JobState;
 use crate::operation::Raw;
 use crate::routes::Access::InAccount;
 use crate::routes::{ApiFamily, Header};
+use kedge_artifact::digest::Digest;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
@@ -39,7 +40,8 @@ pub struct StreamQuery {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct ImageNews {
-    pub image_digest: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    pub image_digest: Digest,
     /// Analysis status. Omitted if the image was deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub analysis_status: Option<AnalysisStatus>,
@@ -62,7 +64,8 @@ pub struct JobNews {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct AnalysisNews {
-    pub image_digest: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    pub image_digest: Digest,
     /// Layers, starting with the base layer.
     pub layers: Vec<LayerNews>,
 }

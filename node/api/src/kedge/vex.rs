@@ -2,6 +2,8 @@
 
 use crate::routes::Access::InAccount;
 use crate::routes::{ApiFamily, Body, Reads, Repeat};
+use kedge_artifact::digest::Digest;
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -58,10 +60,10 @@ pub struct VexDocument {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unusable_statements: Option<Vec<UnusableStatements>>,
     /// SHA-256 of the document.
-    pub digest: String,
+    #[cfg_attr(test, schema(value_type = String))]
+    pub digest: Digest,
     /// Time at which the document was added or replaced.
-    #[cfg_attr(test, schema(format = DateTime))]
-    pub last_updated: String,
+    pub last_updated: Timestamp,
     /// User who added or replaced the document.
     pub added_by: String,
 }

@@ -48,8 +48,8 @@ pub(super) fn account(row: model::Account) -> Account {
         },
         state: state_word(row.state),
         email: Some(row.email).filter(|email| !email.is_empty()),
-        created_at: row.created_at.to_string(),
-        last_updated: row.last_updated.to_string(),
+        created_at: row.created_at,
+        last_updated: row.last_updated,
     }
 }
 

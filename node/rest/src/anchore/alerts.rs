@@ -60,18 +60,18 @@ fn violation(view: AlertView) -> ComplianceViolationAlert {
         kind: ALERT_TYPE.to_owned(),
         state: state(&alert).to_owned(),
         resource: ComplianceResource {
-            image_digest: alert.digest.to_string(),
+            image_digest: alert.digest,
             policy_id: alert.policy.clone(),
             registry: value("registry"),
             repository: value("repository"),
             evaluation_id: alert.details.hex(),
-            evaluated_at: alert.evaluated_at.to_string(),
+            evaluated_at: alert.evaluated_at,
             image_tag: alert.tag,
         },
         closed_by,
         closed_reason,
-        created_at: alert.created_at.to_string(),
-        last_updated: alert.last_updated.to_string(),
+        created_at: alert.created_at,
+        last_updated: alert.last_updated,
         compliance_status_reason: reasons.as_ref().map(|it| it.decided_by().to_owned()),
         violations_count: reasons.map(|reasons| reasons.count),
     }
@@ -87,8 +87,8 @@ fn summary(alert: &Alert) -> AlertSummary {
         resource_labels: labels(alert).into_iter().map(label).collect(),
         closed_by,
         closed_reason,
-        created_at: alert.created_at.to_string(),
-        last_updated: alert.last_updated.to_string(),
+        created_at: alert.created_at,
+        last_updated: alert.last_updated,
     }
 }
 

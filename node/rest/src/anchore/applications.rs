@@ -50,8 +50,8 @@ pub(crate) fn version(row: Version) -> api::ApplicationVersion {
         application_version_id: row.id,
         application_id: row.application,
         version_name: row.name,
-        created_at: row.created_at.to_string(),
-        last_updated: row.last_updated.to_string(),
+        created_at: row.created_at,
+        last_updated: row.last_updated,
     }
 }
 
@@ -61,8 +61,8 @@ pub(crate) fn application(row: Application, versions: Option<Vec<Version>>) -> a
         name: row.name,
         description: row.description,
         application_versions: versions.map(|all| all.into_iter().map(version).collect()),
-        created_at: row.created_at.to_string(),
-        last_updated: row.last_updated.to_string(),
+        created_at: row.created_at,
+        last_updated: row.last_updated,
     }
 }
 
@@ -183,8 +183,8 @@ async fn delete_application_version(
 }
 
 fn association(row: &Association) -> api::ArtifactAssociationMetadata {
-    let created_at = row.created_at.to_string();
-    let (association_id, last_updated) = (row.id.clone(), created_at.clone());
+    let created_at = row.created_at;
+    let (association_id, last_updated) = (row.id.clone(), created_at);
     api::ArtifactAssociationMetadata { association_id, created_at, last_updated }
 }
 
@@ -192,14 +192,14 @@ fn image(row: &Image) -> api::ImageArtifact {
     let text = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
     api::ImageArtifact {
         account_name: row.account.0.clone(),
-        image_digest: row.digest.to_string(),
+        image_digest: row.digest,
         distro: row.result.as_ref().and_then(|made| text(&made.distro)),
         distro_version: row.result.as_ref().and_then(|made| text(&made.distro_version)),
         analysis_status: analysis_status(row.analysis).as_str().to_owned(),
         image_status: "active".to_owned(),
-        analyzed_at: row.analyzed_at.map(|at| at.to_string()),
-        created_at: row.created_at.to_string(),
-        last_updated: row.last_updated.to_string(),
+        analyzed_at: row.analyzed_at,
+        created_at: row.created_at,
+        last_updated: row.last_updated,
     }
 }
 
@@ -320,7 +320,7 @@ async fn get_application_version_sbom(
 ) -> Result<Serialized<api::ApplicationVersionSbom>, Failure> {
     let kinds = Kinds::read(&query)?;
     let (composition, sboms) = app.application_sboms(caller, (&id, &name)).await?;
-    let created_at = app.system().now().to_string();
+    let created_at = app.system().now();
     let answer = move || {
         let Composition { application: row, version: of, members } = composition;
         let (mut source_sboms, mut image_sboms) = (Vec::new(), Vec::new());
@@ -364,7 +364,7 @@ fn artifacts(members: &[Member]) -> api::VersionVulnerabilityReportArtifacts {
     for member in members {
         match &member.thing {
             ArtifactTarget::Image(image) => {
-                let image_digest = image.digest.to_string();
+                let image_digest = image.digest;
                 artifacts.images.push(api::VersionVulnerabilityReportImage { image_digest });
             }
             ArtifactTarget::Source(source) => {

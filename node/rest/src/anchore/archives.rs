@@ -13,7 +13,6 @@ use kedge_api::anchore::archives::{
 };
 use kedge_app::App;
 use kedge_app::identity::Identity;
-use kedge_artifact::time::Timestamp;
 use kedge_model::archive::{ArchivedImage, Exclude, Rule, Selector, Terms, Transition};
 use kedge_model::image::ImageTag;
 
@@ -31,26 +30,26 @@ pub(crate) fn handlers() -> Handlers<Operations> {
 }
 
 fn archived_analysis(archived: &ArchivedImage) -> ArchivedAnalysis {
-    let ArchivedImage { image, archived_at, size_bytes, .. } = archived;
+    let ArchivedImage { ref image, archived_at, size_bytes, .. } = *archived;
     let entry = |seen: &ImageTag| ArchiveTagEntry {
         pull_string: seen.full_tag(),
         registry: seen.registry.clone(),
         repository: seen.repository.clone(),
         tag: seen.tag.clone(),
-        detected_at: seen.detected_at.to_string(),
-        created_at: archived_at.to_string(),
-        last_updated: archived_at.to_string(),
+        detected_at: seen.detected_at,
+        created_at: archived_at,
+        last_updated: archived_at,
     };
     ArchivedAnalysis {
-        image_digest: image.digest.to_string(),
-        parent_digest: image.parent_digest.to_string(),
+        image_digest: image.digest,
+        parent_digest: image.parent_digest,
         annotations: image.annotations.iter().cloned().collect(),
         status: ArchiveStatus::Archived,
         image_detail: image.tags.iter().map(entry).collect(),
-        created_at: archived_at.to_string(),
-        last_updated: archived_at.to_string(),
-        analyzed_at: image.analyzed_at.unwrap_or(image.created_at).to_string(),
-        archive_size_bytes: *size_bytes,
+        created_at: archived_at,
+        last_updated: archived_at,
+        analyzed_at: image.analyzed_at.unwrap_or(image.created_at),
+        archive_size_bytes: size_bytes,
     }
 }
 
@@ -159,17 +158,16 @@ async fn list_archives(
     _: ListArchives,
 ) -> Result<ArchiveSummary, Failure> {
     let summary = app.archive_summary(caller).await?;
-    let text = |at: Option<Timestamp>| at.map(|at| at.to_string());
     Ok(ArchiveSummary {
         images: AnalysisArchiveSummary {
             total_image_count: summary.images,
             total_tag_count: summary.tags,
             total_data_bytes: summary.bytes,
-            last_updated: text(summary.last_archived),
+            last_updated: summary.last_archived,
         },
         rules: AnalysisArchiveRulesSummary {
             count: summary.rules,
-            last_updated: text(summary.last_rule),
+            last_updated: summary.last_rule,
         },
     })
 }

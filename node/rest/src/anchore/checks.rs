@@ -103,7 +103,7 @@ fn result(
     Ok(PolicyEvaluationResult {
         details,
         comparison_image_digest: base.map(|(digest, _)| digest.to_owned()),
-        evaluation_time: evaluation.at.to_string(),
+        evaluation_time: evaluation.at,
         evaluation_problems: convert(&detail.problems)?,
         status: if detail.passed { PolicyStatus::Pass } else { PolicyStatus::Fail },
         final_action: action(detail.final_action.as_str()),
@@ -131,7 +131,7 @@ pub(crate) fn evaluation(
     let evaluations = checked.evaluations.into_iter().zip(changes);
     Ok(PolicyEvaluation {
         policy_id: checked.policy_id,
-        image_digest: checked.image.digest.to_string(),
+        image_digest: checked.image.digest,
         evaluated_tag: checked.tag,
         evaluations: evaluations
             .map(|verdict| result(verdict, base, with_details))

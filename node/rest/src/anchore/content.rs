@@ -135,7 +135,7 @@ async fn get_image_content_by_type_files(
 ) -> Result<Serialized<ContentFilesResponse>, Failure> {
     let (digest, files) = app.files(caller, &digest).await?;
     let response = move || ContentFilesResponse {
-        image_digest: digest.to_string(),
+        image_digest: digest,
         content_type: "files".to_owned(),
         content: files.into_iter().map(file).collect(),
     };
@@ -178,7 +178,7 @@ async fn get_image_content_by_type_java_package(
     let response = move || {
         let packages = inventory.sbom.packages.iter();
         ContentJavaPackageResponse {
-            image_digest: inventory.image.digest.to_string(),
+            image_digest: inventory.image.digest,
             content_type: "java".to_owned(),
             content: packages.filter(|found| found.kind == PackageKind::Java).map(java).collect(),
         }
@@ -247,7 +247,7 @@ async fn get_image_content_by_type(
     let response = move || {
         let packages = inventory.sbom.packages.iter();
         let content = packages.filter(|found| kinds.contains(&found.kind)).map(package).collect();
-        let image_digest = inventory.image.digest.to_string();
+        let image_digest = inventory.image.digest;
         ContentPackageResponse { image_digest, content_type, content }
     };
     large(move || Ok(response())).await
@@ -270,7 +270,7 @@ async fn get_image_metadata_by_type(
     let what =
         Metadata::parse(&metadata_type).ok_or_else(|| unknown("metadata type", METADATA_TYPES))?;
     let (digest, bytes) = app.metadata(caller, &digest, what).await?;
-    let image_digest = digest.to_string();
+    let image_digest = digest;
     Ok(MetadataResponse { image_digest, metadata_type, metadata: STANDARD.encode(bytes) })
 }
 
@@ -331,7 +331,7 @@ async fn get_image_content_by_type_malware(
         findings: scan.findings.into_iter().map(finding).collect(),
     });
     Ok(ContentMalwareResponse {
-        image_digest: digest.to_string(),
+        image_digest: digest,
         content_type: "malware".to_owned(),
         content: scans.collect(),
     })

@@ -25,10 +25,10 @@ pub(crate) fn handlers() -> Handlers<Operations> {
 
 fn event(record: EventRecord, base_url: &str) -> EventResponse {
     let details = record.details.into_iter().map(|(key, value)| (key, Value::String(value)));
-    let at = record.at.to_string();
+    let at = record.at;
     EventResponse {
         event_id: record.id,
-        created_at: at.clone(),
+        created_at: at,
         event: Event {
             source: EventSource {
                 service_name: record.service,

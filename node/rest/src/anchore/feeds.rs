@@ -28,12 +28,12 @@ pub(crate) fn handlers() -> Handlers<Operations> {
 }
 
 fn group(group: Group, enabled: bool) -> FeedGroupMetadata {
-    let fetched = group.fetched.map(|at| at.to_string());
+    let fetched = group.fetched;
     FeedGroupMetadata {
         name: group.name,
-        data_service_built_at: fetched.clone(),
-        enterprise_received_at: fetched.clone(),
-        created_at: fetched.clone(),
+        data_service_built_at: fetched,
+        enterprise_received_at: fetched,
+        created_at: fetched,
         last_sync: fetched,
         record_count: group.record_count,
         enabled,
@@ -41,16 +41,15 @@ fn group(group: Group, enabled: bool) -> FeedGroupMetadata {
 }
 
 fn feed(view: FeedView) -> FeedMetadata {
-    let text = |at: Option<Timestamp>| at.map(|at| at.to_string());
-    let built = text(view.generation.as_ref().map(|generation| generation.built_at));
-    let synced = text(view.last_success).filter(|_| view.generation.is_some());
+    let built = view.generation.as_ref().map(|generation| generation.built_at);
+    let synced = view.last_success.filter(|_| view.generation.is_some());
     FeedMetadata {
         name: view.dataset.feed().to_owned(),
         version: Some(DATA_VERSION.to_owned()),
-        created_at: built.clone(),
-        updated_at: text(view.last_attempt),
-        data_service_built_at: built.clone(),
-        enterprise_received_at: synced.clone(),
+        created_at: built,
+        updated_at: view.last_attempt,
+        data_service_built_at: built,
+        enterprise_received_at: synced,
         groups: view.groups.into_iter().map(|row| group(row, view.enabled)).collect(),
         // Imported data may say nothing about its fetching; it is complete all the same.
         last_full_sync: synced.or(built.filter(|_| view.has_synced)),
@@ -137,9 +136,9 @@ async fn get_system_feed(
         return Err(unknown("feed", DATASETS));
     }
     let view = app.get_feed(caller, &name).await?;
-    let received = view.last_success.map(|at| at.to_string());
+    let received = view.last_success;
     let active = view.generation.as_ref();
-    let built = active.map(|generation| generation.built_at.to_string());
+    let built = active.map(|generation| generation.built_at);
     Ok(FeedDataRecord {
         id: active.map(|generation| generation.id.clone()).unwrap_or_default(),
         name: view.dataset.feed().to_owned(),

@@ -38,7 +38,7 @@ fn roles(group: &Group) -> UserGroupRoles {
     for role in &group.roles {
         of.entry(&role.account.0).or_default().push(GroupRole {
             role: role.role.clone(),
-            created_at: role.granted_at.to_string(),
+            created_at: role.granted_at,
             membership_id: role.id.to_string(),
         });
     }
@@ -56,8 +56,8 @@ fn shown(group: Group) -> UserGroup {
         name: group.name,
         description: group.description,
         group_uuid: group_text(&group.id),
-        created_at: group.created_at.to_string(),
-        last_updated: group.last_updated.to_string(),
+        created_at: group.created_at,
+        last_updated: group.last_updated,
     }
 }
 
@@ -161,7 +161,7 @@ async fn members(
 ) -> Result<UserGroupUsers, Failure> {
     let found = app.group_users(caller, id).await?;
     let member = |(username, since, _): (String, kedge_artifact::time::Timestamp, bool)| {
-        UserGroupUser { username, added_on: since.to_string() }
+        UserGroupUser { username, added_on: since }
     };
     Ok(UserGroupUsers { items: found.into_iter().map(member).collect() })
 }

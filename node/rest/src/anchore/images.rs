@@ -88,11 +88,11 @@ fn detail(image: &Image, seen: &ImageTag, dockerfile: Option<&String>) -> ImageD
         registry: seen.registry.clone(),
         repo: seen.repository.clone(),
         tag: seen.tag.clone(),
-        image_digest: image.digest.to_string(),
+        image_digest: image.digest,
         dockerfile: dockerfile.cloned(),
-        tag_detected_at: seen.detected_at.to_string(),
-        created_at: image.created_at.to_string(),
-        last_updated: image.last_updated.to_string(),
+        tag_detected_at: seen.detected_at,
+        created_at: image.created_at,
+        last_updated: image.last_updated,
     }
 }
 
@@ -104,8 +104,8 @@ pub(crate) fn anchore_image(view: ImageView) -> AnchoreImage {
     let details = view.tags.iter().zip(dockerfiles).map(|(seen, text)| detail(image, seen, text));
     let pulled = image.result.as_ref().filter(|result| !is_imported(result));
     AnchoreImage {
-        image_digest: image.digest.to_string(),
-        parent_digest: image.parent_digest.to_string(),
+        image_digest: image.digest,
+        parent_digest: image.parent_digest,
         account_name: image.account.0.clone(),
         image_status: ImageStatus::Active,
         analysis_status: analysis_status(image.analysis),
@@ -121,8 +121,8 @@ pub(crate) fn anchore_image(view: ImageView) -> AnchoreImage {
         image_detail: details.collect(),
         kedge_more_tags: Some(view.more_tags).filter(|count| *count > 0),
         annotations: image.annotations.iter().cloned().collect(),
-        created_at: image.created_at.to_string(),
-        last_updated: image.last_updated.to_string(),
+        created_at: image.created_at,
+        last_updated: image.last_updated,
     }
 }
 
@@ -269,8 +269,8 @@ async fn delete_image(
 
 fn image_ancestor(ancestor: Ancestor) -> ImageAncestor {
     ImageAncestor {
-        image_digest: ancestor.digest.to_string(),
-        parent_digest: ancestor.parent_digest.to_string(),
+        image_digest: ancestor.digest,
+        parent_digest: ancestor.parent_digest,
         tags: ancestor.tags,
         layers: ancestor.layers.iter().map(ToString::to_string).collect(),
         user_marked_base: ancestor.is_marked,

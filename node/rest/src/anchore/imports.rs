@@ -79,8 +79,8 @@ async fn add_part(
 }
 
 fn taken(app: &App, part: Part) -> ImageImportContentResponse {
-    let created_at = app.system().now().to_string();
-    ImageImportContentResponse { digest: part.digest.to_string(), created_at }
+    let created_at = app.system().now();
+    ImageImportContentResponse { digest: part.digest, created_at }
 }
 
 const fn status(status: ImportStatus) -> ImportOperationStatus {
@@ -96,8 +96,8 @@ fn of_image(app: &App, import: Import) -> ImageImportOperation {
     ImageImportOperation {
         status: status(app.import_status(&import)),
         uuid: import.id,
-        expires_at: import.expires_at.to_string(),
-        created_at: import.created_at.to_string(),
+        expires_at: import.expires_at,
+        created_at: import.created_at,
     }
 }
 
@@ -105,9 +105,9 @@ fn of_source(app: &App, import: Import) -> SourceImportOperation {
     SourceImportOperation {
         status: status(app.import_status(&import)),
         uuid: import.id,
-        expires_at: import.expires_at.to_string(),
-        created_at: import.created_at.to_string(),
-        last_updated: import.last_updated.to_string(),
+        expires_at: import.expires_at,
+        created_at: import.created_at,
+        last_updated: import.last_updated,
     }
 }
 
@@ -391,8 +391,8 @@ async fn get_import_sources_sbom(
     let import = app.get_import(caller, Subject::Source, &id)?;
     let none = || Failure::Malformed("no SBOM has been uploaded yet".to_owned());
     let part = import.parts.last().ok_or_else(none)?;
-    let created_at = import.last_updated.to_string();
-    Ok(SourceImportContentResponse { digest: part.digest.to_string(), created_at })
+    let created_at = import.last_updated;
+    Ok(SourceImportContentResponse { digest: part.digest, created_at })
 }
 
 async fn upload_import_sources_sbom(

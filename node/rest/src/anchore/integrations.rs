@@ -42,11 +42,11 @@ fn integration(known: Known, now: Timestamp) -> Integration {
         (None, false) => ("registered", ""),
         (Some(_), false) => ("active", ""),
     };
-    let last_seen = known.last_seen.to_string();
+    let last_seen = known.last_seen;
     let integration_status = IntegrationState {
         state: state.to_owned(),
         reason: reason.to_owned(),
-        updated_at: Some(last_seen.clone()),
+        updated_at: Some(last_seen),
     };
     let reported_status = reported(&known);
     let (uptime_ms, accounts) =
@@ -60,7 +60,7 @@ fn integration(known: Known, now: Timestamp) -> Integration {
         version: about.version,
         reported_status,
         integration_status,
-        started_at: about.started_at.map(|at| at.to_string()),
+        started_at: about.started_at,
         last_seen,
         uptime: uptime_ms as f64 / 1_000.0,
         account_name: known.account.0,

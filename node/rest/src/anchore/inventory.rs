@@ -176,7 +176,7 @@ fn items(
             .iter()
             .map(|it| ((it.image_tag.as_str(), it.image_digest.as_str()), ()))
             .collect();
-        let last_seen = context.inventory.last_seen.to_string();
+        let last_seen = context.inventory.last_seen;
         for (tag, digest) in images.into_keys() {
             if image_digest.is_none_or(|wanted| wanted == digest) {
                 items.push(InventoryItem {
@@ -184,9 +184,9 @@ fn items(
                     context: name.clone(),
                     image_tag: tag.to_owned(),
                     image_digest: digest.to_owned(),
-                    created_at: context.inventory.first_seen.to_string(),
-                    last_updated: last_seen.clone(),
-                    last_seen: last_seen.clone(),
+                    created_at: context.inventory.first_seen,
+                    last_updated: last_seen,
+                    last_seen,
                 });
             }
         }

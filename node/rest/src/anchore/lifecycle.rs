@@ -40,8 +40,8 @@ fn shown(policy: LifecyclePolicy) -> ArtifactLifecyclePolicyResponse {
         name: policy.settings.name,
         description: policy.settings.description,
         enabled: policy.settings.is_enabled,
-        updated_at: policy.last_updated.to_string(),
-        created_at: policy.created_at.to_string(),
+        updated_at: policy.last_updated,
+        created_at: policy.created_at,
     }
 }
 

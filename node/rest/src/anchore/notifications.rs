@@ -18,6 +18,7 @@ use kedge_api::anchore::notifications::{
     UpdateNotificationSelector,
 };
 use kedge_api::anchore::users::Secret;
+use kedge_api::kedge::notifications::TargetStatus;
 use kedge_app::App;
 use kedge_app::identity::Identity;
 use kedge_app::notifications::{EndpointFields, EndpointInput, EndpointView, Tested};
@@ -151,9 +152,13 @@ fn input(body: NotificationConfiguration, headers: &HeaderMap) -> EndpointInput 
 }
 
 /// Whether an endpoint takes messages.
-pub(crate) fn status(state: Option<&EndpointState>) -> &'static str {
+pub(crate) fn status(state: Option<&EndpointState>) -> TargetStatus {
     let last = state.and_then(|state| state.last.as_ref());
-    last.map_or("unknown", |last| if last.is_taken { "healthy" } else { "unhealthy" })
+    match last {
+        None => TargetStatus::Unknown,
+        Some(last) if last.is_taken => TargetStatus::Healthy,
+        Some(_) => TargetStatus::Unhealthy,
+    }
 }
 
 pub(crate) fn tested(tested: Tested) -> NotificationTestResult {
@@ -214,7 +219,7 @@ async fn list_endpoints(
     let shown = kinds.into_iter().map(|state| NotificationEndpoint {
         name: state.kind.as_str().to_owned(),
         enabled: state.is_enabled,
-        last_updated: state.last_updated.to_string(),
+        last_updated: state.last_updated,
     });
     Ok(shown.collect())
 }
@@ -287,7 +292,7 @@ async fn get_notification_status(
     GetNotificationStatus { kind: name, uuid: id }: GetNotificationStatus,
 ) -> Result<NotificationOperationalStatus, Failure> {
     let EndpointView { state, .. } = app.get_endpoint(caller, Some(kind(&name)?), &id)?;
-    Ok(NotificationOperationalStatus { status: status(state.as_ref()).to_owned() })
+    Ok(NotificationOperationalStatus { status: status(state.as_ref()).as_str().to_owned() })
 }
 
 async fn test_stored_notification_configuration(

@@ -52,8 +52,8 @@ pub(crate) fn stored(view: PolicyView) -> Result<StoredPolicy, Failure> {
         name: policy.name,
         description: Some(policy.description).filter(|text| !text.is_empty()),
         policy: None,
-        created_at: policy.created_at.to_string(),
-        last_updated: policy.last_updated.to_string(),
+        created_at: policy.created_at,
+        last_updated: policy.last_updated,
     };
     Ok(StoredPolicy { record, policy: view.document.as_deref().map(document_of).transpose()? })
 }

@@ -31,8 +31,8 @@ fn registry(app: &App, entry: RegistryEntry) -> RegistryConfiguration {
         registry_type: row.kind.as_str().to_owned(),
         registry_verify: row.verify_tls,
         account_name: row.account.0,
-        created_at: row.created_at.to_string(),
-        last_updated: row.last_updated.to_string(),
+        created_at: row.created_at,
+        last_updated: row.last_updated,
         registry_cacert: reach.certificates,
         registry_token_hosts: reach.token_hosts,
         registry_mirrors: reach.mirrors,
@@ -40,7 +40,7 @@ fn registry(app: &App, entry: RegistryEntry) -> RegistryConfiguration {
         registry_problem: trouble.map(|trouble| RegistryProblem {
             code: trouble.failure.code,
             message: trouble.failure.message,
-            since: trouble.since.to_string(),
+            since: trouble.since,
         }),
         registry_pull_budget: budget.map(|budget| RegistryPullBudget {
             limit: budget.limit,

@@ -135,7 +135,7 @@ async fn list_user_roles(
         role: row.role.as_str().to_owned(),
         for_account: row.account.0.clone(),
         domain_name: row.account.0,
-        created_at: row.granted_at.to_string(),
+        created_at: row.granted_at,
     };
     let held = app.roles_of(caller, filter, &username).await?;
     Ok(held.into_iter().map(membership).collect())

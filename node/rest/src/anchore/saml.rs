@@ -99,12 +99,12 @@ fn input(body: SamlConfiguration) -> Result<ProviderInput, Failure> {
 }
 
 fn mapped(app: &App, provider: &Provider) -> Result<Vec<IdpUserGroup>, Failure> {
-    let mapped_on = provider.last_updated.to_string();
+    let mapped_on = provider.last_updated;
     let shown = |group| {
         Ok(IdpUserGroup {
             user_group_uuid: group_text(group),
             user_group_name: app.group_name(group)?,
-            mapped_on: mapped_on.clone(),
+            mapped_on,
         })
     };
     provider.groups.iter().map(|it| shown(&it.group)).collect()
@@ -113,7 +113,10 @@ fn mapped(app: &App, provider: &Provider) -> Result<Vec<IdpUserGroup>, Failure> 
 fn shown(app: &App, provider: Provider) -> Result<SamlConfiguration, Failure> {
     let groups = mapped(app, &provider)?.into_iter();
     let groups = groups
-        .map(|it| SamlUserGroup { user_group: it.user_group_name, added_on: it.mapped_on })
+        .map(|it| SamlUserGroup {
+            user_group: it.user_group_name,
+            added_on: it.mapped_on.to_string(),
+        })
         .collect();
     let required = app.required_signatures(&provider.name)?;
     let Protocol::Saml(saml) = provider.protocol else {

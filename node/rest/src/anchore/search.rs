@@ -60,12 +60,12 @@ pub(crate) fn image(view: &ImageView) -> api::ImageReference {
         registry: seen.registry.clone(),
         repo: seen.repository.clone(),
         tag: seen.tag.clone(),
-        tag_detected_at: seen.detected_at.to_string(),
+        tag_detected_at: seen.detected_at,
     };
     api::ImageReference {
-        image_digest: image.digest.to_string(),
+        image_digest: image.digest,
         image_id: image.image_id.map(|id| id.hex()),
-        analyzed_at: image.analyzed_at.map(|at| at.to_string()),
+        analyzed_at: image.analyzed_at,
         tag_history: view.tags.iter().map(tag).collect(),
         kedge_more_tags: Some(view.more_tags).filter(|count| *count > 0),
     }

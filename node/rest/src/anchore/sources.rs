@@ -56,8 +56,8 @@ pub(crate) fn row(source: &source::Source) -> Source {
         revision: source.name.revision.clone(),
         analysis_status: AnalysisStatus::Analyzed,
         source_status: SourceStatus::Active,
-        created_at: source.created_at.to_string(),
-        last_updated: source.last_updated.to_string(),
+        created_at: source.created_at,
+        last_updated: source.last_updated,
     }
 }
 
@@ -66,7 +66,7 @@ pub(crate) fn manifest(source: source::Source) -> SourceManifest {
     let record = |build: source::Build| SourceManifestMetadataRecord {
         uuid: build.id(),
         ci_workflow_name: text(build.workflow),
-        ci_workflow_execution_time: build.ran_at.map(|at| at.to_string()),
+        ci_workflow_execution_time: build.ran_at,
         branch_name: text(build.branch),
         change_author: text(build.author),
     };
@@ -119,7 +119,7 @@ async fn get_source_policy_check(
     }
     let evaluation = move || {
         let detail = verdict.detail;
-        let evaluation_time = detail.evaluated_at.to_string();
+        let evaluation_time = detail.evaluated_at;
         let name = format!("{}\0{}\0{evaluation_time}", source.id, verdict.policy_id);
         Ok(SourcePolicyEvaluation {
             account_name: source.account.0,

@@ -27,7 +27,7 @@ pub(crate) fn handlers() -> Handlers<Operations> {
 fn metadata(row: Evaluation) -> StigMetadataResponse {
     StigMetadataResponse {
         evaluation_uuid: row.id,
-        uploaded_at: row.uploaded_at.to_string(),
+        uploaded_at: row.uploaded_at,
         stig_profile: row.profile,
         evaluation_format: "hdfjson".to_owned(),
         kedge_passed: row.controls.passed,

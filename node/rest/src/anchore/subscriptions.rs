@@ -32,8 +32,8 @@ fn subscription(caller: &Identity, view: SubscriptionView) -> Subscription {
         account_name: caller.account.0.clone(),
         active: row.is_active,
         subscription_id,
-        created_at: row.created_at.to_string(),
-        last_updated: row.last_updated.to_string(),
+        created_at: row.created_at,
+        last_updated: row.last_updated,
     }
 }
 

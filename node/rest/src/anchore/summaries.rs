@@ -86,8 +86,8 @@ fn order(order_by: &[String], descending: &[String]) -> Result<Vec<(TagColumn, b
 
 fn summary(row: TagRow) -> AnchoreImageTagSummary {
     AnchoreImageTagSummary {
-        image_digest: row.digest.to_string(),
-        parent_digest: row.parent_digest.to_string(),
+        image_digest: row.digest,
+        parent_digest: row.parent_digest,
         image_id: row.image_id.map(|id| id.hex()),
         analysis_status: analysis_status(row.analysis),
         full_tag: row.full_tag,

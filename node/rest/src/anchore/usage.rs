@@ -77,7 +77,7 @@ async fn get_deployment_history(
         deployment_id: format!("level-{}", installed.level),
         to_database_version: installed.level.to_string(),
         outcome: "success".to_owned(),
-        created_at: installed.at.to_string(),
+        created_at: installed.at,
     };
     let installed = app.installations(caller)?;
     Ok(DeploymentHistoryList { items: installed.into_iter().map(deployment).collect() })

@@ -46,7 +46,7 @@ fn role(held: HeldRole) -> UnifiedRole {
         domain_name: member.account.0,
         granter,
         grant_type,
-        granted_at: member.granted_at.to_string(),
+        granted_at: member.granted_at,
     }
 }
 
@@ -57,10 +57,10 @@ pub(crate) fn user(Profile { user: row, held, provider }: Profile) -> User {
         account_name: row.account.0,
         kind: if provider.is_some() { UserKind::Saml } else { UserKind::Native },
         source: provider.clone(),
-        created_at: row.created_at.to_string(),
-        last_updated: row.last_updated.to_string(),
+        created_at: row.created_at,
+        last_updated: row.last_updated,
         idp_name: provider,
-        password_last_updated: with_password.then(|| row.password_updated_at.to_string()),
+        password_last_updated: with_password.then_some(row.password_updated_at),
         unified_roles: held.into_iter().map(role).collect(),
     }
 }
@@ -75,7 +75,7 @@ fn credential(Profile { user: row, .. }: &Profile) -> AccessCredential {
     AccessCredential {
         kind: CredentialKind::Password,
         value: MASKED.to_owned(),
-        created_at: row.password_updated_at.to_string(),
+        created_at: row.password_updated_at,
     }
 }
 
@@ -85,7 +85,7 @@ fn credential_response(profile: Profile) -> CredentialResponse {
     CredentialResponse {
         kind,
         value,
-        password_last_updated: created_at.clone(),
+        password_last_updated: created_at,
         created_at,
         username,
         account_name,

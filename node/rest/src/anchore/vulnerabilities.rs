@@ -159,8 +159,8 @@ pub(crate) fn vulnerability(
         will_not_fix: finding.fix.state == FixState::WontFix,
         nvd_data: nvd(&rated),
         vendor_data: vendor(&rated),
-        detected_at: chosen.detected_at.to_string(),
-        fix_observed_at: finding.fix.available.map(|at| at.to_string()),
+        detected_at: chosen.detected_at,
+        fix_observed_at: finding.fix.available,
         suggested_fix_version: finding.fix.versions.first().cloned(),
         is_kev: finding.kev.is_some(),
         epss: rated.prediction().into_iter().collect(),
@@ -211,7 +211,7 @@ pub(crate) fn unchecked(
         will_not_fix: false,
         nvd_data: Vec::new(),
         vendor_data: Vec::new(),
-        detected_at: detected_at.to_string(),
+        detected_at,
         fix_observed_at: None,
         suggested_fix_version: None,
         is_kev: false,
@@ -315,7 +315,7 @@ async fn get_image_vulnerabilities_by_digest(
             vulnerabilities.extend(unchecked(&report.not_checked, analyzed));
         }
         Ok(ImagePackageVulnerabilityResponse {
-            image_digest: report.image.digest.to_string(),
+            image_digest: report.image.digest,
             base_digest: report.base_digest,
             vulnerability_type: vuln_type,
             extended_support: None,

@@ -62,7 +62,7 @@ pub(super) fn vulnerability_report(made: &Made, reports: &[ScanReport]) -> Vulne
     }
     let worst = found.first().map_or(SeverityRank::Unknown, |(rank, _)| *rank);
     VulnerabilityReport {
-        generated_at: made.at.to_string(),
+        generated_at: made.at,
         artifact: artifact(&made.id),
         scanner: scanner(),
         severity: worst.title().to_owned(),
@@ -169,7 +169,7 @@ pub(super) fn sbom_report(
         Failure::Panicked
     })?;
     Ok(SbomReport {
-        generated_at: made.at.to_string(),
+        generated_at: made.at,
         artifact: artifact(&made.id),
         scanner: scanner(),
         vendor_attributes: BTreeMap::new(),

@@ -120,8 +120,8 @@ fn webhook(webhook: Webhook, key: Option<String>) -> AdmissionWebhook {
         path,
         rules: webhook.rules.into_iter().map(shown).collect(),
         unmatched: webhook.unmatched.as_str().to_owned(),
-        created_at: webhook.created_at.to_string(),
-        last_updated: webhook.last_updated.to_string(),
+        created_at: webhook.created_at,
+        last_updated: webhook.last_updated,
     }
 }
 

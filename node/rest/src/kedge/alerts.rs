@@ -5,8 +5,8 @@ use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
 use crate::frame::extract::time;
 use kedge_api::kedge::alerts::{
-    ALERT_STATES, Alert, AlertList, AlertUpdate, GetAlert, ListAlerts, ListAlertsQuery, Operations,
-    UpdateAlert,
+    ALERT_STATES, Alert, AlertList, AlertStatus, AlertUpdate, GetAlert, ListAlerts,
+    ListAlertsQuery, Operations, UpdateAlert,
 };
 use kedge_app::App;
 use kedge_app::alerts::{AlertFilter, AlertState, AlertView};
@@ -21,21 +21,21 @@ fn alert(view: AlertView) -> Alert {
     let AlertView { alert, is_snoozed, reasons } = view;
     let (closed_by, closed_reason) = closed(&alert);
     let state = match (closed_by.is_some(), is_snoozed) {
-        (true, _) => "closed",
-        (false, true) => "snoozed",
-        (false, false) => "open",
+        (true, _) => AlertStatus::Closed,
+        (false, true) => AlertStatus::Snoozed,
+        (false, false) => AlertStatus::Open,
     };
     let until = alert.snoozed_until.filter(|_| is_snoozed);
     Alert {
         id: alert.id(),
-        state: state.to_owned(),
-        image_digest: alert.digest.to_string(),
+        state,
+        image_digest: alert.digest,
         violation_count: reasons.map(|reasons| reasons.count),
-        evaluated_at: alert.evaluated_at.to_string(),
-        created_at: alert.created_at.to_string(),
-        last_updated: alert.last_updated.to_string(),
+        evaluated_at: alert.evaluated_at,
+        created_at: alert.created_at,
+        last_updated: alert.last_updated,
         assignee: Some(alert.assignee).filter(|name| !name.is_empty()),
-        snoozed_until: until.map(|until| until.to_string()),
+        snoozed_until: until,
         closed_by,
         closed_reason,
         tag: alert.tag,

@@ -4,11 +4,13 @@ use crate::frame::answer::{Serialized, large};
 use crate::frame::dispatch::Handlers;
 use crate::frame::errors::Failure;
 use kedge_api::kedge::analyzers::{
-    AccountReport, AnalyzerReport, GetImageAnalyzers, ImageAnalyzers, Operations, SecretReport,
+    AccountReport, AnalyzerReport, AnalyzerState, GetImageAnalyzers, ImageAnalyzers, Operations,
+    SecretReport,
 };
 use kedge_app::App;
 use kedge_app::identity::Identity;
-use kedge_artifact::extras::{Extras, Password};
+use kedge_artifact::digest::Digest;
+use kedge_artifact::extras::{Extras, Password, State};
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new().add(get_image_analyzers)
@@ -20,13 +22,18 @@ async fn get_image_analyzers(
     GetImageAnalyzers { image_digest: digest }: GetImageAnalyzers,
 ) -> Result<Serialized<ImageAnalyzers>, Failure> {
     let (digest, extras) = app.extras(caller, &digest).await?;
-    large(move || Ok(report(digest.to_string(), extras))).await
+    large(move || Ok(report(digest, extras))).await
 }
 
-fn report(image_digest: String, extras: Extras) -> ImageAnalyzers {
+fn report(image_digest: Digest, extras: Extras) -> ImageAnalyzers {
     let analyzers = extras.states.into_iter().map(|row| AnalyzerReport {
         name: row.name,
-        state: row.state.as_str().to_owned(),
+        state: match row.state {
+            State::Off => AnalyzerState::Off,
+            State::NotRun => AnalyzerState::NotRun,
+            State::Partial => AnalyzerState::Partial,
+            State::Done => AnalyzerState::Done,
+        },
         why: row.why,
     });
     let secrets = extras.secrets.into_iter().map(|found| SecretReport {

@@ -160,7 +160,7 @@ async fn get_version_packages(
 fn verdict(judged: &VersionVerdict) -> api::VersionVerdict {
     let word = |action: Action| action.as_str().to_owned();
     let row = |(index, member): (usize, &MemberVerdict)| {
-        let (action, at) = (member.action.map(word), member.at.map(|at| at.to_string()));
+        let (action, at) = (member.action.map(word), member.at);
         let not_checked = not_checked(&member.not_checked);
         api::MemberVerdict { member: place(index), action, at, not_checked }
     };

@@ -28,11 +28,11 @@ async fn preview_archive(
     let count = |transition| planned.iter().filter(|it| it.transition == transition).count() as u64;
     let (archive_count, delete_count) = (count(Transition::Archive), count(Transition::Delete));
     let images = planned.into_iter().take(PREVIEW_IMAGES_MAX).map(|it| PlannedTransition {
-        image_digest: it.digest.to_string(),
+        image_digest: it.digest,
         tags: it.tags,
         transition: archive_transition(it.transition),
         rule_ids: it.rules.into_iter().filter(|id| !id.is_empty()).collect(),
-        since: it.since.to_string(),
+        since: it.since,
     });
     Ok(ArchivePreview { archive_count, delete_count, images: images.collect() })
 }
@@ -45,9 +45,9 @@ async fn preview_lifecycle(
     let expired = app.preview_lifecycle(caller, conditions(&body)).await?;
     let delete_count = expired.len() as u64;
     let images = expired.into_iter().take(PREVIEW_IMAGES_MAX).map(|image| ExpiredImage {
-        image_digest: image.digest.to_string(),
+        image_digest: image.digest,
         tags: image.tags.iter().map(ImageTag::full_tag).collect(),
-        analyzed_at: image.analyzed_at.map(|at| at.to_string()),
+        analyzed_at: image.analyzed_at,
         account_name: image.account.0,
     });
     Ok(LifecyclePreview { delete_count, images: images.collect() })

@@ -24,9 +24,9 @@ pub(crate) fn handlers() -> Handlers<Operations> {
 fn scheduled(standing: BackupStatus) -> ScheduledBackups {
     let backup = |kept: StoredBackup| ScheduledBackup {
         name: kept.name,
-        created_at: kept.at.to_string(),
+        created_at: kept.at,
         bytes: kept.bytes,
-        restored_at: kept.restored_at.map(|at| at.to_string()),
+        restored_at: kept.restored_at,
     };
     ScheduledBackups {
         to: Some(standing.to).filter(|to| !to.is_empty()),

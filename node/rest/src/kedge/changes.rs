@@ -48,7 +48,7 @@ async fn get_image_changes(
     let Changes { image, from, packages, new, gone } =
         app.image_changes(caller, &digest, &from).await?;
     Ok(api::ImageChanges {
-        image_digest: image.to_string(),
+        image_digest: image,
         from: from.to_string(),
         packages: packages.into_iter().map(package).collect(),
         new_findings: new.into_iter().map(finding).collect(),

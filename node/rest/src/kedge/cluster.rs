@@ -117,8 +117,8 @@ fn member(node: Node) -> api::Member {
         version: node.version,
         level: node.level,
         replaces: node.replaces.map(|id| id.to_string()),
-        added_at: node.added_at.to_string(),
-        removed_at: node.removed_at.map(|at| at.to_string()),
+        added_at: node.added_at,
+        removed_at: node.removed_at,
     }
 }
 
@@ -127,8 +127,8 @@ fn join_token(token: &JoinToken) -> api::JoinToken {
         id: token_id(token),
         role: role_word(token.role),
         replaces: token.replaces.map(|id| id.to_string()),
-        expires_at: token.expires_at.to_string(),
-        created_at: token.created_at.to_string(),
+        expires_at: token.expires_at,
+        created_at: token.created_at,
         created_by: token.created_by.clone(),
         used_by: token.used_by.map(|id| id.to_string()),
     }

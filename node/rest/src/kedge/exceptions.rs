@@ -45,9 +45,9 @@ fn exception(app: &App, row: Exception) -> api::Exception {
         subject: api::ExceptionSubject { vulnerability, package, image, repository },
         reason: row.reason,
         owner: row.owner,
-        expires_at: row.expires_at.map(|end| end.to_string()),
+        expires_at: row.expires_at,
         active,
-        created_at: row.created_at.to_string(),
+        created_at: row.created_at,
         created_by: row.created_by,
     }
 }

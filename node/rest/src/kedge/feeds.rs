@@ -20,7 +20,6 @@ use kedge_api::kedge::feeds::{
 use kedge_app::App;
 use kedge_app::feeds::{DriverUpdate, DriverView};
 use kedge_app::identity::Identity;
-use kedge_artifact::time::Timestamp;
 use kedge_model::feed::Generation;
 use tokio_util::io::ReaderStream;
 
@@ -40,7 +39,7 @@ pub(crate) fn handlers() -> Handlers<Operations> {
 pub(crate) fn generation(active: &Generation, previous: Option<&Generation>) -> FeedGeneration {
     FeedGeneration {
         id: active.id.clone(),
-        built_at: active.built_at.to_string(),
+        built_at: active.built_at,
         record_count: active.record_count,
         size: active.bytes,
         previous: previous.map(|previous| previous.id.clone()),
@@ -58,7 +57,6 @@ async fn sync_feed_drivers(
 
 fn driver(view: DriverView) -> FeedDriver {
     let DriverView { driver, report, age_ms, scopes } = view;
-    let time = |at: Option<Timestamp>| at.map(|at| at.to_string());
     FeedDriver {
         name: driver.name,
         description: driver.description,
@@ -71,8 +69,8 @@ fn driver(view: DriverView) -> FeedDriver {
         bytes_per_second: driver.bytes_per_second,
         has_token: driver.has_token,
         version: driver.version,
-        last_attempt: time(report.last_attempt),
-        last_success: time(report.last_success),
+        last_attempt: report.last_attempt,
+        last_success: report.last_success,
         age_s: age_ms.and_then(|age| u64::try_from(age / 1_000).ok()),
         last_error: Some(report.error).filter(|error| !error.is_empty()),
         failure_count: report.failure_count,

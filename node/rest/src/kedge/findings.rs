@@ -83,7 +83,7 @@ async fn explain_vulnerability(
         let suppressed = matches.suppressed.iter().filter(|found| found.finding.is_about(&id));
         let findings = matches.findings.iter().filter(|finding| finding.is_about(&id));
         Ok(api::Explanation {
-            image_digest: inventory.image.digest.to_string(),
+            image_digest: inventory.image.digest,
             generation: matches.generation.clone(),
             findings: findings.map(convert::finding).collect(),
             suppressed: suppressed.chain(&in_headers).map(convert::suppressed).collect(),
@@ -100,7 +100,7 @@ fn image_findings(inventory: &Inventory, matches: &Matches, wanted: &Filter) -> 
     let suppressed = matches.suppressed.iter().filter(|found| wanted.keeps(&found.finding));
     let problems = || matches.problems.iter().chain(&inventory.sbom.problems);
     api::ImageFindings {
-        image_digest: inventory.image.digest.to_string(),
+        image_digest: inventory.image.digest,
         generation: matches.generation.clone(),
         engine: matches.engine.clone(),
         running: 0,

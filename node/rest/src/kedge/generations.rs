@@ -36,14 +36,14 @@ fn status(status: app::FeedStatus) -> FeedStatus {
     let hold = status.hold.map(|hold| FeedHold {
         refused: hold.refused,
         waiting: generation(&hold.waiting, None),
-        since: hold.since.to_string(),
+        since: hold.since,
         by: hold.by,
     });
     FeedStatus {
         active: state.active.as_ref().map(|active| generation(active, state.previous.as_ref())),
         previous: state.previous.as_ref().map(|previous| generation(previous, None)),
         hold,
-        last_sync: state.last_sync.map(|at| at.to_string()),
+        last_sync: state.last_sync,
         is_syncing: status.is_syncing,
         is_first_sync: status.is_syncing && !status.has_synced,
         progress: status.progress.into_iter().map(progress).collect(),
@@ -53,7 +53,7 @@ fn status(status: app::FeedStatus) -> FeedStatus {
 
 pub(crate) fn feed_age(age: app::FeedAge) -> FeedAge {
     let app::FeedAge { feed, scope, fetched, is_stale } = age;
-    FeedAge { feed, scope, fetched: fetched.to_string(), is_stale }
+    FeedAge { feed, scope, fetched, is_stale }
 }
 
 async fn get_feed_status(

@@ -48,12 +48,12 @@ pub(crate) fn job(row: model::Job) -> Job {
         attempts_max: JOB_ATTEMPTS_MAX,
         epoch: row.lease.as_ref().map(|_| row.epoch.0),
         node: row.lease.as_ref().map(|lease| lease.node.to_string()),
-        lease_until: row.lease.as_ref().map(|lease| lease.until.to_string()),
-        not_before: retried.then(|| row.not_before.to_string()),
+        lease_until: row.lease.as_ref().map(|lease| lease.until),
+        not_before: retried.then_some(row.not_before),
         last_error: row.failure.map(|failure| format!("{}: {}", failure.code, failure.message)),
         problems: Vec::new(),
-        created_at: row.created_at.to_string(),
-        updated_at: row.last_updated.to_string(),
+        created_at: row.created_at,
+        updated_at: row.last_updated,
     }
 }
 

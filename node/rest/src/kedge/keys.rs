@@ -25,9 +25,9 @@ fn key(app: &App, (row, used): KeyView, value: Option<String>) -> Result<Key, Fa
         description: Some(row.description).filter(|text| !text.is_empty()),
         username: row.user,
         scope: row.scope.map(|role| role.as_str().to_owned()),
-        created_at: row.created_at.to_string(),
-        expires_at: row.expires_at.to_string(),
-        last_used_at: used.map(|time| time.to_string()),
+        created_at: row.created_at,
+        expires_at: row.expires_at,
+        last_used_at: used,
         value: value.map(Secret::new),
     })
 }

@@ -9,7 +9,7 @@ use kedge_api::anchore::notifications::NotificationTestResult;
 use kedge_api::anchore::users::Secret;
 use kedge_api::kedge::notifications::{
     AddNotificationTarget, DeleteNotificationTarget, GetNotification, GetNotificationTarget,
-    ListMessagesQuery, ListNotificationTargets, ListNotifications, MessageList,
+    ListMessagesQuery, ListNotificationTargets, ListNotifications, MessageList, MessageState,
     NotificationMessage, Operations, Pace, Preview, PreviewNotification, RenewNotificationSecret,
     Selector, SendAgainRequest, SendNotificationsAgain, SentAgain, SigningSecret, Target,
     TargetList, TargetRequest, TestNotificationTarget, UpdateNotificationTarget,
@@ -175,9 +175,9 @@ fn target(view: &EndpointView) -> Target {
         title_template: endpoint.title_template.clone(),
         body_template: endpoint.body_template.clone(),
         console_url: endpoint.console_url.clone(),
-        status: status(state.as_ref()).to_owned(),
+        status: status(state.as_ref()),
         last_answer: last.map(|last| last.text.clone()),
-        answered_at: last.map(|last| last.at.to_string()),
+        answered_at: last.map(|last| last.at),
         waiting: state.as_ref().map_or(0, |state| state.unsent_count),
     }
 }
@@ -313,12 +313,19 @@ fn message(view: DeliveryView) -> Result<NotificationMessage, Failure> {
         endpoint_id: delivery.endpoint,
         endpoint: endpoint.as_ref().map(|it: &Endpoint| it.description.clone()),
         kind: endpoint.map(|it| it.target.kind().as_str().to_owned()),
-        state: delivery.state.as_str().to_owned(),
+        state: match delivery.state {
+            DeliveryState::Open => MessageState::Open,
+            DeliveryState::Sending => MessageState::Sending,
+            DeliveryState::Waiting => MessageState::Waiting,
+            DeliveryState::Delivered => MessageState::Delivered,
+            DeliveryState::Dead => MessageState::Dead,
+            DeliveryState::Held => MessageState::Held,
+        },
         attempts: delivery.attempt_count,
         answer: delivery.last.as_ref().map(|last| last.answer.clone()),
-        answered_at: delivery.last.map(|last| last.at.to_string()),
+        answered_at: delivery.last.map(|last| last.at),
         created_at: message.created_at,
-        due_at: is_due.then(|| delivery.due_at.to_string()),
+        due_at: is_due.then_some(delivery.due_at),
         topics: serde_json::to_value(message.topics).map_err(|_| Failure::Panicked)?,
     })
 }

@@ -34,7 +34,7 @@ fn described(parameter: &Parameter, bytes: usize) -> api::Parameter {
         name: parameter.name.clone(),
         version: parameter.version,
         bytes: bytes as u64,
-        last_updated: parameter.last_updated.to_string(),
+        last_updated: parameter.last_updated,
     }
 }
 

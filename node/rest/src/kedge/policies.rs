@@ -66,7 +66,7 @@ fn change(change: ImageChange) -> VerdictChange {
         message: cause.message,
     });
     VerdictChange {
-        image_digest: change.digest.to_string(),
+        image_digest: change.digest,
         tag: change.tag,
         before: verdict(change.before),
         after: verdict(change.after),
@@ -161,7 +161,7 @@ fn version(version: kedge_model::policy::PolicyVersion) -> PolicyVersion {
     PolicyVersion {
         version: version.number,
         name: version.name,
-        changed_at: version.at.to_string(),
+        changed_at: version.at,
         changed_by: Some(version.by).filter(|user| !user.is_empty()),
     }
 }

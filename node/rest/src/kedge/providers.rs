@@ -161,8 +161,8 @@ fn shown(app: &App, provider: Provider) -> Result<IdentityProvider, Failure> {
         certificates: provider.certificates,
         new_users: provider.new_users.map(|account| account.0),
         groups,
-        created_at: provider.created_at.to_string(),
-        last_updated: provider.last_updated.to_string(),
+        created_at: provider.created_at,
+        last_updated: provider.last_updated,
     })
 }
 

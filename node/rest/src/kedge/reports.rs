@@ -133,20 +133,20 @@ async fn run_report(
 
 fn run(run: Run) -> api::ReportRun {
     let (state, problem, row_count) = match run.outcome {
-        Outcome::Running => ("running", None, None),
-        Outcome::Done { row_count, .. } => ("done", None, Some(row_count)),
-        Outcome::Failed(why) => ("failed", Some(why), None),
-        Outcome::Skipped(why) => ("skipped", Some(why), None),
+        Outcome::Running => (api::RunState::Running, None, None),
+        Outcome::Done { row_count, .. } => (api::RunState::Done, None, Some(row_count)),
+        Outcome::Failed(why) => (api::RunState::Failed, Some(why), None),
+        Outcome::Skipped(why) => (api::RunState::Skipped, Some(why), None),
     };
     api::ReportRun {
         id: run.id,
-        state: state.to_owned(),
+        state,
         problem,
         scheduled: run.is_scheduled,
-        started_at: run.begun_at.to_string(),
-        ended_at: run.ended_at.map(|at| at.to_string()),
+        started_at: run.begun_at,
+        ended_at: run.ended_at,
         row_count,
-        kept_until: run.kept_until.to_string(),
+        kept_until: run.kept_until,
     }
 }
 
@@ -159,9 +159,9 @@ fn saved(saved: Saved) -> api::Report {
         filters: definition.filters.into_iter().collect(),
         columns: definition.columns,
         schedule: Some(schedule).filter(|schedule| !schedule.is_empty()),
-        next_at: next_at.map(|at| at.to_string()),
+        next_at,
         keep_days,
-        changed_at: changed_at.to_string(),
+        changed_at,
         changed_by,
         runs: runs.into_iter().map(run).collect(),
     }

@@ -37,9 +37,7 @@ fn repository(view: RepositoryView) -> Repository {
     let watch = view.subscription.watch.unwrap_or_default();
     let TagChoice { include, exclude, versions, newest } = watch.choice;
     let (checked_at, tag_count, selected_count, failure) = match last {
-        Some(last) => {
-            (Some(last.checked_at.to_string()), last.tag_count, last.chosen_count, last.failure)
-        }
+        Some(last) => (Some(last.checked_at), last.tag_count, last.chosen_count, last.failure),
         None => (None, 0, 0, None),
     };
     Repository {

@@ -33,10 +33,10 @@ fn member(HeldRole { member: row, through }: HeldRole) -> Member {
         username: row.user,
         role: row.role.as_str().to_owned(),
         account: row.account.0,
-        granted_at: row.granted_at.to_string(),
+        granted_at: row.granted_at,
         granted_by,
         group,
-        expires_at: row.expires_at.map(|time| time.to_string()),
+        expires_at: row.expires_at,
     }
 }
 

@@ -21,7 +21,7 @@ fn place(place: Place) -> RunningPlace {
         cluster: place.cluster,
         namespace: place.namespace,
         container_count: place.container_count,
-        last_seen: place.last_seen.to_string(),
+        last_seen: place.last_seen,
     }
 }
 
@@ -30,11 +30,11 @@ fn image(running: Running) -> RunningImage {
     RunningImage {
         image_tag: running.tag,
         reported_digest: Some(running.digest).filter(|digest| !digest.is_empty()),
-        image_digest: image.map(|image| image.digest.to_string()),
+        image_digest: image.map(|image| image.digest),
         analysis_status: image.map(|image| image.analysis.as_str().to_owned()),
         container_count: running.container_count,
         is_running: running.is_current,
-        last_seen: running.last_seen.to_string(),
+        last_seen: running.last_seen,
         places: running.places.into_iter().map(place).collect(),
     }
 }

@@ -149,15 +149,15 @@ async fn search_vulnerabilities(
     .await
 }
 
-const fn status_word(status: VulnerabilityStatus, is_withdrawn: bool) -> &'static str {
+const fn record_status(status: VulnerabilityStatus, is_withdrawn: bool) -> api::RecordStatus {
     if is_withdrawn {
-        return "withdrawn";
+        return api::RecordStatus::Withdrawn;
     }
     match status {
-        VulnerabilityStatus::Active => "active",
-        VulnerabilityStatus::Analyzing => "analyzing",
-        VulnerabilityStatus::Disputed => "disputed",
-        VulnerabilityStatus::Rejected => "rejected",
+        VulnerabilityStatus::Active => api::RecordStatus::Active,
+        VulnerabilityStatus::Analyzing => api::RecordStatus::Analyzing,
+        VulnerabilityStatus::Disputed => api::RecordStatus::Disputed,
+        VulnerabilityStatus::Rejected => api::RecordStatus::Rejected,
     }
 }
 
@@ -184,13 +184,13 @@ fn record(record: &Record) -> api::VulnerabilityRecord {
         driver: vulnerability.driver.clone(),
         aliases: vulnerability.aliases.clone(),
         upstream: vulnerability.upstream.clone(),
-        status: status_word(vulnerability.status, vulnerability.withdrawn.is_some()).to_owned(),
+        status: record_status(vulnerability.status, vulnerability.withdrawn.is_some()),
         severity: record.severity.as_str().to_owned(),
         summary: vulnerability.summary.clone(),
         details: vulnerability.details.clone(),
         references: vulnerability.references.iter().map(|link| link.url.clone()).collect(),
-        published: vulnerability.published.map(|at| at.to_string()),
-        modified: vulnerability.modified.map(|at| at.to_string()),
+        published: vulnerability.published,
+        modified: vulnerability.modified,
         epss: record.epss.map(epss),
         kev: record.kev.as_ref().map(kev),
         affected: record.advisory.affected.iter().map(affected).collect(),

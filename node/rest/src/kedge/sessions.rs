@@ -65,7 +65,7 @@ pub(super) fn own(session: &row::Session, account: String, cookie: &str) -> Sess
         username: session.user.clone(),
         account,
         csrf_token: Secret::new(csrf_token(cookie)),
-        expires_at: session.expires_at.to_string(),
+        expires_at: session.expires_at,
     }
 }
 
@@ -98,9 +98,9 @@ async fn list_sessions(
     let report = |session: row::Session| SessionReport {
         id: session_id(&session),
         is_current: own == Some(session.hash),
-        created_at: session.created_at.to_string(),
-        last_used_at: session.used_at.to_string(),
-        expires_at: session.expires_at.to_string(),
+        created_at: session.created_at,
+        last_used_at: session.used_at,
+        expires_at: session.expires_at,
         address: session.address,
         user_agent: session.agent,
     };

@@ -59,7 +59,7 @@ async fn stream_events(
 fn event(index: Option<u64>, news: News) -> String {
     match news {
         News::Image(digest, state) => {
-            let (image_digest, analysis_status) = (digest.to_string(), state.map(analysis_status));
+            let (image_digest, analysis_status) = (digest, state.map(analysis_status));
             write(index, "image", &ImageNews { image_digest, analysis_status })
         }
         News::Job(row) => {
@@ -75,7 +75,7 @@ fn event(index: Option<u64>, news: News) -> String {
                 done: layer.is_done,
             };
             let layers = progress.layers.iter().map(layer).collect();
-            let image_digest = progress.digest.to_string();
+            let image_digest = progress.digest;
             write(index, "analysis", &AnalysisNews { image_digest, layers })
         }
         News::Data => write(index, "data", &()),

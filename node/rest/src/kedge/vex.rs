@@ -36,8 +36,8 @@ fn document(view: VexView) -> VexDocument {
         usable_statement_count: summary.as_ref().map(|summary| summary.usable_count),
         unusable_statements: summary
             .map(|summary| summary.unusable.into_iter().map(unusable).collect()),
-        digest: document.document.to_string(),
-        last_updated: document.last_updated.to_string(),
+        digest: document.document,
+        last_updated: document.last_updated,
         added_by: document.added_by,
     }
 }

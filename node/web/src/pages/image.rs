@@ -284,7 +284,7 @@ pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
             Ok(format!("/images/{}", visit.segment("digest")))
         }
         "archive" => {
-            archive::add(&visit.client, &image.image_digest).await?;
+            archive::add(&visit.client, &image.image_digest.to_string()).await?;
             Ok("/archive?done=saved".to_owned())
         }
         "delete" => {

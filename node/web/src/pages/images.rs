@@ -59,5 +59,5 @@ pub(super) async fn add(client: &Client, reference: &str) -> Result<String, Page
     let source = Some(ImageSource { tag, ..Default::default() });
     let body = ImageAnalysisRequest { source, ..Default::default() };
     let image = client.call(AddImage { query: AddImageQuery::default(), body }).await?;
-    Ok(format!("/images/{}", encode(&image.image_digest)))
+    Ok(format!("/images/{}", encode(&image.image_digest.to_string())))
 }

@@ -24,9 +24,7 @@ const SYNC_WAIT: Duration = Duration::from_secs(2);
 
 /// Returns true if the password has not been changed since the user was created.
 fn has_initial_password(user: &User) -> bool {
-    let second = |time: &str| time.get(..19).map(str::to_owned);
-    let changed = user.password_last_updated.as_deref().and_then(second);
-    changed.is_some() && changed == second(&user.created_at)
+    user.password_last_updated.is_some_and(|changed| changed.0 / 1000 == user.created_at.0 / 1000)
 }
 
 pub(super) async fn show(visit: Visit) -> Content {

@@ -27,12 +27,12 @@ pub fn finding(finding: &Finding) -> api::Finding {
             state: fix_word(finding.fix.state).to_owned(),
             versions: finding.fix.versions.clone(),
             advisory: finding.fix.advisory.clone(),
-            available: finding.fix.available.map(|at| at.to_string()),
+            available: finding.fix.available,
         },
         summary: finding.summary.clone(),
         details: finding.details.clone(),
         references: finding.references.iter().map(|link| link.url.clone()).collect(),
-        published: finding.published.map(|at| at.to_string()),
+        published: finding.published,
         epss: finding.epss.map(epss),
         kev: finding.kev.as_ref().map(kev),
         why: why(finding),
@@ -67,15 +67,15 @@ fn why(finding: &Finding) -> api::Why {
 /// Converts an EPSS score.
 #[must_use]
 pub fn epss(epss: Epss) -> api::Epss {
-    api::Epss { score: epss.score, percentile: epss.percentile, date: epss.date.to_string() }
+    api::Epss { score: epss.score, percentile: epss.percentile, date: epss.date }
 }
 
 /// Converts a KEV entry.
 #[must_use]
 pub fn kev(kev: &Kev) -> api::Kev {
     api::Kev {
-        added: kev.added.to_string(),
-        due: kev.due.map(|at| at.to_string()),
+        added: kev.added,
+        due: kev.due,
         ransomware: kev.ransomware,
         action: kev.action.clone(),
     }
@@ -97,7 +97,7 @@ pub fn coverage(coverage: &Coverage) -> api::Coverage {
     api::Coverage {
         scope: coverage.scope.clone(),
         package_count: coverage.package_count,
-        fetched: coverage.fetched.map(|time| time.to_string()),
+        fetched: coverage.fetched,
     }
 }
 

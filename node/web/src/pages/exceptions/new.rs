@@ -41,7 +41,7 @@ async fn choice(visit: &Visit, scope: &str, subject: ExceptionSubject) -> Conten
     let found = visit.client.call(PreviewException { body: subject.clone() }).await?;
     let name = |it: &VulnerableImage| {
         let tag = it.image.tag_history.first().map(|tag| tag.full_tag.clone());
-        tag.unwrap_or_else(|| it.image.image_digest.clone())
+        tag.unwrap_or_else(|| it.image.image_digest.to_string())
     };
     let named: Vec<String> = found.images.iter().take(NAMED).map(name).collect();
     let flags = match (&subject.image, &subject.repository) {

@@ -27,12 +27,12 @@ fn offers(
     let mut all = Vec::new();
     for other in others.iter().filter(|other| other.image_digest != own.image_digest) {
         let tag = other.image_detail.first().map(|detail| detail.full_tag.as_str());
-        let label = tag.unwrap_or(&other.image_digest);
-        all.push(offer(&other.image_digest, label, Some(&other.created_at)));
+        let digest = other.image_digest.to_string();
+        all.push(offer(&digest, tag.unwrap_or(&digest), Some(&other.created_at.to_string())));
     }
     for ancestor in ancestors {
-        let label = ancestor.tags.first().unwrap_or(&ancestor.image_digest);
-        all.push(offer(&ancestor.image_digest, label, None));
+        let digest = ancestor.image_digest.to_string();
+        all.push(offer(&digest, ancestor.tags.first().unwrap_or(&digest), None));
     }
     all
 }

@@ -35,7 +35,7 @@ pub(in crate::pages) async fn show(visit: Visit) -> Content {
         Some(_) | None => (target(&GetImage { image_digest }.encode()), Some(Vec::new())),
     };
     let query = ListEventsQuery {
-        resource_id: Some(image.image_digest),
+        resource_id: Some(image.image_digest.to_string()),
         limit: u32::try_from(ROWS_MAX).ok(),
         ..Default::default()
     };

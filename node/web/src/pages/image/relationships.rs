@@ -29,7 +29,7 @@ fn source_name(source: &Source) -> String {
 
 fn tag_of(image: &AnchoreImage) -> String {
     let tag = image.image_detail.first().map(|detail| detail.full_tag.clone());
-    tag.unwrap_or_else(|| image.image_digest.clone())
+    tag.unwrap_or_else(|| image.image_digest.to_string())
 }
 
 /// Returns the related artifact's name and page, if it still exists.
@@ -92,7 +92,7 @@ async fn difference(visit: &Visit, own: &str, all: &[ArtifactRelationship]) -> C
 
 pub(in crate::pages) async fn show(visit: Visit) -> Content {
     let (image, head) = head(&visit, "relationships").await?;
-    let own = image.image_digest.as_str();
+    let own = &image.image_digest.to_string();
     let query = ListRelationshipsQuery { artifact_id: Some(own.to_owned()), artifact_type: None };
     let newest = SearchImagesQuery { limit: Some(OFFERED), ..Default::default() };
     let (found, images, sources) = join!(
@@ -102,8 +102,9 @@ pub(in crate::pages) async fn show(visit: Visit) -> Content {
     );
     let found = found?;
     let images = if_allowed(images)?.unwrap_or_default().images;
-    let images = images.iter().filter(|other| other.image_digest != own);
-    let images = images.map(|it| context! { id => it.image_digest.as_str(), name => tag_of(it) });
+    let images = images.iter().filter(|other| other.image_digest != image.image_digest);
+    let images =
+        images.map(|it| context! { id => it.image_digest.to_string(), name => tag_of(it) });
     let sources = if_allowed(sources)?.map(|sources| sources.items).unwrap_or_default();
     let sources = sources.iter().take(OFFERED);
     let sources = sources.map(|it| context! { id => it.uuid.as_str(), name => source_name(it) });
