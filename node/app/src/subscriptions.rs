@@ -13,9 +13,9 @@ use kedge_model::command::{Command, Response};
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::subscription::{Answer, Change, SubscriptionKind, SubscriptionTarget, Watch};
-use kedge_state::image::TagName;
 use kedge_state::row::StateError;
 use kedge_state::subscription::{self, EffectiveSubscription};
+use kedge_state::tag::TagName;
 use serde_json::{Value, json};
 
 /// A subscription with what its `subscription_value` says.
