@@ -12,7 +12,8 @@ use tokio::io::AsyncWriteExt as _;
 /// content in errors.
 pub(crate) async fn receive(
     mut response: Response,
-    (draft, path): (&mut Draft, &Path),
+    draft: &mut Draft,
+    path: &Path,
     stage: &Stage,
     what: &str,
 ) -> Result<u64, Failure> {

@@ -11,7 +11,6 @@ use std::sync::Arc;
 
 use kedge_storage::log::{Log, Writing};
 use tokio::sync::Notify;
-use tokio::task::JoinHandle;
 
 #[cfg(feature = "sim")]
 pub use inside::{Applied, Entered, World, enter};

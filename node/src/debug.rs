@@ -58,7 +58,7 @@ pub(crate) fn run(
     match verb {
         DebugCommand::Log { at, from, to } => {
             let inspection = Inspection::open(&resolve_data_dir(at.data_dir, environment)?)?;
-            log(&inspection, (from, to), at.json, out)
+            log(&inspection, from, to, at.json, out)
         }
         DebugCommand::Store { at, keyspace, limit } => {
             let inspection = Inspection::open(&resolve_data_dir(at.data_dir, environment)?)?;
@@ -77,7 +77,8 @@ pub(crate) fn run(
 
 fn log(
     inspection: &Inspection,
-    (from, to): (u64, u64),
+    from: u64,
+    to: u64,
     as_json: bool,
     out: &mut dyn Write,
 ) -> Result<()> {

@@ -67,11 +67,12 @@ pub fn encode<T: Stored>(value: &T) -> Result<Vec<u8>, CodecError> {
 /// Like [`encode`], for a value with the same encoding as `T`. Avoids cloning borrowed data.
 pub fn encode_as<T: Stored, V: Serialize>(value: &V) -> Result<Vec<u8>, CodecError> {
     // Fits most rows. Growing from zero would copy them several times.
-    encode_with((T::NAME, T::VERSION), value, Vec::with_capacity(128))
+    encode_with(T::NAME, T::VERSION, value, Vec::with_capacity(128))
 }
 
 fn encode_with<V: Serialize>(
-    (name, version): (&'static str, u8),
+    name: &'static str,
+    version: u8,
     value: &V,
     mut bytes: Vec<u8>,
 ) -> Result<Vec<u8>, CodecError> {
@@ -119,7 +120,7 @@ pub fn encode_borrowing<V: Serialize>(
     value: &V,
     bytes: usize,
 ) -> Result<Vec<u8>, CodecError> {
-    encode_with((name, version), value, Vec::with_capacity(bytes))
+    encode_with(name, version, value, Vec::with_capacity(bytes))
 }
 
 /// Decodes the output of [`encode_borrowing`] without copying. Fails like [`decode`], and also on

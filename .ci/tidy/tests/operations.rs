@@ -58,7 +58,7 @@ fn documentation(name: &str, field: &str) -> String {
     let declaration = format!("pub struct {name} {{");
     let files = under(&["node/api/src/"]).filter(|it| it.text.contains(&declaration));
     let comments = files.filter_map(|source| {
-        let text = std::fs::read_to_string(root().join(&source.name)).unwrap();
+        let text = std::fs::read_to_string(root().join(&source.name)).expect("the source exists");
         let before = text.split_once(&declaration)?.1.split_once(&format!("pub {field}:"))?.0;
         let lines = before.rsplit("\n    pub ").next()?.lines();
         Some(lines.filter_map(|line| line.trim().strip_prefix("///")).collect::<String>())

@@ -19,8 +19,9 @@ fn is_identifier(text: &str) -> bool {
 
 /// Returns the rows of the state machine's rejection codes, from their table in the source.
 fn rejections() -> BTreeSet<String> {
-    let file = std::fs::read_to_string(root().join("storage/model/src/rejection.rs")).unwrap();
-    let table = between(&file, "\ncodes! {\n", "\n}").unwrap();
+    let file = std::fs::read_to_string(root().join("storage/model/src/rejection.rs"))
+        .expect("the file exists");
+    let table = between(&file, "\ncodes! {\n", "\n}").expect("the file has the table");
     let row = |entry: &str| {
         let (comment, definition) = entry.trim().rsplit_once('\n')?;
         let meaning: String = comment.lines().map(|it| &it.trim()["///".len()..]).collect();

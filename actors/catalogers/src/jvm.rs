@@ -103,7 +103,7 @@ fn from_launcher(bytes: &[u8], path: &str) -> Option<Package> {
     } else {
         ("oracle", if lower.contains("jre") { "jre" } else { "jdk" })
     };
-    runtime((vendor, product), version, "", LAUNCHER)
+    runtime(vendor, product, version, "", LAUNCHER)
 }
 
 /// Returns true for a version with a build number: `21.0.4+7-LTS`, `1.8.0_422-b05`.
@@ -137,7 +137,7 @@ fn package(content: &str, path: &str) -> Option<Package> {
         ("oracle", "openjdk")
     };
     let repository = value(content, "SOURCE_REPO").or_else(|| value(content, "BUILD_SOURCE_REPO"));
-    let mut package = runtime((vendor, product), version, repository.unwrap_or(""), RELEASE)?;
+    let mut package = runtime(vendor, product, version, repository.unwrap_or(""), RELEASE)?;
     package.architecture =
         value(content, "OS_ARCH").filter(|arch| text::is_token(arch)).map(str::to_owned);
     package.origin = value(content, "IMPLEMENTOR").map(text::cut);
@@ -146,7 +146,8 @@ fn package(content: &str, path: &str) -> Option<Package> {
 
 /// Builds the package for a runtime, with its CPE names.
 fn runtime(
-    (vendor, product): (&str, &str),
+    vendor: &str,
+    product: &str,
     version: &str,
     repository: &str,
     evidence: &str,

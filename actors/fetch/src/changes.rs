@@ -187,7 +187,7 @@ impl<'a> IncrementalArchive<'a> {
         if has_none && self.site.mirrored || singles.not_found.len() > NOT_FOUND_MAX {
             return Ok(None);
         }
-        self.content(now, (Base::Segment, previous.bytes), singles, gone).map(Some)
+        self.content(now, Base::Segment, previous.bytes, singles, gone).map(Some)
     }
 
     /// Fetches the archive and all records that are newer than it.
@@ -201,7 +201,7 @@ impl<'a> IncrementalArchive<'a> {
                 let singles = self.singles(rows.changed.keys().cloned().collect()).await?;
                 if !singles.found.is_empty() && singles.not_found.len() <= NOT_FOUND_MAX {
                     let gone = BTreeSet::new();
-                    return self.content(snapshot, (Base::Empty, 0), singles, gone).map(Some);
+                    return self.content(snapshot, Base::Empty, 0, singles, gone).map(Some);
                 }
             }
         }
@@ -234,7 +234,7 @@ impl<'a> IncrementalArchive<'a> {
         }
         let bytes = std::fs::metadata(&path).map_or(0, |file| file.len());
         let base = Base::Download { path, key: archive.key() };
-        self.content(snapshot, (base, bytes), singles, rows.deleted).map(Some)
+        self.content(snapshot, base, bytes, singles, rows.deleted).map(Some)
     }
 
     /// Fetches individual records. Stops early if a mirror has none of the first few.
@@ -277,7 +277,8 @@ impl<'a> IncrementalArchive<'a> {
     fn content(
         &self,
         snapshot: &Note,
-        (base, bytes): (Base, u64),
+        base: Base,
+        bytes: u64,
         singles: IndividualRecords,
         gone: BTreeSet<String>,
     ) -> Result<Content, FetchError> {

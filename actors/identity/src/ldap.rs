@@ -233,7 +233,7 @@ impl Directory {
         if !group_base.is_empty() {
             let (dn, name) = (ldap_escape(entry.dn.as_str()), ldap_escape(name));
             let filter = format!("(|(member={dn})(uniqueMember={dn})(memberUid={name}))");
-            let found = search(ldap, (group_base, &filter), &["1.1"], GROUPS_MAX).await?;
+            let found = search(ldap, group_base, &filter, &["1.1"], GROUPS_MAX).await?;
             groups.extend(found.into_iter().map(|group| group.dn));
         }
         groups.truncate(GROUPS_MAX);
@@ -250,7 +250,7 @@ impl Directory {
         let attributes = [user_attribute.as_str(), groups_attribute.as_str()];
         let wanted = attributes.iter().filter(|name| !name.is_empty()).copied();
         let filter = format!("(&{filter}{which})");
-        search(ldap, (base, &filter), &wanted.collect::<Vec<_>>(), count_max).await
+        search(ldap, base, &filter, &wanted.collect::<Vec<_>>(), count_max).await
     }
 }
 
@@ -266,7 +266,8 @@ fn first(entry: &SearchEntry, attribute: &str) -> Option<String> {
 /// Returns up to `count_max` entries under `base` that match `filter`.
 async fn search(
     ldap: &mut Ldap,
-    (base, filter): (&str, &str),
+    base: &str,
+    filter: &str,
     attributes: &[&str],
     count_max: usize,
 ) -> Result<Vec<SearchEntry>, Error> {

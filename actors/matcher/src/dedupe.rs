@@ -44,7 +44,7 @@ pub(crate) fn drafts(
 ) -> Vec<Draft> {
     let mut draft = |cluster: Cluster<'_, '_>, undecided| {
         let texts = texts(&cluster.hits, examiner);
-        draft(package, &cluster, &examined.channel_hits, (undecided, texts))
+        draft(package, &cluster, &examined.channel_hits, undecided, texts)
     };
     let grouped = if splits { by_cve } else { clusters };
     let mut drafts: Vec<Draft> =
@@ -166,7 +166,8 @@ fn draft(
     package: &Package,
     cluster: &Cluster<'_, '_>,
     channel_hits: &[Hit<'_>],
-    (undecided, texts): (bool, Texts),
+    undecided: bool,
+    texts: Texts,
 ) -> Draft {
     let first = cluster.hits[0];
     let record = first.vulnerability();

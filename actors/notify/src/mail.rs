@@ -161,8 +161,10 @@ fn page(text: &str) -> String {
 /// Composes an email. Its `Message-ID` comes from the message key, so that receivers can drop
 /// duplicates.
 pub(crate) fn compose(
-    (from, to): (&Mailbox, &[Mailbox]),
-    (key, at): (&str, Timestamp),
+    from: &Mailbox,
+    to: &[Mailbox],
+    key: &str,
+    at: Timestamp,
     words: &MessageText,
     html: &str,
 ) -> String {
@@ -210,7 +212,7 @@ mod tests {
         let title = "neu: größer\r\nBcc: eve@evil.example".to_owned();
         let words = MessageText { title, text: "a line\n.\nanother".into() };
         let at = Timestamp(1_798_006_911_000);
-        let mail = compose((&from, &to), ("msg_1", at), &words, "a\n- b");
+        let mail = compose(&from, &to, "msg_1", at, &words, "a\n- b");
         assert!(mail.starts_with("Date: 23 Dec 2026 06:21:51 +0000\r\n"), "{mail}");
         assert!(mail.contains("Message-ID: <msg_1@shop.example>\r\n"), "{mail}");
         assert!(mail.contains("From: kedge <kedge@shop.example>\r\n"), "{mail}");

@@ -110,9 +110,9 @@ impl Sender {
                 Err(what) => refused(what),
             };
         }
-        let request = match self.request((endpoint, secrets), message, texts, now) {
+        let request = match self.request(endpoint, secrets, message, texts, now) {
             Ok(Some(request)) => request,
-            Ok(None) => return self.mail((endpoint, secrets), message, texts, now).await,
+            Ok(None) => return self.mail(endpoint, secrets, message, texts, now).await,
             Err(what) => return refused(what),
         };
         let client = if endpoint.verify_tls { &self.strict } else { &self.trusting };
@@ -122,7 +122,8 @@ impl Sender {
     /// Builds the HTTP request, or returns `None` for an email endpoint.
     fn request(
         &self,
-        (endpoint, secrets): (&Endpoint, &Secrets),
+        endpoint: &Endpoint,
+        secrets: &Secrets,
         message: &Message,
         texts: &Texts,
         now: Timestamp,
@@ -147,7 +148,8 @@ impl Sender {
 
     async fn mail(
         &self,
-        (endpoint, secrets): (&Endpoint, &Secrets),
+        endpoint: &Endpoint,
+        secrets: &Secrets,
         message: &Message,
         texts: &Texts,
         now: Timestamp,
@@ -163,7 +165,7 @@ impl Sender {
             Ok(people) => people,
             Err(text) => return refused(text),
         };
-        let text = mail::compose((&from, &to), (&message.id, now), &texts.words(), &texts.html);
+        let text = mail::compose(&from, &to, &message.id, now, &texts.words(), &texts.html);
         let content = (&from, &to[..], text.as_str());
         smtp::send(&self.rules, (target, secrets), endpoint.verify_tls, content).await
     }

@@ -13,7 +13,7 @@ pub(crate) fn choose(
     overrun: &Overrun,
 ) -> Option<usize> {
     mappings.iter().position(|rule| {
-        selects((&rule.registry, &rule.repository, &rule.image), expressions, name, overrun)
+        selects(&rule.registry, &rule.repository, &rule.image, expressions, name, overrun)
     })
 }
 
@@ -25,12 +25,14 @@ pub(crate) fn listed(
     overrun: &Overrun,
 ) -> Option<usize> {
     rules.iter().position(|rule| {
-        selects((&rule.registry, &rule.repository, &rule.image), expressions, name, overrun)
+        selects(&rule.registry, &rule.repository, &rule.image, expressions, name, overrun)
     })
 }
 
 fn selects(
-    (registry, repository, image): (&str, &str, &ImageRef),
+    registry: &str,
+    repository: &str,
+    image: &ImageRef,
     expressions: &Expressions,
     name: &ImageName<'_>,
     overrun: &Overrun,

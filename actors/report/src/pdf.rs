@@ -76,13 +76,13 @@ impl Pdf {
             pdf.object(number, text.as_bytes(), out);
         }
         let title = head.title.clone();
-        pdf.text((MARGIN, pdf.y), (Font::Bold, 14.0), &title);
+        pdf.text(MARGIN, pdf.y, Font::Bold, 14.0, &title);
         pdf.y -= 16.0;
         for (name, value) in &head.facts {
             for line in
                 font::lines(&format!("{name}: {value}"), Font::Plain, SIZE, WIDTH - 2.0 * MARGIN)
             {
-                pdf.text((MARGIN, pdf.y), (Font::Plain, SIZE), &line);
+                pdf.text(MARGIN, pdf.y, Font::Plain, SIZE, &line);
                 pdf.y -= LINE;
             }
         }
@@ -113,7 +113,7 @@ impl Pdf {
         number
     }
 
-    fn text(&mut self, (x, y): (f32, f32), (font, size): (Font, f32), text: &str) {
+    fn text(&mut self, x: f32, y: f32, font: Font, size: f32, text: &str) {
         let (text, has_missing) = font::encode(text);
         self.has_missing |= has_missing;
         let name = font.resource();
@@ -130,7 +130,7 @@ impl Pdf {
     fn titles(&mut self) {
         for (x, width, title) in self.columns.clone() {
             let title = font::lines(&title, Font::Bold, SIZE, width).swap_remove(0);
-            self.text((x, self.y), (Font::Bold, SIZE), &title);
+            self.text(x, self.y, Font::Bold, SIZE, &title);
         }
         self.rule(self.y - 3.0, 0.3);
         self.y -= LINE + 3.0;
@@ -138,7 +138,7 @@ impl Pdf {
 
     fn end_page(&mut self, out: &mut Vec<u8>) {
         let number = format!("{}", self.pages.len() + 1);
-        self.text((WIDTH - MARGIN - 20.0, MARGIN - 14.0), (Font::Plain, SIZE), &number);
+        self.text(WIDTH - MARGIN - 20.0, MARGIN - 14.0, Font::Plain, SIZE, &number);
         let mut packed = ZlibEncoder::new(Vec::new(), Compression::fast());
         let content = packed.write_all(self.page.as_bytes()).and_then(|()| packed.finish());
         let content = content.expect("writing to memory cannot fail");
@@ -171,14 +171,14 @@ impl Pdf {
     fn next_page(&mut self, out: &mut Vec<u8>) {
         self.end_page(out);
         let title = self.title.clone();
-        self.text((MARGIN, HEIGHT - MARGIN + 6.0), (Font::Plain, SIZE), &title);
+        self.text(MARGIN, HEIGHT - MARGIN + 6.0, Font::Plain, SIZE, &title);
         self.titles();
     }
 
     fn remark(&mut self, text: &str, out: &mut Vec<u8>) {
         for line in font::lines(text, Font::Plain, SIZE, WIDTH - 2.0 * MARGIN) {
             self.make_room(out);
-            self.text((MARGIN, self.y), (Font::Plain, SIZE), &line);
+            self.text(MARGIN, self.y, Font::Plain, SIZE, &line);
             self.y -= LINE;
         }
     }
@@ -203,7 +203,7 @@ impl Encoder for Pdf {
             self.make_room(out);
             for (x, lines) in &cells {
                 if let Some(line) = lines.get(number).filter(|line| !line.is_empty()) {
-                    self.text((*x, self.y), (Font::Plain, SIZE), line);
+                    self.text(*x, self.y, Font::Plain, SIZE, line);
                 }
             }
             self.y -= LINE;

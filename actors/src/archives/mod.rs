@@ -269,7 +269,7 @@ fn candidates(
         let tags = image.tags.iter().map(|seen| {
             Ok((
                 seen.clone(),
-                count_newer(view, account, (seen, &image.digest, None), &archived_tags)?,
+                count_newer(view, account, seen, &image.digest, None, &archived_tags)?,
             ))
         });
         found.push(Candidate {
@@ -285,7 +285,7 @@ fn candidates(
         let tags = image.tags.iter().zip(pointed_at).map(|(seen, at)| {
             Ok((
                 seen.clone(),
-                count_newer(view, account, (seen, &image.digest, Some(*at)), &archived_tags)?,
+                count_newer(view, account, seen, &image.digest, Some(*at), &archived_tags)?,
             ))
         });
         found.push(Candidate {
@@ -305,7 +305,9 @@ fn candidates(
 fn count_newer(
     view: &dyn View,
     account: &AccountName,
-    (seen, digest, at): (&ImageTag, &Digest, Option<Timestamp>),
+    seen: &ImageTag,
+    digest: &Digest,
+    at: Option<Timestamp>,
     archived_tags: &ArchivedTagTimes,
 ) -> Result<usize, StateError> {
     let ImageTag { registry, repository, tag, detected_at } = seen;

@@ -240,7 +240,7 @@ impl Evaluator {
                             .filter(|brief| brief.engine == engine)
                     };
                     let outcome =
-                        run.evaluate(&comparison, &subject, read, (None, &PolicyContexts::new()));
+                        run.evaluate(&comparison, &subject, read, None, &PolicyContexts::new());
                     (subject.image.digest, subject.name(), outcome)
                 });
                 Ok(outcomes.collect::<Vec<_>>())
@@ -305,7 +305,7 @@ impl Evaluator {
                 CachedFacts::read(&cache, &subject.image, run.reads_packages())
                     .filter(|brief| brief.engine == engine)
             };
-            Ok(run.evaluate(&comparison, &subject, read, (contents.as_ref(), &contexts)))
+            Ok(run.evaluate(&comparison, &subject, read, contents.as_ref(), &contexts))
         };
         Ok(blocking(evaluate).await?)
     }
@@ -403,7 +403,8 @@ impl Run {
         comparison: &Comparison<'_>,
         subject: &Subject,
         brief: impl FnOnce() -> Option<CachedFacts>,
-        (contents, contexts): (Option<&Contents>, &PolicyContexts),
+        contents: Option<&Contents>,
+        contexts: &PolicyContexts,
     ) -> Outcome {
         let Subject { image, tags } = subject;
         if tags.iter().all(|seen| comparison.differs(&name(image, seen)).is_none()) {

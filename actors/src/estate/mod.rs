@@ -319,7 +319,7 @@ impl Estate {
         if is_per_image {
             let images = self.add_corrected(account, images, &corrected).await?;
             return self
-                .match_individually(images, &*is_wanted, include_suppressed, (window, indexed))
+                .match_individually(images, &*is_wanted, include_suppressed, window, indexed)
                 .await;
         }
         let open = |(image, findings): (Image, Vec<Finding>)| {
@@ -336,7 +336,8 @@ impl Estate {
         candidates: Vec<(Image, Vec<Finding>)>,
         is_wanted: &FindingPredicate,
         include_suppressed: bool,
-        (window, indexed): (Window, IndexCoverage),
+        window: Window,
+        indexed: IndexCoverage,
     ) -> Result<ImageMatches<Occurrence>, Fault> {
         let (mut images, mut skip) = (Vec::new(), window.skip);
         for (image, _) in candidates {

@@ -157,7 +157,8 @@ pub(super) type BatchResults = Vec<(Arc<ReportImage>, Vec<Arc<Hit>>, Option<Stri
 
 /// Computes the findings for a batch of images.
 pub(super) async fn match_batch(
-    (estate, order): (&Estate, &ReportContext),
+    estate: &Estate,
+    order: &ReportContext,
     images: &[Arc<ReportImage>],
 ) -> Result<BatchResults, Stop> {
     let Some(data) = &order.data else {
@@ -222,7 +223,7 @@ pub(super) async fn by_image(
 ) -> Result<Vec<String>, Stop> {
     let mut seen = ImageCounts::default();
     for group in groups(&images.all) {
-        for (image, mut hits, note) in match_batch((estate, order), group).await? {
+        for (image, mut hits, note) in match_batch(estate, order, group).await? {
             seen.images += 1;
             seen.clean += u64::from(hits.is_empty() && note.is_none());
             seen.unknown += u64::from(note.is_some());
@@ -264,7 +265,7 @@ pub(super) async fn by_vulnerability(
     loop {
         let (mut place, is_first) = (0, found.is_first());
         for group in groups(&images.all) {
-            for (_, hits, note) in match_batch((estate, order), group).await? {
+            for (_, hits, note) in match_batch(estate, order, group).await? {
                 if is_first {
                     seen.images += 1;
                     seen.clean += u64::from(hits.is_empty() && note.is_none());

@@ -34,7 +34,8 @@ const SHORT_MS: i64 = 24 * 3_600_000;
 fn needs_reminder(
     before: ReminderCursor,
     now: Timestamp,
-    (made_at, ends_at): (Timestamp, Timestamp),
+    made_at: Timestamp,
+    ends_at: Timestamp,
 ) -> bool {
     let last_run_at = before.until.plus_ms(-EXPIRY_NOTICE_MS);
     let is_near = ends_at > now && ends_at <= now.plus_ms(EXPIRY_NOTICE_MS);
@@ -57,7 +58,7 @@ fn endings(
     before: ReminderCursor,
     now: Timestamp,
 ) -> Result<Vec<Expiry>, StateError> {
-    let is_news = |made_at, ends_at| needs_reminder(before, now, (made_at, ends_at));
+    let is_news = |made_at, ends_at| needs_reminder(before, now, made_at, ends_at);
     let mut found = Vec::new();
     for user in user::all_users(view)? {
         for (key, _) in key::of_user(view, &user.name)? {
@@ -121,7 +122,7 @@ mod tests {
         let reminders = |made_at, ends_at| {
             let looks = (0..40).filter(|today| {
                 let before = ReminderCursor { until: day(today - 1).plus_ms(EXPIRY_NOTICE_MS) };
-                needs_reminder(before, day(*today), (made_at, ends_at))
+                needs_reminder(before, day(*today), made_at, ends_at)
             });
             looks.collect::<Vec<i64>>()
         };
@@ -129,7 +130,7 @@ mod tests {
         assert_eq!(reminders(day(10).plus_ms(1), day(13)), [11], "made for less than a week");
         assert!(reminders(day(10).plus_ms(-1), day(10).plus_ms(DAY_MS / 2)).is_empty());
         assert!(
-            needs_reminder(ReminderCursor::default(), day(5), (day(1), day(6))),
+            needs_reminder(ReminderCursor::default(), day(5), day(1), day(6)),
             "nothing was ever told"
         );
     }
@@ -138,7 +139,7 @@ mod tests {
     fn reminders_resume_after_a_clock_correction() {
         let day = |day: i64| Timestamp(day * DAY_MS);
         let is_due = |until| {
-            needs_reminder(plausible(ReminderCursor { until }, day(5)), day(5), (day(1), day(6)))
+            needs_reminder(plausible(ReminderCursor { until }, day(5)), day(5), day(1), day(6))
         };
         assert!(is_due(day(3_650)));
         assert!(!is_due(day(12)), "the reminder was sent already");

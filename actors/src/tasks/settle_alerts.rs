@@ -63,7 +63,7 @@ type Changed = (Vec<(String, String)>, Vec<Alert>);
 fn changed(view: &dyn View, account: &AccountName) -> Result<Changed, StateError> {
     let (mut tags, mut doubtful) = Changed::default();
     for alert in standing(view, account)? {
-        match tag_status(view, account, (&alert.tag, &alert.policy))? {
+        match tag_status(view, account, &alert.tag, &alert.policy)? {
             TagStatus::Unknown => {}
             TagStatus::Fails(verdict) if verdict.details == alert.details => {
                 let closed = alert.closed.as_ref().map(|closed| closed.details);

@@ -209,7 +209,7 @@ impl Watches {
         })?;
         self.record_deleted_tags(item, &seen, &tags).await?;
         let seen: HashMap<String, WatchedTag> = seen.into_iter().collect();
-        let (first, old) = self.first_tags(first, &tags, (&chosen, &seen)).await?;
+        let (first, old) = self.first_tags(first, &tags, &chosen, &seen).await?;
         let mut waiting = None;
         if let Some(tag) = chosen.iter().find(|tag| !seen.contains_key(*tag)).cloned() {
             let next = Reference { tag: Some(tag), ..reference(item) };
@@ -227,7 +227,8 @@ impl Watches {
         &self,
         first: Option<Digest>,
         tags: &[String],
-        (chosen, seen): (&[String], &HashMap<String, WatchedTag>),
+        chosen: &[String],
+        seen: &HashMap<String, WatchedTag>,
     ) -> Result<(Option<Digest>, HashSet<String>), Fault> {
         let Some(first) = first else {
             // If there are very many tags, store only the selected ones.
@@ -323,7 +324,7 @@ impl Watches {
             if reason != Reason::Push {
                 self.check_pull_budget(&endpoint, &reference(item)).await?;
             }
-            self.take(item, now, seen.as_ref(), (&known, reason)).await?;
+            self.take(item, now, seen.as_ref(), &known, reason).await?;
         }
         let seen = self.seen(item)?;
         let sleeping = self.agenda.lock().sleeping_ms(registry);
@@ -374,7 +375,8 @@ impl Watches {
         item: &Item,
         digest: Option<Digest>,
         seen: Option<&WatchedTag>,
-        (known, reason): (&[Digest], Reason),
+        known: &[Digest],
+        reason: Reason,
     ) -> Result<Answer, Fault> {
         let watch = self
             .shared

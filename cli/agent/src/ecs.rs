@@ -212,7 +212,7 @@ async fn poll(options: &Options, amazon: &Amazon, nodes: &Nodes, logger: &Logger
     loop {
         turns.tick().await;
         for place in &mut places {
-            match poll_target(place, options, amazon, nodes, (&mut known, &mut reporting)).await {
+            match poll_target(place, options, amazon, nodes, &mut known, &mut reporting).await {
                 Ok(()) => place.trouble.record_success(),
                 Err(error) => {
                     place.trouble.record_failure(&error.to_string());
@@ -228,7 +228,8 @@ async fn poll_target(
     options: &Options,
     amazon: &Amazon,
     nodes: &Nodes,
-    (known, reporting): (&mut HashMap<String, LastReport>, &mut FailureLog),
+    known: &mut HashMap<String, LastReport>,
+    reporting: &mut FailureLog,
 ) -> Result<(), Error> {
     let clusters = amazon.list(&place.account, "ListClusters", "clusterArns", &json!({})).await?;
     for cluster in clusters {

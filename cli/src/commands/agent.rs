@@ -63,7 +63,8 @@ fn owner(text: &str) -> Result<(String, String), String> {
 /// Returns the index of the client that reports a namespace, or `None` if the namespace is filtered
 /// out. Index 0 is the logged-in user's account. The other indexes come from `owners`.
 fn route(
-    (include, exclude): (&[String], &[String]),
+    include: &[String],
+    exclude: &[String],
     owners: &[(String, usize)],
     name: &str,
 ) -> Option<usize> {
@@ -99,7 +100,7 @@ impl ScopeArgs {
             owners.push((pattern, place));
         }
         let (include, exclude) = (self.include, self.exclude);
-        Ok(Nodes::new(clients, move |name| route((&include, &exclude), &owners, name)))
+        Ok(Nodes::new(clients, move |name| route(&include, &exclude, &owners, name)))
     }
 }
 
@@ -149,11 +150,11 @@ mod tests {
     fn a_namespace_has_one_account_or_is_left_out() {
         let (include, exclude) = (["team-*".to_owned()], ["*-test".to_owned()]);
         let owners = [("team-a-*".to_owned(), 1), ("*".to_owned(), 2)];
-        let of = |name: &str| route((&include, &exclude), &owners, name);
+        let of = |name: &str| route(&include, &exclude, &owners, name);
         assert_eq!(of("team-a-web"), Some(1));
         assert_eq!(of("team-b"), Some(2));
         assert_eq!((of("team-a-test"), of("kube-system")), (None, None));
-        assert_eq!(route((&[], &[]), &[], "any"), Some(0));
+        assert_eq!(route(&[], &[], &[], "any"), Some(0));
         assert_eq!(owner("a-*=b").unwrap(), ("a-*".to_owned(), "b".to_owned()));
         assert!(owner("a").is_err() && owner("=b").is_err() && owner("a=").is_err());
     }

@@ -109,7 +109,8 @@ pub(crate) async fn run(session: &Session, command: AnnotationCommand) -> Result
 async fn packages(
     client: &Client,
     image: &str,
-    (vulnerability, name): (&str, &str),
+    vulnerability: &str,
+    name: &str,
 ) -> Result<Vec<PackageIdentifier>, Failure> {
     let operation = GetImageFindings { image_digest: image.to_owned(), query: Default::default() };
     let found = client.call(operation).await?;
@@ -149,7 +150,7 @@ async fn add(session: &Session, args: AddArgs) -> Result<(), Failure> {
     };
     let packages = match &args.package {
         Some(name) => {
-            let found = packages(&client, &image, (&args.vulnerability, name)).await?;
+            let found = packages(&client, &image, &args.vulnerability, name).await?;
             found.into_iter().map(Some).collect()
         }
         None => vec![None],

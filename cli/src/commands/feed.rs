@@ -182,7 +182,7 @@ async fn export(session: &Session, args: &ExportArgs) -> Result<(), Failure> {
     let response = session.client()?.open(Request::new(ExportFeeds {})).await?;
     let failed = |error: std::io::Error| Failure::file(path, &error);
     let mut fresh = Draft::next_to(path, Draft::READABLE).map_err(failed)?;
-    let count = receive(response, (&mut fresh, path), &stage, "download").await?;
+    let count = receive(response, &mut fresh, path, &stage, "download").await?;
     kedge_fetch::open_file(fresh.path())
         .and_then(|dataset| dataset.verify())
         .map_err(|error| Failure::error(format!("the downloaded data is invalid: {error}")))?;

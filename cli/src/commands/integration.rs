@@ -62,7 +62,7 @@ impl Kind {
     }
 
     /// Returns the configuration to give to the other tool.
-    fn settings(self, (url, account): (&str, &str), key: &str) -> String {
+    fn settings(self, url: &str, account: &str, key: &str) -> String {
         match self {
             Self::Ci => {
                 format!("# pipeline variables\nKEDGE_URL={url}\nKEDGE_API_KEY={key}\n")
@@ -117,7 +117,7 @@ pub(crate) async fn run(session: &Session, command: IntegrationCommand) -> Resul
     let IntegrationCommand::Add(args) = command;
     let (client, kind) = (session.client_for_own_account()?, args.kind);
     let IntegrationCredentials { account, key } = create(session, &client, args).await?;
-    session.out.print(kind.settings((client.node(), &account), key.expose()).as_bytes())?;
+    session.out.print(kind.settings(client.node(), &account, key.expose()).as_bytes())?;
     Ok(Exit::Ok)
 }
 

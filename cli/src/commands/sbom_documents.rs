@@ -165,8 +165,10 @@ struct Report<'a, T> {
 fn report<T: Serialize>(
     session: &Session,
     specs: &[Spec<ReportFormat>],
-    (kind, content): (&'static str, &T),
-    (rows, nothing): (&Table, &str),
+    kind: &'static str,
+    content: &T,
+    rows: &Table,
+    nothing: &str,
 ) -> Result<(), Failure> {
     for spec in specs {
         let style = |wide| session.out.style(wide, true, spec.file.is_some());
@@ -243,7 +245,7 @@ pub(crate) fn compare(session: &Session, args: &DiffArgs) -> Result<Exit, Failur
     let (old, new) = (target::read_sbom(&args.old)?, target::read_sbom(&args.new)?);
     let diff = diff(&old, &new);
     let rows = diff_table(&diff);
-    report(session, &args.output, ("SbomDiff", &diff), (&rows, "no difference"))?;
+    report(session, &args.output, "SbomDiff", &diff, &rows, "no difference")?;
     Ok(gate(args.fail_on_change && !diff.is_empty()))
 }
 
@@ -321,7 +323,7 @@ pub(crate) fn check(session: &Session, args: &ValidateArgs) -> Result<Exit, Fail
     let rows = validation_table(&found);
     let packages = crate::text::count(found.packages, "package");
     let nothing = format!("{}: valid, {packages}", found.format);
-    report(session, &args.output, ("SbomValidation", &found), (&rows, &nothing))?;
+    report(session, &args.output, "SbomValidation", &found, &rows, &nothing)?;
     Ok(gate(!found.is_valid() || (args.strict && !found.issues.is_empty())))
 }
 
@@ -341,7 +343,7 @@ fn validation_table(found: &Validation) -> Table {
 pub(crate) fn score_quality(session: &Session, args: &QualityArgs) -> Result<Exit, Failure> {
     let found = quality(&target::read_document(&args.file)?);
     let rows = quality_table(&found);
-    report(session, &args.output, ("SbomQuality", &found), (&rows, ""))?;
+    report(session, &args.output, "SbomQuality", &found, &rows, "")?;
     let conformant = if found.ntia_conformant { "conformant" } else { "not conformant" };
     session.ui.note(&format!("score {} of 100, NTIA: {conformant}", found.score));
     let low = args.min_score.is_some_and(|least| found.score < least);

@@ -210,7 +210,7 @@ pub(crate) async fn run(session: &Session, command: SsoCommand) -> Result<Exit, 
                 user_claim: args.user_claim,
                 groups_claim: args.groups_claim,
             };
-            set(session, &client, args.common, (Some(open_id), None, None)).await?;
+            set(session, &client, args.common, Some(open_id), None, None).await?;
         }
         SsoCommand::Ldap(args) => {
             let ldap = LdapSettings {
@@ -222,11 +222,11 @@ pub(crate) async fn run(session: &Session, command: SsoCommand) -> Result<Exit, 
                 groups_attribute: args.groups_attribute,
                 group_base: args.group_base,
             };
-            set(session, &client, args.common, (None, Some(ldap), None)).await?;
+            set(session, &client, args.common, None, Some(ldap), None).await?;
         }
         SsoCommand::Saml(args) => {
             let (common, saml) = args.settings()?;
-            set(session, &client, common, (None, None, Some(saml))).await?;
+            set(session, &client, common, None, None, Some(saml)).await?;
         }
         SsoCommand::Delete(args) => {
             let question = "delete identity provider {} and all its users?";
@@ -242,7 +242,9 @@ async fn set(
     session: &Session,
     client: &Client,
     args: CommonArgs,
-    (open_id, ldap, saml): (Option<OpenIdSettings>, Option<LdapSettings>, Option<SamlSettings>),
+    open_id: Option<OpenIdSettings>,
+    ldap: Option<LdapSettings>,
+    saml: Option<SamlSettings>,
 ) -> Result<(), Failure> {
     let question = format!("secret for {} (leave empty to keep the current one)", args.name);
     let secret = match saml {

@@ -71,14 +71,14 @@ impl Reply {
     pub fn send(self, answer: Result<Answer, Refusal>) {
         let node = self.from;
         let answer = answer.map_err(|refusal| PeerError::Refused { node, refusal });
-        self.network.lock().send_answer((self.from, self.to), self.lane, answer, self.waiting);
+        self.network.lock().send_answer(self.from, self.to, self.lane, answer, self.waiting);
     }
 
     /// Responds with "connection refused".
     pub fn refuse(self) {
         let node = self.from;
         let error = PeerError::Unreachable { node, reason: "connection refused".into() };
-        self.network.lock().send_answer((self.from, self.to), self.lane, Err(error), self.waiting);
+        self.network.lock().send_answer(self.from, self.to, self.lane, Err(error), self.waiting);
     }
 }
 
@@ -226,7 +226,7 @@ impl Network {
                 Message::Request { from, to, lane, waiting, .. } if to == node => {
                     let reason = "connection reset".to_owned();
                     let error = PeerError::NoAnswer { node, reason };
-                    inner.send_answer((to, from), lane, Err(error), waiting);
+                    inner.send_answer(to, from, lane, Err(error), waiting);
                 }
                 // The caller no longer exists.
                 Message::Answer { to, .. } if to == node => {}
@@ -270,7 +270,8 @@ impl Inner {
 
     fn send_request(
         &mut self,
-        (from, to): (NodeId, NodeId),
+        from: NodeId,
+        to: NodeId,
         lane: Lane,
         mut request: Request,
         waiting: ResponseSlot,
@@ -281,7 +282,7 @@ impl Inner {
             self.tamper = Some(tamper);
             if let Some(answer) = forged {
                 self.events.push(format!("net {from} > {to} {name} gets a forged response"));
-                return self.send_answer((to, from), lane, Ok(answer), waiting);
+                return self.send_answer(to, from, lane, Ok(answer), waiting);
             }
         }
         let is_repeated = self.random.chance(self.weather.repeated_per_mille);
@@ -300,7 +301,8 @@ impl Inner {
 
     fn send_answer(
         &mut self,
-        (from, to): (NodeId, NodeId),
+        from: NodeId,
+        to: NodeId,
         lane: Lane,
         answer: CallResult,
         waiting: ResponseSlot,
@@ -358,7 +360,7 @@ impl Transport for Port {
         Box::pin(async move {
             let (sender, receiver) = oneshot::channel();
             let waiting: ResponseSlot = Arc::new(Mutex::new(Some(sender)));
-            self.network.lock().send_request((self.node, to), lane, request, waiting);
+            self.network.lock().send_request(self.node, to, lane, request, waiting);
             let answered = tokio::time::timeout(timeout, async {
                 match receiver.await {
                     Ok(answer) => answer,

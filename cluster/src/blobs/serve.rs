@@ -96,7 +96,7 @@ impl PeerBlobs {
                 None => return Ok(Answer::Offset(0)),
             },
         };
-        self.continue_upload(key, upload, (total_bytes, offset, bytes.0), place).await
+        self.continue_upload(key, upload, total_bytes, offset, bytes.0, place).await
     }
 
     /// Refreshes the age of a local blob that a peer uploads again, because a row referencing it
@@ -145,7 +145,9 @@ impl PeerBlobs {
         &self,
         key: Key,
         upload: SharedUpload,
-        (total_bytes, offset, bytes): (u64, u64, Vec<u8>),
+        total_bytes: u64,
+        offset: u64,
+        bytes: Vec<u8>,
         place: OwnedSemaphorePermit,
     ) -> Result<Answer, Refusal> {
         let guard = Arc::clone(&upload).lock_owned().await;

@@ -89,7 +89,8 @@ impl App {
         &self,
         identity: &Identity,
         name: &str,
-        (rules, unmatched): (Vec<Rule>, Outcome),
+        rules: Vec<Rule>,
+        unmatched: Outcome,
         renew: bool,
     ) -> Result<WebhookView, AppError> {
         self.allow(identity, Permission::UpdatePolicy)?;

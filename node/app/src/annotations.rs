@@ -154,7 +154,8 @@ impl App {
     pub async fn update_annotation(
         &self,
         identity: &Identity,
-        (digest, id): (&str, &str),
+        digest: &str,
+        id: &str,
         statement: Statement,
     ) -> Result<Annotation, AppError> {
         let digest =

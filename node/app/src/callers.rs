@@ -114,7 +114,9 @@ impl Callers {
     pub(crate) fn insert_allowed(
         &self,
         changes: u64,
-        (user, account, permission): (&str, &AccountName, Permission),
+        user: &str,
+        account: &AccountName,
+        permission: Permission,
         end: Timestamp,
     ) {
         let allowed = Allowed { user: user.to_owned(), account: account.clone(), permission };
@@ -141,7 +143,7 @@ mod tests {
         };
         let login = Arc::new(Login { user, is_enabled: true, external: None });
         callers.insert_login(1, &login);
-        callers.insert_allowed(1, ("ann", &account, Permission::GetImage), Timestamp(9));
+        callers.insert_allowed(1, "ann", &account, Permission::GetImage, Timestamp(9));
         assert!(callers.login(1, "ann").is_some() && callers.login(1, "bob").is_none());
         let until = |changes, account: &str, permission| {
             callers.allowed_until(changes, "ann", &account.into(), permission)

@@ -132,7 +132,7 @@ impl App {
         let policy_id = self.policy_to_use(identity, input.policy_id.as_deref()).await?;
         let base = match self.base_to_compare(&image, input.base.as_deref()).await? {
             Some(base) => {
-                Some(self.evaluate_base(identity, &base, (&tag, &policy_id), memory).await?)
+                Some(self.evaluate_base(identity, &base, &tag, &policy_id, memory).await?)
             }
             None => None,
         };
@@ -175,7 +175,8 @@ impl App {
         &self,
         identity: &Identity,
         base: &str,
-        (tag, policy_id): (&str, &str),
+        tag: &str,
+        policy_id: &str,
         memory: &MemoryBudget,
     ) -> Result<Verdict, AppError> {
         let image = self.analyzed_image(identity, base, Permission::GetImageEvaluation).await?;

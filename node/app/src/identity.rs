@@ -157,8 +157,7 @@ impl App {
                 self.directories(provider.map(|external| external.provider.as_str()))?;
             if !directories.is_empty() {
                 // In a place of its own: nearly all logins go on below, and would carry the room for it.
-                return Box::pin(self.authenticate_in(directories, (&name, password), source))
-                    .await;
+                return Box::pin(self.authenticate_in(directories, &name, password, source)).await;
             }
         }
         let stored = found.as_ref().map(|login| login.user.password_hash.as_str());
@@ -314,7 +313,7 @@ impl App {
         });
         match checked? {
             Ok(end) => {
-                callers.insert_allowed(changes, (&identity.user, account, permission), end);
+                callers.insert_allowed(changes, &identity.user, account, permission, end);
                 Ok(())
             }
             Err(rejection) if rejection.code == RejectionCode::UserNotFound => {

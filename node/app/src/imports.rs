@@ -227,7 +227,8 @@ impl App {
     pub async fn add_import_sbom(
         &self,
         identity: &Identity,
-        (subject, id): (Subject, &str),
+        subject: Subject,
+        id: &str,
         upload: DocumentUpload,
     ) -> Result<Part, AppError> {
         self.get_import(identity, subject, id)?;
@@ -248,10 +249,11 @@ impl App {
         &self,
         identity: &Identity,
         id: &str,
-        (kind, bytes): (PartKind, Vec<u8>),
+        kind: PartKind,
+        bytes: Vec<u8>,
     ) -> Result<Part, AppError> {
         self.get_import(identity, Subject::Image, id)?;
-        check_size("the document", &bytes, (IMPORT_PART_BYTES_MAX, "import documents"))?;
+        check_size("the document", &bytes, IMPORT_PART_BYTES_MAX, "import documents")?;
         let digest = Digest::of(&bytes);
         let blob = self.system().put_blob(bytes).await?;
         self.add_part(identity, id, Part { kind, digest, blob }).await
@@ -271,7 +273,8 @@ impl App {
     pub async fn finish_image_import(
         &self,
         identity: &Identity,
-        (id, contents): (&str, &[(PartKind, String)]),
+        id: &str,
+        contents: &[(PartKind, String)],
         new: &NewImage,
     ) -> Result<ImageView, AppError> {
         let import = self.get_import(identity, Subject::Image, id)?;
@@ -341,7 +344,7 @@ impl App {
     }
 
     async fn put_dockerfile(&self, text: Vec<u8>) -> Result<Digest, AppError> {
-        check_size("the Dockerfile", &text, (IMPORT_PART_BYTES_MAX, "import documents"))?;
+        check_size("the Dockerfile", &text, IMPORT_PART_BYTES_MAX, "import documents")?;
         if std::str::from_utf8(&text).is_err() {
             return Err(AppError::invalid("dockerfile must be UTF-8 text"));
         }
@@ -409,7 +412,8 @@ impl App {
     pub async fn finish_source_import(
         &self,
         identity: &Identity,
-        (id, sbom): (&str, &str),
+        id: &str,
+        sbom: &str,
         new: NewSource,
     ) -> Result<Source, AppError> {
         let import = self.get_import(identity, Subject::Source, id)?;
@@ -421,7 +425,7 @@ impl App {
         let blob = sent(&import, PartKind::Sbom, sbom)?;
         let _turn = self.document_turn(0).await;
         let sbom = self.system().imports().load_staged(blob).await?;
-        self.put_source(identity, new, (sbom, Some(id.to_owned()), None)).await
+        self.put_source(identity, new, sbom, Some(id.to_owned()), None).await
     }
 
     /// Makes a source repository of an SBOM, all at once. Doing it again changes nothing.
@@ -437,14 +441,16 @@ impl App {
         let vex = self.vex_beside(identity, vex).await?;
         let Received { bytes, turn, .. } = upload.finish().await?;
         let sbom = self.parse_sbom(&turn, bytes).await?;
-        self.put_source(identity, new, (sbom, None, vex)).await
+        self.put_source(identity, new, sbom, None, vex).await
     }
 
     async fn put_source(
         &self,
         identity: &Identity,
         new: NewSource,
-        (sbom, import, vex): (Sbom, Option<String>, Option<PutVex>),
+        sbom: Sbom,
+        import: Option<String>,
+        vex: Option<PutVex>,
     ) -> Result<Source, AppError> {
         let NewSource { name, build } = new;
         let StoredImport { result, .. } =
@@ -458,7 +464,7 @@ impl App {
     }
 }
 
-fn check_size(what: &str, bytes: &[u8], (most, limit): (usize, &str)) -> Result<(), AppError> {
+fn check_size(what: &str, bytes: &[u8], most: usize, limit: &str) -> Result<(), AppError> {
     if bytes.len() <= most {
         return Ok(());
     }

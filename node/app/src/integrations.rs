@@ -92,7 +92,8 @@ impl App {
         &self,
         identity: &Identity,
         uuid: &str,
-        (interval_s, health): (u32, Health),
+        interval_s: u32,
+        health: Health,
     ) -> Result<(), AppError> {
         self.allow(identity, Permission::ReportHealth)?;
         let (account, uuid) = (identity.account.clone(), uuid.to_owned());

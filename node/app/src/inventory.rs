@@ -100,7 +100,7 @@ impl App {
             };
             shared.merge_nodes(known.as_deref(), hour, NODE_FORGOTTEN_H);
         }
-        self.carry_ended((&identity.account, Runtime::Kubernetes, cluster), &mut parts).await?;
+        self.carry_ended(&identity.account, Runtime::Kubernetes, cluster, &mut parts).await?;
         self.store_report(identity, Runtime::Kubernetes, cluster, parts).await
     }
 
@@ -116,7 +116,7 @@ impl App {
     ) -> Result<(), AppError> {
         self.allow(identity, Permission::SyncInventory)?;
         let mut parts = BTreeMap::from([(String::new(), reported)]);
-        self.carry_ended((&identity.account, Runtime::Ecs, cluster), &mut parts).await?;
+        self.carry_ended(&identity.account, Runtime::Ecs, cluster, &mut parts).await?;
         self.store_report(identity, Runtime::Ecs, cluster, parts).await
     }
 

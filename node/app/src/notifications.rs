@@ -286,14 +286,15 @@ impl App {
         (kind, id): (Option<EndpointKind>, &str),
         input: &EndpointInput,
     ) -> Result<Endpoint, AppError> {
-        self.change_endpoint(identity, (kind, id), |_| Ok(input.clone())).await
+        self.change_endpoint(identity, kind, id, |_| Ok(input.clone())).await
     }
 
     /// Changes an endpoint by what it is now.
     async fn change_endpoint(
         &self,
         identity: &Identity,
-        (kind, id): (Option<EndpointKind>, &str),
+        kind: Option<EndpointKind>,
+        id: &str,
         change: impl Fn(&Endpoint) -> Result<EndpointInput, AppError> + Send + Sync,
     ) -> Result<Endpoint, AppError> {
         let permission = Permission::UpdateNotificationEndpointConfiguration;
@@ -357,7 +358,8 @@ impl App {
     pub async fn put_selector(
         &self,
         identity: &Identity,
-        (kind, id): (EndpointKind, &str),
+        kind: EndpointKind,
+        id: &str,
         selector: Selector,
     ) -> Result<Selector, AppError> {
         let is_new = selector.id.is_empty();
@@ -371,7 +373,7 @@ impl App {
             }
             Ok(EndpointInput { selectors: Some(selectors), ..Default::default() })
         };
-        self.change_endpoint(identity, (Some(kind), id), change).await?;
+        self.change_endpoint(identity, Some(kind), id, change).await?;
         Ok(selector)
     }
 
@@ -382,7 +384,8 @@ impl App {
     pub async fn delete_selector(
         &self,
         identity: &Identity,
-        (kind, id): (EndpointKind, &str),
+        kind: EndpointKind,
+        id: &str,
         selector: &str,
     ) -> Result<(), AppError> {
         let change = |known: &Endpoint| {
@@ -393,7 +396,7 @@ impl App {
             }
             Ok(EndpointInput { selectors: Some(selectors), ..Default::default() })
         };
-        self.change_endpoint(identity, (Some(kind), id), change).await.map(drop)
+        self.change_endpoint(identity, Some(kind), id, change).await.map(drop)
     }
 
     /// Sends a test to an endpoint: to a stored one, or to one that is only described. What of a stored one
@@ -408,7 +411,7 @@ impl App {
         input: &EndpointInput,
     ) -> Result<Tested, AppError> {
         self.allow(identity, Permission::CreateNotificationEndpointConfiguration)?;
-        let (endpoint, secrets) = self.described(identity, (kind, id), input).await?;
+        let (endpoint, secrets) = self.described(identity, kind, id, input).await?;
         let delivery = deliveries::test(identity, self.now(), random()?);
         let mut message = Message::of(&delivery, &endpoint.console_url);
         // A test is not kept.
@@ -427,7 +430,8 @@ impl App {
     async fn described(
         &self,
         identity: &Identity,
-        (kind, id): (Option<EndpointKind>, Option<&str>),
+        kind: Option<EndpointKind>,
+        id: Option<&str>,
         input: &EndpointInput,
     ) -> Result<(Endpoint, Secrets), AppError> {
         let known = id.map(|id| self.find_endpoint(identity, kind, id)).transpose()?;
@@ -451,11 +455,12 @@ impl App {
     pub async fn preview_endpoint(
         &self,
         identity: &Identity,
-        (kind, id): (Option<EndpointKind>, Option<&str>),
+        kind: Option<EndpointKind>,
+        id: Option<&str>,
         input: &EndpointInput,
     ) -> Result<(Preview, Message), AppError> {
         self.allow(identity, Permission::CreateNotificationEndpointConfiguration)?;
-        let (endpoint, _) = self.described(identity, (kind, id), input).await?;
+        let (endpoint, _) = self.described(identity, kind, id, input).await?;
         let delivery = deliveries::imagined(identity, self.now());
         let message = Message::of(&delivery, &endpoint.console_url);
         let rendered = self.system().notifications().render(&endpoint, &message).await?;

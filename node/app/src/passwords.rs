@@ -173,7 +173,8 @@ impl Passwords {
     /// Answers nothing itself when that was asked a moment ago.
     pub(crate) async fn check_elsewhere(
         &self,
-        (user, password): (&str, &str),
+        user: &str,
+        password: &str,
         source: Source,
         ask: impl Future<Output = Result<Option<Identity>, AppError>>,
     ) -> Result<Option<Identity>, AppError> {

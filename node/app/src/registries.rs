@@ -266,7 +266,8 @@ impl App {
     fn check_identity_access(
         &self,
         identity: &Identity,
-        (entry, password): (&PutRegistry, &str),
+        entry: &PutRegistry,
+        password: &str,
         reach: &Reach,
         was: Option<Access<'_>>,
     ) -> Result<(), AppError> {
@@ -345,7 +346,7 @@ impl App {
             registry,
         };
         self.check_identity(&entry, &password)?;
-        self.check_identity_access(identity, (&entry, &password), &reach, None)?;
+        self.check_identity_access(identity, &entry, &password, &reach, None)?;
         let pass =
             if validate { self.check_candidate(&entry, &password, &reach).await? } else { None };
         self.put_registry(identity, entry, reach, pass).await
@@ -418,11 +419,11 @@ impl App {
             None => String::new(),
         };
         self.check_identity(&entry, &password)?;
-        self.check_identity_access(identity, (&entry, &password), &reach, Some(was))?;
+        self.check_identity_access(identity, &entry, &password, &reach, Some(was))?;
         let pass =
             if validate { self.check_candidate(&entry, &password, &reach).await? } else { None };
         if is_kept && let Some(latest) = self.stored_registry(identity, name)? {
-            check_newer_password((&entry, &reach), &stored, &latest)?;
+            check_newer_password(&entry, &reach, &stored, &latest)?;
         }
         self.put_registry(identity, entry, reach, pass).await
     }

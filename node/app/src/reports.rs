@@ -126,7 +126,7 @@ impl App {
     ) -> Result<Download, AppError> {
         self.allow(identity, Permission::ViewReports)?;
         let may_see = self.allow(identity, Permission::ListRuntimeInventories).is_ok();
-        let table = self.open_report(&identity.account, definition, (may_see, limit)).await?;
+        let table = self.open_report(&identity.account, definition, may_see, limit).await?;
         Download::begin(table, format).await
     }
 
@@ -134,7 +134,8 @@ impl App {
         &self,
         account: &AccountName,
         definition: Definition,
-        (may_see_running, limit): (bool, Option<u64>),
+        may_see_running: bool,
+        limit: Option<u64>,
     ) -> Result<Table, AppError> {
         let (containers, not_added) = match may_see_running {
             true => {
@@ -247,7 +248,8 @@ impl App {
     pub async fn report_result(
         &self,
         identity: &Identity,
-        (name, id): (&str, &str),
+        name: &str,
+        id: &str,
         format: Format,
     ) -> Result<Download, AppError> {
         self.allow(identity, Permission::ViewReports)?;
@@ -288,7 +290,8 @@ impl App {
     pub async fn report_page(
         &self,
         identity: &Identity,
-        (id, is_global): (&str, bool),
+        id: &str,
+        is_global: bool,
         page: u64,
     ) -> Result<ResultPage, AppError> {
         let accounts = match is_global {

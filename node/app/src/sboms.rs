@@ -78,7 +78,8 @@ impl App {
         identity: &Identity,
         digest: &str,
         selection: &Selection,
-        (told, is_xml): (FindingDetails, bool),
+        told: FindingDetails,
+        is_xml: bool,
     ) -> Result<Vec<u8>, AppError> {
         let report = self.vulnerabilities(identity, digest, selection).await?;
         let sbom = self.system().results().sbom(&report.image).await?;

@@ -234,7 +234,8 @@ impl App {
     pub(crate) async fn authenticate_in(
         &self,
         directories: Vec<(Provider, Arc<Directory>)>,
-        (name, password): (&str, &str),
+        name: &str,
+        password: &str,
         source: Option<IpAddr>,
     ) -> Result<Identity, AppError> {
         let secret = Secret::new(password.to_owned());
@@ -253,7 +254,7 @@ impl App {
             trouble.map_or(Ok(None), Err)
         };
         let source = source.map(network);
-        let admitted = self.inner.passwords.check_elsewhere((name, password), source, ask).await?;
+        let admitted = self.inner.passwords.check_elsewhere(name, password, source, ask).await?;
         if let Some(identity) = admitted {
             return Ok(identity);
         }

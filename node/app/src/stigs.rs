@@ -81,7 +81,8 @@ impl App {
     pub async fn put_stig(
         &self,
         identity: &Identity,
-        (digest, id): (&str, Option<&str>),
+        digest: &str,
+        id: Option<&str>,
         profile: String,
         file: Vec<u8>,
     ) -> Result<Evaluation, AppError> {

@@ -39,7 +39,7 @@ fn tags(image: &Value) -> Vec<String> {
 }
 
 /// Looks for every tag in lists, and for every `step`th tag by name.
-async fn check(client: &Client, (name, digest): (&str, &str), step: usize) {
+async fn check(client: &Client, name: &str, digest: &str, step: usize) {
     let mut expected: Vec<String> = (0..TAGS).map(|number| format!("{name}:{number}")).collect();
     for tag in expected.iter().step_by(step) {
         let list = client.get(&format!("/v2/images?full_tag={tag}")).await.json();
@@ -65,9 +65,9 @@ async fn an_image_with_a_thousand_tags_is_found_by_each() {
     let digest = image["image_digest"].as_str().unwrap();
     let name = format!("{}/team/app", registry.host());
     tag(&node.admin, &name, digest).await;
-    check(&node.admin, (&name, digest), 1).await;
+    check(&node.admin, &name, digest, 1).await;
     node.restart().await;
-    check(&node.admin, (&name, digest), 50).await;
+    check(&node.admin, &name, digest, 50).await;
 
     let bytes = download(&node).await.bytes().await.unwrap();
     let (file, data_dir) = (node.path("backup"), node.path("restored"));
@@ -83,6 +83,6 @@ async fn an_image_with_a_thousand_tags_is_found_by_each() {
     restore(&file, &data_dir).unwrap();
     let config = Config { data_dir, ..node.config().clone() };
     let restored = Node::start(&config, None).await.unwrap();
-    check(&node.client_of(&restored), (&name, digest), 50).await;
+    check(&node.client_of(&restored), &name, digest, 50).await;
     restored.stop().await.unwrap();
 }

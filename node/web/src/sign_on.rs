@@ -76,7 +76,7 @@ pub(crate) async fn answer(
     let answered = match (place.strip_suffix("/callback"), place.strip_suffix("/metadata")) {
         (Some(provider), _) if is_form || request.method() == Method::GET => {
             let form = is_form.then_some(body);
-            handle_callback(&client, templates, provider, (request, form)).await
+            handle_callback(&client, templates, provider, request, form).await
         }
         _ if request.method() != Method::GET => Err(PageError::method_not_allowed()),
         (None, Some(provider)) => {
@@ -125,7 +125,8 @@ async fn handle_callback(
     client: &Client,
     templates: &Templates,
     provider: &str,
-    (request, form): (&Request<()>, Option<Body>),
+    request: &Request<()>,
+    form: Option<Body>,
 ) -> Result<Response, PageError> {
     let headers: &HeaderMap = request.headers();
     let kept = cookie(headers, PENDING).unwrap_or_default();

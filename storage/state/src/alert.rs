@@ -99,7 +99,8 @@ pub enum TagStatus {
 pub fn tag_status(
     view: &dyn View,
     account: &AccountName,
-    (tag, policy): (&str, &str),
+    tag: &str,
+    policy: &str,
 ) -> Read<TagStatus> {
     if policy::active(view, account)?.is_none_or(|active| active.id != policy) {
         return Ok(TagStatus::Gone(format!("the policy {policy} is not active any more")));
@@ -153,7 +154,7 @@ pub(crate) fn on_evaluation(work: &mut Work<'_, '_>, verdict: &Evaluation) -> Re
     if verdict.action == Action::Stop && !policies.contains(&verdict.policy) {
         policies.push(verdict.policy.clone());
     }
-    policies.iter().try_for_each(|policy| settle(work, &verdict.account, (&verdict.tag, policy)))
+    policies.iter().try_for_each(|policy| settle(work, &verdict.account, &verdict.tag, policy))
 }
 
 /// Extracts the policy from an [`at::alert_of`] key.
@@ -163,17 +164,13 @@ fn policy_of(key: &[u8]) -> Option<String> {
     reader.text()
 }
 
-fn settle(
-    work: &mut Work<'_, '_>,
-    account: &AccountName,
-    (tag, policy): (&str, &str),
-) -> Result<()> {
+fn settle(work: &mut Work<'_, '_>, account: &AccountName, tag: &str, policy: &str) -> Result<()> {
     let place = at::alert_of(account, tag, policy);
     let known = match row::counter(&work.txn, place.clone())? {
         0 => None,
         number => numbered(&work.txn, account, number)?,
     };
-    let reason = match (tag_status(&work.txn, account, (tag, policy))?, known) {
+    let reason = match (tag_status(&work.txn, account, tag, policy)?, known) {
         (TagStatus::Unknown, _) => return Ok(()),
         (TagStatus::Fails(verdict), None) => return open(work, &verdict),
         (TagStatus::Fails(verdict), Some(alert)) => {
@@ -211,14 +208,15 @@ fn open(work: &mut Work<'_, '_>, verdict: &Evaluation) -> Result<()> {
     let place = at::alert_of(&alert.account, &alert.tag, &alert.policy);
     row::set_counter(&mut work.txn, place, alert.number)?;
     put(work, &alert)?;
-    record_alert_event(work, &alert, ("user.alert.opened", message::alert_opened()))
+    record_alert_event(work, &alert, "user.alert.opened", message::alert_opened())
 }
 
 /// Records an event for the alert.
 fn record_alert_event(
     work: &mut Work<'_, '_>,
     alert: &Alert,
-    (kind, message): (&'static str, Message),
+    kind: &'static str,
+    message: Message,
 ) -> Result<()> {
     let mut details = vec![
         ("alert".to_owned(), alert.id()),
@@ -274,7 +272,7 @@ fn close(work: &mut Work<'_, '_>, alert: Alert, closed: Closed) -> Result<Alert>
         }
     }
     row::set_counter(&mut work.txn, counter, count)?;
-    record_alert_event(work, &alert, ("user.alert.closed", message::alert_closed()))?;
+    record_alert_event(work, &alert, "user.alert.closed", message::alert_closed())?;
     Ok(alert)
 }
 
@@ -313,7 +311,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
             let most = tags.len().max(images.len());
             bounded(most, ALERTS_SETTLED_MAX, "alerts or images", "ALERTS_SETTLED_MAX")?;
             for (tag, policy) in tags {
-                settle(work, account, (tag, policy))?;
+                settle(work, account, tag, policy)?;
             }
             for digest in images {
                 refresh::queue_reevaluation(work, account, digest)?;
@@ -383,7 +381,7 @@ fn raise(work: &mut Work<'_, '_>, account: &AccountName, id: &str) -> Result<()>
     if alert.closed.is_none() || row::counter(&work.txn, place)? != alert.number {
         return Ok(());
     }
-    match tag_status(&work.txn, account, (&alert.tag, &alert.policy))? {
+    match tag_status(&work.txn, account, &alert.tag, &alert.policy)? {
         TagStatus::Fails(verdict) => open(work, &verdict),
         TagStatus::Passes | TagStatus::Unknown | TagStatus::Gone(_) => Ok(()),
     }

@@ -105,7 +105,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
             refresh::queue_reevaluation(work, account, digest)?;
             Ok(Answer::Count(1))
         }
-        Change::Carry { account, from, to, ids } => carry(work, account, (from, to), ids),
+        Change::Carry { account, from, to, ids } => carry(work, account, from, to, ids),
         Change::End => end(work),
     }
 }
@@ -209,7 +209,8 @@ fn remove(work: &mut Work<'_, '_>, annotation: &Annotation) -> Result<()> {
 fn carry(
     work: &mut Work<'_, '_>,
     account: &AccountName,
-    (from, to): (&Digest, &Digest),
+    from: &Digest,
+    to: &Digest,
     ids: &[String],
 ) -> Result<Answer> {
     if ids.len() > VULN_ANNOTATIONS_MAX {

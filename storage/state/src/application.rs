@@ -122,18 +122,18 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
             )
         }
         Change::RenameVersion { account, application, id, name } => {
-            let known = existing_version(work, (account, application, id))?;
+            let known = existing_version(work, account, application, id)?;
             let name = name.trim().to_owned();
             put_version(work, Version { name, last_updated: work.at(), ..known })
         }
         Change::DeleteVersion { account, application, id } => {
-            existing_version(work, (account, application, id))?;
+            existing_version(work, account, application, id)?;
             delete_all(work, &parts_of(account, application).text(id))?;
             row::delete(&mut work.txn, versions_of(account, application).text(id))?;
             Ok(Answer::Done)
         }
         Change::Compose { account, application, id, add, remove } => {
-            let known = existing_version(work, (account, application, id))?;
+            let known = existing_version(work, account, application, id)?;
             compose(work, known, add, remove)
         }
     }
@@ -152,7 +152,9 @@ fn existing(work: &Work<'_, '_>, account: &AccountName, id: &str) -> Result<Appl
 
 fn existing_version(
     work: &Work<'_, '_>,
-    (account, application, id): (&AccountName, &str, &str),
+    account: &AccountName,
+    application: &str,
+    id: &str,
 ) -> Result<Version> {
     match row::get(&work.txn, versions_of(account, application).text(id))? {
         Some(known) => Ok(known),

@@ -67,7 +67,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
             within(images.len(), ARCHIVE_IMAGES_MAX, "ARCHIVE_IMAGES_MAX")?;
             let mut moved = Vec::with_capacity(images.len());
             for (digest, size_bytes) in images {
-                moved.push(archive(work, (account, digest), *size_bytes, rule.as_ref())?);
+                moved.push(archive(work, account, digest, *size_bytes, rule.as_ref())?);
             }
             let digests = images.iter().map(|(digest, _)| digest);
             let fact = ("system.analysis_archive.image_archived", message::images_archived());
@@ -139,7 +139,8 @@ fn done<'a>(digests: impl Iterator<Item = &'a Digest>, moved: &[Moved]) -> Vec<&
 
 fn archive(
     work: &mut Work<'_, '_>,
-    (account, digest): (&AccountName, &Digest),
+    account: &AccountName,
+    digest: &Digest,
     size_bytes: u64,
     rule: Option<&String>,
 ) -> Result<Moved> {

@@ -50,11 +50,11 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
                 );
             }
             let (number, created_at) = (work.fresh(), work.at());
-            put(work, (account, rule), number, created_at)?
+            put(work, account, rule, number, created_at)?
         }
         Change::Update { id, rule, .. } => {
             let Correction { number, created_at, .. } = existing(work, account, id)?;
-            put(work, (account, rule), number, created_at)?
+            put(work, account, rule, number, created_at)?
         }
         Change::Delete { id, .. } => {
             let known = existing(work, account, id)?;
@@ -77,7 +77,8 @@ fn existing(work: &Work<'_, '_>, account: &AccountName, id: &str) -> Result<Corr
 
 fn put(
     work: &mut Work<'_, '_>,
-    (account, rule): (&AccountName, &Rule),
+    account: &AccountName,
+    rule: &Rule,
     number: u64,
     created_at: kedge_artifact::time::Timestamp,
 ) -> Result<Answer> {

@@ -48,7 +48,7 @@ pub(crate) fn held(
     let mut found = Vec::new();
     for inside in of_user(view, user)?.groups {
         if let Some(group) = get(view, &inside.group)? {
-            found.extend(through(view, (&group, &inside), user, account)?);
+            found.extend(through(view, &group, &inside, user, account)?);
         }
     }
     Ok(found)
@@ -57,7 +57,8 @@ pub(crate) fn held(
 /// Returns the roles that a user holds through one group.
 fn through(
     view: &dyn View,
-    (group, inside): (&Group, &InGroup),
+    group: &Group,
+    inside: &InGroup,
     user: &str,
     account: Option<&AccountName>,
 ) -> std::result::Result<Vec<HeldRole>, StateError> {
@@ -96,7 +97,7 @@ pub(crate) fn of_account(
     for Membership { user, groups: inside } in memberships(view)? {
         for inside in inside {
             if let Some(group) = groups.iter().find(|group| group.id == inside.group) {
-                found.extend(through(view, (group, &inside), &user, Some(account))?);
+                found.extend(through(view, group, &inside, &user, Some(account))?);
             }
         }
     }

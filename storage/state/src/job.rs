@@ -289,7 +289,8 @@ pub(crate) fn fail(
 /// not counted.
 pub(crate) fn postpone(
     work: &mut Work<'_, '_>,
-    (id, epoch): (JobId, Epoch),
+    id: JobId,
+    epoch: Epoch,
     failure: &Failure,
     until: Timestamp,
 ) -> Result<()> {

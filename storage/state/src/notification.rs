@@ -72,7 +72,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
         Change::Take { limit, until, busy } => send::take(work, *limit, *until, busy),
         Change::Report(outcomes) => send::report(work, outcomes),
         Change::Resend { account, numbers } => send::resend(work, account, numbers),
-        Change::Remind { before, now, endings } => remind(work, (*before, *now), endings),
+        Change::Remind { before, now, endings } => remind(work, *before, *now, endings),
         Change::Wake { account, id } => {
             send::wake(work, account, id)?;
             Ok(Answer::Done)
@@ -91,7 +91,8 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
 /// Records one reminder event for each item that expires soon.
 fn remind(
     work: &mut Work<'_, '_>,
-    (before, now): (ReminderCursor, ReminderCursor),
+    before: ReminderCursor,
+    now: ReminderCursor,
     endings: &[Expiry],
 ) -> Result<Answer> {
     if endings.len() > PAGE_ROWS_MAX {

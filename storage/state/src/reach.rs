@@ -90,7 +90,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
             Ok(Answer::Done)
         }
         Change::Wait { job, epoch, failure, until } => {
-            job::postpone(work, (*job, *epoch), failure, *until)?;
+            job::postpone(work, *job, *epoch, failure, *until)?;
             Ok(Answer::Done)
         }
     }

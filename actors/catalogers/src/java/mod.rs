@@ -151,7 +151,7 @@ impl Walk {
         });
         let coordinates = self.coordinates(&archive, &interesting, place);
         let manifest = manifest.unwrap_or_default();
-        let itself = self.identify(place, depth, coordinates, (&manifest, &interesting.signs));
+        let itself = self.identify(place, depth, coordinates, &manifest, &interesting.signs);
         let itself = self.record_nesting(outer, itself);
         if !interesting.nested.is_empty() && depth == NESTING_MAX {
             self.degraded(
@@ -333,7 +333,8 @@ impl Walk {
         place: &str,
         depth: usize,
         coordinates: Vec<Coordinates>,
-        (manifest, signs): (&Manifest, &MemberEvidence<'_>),
+        manifest: &Manifest,
+        signs: &MemberEvidence<'_>,
     ) -> ArchivePackages {
         let file = names::parse(place);
         let own = itself(&file, &coordinates, manifest);

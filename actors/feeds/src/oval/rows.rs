@@ -51,7 +51,7 @@ impl Reader<'_> {
         let mut affected = Vec::new();
         for (key, tests) in &grouped {
             let build = build_after(&grouped, key, tests);
-            let rows = self.rows(key, (tests, build), definition, &vulnerability.id);
+            let rows = self.rows(key, tests, build, definition, &vulnerability.id);
             if let Some(scope) = inherited_scope(&grouped, key) {
                 let lend = |row: &Affected| Affected { scope: scope.clone(), ..row.clone() };
                 affected.extend(rows.iter().map(lend));
@@ -138,7 +138,8 @@ impl Reader<'_> {
     fn rows(
         &self,
         key: &Key<'_>,
-        (tests, build): (&Tests<'_>, Option<&str>),
+        tests: &Tests<'_>,
+        build: Option<&str>,
         definition: &Definition,
         id: &str,
     ) -> Vec<Affected> {
@@ -160,7 +161,7 @@ impl Reader<'_> {
             };
             let conditions: Vec<&VersionCondition> =
                 tests.iter().filter(here).map(|(conditions, _)| *conditions).collect();
-            for mut row in versions(scope, name, level, (&conditions, build)) {
+            for mut row in versions(scope, name, level, &conditions, build) {
                 if self.dialect == Dialect::Oracle {
                     row.qualifiers.module = Some(key.module.to_owned());
                     row.fix.advisory = id.to_owned();
@@ -196,7 +197,8 @@ fn versions(
     scope: &Scope,
     name: &str,
     level: Level,
-    (condition, build): (&[&VersionCondition], Option<&str>),
+    condition: &[&VersionCondition],
+    build: Option<&str>,
 ) -> Vec<Affected> {
     let mut rows = Vec::new();
     let mut fixes: Vec<&str> = Vec::new();

@@ -67,11 +67,7 @@ fn first<'a>(texts: &[&'a str]) -> Option<&'a str> {
 }
 
 /// Serializes an OpenVEX 0.2.0 document. `products` lists all products in the statements.
-fn openvex_document(
-    (products, author): (&[String], &str),
-    statements: &[Value],
-    at: &str,
-) -> Vec<u8> {
+fn openvex_document(products: &[String], author: &str, statements: &[Value], at: &str) -> Vec<u8> {
     let document = json!({
         "@context": "https://openvex.dev/ns/v0.2.0",
         "@id": urn(&json!([products, author, statements]).to_string()),
@@ -147,7 +143,7 @@ pub fn openvex_of_all(author: &str, all: &[Export]) -> Vec<u8> {
     };
     let statements: Vec<Value> = merged.into_iter().map(statement).collect();
     let products: Vec<String> = all.iter().flat_map(|export| &export.products).cloned().collect();
-    openvex_document((&products, author), &statements, &at)
+    openvex_document(&products, author, &statements, &at)
 }
 
 impl Export {
@@ -161,7 +157,7 @@ impl Export {
     pub fn openvex(&self) -> Vec<u8> {
         let statement = |entry| openvex_statement(self.products.iter(), entry);
         let statements: Vec<Value> = self.statements.iter().map(statement).collect();
-        openvex_document((&self.products, &self.author), &statements, &self.at())
+        openvex_document(&self.products, &self.author, &statements, &self.at())
     }
 
     /// Returns the image's CycloneDX reference.
@@ -240,7 +236,7 @@ impl Export {
             out.create_element("vulnerabilities").write_inner_content(|out| {
                 let mut all = self.analyses().into_iter();
                 all.try_for_each(|((id, analysis), about)| {
-                    vulnerability(out, (&id, &analysis), &about)
+                    vulnerability(out, &id, &analysis, &about)
                 })
             })?;
             Ok(())
@@ -327,7 +323,8 @@ fn component(out: &mut Out, kind: &str, purl: &str) -> io::Result<()> {
 
 fn vulnerability(
     out: &mut Out,
-    (id, analysis): (&str, &Analysis),
+    id: &str,
+    analysis: &Analysis,
     about: &BTreeSet<String>,
 ) -> io::Result<()> {
     out.create_element("vulnerability").write_inner_content(|out| {

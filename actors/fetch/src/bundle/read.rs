@@ -117,20 +117,21 @@ pub(super) fn verify(file: &Path, keys: &[PublicKey]) -> Result<(), BundleError>
     let mut head = Head::read(file)?;
     head.check(keys)?;
     let manifest = head.manifest()?;
-    stream_payload(&mut head, &manifest, (&mut io::sink(), file))
+    stream_payload(&mut head, &manifest, &mut io::sink(), file)
 }
 
 /// Copies the payload to a file and verifies its digest.
 fn copy(head: &mut Head, manifest: &Manifest, to: &Path) -> Result<(), BundleError> {
     let mut out = File::create(to).map_err(at(to))?;
-    stream_payload(head, manifest, (&mut out, to))?;
+    stream_payload(head, manifest, &mut out, to)?;
     out.sync_all().map_err(at(to))
 }
 
 fn stream_payload(
     head: &mut Head,
     manifest: &Manifest,
-    (out, to): (&mut dyn Write, &Path),
+    out: &mut dyn Write,
+    to: &Path,
 ) -> Result<(), BundleError> {
     let mut digest = Sha256::new();
     let mut buffer = vec![0; 256 << 10];

@@ -13,7 +13,8 @@ use crate::fixture::*;
 fn explain(
     id: &str,
     name: Option<&str>,
-    (distro, packages): (&str, Vec<Package>),
+    distro: &str,
+    packages: Vec<Package>,
     feed: &Feed,
 ) -> Vec<Reason> {
     let (os, version) = distro.split_once(' ').expect("a name and a version");
@@ -25,7 +26,7 @@ fn explain(
 
 /// Returns the strongest reason.
 fn first(id: &str, packages: Vec<Package>, feed: &Feed) -> (ReasonKind, String) {
-    let reason = explain(id, None, ("debian 12", packages), feed).remove(0);
+    let reason = explain(id, None, "debian 12", packages, feed).remove(0);
     (reason.kind, reason.text)
 }
 
@@ -68,7 +69,7 @@ fn aliases_lead_to_the_reason_too() {
     ];
     let feed = feed(rows);
     for id in ["CVE-1", "GHSA-1", "CVE-2"] {
-        let reasons = explain(id, None, ("debian 12", vec![package(Npm, "x", "1.5.0")]), &feed);
+        let reasons = explain(id, None, "debian 12", vec![package(Npm, "x", "1.5.0")], &feed);
         assert_eq!(reasons[0].kind, ReasonKind::Fixed, "{id}");
         assert_eq!(reasons[0].package_name, "x 1.5.0");
         assert_eq!(reasons[0].scope, "npm");
@@ -85,7 +86,7 @@ fn modules_owners_and_packages_without_a_version() {
         vec![package]
     };
     let modular = feed(vec![row("rhel:8", "nodejs", "CVE-1").module("nodejs:18")]);
-    let reasons = explain("CVE-1", None, ("rhel 8", node("nodejs:16:1:a")), &modular);
+    let reasons = explain("CVE-1", None, "rhel 8", node("nodejs:16:1:a"), &modular);
     assert_eq!(reasons[0].kind, ReasonKind::OtherModule);
     assert_eq!(reasons[0].text, "only in module nodejs:18");
 
@@ -124,14 +125,14 @@ fn a_package_can_be_selected_by_any_of_its_names() {
     };
     let feed = feed(vec![row("debian:12", "openssl", "CVE-1").fixed("2.0-1")]);
     for name in ["libssl3", "openssl", "pkg:deb/libssl3@3.0-1"] {
-        let reasons = explain("CVE-1", Some(name), ("debian 12", packages()), &feed);
+        let reasons = explain("CVE-1", Some(name), "debian 12", packages(), &feed);
         let kinds: Vec<ReasonKind> = reasons.iter().map(|reason| reason.kind).collect();
         assert_eq!(kinds, [ReasonKind::Fixed], "{name}");
     }
-    let reasons = explain("CVE-1", Some("curl"), ("debian 12", packages()), &feed);
+    let reasons = explain("CVE-1", Some("curl"), "debian 12", packages(), &feed);
     assert_eq!(reasons[0].kind, ReasonKind::NoSuchPackage);
     // Without a package filter, the gaps are reported too.
-    let reasons = explain("CVE-1", None, ("debian 12", packages()), &feed);
+    let reasons = explain("CVE-1", None, "debian 12", packages(), &feed);
     assert_eq!(reasons[1].kind, ReasonKind::NoData);
     assert_eq!(reasons[1].scope, "rubygems");
 }

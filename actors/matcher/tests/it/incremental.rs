@@ -53,8 +53,10 @@ fn data(codes: &[Code], exploited: &BTreeSet<usize>) -> Feed {
 
 /// Returns the differences between two generations.
 fn difference(
-    (old, new): (&[Code], &[Code]),
-    (was, is): (&BTreeSet<usize>, &BTreeSet<usize>),
+    old: &[Code],
+    new: &[Code],
+    was: &BTreeSet<usize>,
+    is: &BTreeSet<usize>,
 ) -> DataChanges {
     let mut touched = DataChanges::default();
     let gone = old.iter().filter(|code| !new.contains(code));
@@ -95,7 +97,7 @@ proptest! {
         let (old, new) = (data(&rows, &exploited), data(&changed, &later));
         let earlier = kedge_matcher::find_matches(&sbom, &old, &options);
         let whole = kedge_matcher::find_matches(&sbom, &new, &options);
-        let touched = difference((&rows, &changed), (&exploited, &later));
+        let touched = difference(&rows, &changed, &exploited, &later);
         let shelf = AdvisoryCache::new();
         let matching = Matching { sbom: &sbom, source: &new, options: &options, cache: &shelf };
         prop_assert_eq!(matching.find_again(&earlier, &touched), Some(whole));

@@ -34,7 +34,7 @@ pub(crate) fn severity(name: &str) -> u8 {
     }
 }
 
-fn written(topic: &Topic, (name, level): (&str, &str), fields: Fields<'_>) -> Line {
+fn written(topic: &Topic, name: &str, level: &str, fields: Fields<'_>) -> Line {
     let severity = severity(level);
     let fields = fields.into_iter().filter(|(_, text)| !text.is_empty());
     let fields: Vec<String> = fields.map(|(key, text)| format!("{key}={}", value(text))).collect();
@@ -62,7 +62,7 @@ pub(crate) fn lines(message: &Message) -> Vec<Line> {
                 ("cs1", one.id.as_str()),
                 ("cnt", images.as_str()),
             ]);
-            lines.push(written(topic, (VULNERABILITY, &one.severity), fields));
+            lines.push(written(topic, VULNERABILITY, &one.severity, fields));
         }
         if !topic.vulnerabilities.is_empty() {
             continue;
@@ -76,7 +76,7 @@ pub(crate) fn lines(message: &Message) -> Vec<Line> {
                 ("cs1", one.id.as_str()),
                 ("msg", one.note.as_str()),
             ]);
-            lines.push(written(topic, (&topic.message, &topic.level), fields));
+            lines.push(written(topic, &topic.message, &topic.level, fields));
         }
     }
     lines

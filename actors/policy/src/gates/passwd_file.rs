@@ -92,7 +92,8 @@ fn content_not_available(rule: &Rule<'_>, sink: &mut Sink<'_, '_>) -> Result<(),
 fn listed(
     rule: &Rule<'_>,
     sink: &mut Sink,
-    (what, param): (&str, &str),
+    what: &str,
+    param: &str,
     of: fn(&Account) -> &str,
 ) -> Result<(), CannotEvaluate> {
     let denied = rule.params.list(param);
@@ -108,19 +109,19 @@ fn listed(
 }
 
 fn usernames(rule: &Rule<'_>, sink: &mut Sink<'_, '_>) -> Result<(), CannotEvaluate> {
-    listed(rule, sink, ("user", "user_names"), |account| &account.name)
+    listed(rule, sink, "user", "user_names", |account| &account.name)
 }
 
 fn userids(rule: &Rule<'_>, sink: &mut Sink<'_, '_>) -> Result<(), CannotEvaluate> {
-    listed(rule, sink, ("uid", "user_ids"), |account| &account.uid)
+    listed(rule, sink, "uid", "user_ids", |account| &account.uid)
 }
 
 fn groupids(rule: &Rule<'_>, sink: &mut Sink<'_, '_>) -> Result<(), CannotEvaluate> {
-    listed(rule, sink, ("gid", "group_ids"), |account| &account.gid)
+    listed(rule, sink, "gid", "group_ids", |account| &account.gid)
 }
 
 fn shells(rule: &Rule<'_>, sink: &mut Sink<'_, '_>) -> Result<(), CannotEvaluate> {
-    listed(rule, sink, ("shell", "shells"), |account| &account.shell)
+    listed(rule, sink, "shell", "shells", |account| &account.shell)
 }
 
 fn full_entry(rule: &Rule<'_>, sink: &mut Sink<'_, '_>) -> Result<(), CannotEvaluate> {

@@ -160,7 +160,7 @@ pub(super) fn bom<'a>(sbom: &'a Sbom, info: &'a DocumentInfo, version: CycloneDx
     let mut components: Vec<Component<'_>> = sbom.distro.iter().map(operating_system).collect();
     let brought = OwnedBinaries::of(sbom);
     let packages = sbom.packages.iter();
-    components.extend(packages.map(|found| component(found, (&edges, &brought), version)));
+    components.extend(packages.map(|found| component(found, &edges, &brought, version)));
     Bom {
         schema: format!("http://cyclonedx.org/schema/bom-{}.schema.json", version.as_str()),
         bom_format: "CycloneDX",
@@ -220,7 +220,8 @@ fn operating_system(distro: &Distro) -> Component<'_> {
 
 fn component<'a>(
     package: &'a Package,
-    (edges, brought): (&Edges<'a>, &OwnedBinaries<'a>),
+    edges: &Edges<'a>,
+    brought: &OwnedBinaries<'a>,
     version: CycloneDx,
 ) -> Component<'a> {
     let mut extras = Extras::of(package, brought);

@@ -144,7 +144,8 @@ impl Amazon {
 
     async fn send(
         &self,
-        (url, scope): (&Url, &Scope<'_>),
+        url: &Url,
+        scope: &Scope<'_>,
         mut headers: HeaderMap,
         body: Vec<u8>,
         keys: &Keys,
@@ -210,7 +211,7 @@ impl Amazon {
         let kind = HeaderValue::from_static("application/x-www-form-urlencoded; charset=utf-8");
         headers.insert(CONTENT_TYPE, kind);
         let scope = Scope { region, service: "sts" };
-        let (status, answer) = self.send((&url, &scope), headers, body, own).await?;
+        let (status, answer) = self.send(&url, &scope, headers, body, own).await?;
         let text = std::str::from_utf8(&answer).unwrap_or_default();
         let value = |name: &str| element(text, name).filter(|value| !value.is_empty());
         match (value("AccessKeyId"), value("SecretAccessKey"), value("SessionToken")) {
@@ -232,7 +233,7 @@ impl Amazon {
         headers.insert("x-amz-target", target.map_err(|error| Error::Setup(error.to_string()))?);
         let scope = Scope { region: &account.region, service: "ecs" };
         let body = about.to_string().into_bytes();
-        let (status, answer) = self.send((&url, &scope), headers, body, &keys).await?;
+        let (status, answer) = self.send(&url, &scope, headers, body, &keys).await?;
         if status != 200 {
             // The keys may have been revoked, so fetch new ones for the next attempt.
             self.keys.lock().remove(account);

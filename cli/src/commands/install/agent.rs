@@ -93,7 +93,7 @@ pub(super) async fn print(session: &Session, args: AgentArgs) -> Result<(), Fail
     })?;
     let node = args.node.clone().unwrap_or_else(|| client.node().to_owned());
     let authority = authority.unwrap_or_default();
-    let values = values(&args, (&node, &authority, made.key.expose()), issued.as_ref());
+    let values = values(&args, &node, &authority, made.key.expose(), issued.as_ref());
     session.out.print(fill(MANIFESTS, &values)?.as_bytes())?;
     if let Some(path) = &args.new_certificate {
         let (name, namespace, path) = (&args.name, &args.namespace, path.display());
@@ -125,7 +125,9 @@ fn issue(args: &AgentArgs, path: &Path) -> Result<ServiceCertificate, Failure> {
 
 fn values(
     args: &AgentArgs,
-    (node, authority, key): (&str, &str, &str),
+    node: &str,
+    authority: &str,
+    key: &str,
     issued: Option<&ServiceCertificate>,
 ) -> TemplateValues {
     let secret = issued.map(|_| format!("{}-tls", args.name)).or_else(|| args.certificate.clone());
@@ -180,7 +182,7 @@ mod tests {
     }
 
     fn manifests(certificate: Option<&str>, authority: &str) -> String {
-        let values = values(&args(certificate), ("https://node", authority, "key"), None);
+        let values = values(&args(certificate), "https://node", authority, "key", None);
         fill(MANIFESTS, &values).unwrap()
     }
 
@@ -189,7 +191,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let (args, path) = (args(None), folder.path().join("ca.pem"));
         let issued = issue(&args, &path).unwrap();
-        let values = values(&args, ("https://node", "", "key"), Some(&issued));
+        let values = values(&args, "https://node", "", "key", Some(&issued));
         let text = fill(MANIFESTS, &values).unwrap();
         let secret = text.split("\n---\n").find(|it| it.contains("kubernetes.io/tls")).unwrap();
         assert!(yaml::document(secret).is_ok() && secret.contains("name: kedge-agent-tls\n"));

@@ -63,7 +63,7 @@ pub(super) async fn run(session: &Session, args: RunArgs) -> Result<(), Failure>
     let RunArgs { name, filters, limit, output } = args;
     let known = session.client()?.call(ListReportTemplates {}).await?;
     if known.templates.iter().any(|template| template.name == name) {
-        return template(session, &name, (filters, limit), &output).await;
+        return template(session, &name, filters, limit, &output).await;
     }
     let (chosen, columns) = filters.chosen();
     if !chosen.is_empty() || !columns.is_empty() || limit.is_some() {
@@ -93,13 +93,14 @@ fn unknown(name: &str) -> Failure {
 
 /// `vuln export`: the findings of all images.
 pub(crate) async fn export(session: &Session, args: ExportArgs) -> Result<(), Failure> {
-    template(session, "vulnerabilities", (args.filters, None), &args.output).await
+    template(session, "vulnerabilities", args.filters, None, &args.output).await
 }
 
 async fn template(
     session: &Session,
     name: &str,
-    (filters, limit): (Filters, Option<u64>),
+    filters: Filters,
+    limit: Option<u64>,
     output: &ReportOutput,
 ) -> Result<(), Failure> {
     let format = Some(output.output.format.0.to_owned());
@@ -125,7 +126,7 @@ pub(super) async fn write(
     };
     let failed = |error: std::io::Error| Failure::file(path, &error);
     let mut draft = Draft::next_to(path, Draft::READABLE).map_err(failed)?;
-    let count = receive(response, (&mut draft, path.as_path()), &stage, "report").await?;
+    let count = receive(response, &mut draft, path.as_path(), &stage, "report").await?;
     draft.publish().map_err(failed)?;
     drop(stage);
     session.ui.finished("Written", &written(path, count));

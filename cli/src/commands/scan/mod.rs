@@ -190,7 +190,7 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
     filter(&mut matches, &args);
     let stale = check_age(session, &matches, args.max_db_age);
     let evaluation =
-        policy.map(|policy| evaluate_policy(&policy, &content, (&matches, published.as_ref())));
+        policy.map(|policy| evaluate_policy(&policy, &content, &matches, published.as_ref()));
     let specs = if args.output.is_empty() { &DEFAULT[..] } else { &args.output };
     if !specs.iter().any(|spec| matches!(spec.format, ScanFormat::Table | ScanFormat::Wide)) {
         print_secrets(session, &content);
@@ -346,7 +346,7 @@ pub(crate) async fn verdict(
     let published = published(Some(&policy), dataset, &content)?;
     let options = MatchOptions::default();
     let matches = find(session, &content, Arc::clone(dataset), options).await?;
-    Ok(evaluate_policy(&policy, &content, (&matches, published.as_ref())))
+    Ok(evaluate_policy(&policy, &content, &matches, published.as_ref()))
 }
 
 /// Loads package registry metadata if the policy needs it.
@@ -368,7 +368,8 @@ fn published(
 fn evaluate_policy(
     policy: &Policy,
     content: &Content,
-    (matches, published): (&Matches, Option<&PublishedVersions>),
+    matches: &Matches,
+    published: Option<&PublishedVersions>,
 ) -> Evaluation {
     let mut sbom = Cow::Borrowed(&content.sbom);
     if content.analysis.is_none() && sbom.target.kind == TargetKind::Image {

@@ -46,7 +46,7 @@ pub(super) async fn run(session: &Session, args: BackupArgs) -> Result<(), Failu
     let request = BackupRequest { passphrase: Secret::new(text.clone()), base };
     let failed = |error: std::io::Error| Failure::file(path, &error);
     let mut draft = Draft::next_to(path, Draft::PRIVATE).map_err(failed)?;
-    let contents = write(session, &request, (&mut draft, path), &text).await?;
+    let contents = write(session, &request, &mut draft, path, &text).await?;
     draft.publish_new().map_err(failed)?;
     let size = std::fs::metadata(path).map_or(0, |metadata| metadata.len());
     session.ui.finished(
@@ -81,13 +81,14 @@ async fn base_of(session: &Session, path: &Path, text: &str) -> Result<BackupBas
 async fn write(
     session: &Session,
     request: &BackupRequest,
-    (draft, path): (&mut Draft, &Path),
+    draft: &mut Draft,
+    path: &Path,
     text: &str,
 ) -> Result<Contents, Failure> {
     let client = session.client()?;
     let stage = session.ui.stage("Backing up");
     let response = client.download(Request::new(CreateBackup {}).with_json(request)?).await?;
-    receive(response, (&mut *draft, path), &stage, "backup").await?;
+    receive(response, &mut *draft, path, &stage, "backup").await?;
     drop(stage);
     verify::contents_of(session, draft.path(), text).await
 }

@@ -69,7 +69,7 @@ pub(super) async fn bundle(session: &Session, args: BundleArgs) -> Result<(), Fa
         SupportBundleQuery { scan: args.scan.clone(), job: args.job.map(|job| job.to_string()) };
     let response = client.open(Request::new(GetSupportBundle { query })).await?;
     let mut draft = Draft::next_to(path, Draft::PRIVATE).map_err(failed)?;
-    let count = receive(response, (&mut draft, path), &stage, "support bundle download").await?;
+    let count = receive(response, &mut draft, path, &stage, "support bundle download").await?;
     drop(stage);
     draft.publish().map_err(failed)?;
     session.ui.finished("Collected", &format!("{} ({})", path.display(), text::bytes(count)));

@@ -55,7 +55,8 @@ impl App {
     pub(super) async fn members_of_name(
         &self,
         account: &AccountName,
-        (written, now): (&Reference, Digest),
+        written: &Reference,
+        now: Digest,
         is_dry_run: bool,
     ) -> Result<Members, AppError> {
         let known = self.handle().read(|view| image::brief(view, account, &now))?;
@@ -84,7 +85,7 @@ impl App {
                 None => self.tag_of(account, written, now).await.unwrap_or_else(|| untagged(&now)),
             };
             tag = Some(name.clone());
-            if let Err(error) = self.submit_admitted(account, (written, name), image).await {
+            if let Err(error) = self.submit_admitted(account, written, name, image).await {
                 members.missing = Some(error.to_string());
                 members.digests.retain(|digest| *digest != image.digest);
             }
@@ -178,7 +179,8 @@ impl App {
     async fn submit_admitted(
         &self,
         account: &AccountName,
-        (reference, tag): (&Reference, String),
+        reference: &Reference,
+        tag: String,
         image: &ResolvedImage,
     ) -> Result<(), AppError> {
         self.check_size(image)?;

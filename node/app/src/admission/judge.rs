@@ -256,7 +256,7 @@ impl App {
             image.parse().map_err(|error| AppError::invalid(format!("{error}")))?;
         let now = self.digest_now(account, &written).await?;
         (seen.now, seen.judged) = (Some(now), Some(now));
-        let members = self.members_of_name(account, (&written, now), asked.is_dry_run).await?;
+        let members = self.members_of_name(account, &written, now, asked.is_dry_run).await?;
         Ok((members, Some(written)))
     }
 

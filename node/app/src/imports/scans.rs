@@ -58,7 +58,7 @@ fn read_parts(mut bytes: Vec<u8>) -> Result<(Vec<u8>, Contents), AppError> {
     let sbom = parts.sbom.ok_or_else(|| AppError::invalid("'sbom' is a required property"))?;
     for part in [parts.secret_scan, parts.content_search, parts.retrieved_files].iter().flatten() {
         let part = part.get().as_bytes();
-        check_size("a search result", part, (SCAN_PART_BYTES_MAX, "scan attachments"))?;
+        check_size("a search result", part, SCAN_PART_BYTES_MAX, "scan attachments")?;
         check_shape(part)?;
     }
     let mut found = Contents { extras: not_sent(), ..Contents::default() };

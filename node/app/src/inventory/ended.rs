@@ -68,7 +68,9 @@ impl App {
     /// Adds to the parts of a report, by namespace, what ran there earlier.
     pub(super) async fn carry_ended(
         &self,
-        (account, runtime, cluster): (&AccountName, Runtime, &str),
+        account: &AccountName,
+        runtime: Runtime,
+        cluster: &str,
         parts: &mut BTreeMap<String, Document>,
     ) -> Result<(), AppError> {
         for (namespace, document) in parts {

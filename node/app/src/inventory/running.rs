@@ -238,7 +238,7 @@ fn gather(
                 image: None,
             });
             running.is_current |= container_count > 0 && last_seen >= since;
-            count(running, inventory, (container_count, last_seen));
+            count(running, inventory, container_count, last_seen);
         }
     }
     found.into_iter().map(|((_, _, platform), running)| (platform.cloned(), running)).collect()
@@ -285,11 +285,7 @@ impl Running {
     }
 }
 
-fn count(
-    running: &mut Running,
-    inventory: &Inventory,
-    (container_count, last_seen): (u64, Timestamp),
-) {
+fn count(running: &mut Running, inventory: &Inventory, container_count: u64, last_seen: Timestamp) {
     running.container_count += container_count;
     running.last_seen = running.last_seen.max(last_seen);
     let is_here = |place: &Place| {

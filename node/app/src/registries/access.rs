@@ -82,7 +82,8 @@ pub(super) fn kept_password(
 /// Trying a login takes a while. Refuses an update without a password that would remove one that was
 /// stored meanwhile, or send it to somebody else.
 pub(super) fn check_newer_password(
-    (entry, reach): (&PutRegistry, &Reach),
+    entry: &PutRegistry,
+    reach: &Reach,
     stored: &Registry,
     latest: &RegistryEntry,
 ) -> Result<(), AppError> {

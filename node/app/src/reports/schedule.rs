@@ -118,7 +118,7 @@ impl App {
         let found = self.handle().read(|view| state::get(view, &run.account, &run.report))?;
         let report = found.ok_or_else(super::not_found)?;
         // Only who may see what runs can save a report that tells it.
-        let table = self.open_report(&run.account, report.definition, (true, None)).await?;
+        let table = self.open_report(&run.account, report.definition, true, None).await?;
         let (document, row_count) = self.system().reports().store(table).await?;
         Ok(Outcome::Done { document, row_count })
     }

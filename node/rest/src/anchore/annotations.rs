@@ -144,7 +144,7 @@ async fn update_image_vuln_annotation(
     }: UpdateImageVulnAnnotation,
 ) -> Result<PackageVulnerabilityAnnotation, Failure> {
     let statement = statement(body)?;
-    let changed = app.update_annotation(caller, (&digest, &uuid), statement).await?;
+    let changed = app.update_annotation(caller, &digest, &uuid, statement).await?;
     Ok(shown(changed))
 }
 
@@ -164,7 +164,8 @@ async fn vex(
     app: &App,
     caller: &Identity,
     digest: &str,
-    (format, media): (VexFormat, &'static str),
+    format: VexFormat,
+    media: &'static str,
 ) -> Result<Response, Failure> {
     let bytes = app.vex_document(caller, digest, format).await?;
     Ok(([(CONTENT_TYPE, media)], bytes).into_response())
@@ -175,7 +176,7 @@ async fn get_image_openvex(
     caller: &Identity,
     GetImageOpenvex { image_digest: digest }: GetImageOpenvex,
 ) -> Result<Response, Failure> {
-    vex(app, caller, &digest, (VexFormat::OpenVex, "application/json")).await
+    vex(app, caller, &digest, VexFormat::OpenVex, "application/json").await
 }
 
 async fn get_image_cyclonedx_json(
@@ -183,7 +184,7 @@ async fn get_image_cyclonedx_json(
     caller: &Identity,
     GetImageCyclonedxJson { image_digest: digest }: GetImageCyclonedxJson,
 ) -> Result<Response, Failure> {
-    vex(app, caller, &digest, (VexFormat::CycloneDxJson, "application/json")).await
+    vex(app, caller, &digest, VexFormat::CycloneDxJson, "application/json").await
 }
 
 async fn get_image_cyclonedx_xml(
@@ -191,7 +192,7 @@ async fn get_image_cyclonedx_xml(
     caller: &Identity,
     GetImageCyclonedxXml { image_digest: digest }: GetImageCyclonedxXml,
 ) -> Result<Response, Failure> {
-    vex(app, caller, &digest, (VexFormat::CycloneDxXml, "application/xml")).await
+    vex(app, caller, &digest, VexFormat::CycloneDxXml, "application/xml").await
 }
 
 #[cfg(test)]

@@ -208,7 +208,7 @@ async fn add_image(
         let new = imports::new_image(digest, parent_digest.as_deref(), tags);
         let new = kedge_app::imports::NewImage { annotations, force, ..new };
         let sent = imports::named(contents);
-        let view = app.finish_image_import(caller, (id, &sent), &new).await?;
+        let view = app.finish_image_import(caller, id, &sent, &new).await?;
         return Ok(anchore_image(view));
     }
     let (source, dockerfile) = registry_source(image_type.as_deref(), source)?;

@@ -74,7 +74,7 @@ async fn add_part(
 ) -> Result<ImageImportContentResponse, Failure> {
     let caller = &take_caller(&mut request)?;
     let bytes = read_body(request, IMPORT_PART_BYTES_MAX, "import documents").await?;
-    let part = app.add_import_part(caller, id, (kind, bytes.to_vec())).await?;
+    let part = app.add_import_part(caller, id, kind, bytes.to_vec()).await?;
     Ok(taken(app, part))
 }
 
@@ -169,7 +169,7 @@ async fn add_sbom(
     let caller = &take_caller(&mut request)?;
     app.get_import(caller, subject, id)?;
     let upload = receive_sbom(app, caller, subject, request).await?;
-    let part = app.add_import_sbom(caller, (subject, id), upload).await?;
+    let part = app.add_import_sbom(caller, subject, id, upload).await?;
     Ok(taken(app, part))
 }
 
@@ -439,6 +439,6 @@ async fn finalize_operation(
 ) -> Result<SourceManifest, Failure> {
     let SourceImportContents { sbom } = body.contents.clone();
     let new = new_source(body)?;
-    let source = app.finish_source_import(caller, (&id, &sbom), new).await?;
+    let source = app.finish_source_import(caller, &id, &sbom, new).await?;
     Ok(manifest(source))
 }

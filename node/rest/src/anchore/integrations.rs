@@ -155,7 +155,7 @@ async fn handle_health_report(
     }
     let accounts = sent.into_keys().collect();
     let health = Health { uptime_ms: milliseconds(uptime), errors, accounts };
-    app.report_health(caller, &uuid, (health_report_interval, health)).await?;
+    app.report_health(caller, &uuid, health_report_interval, health).await?;
     Ok(())
 }
 

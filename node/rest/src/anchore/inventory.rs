@@ -59,7 +59,7 @@ async fn report<T: DeserializeOwned + Send + 'static>(
     upload.parse(parse_json).await?
 }
 
-fn container(id: String, name: String, of: String, (tag, digest): (String, String)) -> Container {
+fn container(id: String, name: String, of: String, tag: String, digest: String) -> Container {
     Container { id, name, of, image_tag: tag, image_digest: digest }
 }
 
@@ -96,7 +96,7 @@ async fn post_kubernetes_inventory(
     });
     let containers = containers.into_iter().map(|it| {
         let KubernetesInventoryContainer { id, name, image_tag, image_digest, pod_uid } = it;
-        container(id, name, pod_uid, (image_tag, image_digest))
+        container(id, name, pod_uid, image_tag, image_digest)
     });
     let document = Document {
         nodes: nodes.collect(),
@@ -126,7 +126,7 @@ async fn post_ecs_inventory(
     });
     let containers = containers.into_iter().map(|it| {
         let EcsInventoryContainer { arn, task_arn, image_tag, image_digest } = it;
-        container(arn, String::new(), task_arn, (image_tag, image_digest))
+        container(arn, String::new(), task_arn, image_tag, image_digest)
     });
     let document = Document {
         services: services.collect(),

@@ -98,7 +98,8 @@ async fn get(
 async fn patch(
     app: &App,
     caller: &Identity,
-    (owner, name): (Owner<'_>, &str),
+    owner: Owner<'_>,
+    name: &str,
     body: ApiKeyPatch,
 ) -> Result<ApiKey, Failure> {
     let ApiKeyPatch { name: new_name, description, status } = body;
@@ -149,7 +150,7 @@ async fn patch_api_key(
     caller: &Identity,
     PatchApiKey { key_name: name, body }: PatchApiKey,
 ) -> Result<ApiKey, Failure> {
-    patch(app, caller, (Owner::Own, &name), body).await
+    patch(app, caller, Owner::Own, &name, body).await
 }
 
 async fn delete_api_key(
@@ -194,7 +195,7 @@ async fn patch_user_api_key(
         body,
     }: PatchUserApiKey,
 ) -> Result<ApiKey, Failure> {
-    patch(app, caller, (Owner::Of(&account, &user), &name), body).await
+    patch(app, caller, Owner::Of(&account, &user), &name, body).await
 }
 
 async fn delete_user_api_key(

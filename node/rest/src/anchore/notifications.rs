@@ -333,7 +333,7 @@ async fn add_notification_selector(
     AddNotificationSelector { kind: name, uuid: id, body }: AddNotificationSelector,
 ) -> Result<NotificationSelector, Failure> {
     let selector = selector("", body, Condition::default())?;
-    let stored = app.put_selector(caller, (kind(&name)?, &id), selector).await?;
+    let stored = app.put_selector(caller, kind(&name)?, &id, selector).await?;
     Ok(shown(&id, &stored))
 }
 
@@ -341,7 +341,9 @@ async fn add_notification_selector(
 fn find(
     app: &App,
     caller: &kedge_app::identity::Identity,
-    (name, id, selector): (&str, &str, &str),
+    name: &str,
+    id: &str,
+    selector: &str,
 ) -> Result<Selector, Failure> {
     let endpoint = app.get_endpoint(caller, Some(kind(name)?), id)?.endpoint;
     let found = endpoint.selectors.into_iter().find(|known| known.id == selector);
@@ -357,7 +359,7 @@ async fn get_notification_selector(
         selector_uuid: selector,
     }: GetNotificationSelector,
 ) -> Result<NotificationSelector, Failure> {
-    Ok(shown(&id, &find(app, caller, (&name, &id, &selector))?))
+    Ok(shown(&id, &find(app, caller, &name, &id, &selector)?))
 }
 
 async fn update_notification_selector(
@@ -370,9 +372,9 @@ async fn update_notification_selector(
         body,
     }: UpdateNotificationSelector,
 ) -> Result<NotificationSelector, Failure> {
-    let known = find(app, caller, (&name, &id, &selector_id))?;
+    let known = find(app, caller, &name, &id, &selector_id)?;
     let selector = selector(&selector_id, body, known.condition)?;
-    let stored = app.put_selector(caller, (kind(&name)?, &id), selector).await?;
+    let stored = app.put_selector(caller, kind(&name)?, &id, selector).await?;
     Ok(shown(&id, &stored))
 }
 
@@ -385,7 +387,7 @@ async fn delete_notification_selector(
         selector_uuid: selector,
     }: DeleteNotificationSelector,
 ) -> Result<(), Failure> {
-    app.delete_selector(caller, (kind(&name)?, &id), &selector).await?;
+    app.delete_selector(caller, kind(&name)?, &id, &selector).await?;
     Ok(())
 }
 

@@ -38,12 +38,13 @@ fn written(page: ResultPage, number: u64) -> Value {
 async fn answer(
     app: &App,
     caller: &Identity,
-    (id, is_global): (String, bool),
+    id: String,
+    is_global: bool,
     query: QueryResultQuery,
 ) -> Result<Value, Failure> {
     let QueryResultQuery { page } = query;
     let number = page.unwrap_or(1);
-    let page = app.report_page(caller, (&id, is_global), number).await?;
+    let page = app.report_page(caller, &id, is_global, number).await?;
     Ok(written(page, number))
 }
 
@@ -52,7 +53,7 @@ async fn get_global_query_result(
     caller: &Identity,
     GetGlobalQueryResult { result_uuid: id, query }: GetGlobalQueryResult,
 ) -> Result<Value, Failure> {
-    answer(app, caller, (id, true), query).await
+    answer(app, caller, id, true, query).await
 }
 
 async fn get_query_result(
@@ -60,5 +61,5 @@ async fn get_query_result(
     caller: &Identity,
     GetQueryResult { result_uuid: id, query }: GetQueryResult,
 ) -> Result<Value, Failure> {
-    answer(app, caller, (id, false), query).await
+    answer(app, caller, id, false, query).await
 }

@@ -82,7 +82,7 @@ async fn post_image_stig(
 ) -> Result<StigMetadataResponse, Failure> {
     let caller = &take_caller(&mut request)?;
     let (profile, file) = read_form(app, request).await?;
-    let row = app.put_stig(caller, (&digest, None), profile, file).await?;
+    let row = app.put_stig(caller, &digest, None, profile, file).await?;
     Ok(metadata(row))
 }
 
@@ -93,7 +93,7 @@ async fn put_image_stig(
 ) -> Result<StigMetadataResponse, Failure> {
     let caller = &take_caller(&mut request)?;
     let (profile, file) = read_form(app, request).await?;
-    let row = app.put_stig(caller, (&digest, Some(&id)), profile, file).await?;
+    let row = app.put_stig(caller, &digest, Some(&id), profile, file).await?;
     Ok(metadata(row))
 }
 

@@ -254,7 +254,7 @@ async fn document(
         texts: include_vuln_description.unwrap_or(false),
         remarks: include_annotation_detail.unwrap_or(false),
     };
-    let document = app.vulnerability_document(caller, &digest, &selection, (told, is_xml)).await?;
+    let document = app.vulnerability_document(caller, &digest, &selection, told, is_xml).await?;
     Ok(([(CONTENT_TYPE, media)], document).into_response())
 }
 

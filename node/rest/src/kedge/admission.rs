@@ -33,7 +33,8 @@ pub(crate) fn handlers() -> Handlers<Operations> {
 }
 
 fn word<T: Copy>(
-    (name, given): (&str, &str),
+    name: &str,
+    given: &str,
     all: &[T],
     text: fn(T) -> &'static str,
 ) -> Result<T, Failure> {
@@ -44,7 +45,7 @@ fn word<T: Copy>(
 }
 
 fn outcome(name: &str, given: &str) -> Result<Outcome, Failure> {
-    word((name, given), &Outcome::ALL, Outcome::as_str)
+    word(name, given, &Outcome::ALL, Outcome::as_str)
 }
 
 fn rule(rule: AdmissionRule) -> Result<Rule, Failure> {
@@ -62,7 +63,7 @@ fn rule(rule: AdmissionRule) -> Result<Rule, Failure> {
     } = rule;
     let mode = match mode.as_deref() {
         None => Mode::Policy,
-        Some(given) => word(("mode", given), &Mode::ALL, Mode::as_str)?,
+        Some(given) => word("mode", given, &Mode::ALL, Mode::as_str)?,
     };
     let failed = match failed.as_deref() {
         None => Outcome::Block,
@@ -74,7 +75,7 @@ fn rule(rule: AdmissionRule) -> Result<Rule, Failure> {
     };
     let pin = match pin.as_deref() {
         None => Pin::Off,
-        Some(given) => word(("pin", given), &Pin::ALL, Pin::as_str)?,
+        Some(given) => word("pin", given, &Pin::ALL, Pin::as_str)?,
     };
     Ok(Rule {
         name,
@@ -153,7 +154,7 @@ async fn put_admission_webhook(
     let unmatched = outcome("unmatched", &unmatched)?;
     let rules = rules.into_iter().map(rule).collect::<Result<Vec<_>, _>>()?;
     let renew = renew.unwrap_or_default();
-    let put = app.put_webhook(caller, &name, (rules, unmatched), renew).await?;
+    let put = app.put_webhook(caller, &name, rules, unmatched, renew).await?;
     let WebhookView { webhook: stored, key } = put;
     Ok(webhook(stored, key))
 }
@@ -193,7 +194,7 @@ async fn review_admission(
     request: Request,
     ReviewAdmission { account, webhook, key, query }: ReviewAdmission,
 ) -> Result<Value, Failure> {
-    review(app, (account, webhook, key), &query, (request, false)).await
+    review(app, account, webhook, key, &query, request, false).await
 }
 
 async fn pin_admission(
@@ -201,14 +202,17 @@ async fn pin_admission(
     request: Request,
     PinAdmission { account, webhook, key, query }: PinAdmission,
 ) -> Result<Value, Failure> {
-    review(app, (account, webhook, key), &query, (request, true)).await
+    review(app, account, webhook, key, &query, request, true).await
 }
 
 async fn review(
     app: &App,
-    (account, name, key): (String, String, String),
+    account: String,
+    name: String,
+    key: String,
     query: &ReviewQuery,
-    (request, is_pinning): (Request, bool),
+    request: Request,
+    is_pinning: bool,
 ) -> Result<Value, Failure> {
     let ReviewQuery { timeout } = query;
     let headers = request.headers();

@@ -299,7 +299,7 @@ async fn preview_notification(
     if id.is_none() {
         input.console_url = input.console_url.or_else(|| console_url(headers));
     }
-    let (preview, message) = app.preview_endpoint(caller, (kind, id.as_deref()), &input).await?;
+    let (preview, message) = app.preview_endpoint(caller, kind, id.as_deref(), &input).await?;
     let fields = serde_json::to_value(message).map_err(|_| Failure::Panicked)?;
     Ok(Preview { title: preview.title, text: preview.text, fields })
 }

@@ -227,5 +227,5 @@ async fn get_report_result(
 ) -> Result<Response, Failure> {
     let api::SavedReportQuery { format: format_name } = query;
     let format = format(format_name)?;
-    Ok(send(app.report_result(caller, (&name, &id), format).await?))
+    Ok(send(app.report_result(caller, &name, &id, format).await?))
 }

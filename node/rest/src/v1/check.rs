@@ -26,7 +26,7 @@ pub(super) fn older(checked: &Value, image: &Value) -> Value {
             "policyId": checked["policy_id"],
             "status": verdict["status"],
             "last_evaluation": verdict["evaluation_time"],
-            "detail": detail(verdict, &checked["policy_id"], (id, tag), image),
+            "detail": detail(verdict, &checked["policy_id"], id, tag, image),
         })
     });
     let by_tag = Map::from_iter([(tag.to_owned(), evaluations.collect())]);
@@ -38,14 +38,14 @@ fn matched(rule: &Value) -> Value {
     if rule.is_null() { json!(false) } else { rule.clone() }
 }
 
-fn detail(verdict: &Value, policy_id: &Value, (id, tag): (&str, &str), image: &Value) -> Value {
+fn detail(verdict: &Value, policy_id: &Value, id: &str, tag: &str, image: &Value) -> Value {
     let details = &verdict["details"];
     if details.is_null() {
         return json!({});
     }
     let bundle = policy::older(details["policy"].clone());
     let findings = details["findings"].as_array().into_iter().flatten();
-    let rows: Vec<Value> = findings.map(|finding| row(finding, (id, tag))).collect();
+    let rows: Vec<Value> = findings.map(|finding| row(finding, id, tag)).collect();
     let result = json!({
         "header": HEADER, "row_count": rows.len(), "rows": rows,
         "final_action": details["policy_action"],
@@ -76,7 +76,7 @@ fn detail(verdict: &Value, policy_id: &Value, (id, tag): (&str, &str), image: &V
     })
 }
 
-fn row(finding: &Value, (id, tag): (&str, &str)) -> Value {
+fn row(finding: &Value, id: &str, tag: &str) -> Value {
     let found = &finding["allowlist_match"];
     let whitelisted = match found.is_null() {
         true => json!(false),

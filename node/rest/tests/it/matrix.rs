@@ -79,7 +79,7 @@ impl Things {
 }
 
 /// A request that a route can read, as far as it must to look for the thing that it is about.
-fn readable((world, server): (&World, &MockServer), route: &Route, path: &str) -> Call {
+fn readable(world: &World, server: &MockServer, route: &Route, path: &str) -> Call {
     let query = match route.path.rsplit('/').next() {
         Some("check") => "?tag=q.io/team/app:1",
         Some("changes") if route.path.contains("/images/") => {
@@ -208,8 +208,8 @@ async fn strangers(world: &World, things: &Things, tally: &mut Tally, is_read: b
             let (Ok(theirs), Ok(none)) = (with(&things.own), with(&things.missing)) else {
                 continue;
             };
-            let theirs = readable((world, &things.server), route, &theirs).by(BOB).send().await;
-            let none = readable((world, &things.server), route, &none).by(BOB).send().await;
+            let theirs = readable(world, &things.server, route, &theirs).by(BOB).send().await;
+            let none = readable(world, &things.server, route, &none).by(BOB).send().await;
             let is_same = theirs.status == none.status
                 && anonymous(&theirs, &things.own) == anonymous(&none, &things.missing);
             // Some deletions say for each thing that there was none, and subscriptions are a list.

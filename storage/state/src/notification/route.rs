@@ -50,7 +50,7 @@ pub(crate) fn route_event(
             continue;
         }
         if let Some(facts) = choose(work, &endpoint, event, found)? {
-            enqueue_message(work, &endpoint, event, (found, facts))?;
+            enqueue_message(work, &endpoint, event, found, facts)?;
         }
     }
     Ok(())
@@ -107,7 +107,8 @@ fn enqueue_message(
     work: &mut Work<'_, '_>,
     endpoint: &Endpoint,
     event: &EventRecord,
-    (found, facts): (Option<&EventContext<'_>>, Vec<VulnerabilityFact>),
+    found: Option<&EventContext<'_>>,
+    facts: Vec<VulnerabilityFact>,
 ) -> Result<()> {
     let state = query::state(&work.txn, &endpoint.account, &endpoint.id)?;
     let mut state = state.unwrap_or_default();

@@ -228,8 +228,8 @@ fn record_attempt(
     let state = query::state(&work.txn, &account, &delivery.endpoint)?;
     let mut state = state.unwrap_or_default();
     let (rested_until, is_taken) = (state.rests_until, outcome.result == SendResult::Delivered);
-    let turn = update_health(&mut state, (now, delivery.due_at), outcome.result);
-    match next_attempt(&delivery, &state, (now, work.guarded_at()?), outcome.result) {
+    let turn = update_health(&mut state, now, delivery.due_at, outcome.result);
+    match next_attempt(&delivery, &state, now, work.guarded_at()?, outcome.result) {
         Some(due) => {
             delivery.state = DeliveryState::Waiting;
             move_to(work, &mut delivery, due)?;
@@ -244,7 +244,7 @@ fn record_attempt(
     state.last = Some(LastAnswer { at: now, is_taken, text: answer });
     row::put(&mut work.txn, key::state(&account, &endpoint.id), &state)?;
     if is_taken {
-        release_held(work, (&account, &endpoint.id), rested_until)?;
+        release_held(work, &account, &endpoint.id, rested_until)?;
     }
     if let Some(turn) = turn {
         announce(work, &endpoint, &state, turn)?;
@@ -281,7 +281,8 @@ fn requested_backoff(result: SendResult) -> i64 {
 /// Updates an endpoint's health from an attempt. `until` is the expiry of the attempt's lease.
 fn update_health(
     state: &mut EndpointState,
-    (now, until): (Timestamp, Timestamp),
+    now: Timestamp,
+    until: Timestamp,
     result: SendResult,
 ) -> Option<StatusChange> {
     let was_broken = is_broken(state);
@@ -305,7 +306,8 @@ fn update_health(
 fn next_attempt(
     delivery: &Delivery,
     state: &EndpointState,
-    (now, guarded): (Timestamp, Timestamp),
+    now: Timestamp,
+    guarded: Timestamp,
     result: SendResult,
 ) -> Option<Timestamp> {
     if matches!(result, SendResult::Delivered | SendResult::Refused) {
@@ -325,7 +327,8 @@ fn next_attempt(
 /// one command are sent when the backoff would have ended.
 fn release_held(
     work: &mut Work<'_, '_>,
-    (account, id): (&AccountName, &str),
+    account: &AccountName,
+    id: &str,
     rested_until: Timestamp,
 ) -> Result<()> {
     let now = work.at();
@@ -356,7 +359,7 @@ pub(super) fn wake(work: &mut Work<'_, '_>, account: &AccountName, id: &str) -> 
     let Some(mut state) = query::state(&work.txn, account, id)? else { return Ok(()) };
     let rested_until = std::mem::replace(&mut state.rests_until, Timestamp(0));
     row::put(&mut work.txn, key::state(account, id), &state)?;
-    release_held(work, (account, id), rested_until)
+    release_held(work, account, id, rested_until)
 }
 
 fn announce(

@@ -119,7 +119,7 @@ pub(crate) fn moved(work: &mut Work<'_, '_>, image: &Image, tag: &str) -> Result
     if current != image.digest {
         return Ok(());
     }
-    compare(work, account, (tag, &policy.id), (last, current))
+    compare(work, account, tag, &policy.id, last, current)
 }
 
 /// Reports the tag moves that were waiting for the first verdict of `image` for a tag and policy.
@@ -142,7 +142,7 @@ pub(crate) fn on_first_verdict(
         // tag moves.
         let is_old = has_others && since < policy.last_updated;
         if !is_old && [last, current].contains(digest) {
-            compare(work, account, (tag, &policy.id), (last, current))?;
+            compare(work, account, tag, &policy.id, last, current)?;
         }
     }
     Ok(())
@@ -176,8 +176,10 @@ fn line(
 fn compare(
     work: &mut Work<'_, '_>,
     account: &AccountName,
-    (tag, policy): (&str, &str),
-    (last, current): (Digest, Digest),
+    tag: &str,
+    policy: &str,
+    last: Digest,
+    current: Digest,
 ) -> Result<()> {
     let before = evaluation::latest(&work.txn, account, &last, tag, policy)?;
     let now = evaluation::latest(&work.txn, account, &current, tag, policy)?;

@@ -192,7 +192,7 @@ pub fn all(
         let rows = list(view, account, *kind)?;
         changed.extend(rows.into_iter().map(|row| ((row.kind, row.place.clone()), row)));
     }
-    let Some(mut found) = unchanged(view, account, (&kinds, &changed), max)? else {
+    let Some(mut found) = unchanged(view, account, &kinds, &changed, max)? else {
         return Ok(None);
     };
     let rows = changed.into_values().filter(|row| row.state != SubscriptionState::Deleted);
@@ -208,7 +208,8 @@ type StoredSubscriptions = HashMap<(SubscriptionKind, SubscriptionTarget), Subsc
 fn unchanged(
     view: &dyn View,
     account: &AccountName,
-    (kinds, changed): (&[SubscriptionKind], &StoredSubscriptions),
+    kinds: &[SubscriptionKind],
+    changed: &StoredSubscriptions,
     max: usize,
 ) -> Result<Option<Vec<EffectiveSubscription>>, StateError> {
     let mut found = Vec::new();

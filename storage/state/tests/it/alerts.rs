@@ -186,7 +186,7 @@ fn alerts_close_when_the_image_or_the_policy_is_gone() {
     let policy = kedge_model::command::PolicySeed { id: "other".into(), ..crate::world::seed() };
     let put = PutPolicy { account: acme(), policy, active: Some(true), create: true };
     world.ok(ann(), Command::PutPolicy(Box::new(put)));
-    let gone = tag_status(&world.kv, &acme(), (TAG, "default")).unwrap();
+    let gone = tag_status(&world.kv, &acme(), TAG, "default").unwrap();
     assert!(matches!(gone, TagStatus::Gone(_)), "{gone:?}");
     settle(&mut world);
     let reason = alerts(&world, true)[0].closed.clone().unwrap().reason;
