@@ -1,9 +1,9 @@
-//! The REST API's request and response bodies, route table and OpenAPI document.
+//! The REST API's operations, request and response bodies, and OpenAPI document.
 //!
 //! `anchore` mirrors the Anchore Enterprise v2 API (OpenAPI 2.13), called *the contract* in this
 //! crate. `harbor` is Harbor's scanner adapter API, and `kedge` is the native API. Each resource
-//! module declares its routes and bodies. `routes` joins the routes into one table, from which
-//! `openapi` generates the document.
+//! module declares its operations (see `operation`) and their bodies. `routes` joins their routes
+//! into one table, from which the tests generate the OpenAPI document.
 //!
 //! The server, the CLI and the console all compile against these types, so the crate uses no HTTP
 //! library, does no IO, and depends on no workspace crate except `kedge-model` (for permissions)
