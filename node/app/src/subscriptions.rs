@@ -124,7 +124,7 @@ impl App {
     }
 
     /// Activates the `tag_update` subscription of a tag that was just added. The permission to add
-    /// images is sufficient, because CI clients request this with every image.
+    /// images is sufficient, because the contract requires no other for this parameter.
     pub(crate) async fn watch_tag(
         &self,
         identity: &Identity,
