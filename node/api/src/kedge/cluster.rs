@@ -363,8 +363,8 @@ mod tests {
 
     #[test]
     fn a_new_token_reads_back_flat() {
-        let text = r#"{"token":"kedge1.x","id":"ab","role":"worker","expires_at":"e",
-            "created_at":"c","created_by":"admin"}"#;
+        let text = r#"{"token":"kedge1.x","id":"ab","role":"worker","expires_at":"2030-01-01T01:00:00Z",
+            "created_at":"2030-01-01T00:00:00Z","created_by":"admin"}"#;
         let new: NewJoinToken = serde_json::from_str(text).unwrap();
         assert_eq!((new.token.as_str(), new.about.role), ("kedge1.x", NodeRole::Worker));
         assert!(serde_json::to_value(&new).unwrap().get("about").is_none());
