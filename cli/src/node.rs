@@ -75,6 +75,7 @@ impl From<Error> for Failure {
             | Error::Setup { .. }
             | Error::Random { .. }
             | Error::Serialize { .. }
+            | Error::InvalidName { .. }
             | Error::TooLarge { .. } => Self::error(text),
             Error::InvalidResponse { .. } => Self::error(text)
                 .hint("check that the URL is a kedge node of the same version as kedgectl"),

@@ -24,6 +24,9 @@ pub enum Error {
     /// The request body cannot be serialized as JSON.
     #[error("{source}")]
     Serialize { source: serde_json::Error },
+    /// A path parameter would turn the request into one for another route.
+    #[error("'{name}' is not a valid name or ID")]
+    InvalidName { name: String },
     /// The connection failed or was interrupted.
     #[error("{node} cannot be reached: {}", innermost(source))]
     Unreachable { node: String, source: reqwest::Error },
@@ -54,6 +57,7 @@ impl Error {
             | Self::Setup { .. }
             | Self::Random { .. }
             | Self::Serialize { .. }
+            | Self::InvalidName { .. }
             | Self::TooLarge { .. }
             | Self::InvalidResponse { .. } => false,
         }

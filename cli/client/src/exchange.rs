@@ -114,6 +114,9 @@ impl Client {
         api_request: Request,
         read: impl AsyncFn(&Self, &Url, Response) -> Result<T, Error>,
     ) -> Result<T, Error> {
+        if let Some(name) = api_request.invalid_name {
+            return Err(Error::InvalidName { name });
+        }
         let (mut left, mut pause) = (self.retries, PAUSE.0);
         loop {
             let (error, wait) = match self.round(&api_request, &read).await {

@@ -17,6 +17,8 @@ pub struct Request {
     /// Media type and bytes.
     pub(crate) body: Option<(String, Vec<u8>)>,
     pub(crate) headers: Vec<(&'static str, String)>,
+    /// A path parameter that cannot be sent.
+    pub(crate) invalid_name: Option<String>,
 }
 
 impl Request {
@@ -54,6 +56,13 @@ impl From<operation::Request> for Request {
             routes::Method::Patch => Method::PATCH,
             routes::Method::Delete => Method::DELETE,
         };
+        // URLs drop the segments `.` and `..`, and nodes ignore a trailing slash. Deleting the event
+        // with such an ID would become a request to delete all events.
+        let is_dots = |segment: &str| matches!(segment, "." | "..");
+        let is_invalid = |value: &&String| {
+            value.is_empty() || is_dots(value) || (route.tail && value.split('/').any(is_dots))
+        };
+        let invalid_name = path.iter().find(is_invalid).cloned();
         // The last parameter of a `tail` route spans segments, so its slashes must not be escaped.
         if route.tail
             && let Some(last) = path.pop()
@@ -61,6 +70,6 @@ impl From<operation::Request> for Request {
             path.extend(last.split('/').map(str::to_owned));
         }
         let body = body.map(|bytes| (JSON.to_owned(), bytes));
-        Self { method, path, query, body, headers: Vec::new() }
+        Self { method, path, query, body, headers: Vec::new(), invalid_name }
     }
 }

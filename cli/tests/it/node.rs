@@ -494,3 +494,13 @@ fn a_node_that_cannot_list_accepted_findings_is_still_searched() {
     let run = home(&stub).ok(&["vuln", "images", "CVE-1"]);
     assert!(run.stderr.contains("omits images with an exception"), "{run:?}");
 }
+
+#[test]
+fn an_id_that_would_select_another_route_is_not_sent() {
+    let stub = Stub::new(vec![("DELETE /v2/events", 200, "[]".to_owned())]);
+    for id in ["", ".", ".."] {
+        let run = home(&stub).run(&["event", "delete", id, "--yes"]);
+        assert!(run.code == 1 && run.stderr.contains("is not a valid name or ID"), "{run:?}");
+    }
+    assert!(stub.requests().is_empty());
+}
