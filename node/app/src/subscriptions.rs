@@ -123,8 +123,7 @@ impl App {
         Err(AppError::unexpected("a subscription"))
     }
 
-    /// Activates the `tag_update` subscription of a tag that was just added. The permission to add
-    /// images is sufficient, because the contract requires no other for this parameter.
+    /// Activates the `tag_update` subscription of a tag that was just added.
     pub(crate) async fn watch_tag(
         &self,
         identity: &Identity,
@@ -141,8 +140,11 @@ impl App {
         let change =
             Change::Put { account, kind, place, is_active: true, watch: None, create: None };
         match self.change_subscription(identity, change).await {
-            // The image is already queued, so reaching the subscription limit must not fail the request.
-            Err(AppError::Rejected(rejection)) if rejection.code == RejectionCode::Limit => {
+            // The image is already queued. Released nodes accept the request even if the caller may
+            // not subscribe or the account has no room, so neither case is an error.
+            Err(AppError::Rejected(rejection))
+                if matches!(rejection.code, RejectionCode::Forbidden | RejectionCode::Limit) =>
+            {
                 tracing::warn!(error = %rejection, "failed to subscribe to the added tag");
                 Ok(())
             }

@@ -159,6 +159,22 @@ async fn auto_subscribe_watches_the_added_tag() {
         assert_eq!(node.admin.post(path, &body).await.status, StatusCode::OK);
         assert!(active().await.is_empty(), "{path}");
     }
+    let password = "correct horse battery staple";
+    let user = json!({"username": "builder", "password": password, "role": "image-analyzer"});
+    let entry = json!({"registry": registry.host(), "registry_verify": false});
+    let setup = [
+        node.admin.post("/v2/accounts", &json!({"name": "ci"})).await,
+        node.admin.post("/kedge/v1/accounts/ci/users", &user).await,
+        node.admin.acting_in("ci").post("/v2/registries", &entry).await,
+    ];
+    assert!(setup.iter().all(|it| it.status.is_success()));
+    let builder = node.client("builder", password);
+    let added = builder.post("/v2/images?auto_subscribe=true", &body).await;
+    assert_eq!(added.status, StatusCode::OK, "{}", added.text);
+    let listed = builder.get("/v2/subscriptions?subscription_type=tag_update").await;
+    assert!(listed.status.is_success(), "{}", listed.text);
+    assert!(!listed.text.contains("\"active\":true"), "the role may add images, but not subscribe");
+
     // Adding the image again without the parameter does not end the subscription.
     for path in ["/v2/images?auto_subscribe=true", "/v2/images?auto_subscribe=True", unwatched[1]] {
         assert_eq!(node.admin.post(path, &body).await.status, StatusCode::OK);

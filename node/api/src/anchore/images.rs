@@ -322,7 +322,7 @@ pub struct AddImageQuery {
     #[serde(default, deserialize_with = "flag")]
     pub force: Option<bool>,
     /// Watch the tag for updates, by activating its `tag_update` subscription. Has no effect with an
-    /// `archive` or `import` source.
+    /// `archive` or `import` source, or without the `createSubscription` permission.
     #[serde(default, deserialize_with = "flag")]
     pub auto_subscribe: Option<bool>,
     /// Platforms to analyze from an image index: a comma-separated list of
