@@ -4,9 +4,15 @@ use kedge_tidy::root;
 use kedge_tidy::source::{Source, sources, strings};
 use std::collections::BTreeSet;
 
-/// Fields that a handler reads before the function that destructures their type discards them.
-const USED_EARLIER: [(&str, &str); 3] =
-    [("TargetRequest", "id"), ("TargetRequest", "kind"), ("SourceImportMetadata", "contents")];
+/// Discarded fields that need no "Has no effect" comment.
+const EXEMPT: [(&str, &str); 4] = [
+    // The handlers read these before they call the function that destructures the type.
+    ("TargetRequest", "id"),
+    ("TargetRequest", "kind"),
+    ("SourceImportMetadata", "contents"),
+    // The whole operation is documented as unsupported.
+    ("SamlSso", "idp_name"),
+];
 
 fn under(prefixes: &'static [&str]) -> impl Iterator<Item = &'static Source> {
     sources().iter().filter(move |it| prefixes.iter().any(|prefix| it.name.starts_with(prefix)))
@@ -79,7 +85,7 @@ fn handlers_destructure_their_requests() {
             continue;
         };
         let unused = fields.split(',').filter_map(|field| field.trim().strip_suffix(": _"));
-        for field in unused.filter(|field| !USED_EARLIER.contains(&(name, field))) {
+        for field in unused.filter(|field| !EXEMPT.contains(&(name, field))) {
             if !documentation(name, field).contains("Has no effect") {
                 broken
                     .push(format!("{name}.{field}: use it, or document that it \"Has no effect\""));
@@ -99,6 +105,8 @@ fn clients_call_operations_instead_of_paths() {
     for Source { name, text } in under(&["cli/", "node/web/src/"]) {
         let paths = strings(text).into_iter().filter(|text| is_path(text));
         broken.extend(paths.map(|path| format!("{name}: {path}")));
+        // The agent serves this route itself.
+        let text = text.replace("[\"kedge\", \"v1\", \"agent\"]", "");
         if text.contains("[\"v2\",") || text.contains("[\"kedge\", \"v1\"") {
             broken.push(format!("{name}: a path as a list of segments"));
         }

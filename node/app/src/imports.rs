@@ -125,9 +125,6 @@ impl App {
     }
 
     /// The imports of the last days, the newest first.
-    ///
-    /// # Errors
-    /// 403.
     pub fn list_imports(
         &self,
         identity: &Identity,
@@ -141,9 +138,6 @@ impl App {
     }
 
     /// One of them.
-    ///
-    /// # Errors
-    /// 403, 404.
     pub fn get_import(
         &self,
         identity: &Identity,
@@ -168,9 +162,6 @@ impl App {
     }
 
     /// Gives an import up.
-    ///
-    /// # Errors
-    /// 403, 404.
     pub async fn cancel_import(
         &self,
         identity: &Identity,
@@ -208,9 +199,6 @@ impl App {
     }
 
     /// Begins to receive an SBOM. The permission is checked before the first byte is taken.
-    ///
-    /// # Errors
-    /// 403.
     pub fn receive_sbom(
         &self,
         identity: &Identity,
