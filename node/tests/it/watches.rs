@@ -159,15 +159,17 @@ async fn auto_subscribe_watches_the_added_tag() {
         assert_eq!(node.admin.post(path, &body).await.status, StatusCode::OK);
         assert!(active().await.is_empty(), "{path}");
     }
-    let password = "correct horse battery staple";
+    let password = "vT7-pq2M-xk94-Lr5z";
     let user = json!({"username": "builder", "password": password, "role": "image-analyzer"});
     let entry = json!({"registry": registry.host(), "registry_verify": false});
     let setup = [
-        node.admin.post("/v2/accounts", &json!({"name": "ci"})).await,
-        node.admin.post("/kedge/v1/accounts/ci/users", &user).await,
-        node.admin.acting_in("ci").post("/v2/registries", &entry).await,
+        node.admin.post("/v2/accounts", &json!({"name": "builds"})).await,
+        node.admin.post("/kedge/v1/accounts/builds/users", &user).await,
+        node.admin.acting_in("builds").post("/v2/registries", &entry).await,
     ];
-    assert!(setup.iter().all(|it| it.status.is_success()));
+    for response in setup {
+        assert!(response.status.is_success(), "{}", response.text);
+    }
     let builder = node.client("builder", password);
     let added = builder.post("/v2/images?auto_subscribe=true", &body).await;
     assert_eq!(added.status, StatusCode::OK, "{}", added.text);
