@@ -2,7 +2,7 @@
 //!
 //! The tag row and the image row hold only the newest items, which bounds their size. Older items
 //! overflow into separate rows, so an image can be found by every tag that it ever had. Clusters
-//! below version 6 drop the overflow instead; [`build`] recovers as much as possible.
+//! below version 6 drop the overflow instead; `build` recovers as much as possible.
 
 use crate::apply::{Result, Work, reject};
 use crate::row::{self, StateError, at};
