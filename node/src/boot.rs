@@ -10,9 +10,9 @@ use crate::tls;
 use anyhow::{Context, Result, bail};
 use kedge_actors::runtime::vault::Vault;
 use kedge_actors::system::{Parts, System};
-use kedge_app::App;
-use kedge_app::bootstrap;
-use kedge_app::passwords::check_password;
+use kedge_app::access::bootstrap;
+use kedge_app::access::passwords::check_password;
+use kedge_app::system::probes;
 use kedge_cluster::{
     ClusterId, Engine, Handle, Identity, NodeId, PeerOptions, Peering, Report, StartError,
 };
@@ -26,7 +26,7 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-pub use kedge_app::bootstrap::ADMIN;
+pub use kedge_app::access::bootstrap::ADMIN;
 
 /// Grace period for open connections at shutdown.
 const CONNECTION_GRACE: Duration = Duration::from_secs(15);
@@ -57,7 +57,7 @@ pub struct Node {
     first_password: Option<String>,
     handle: Handle,
     system: System,
-    app: App,
+    app: kedge_app::Context,
     stop: watch::Sender<bool>,
     server: JoinHandle<()>,
     remembering: JoinHandle<()>,
@@ -148,7 +148,7 @@ impl Node {
     /// Stops accepting requests, gives running requests and jobs a grace period, and closes the
     /// store. Acknowledged writes are durable even if closing fails.
     pub async fn stop(mut self) -> Result<()> {
-        self.app.drain();
+        probes::drain(&self.app);
         // Transfer leadership so that the next write does not wait for an election.
         if self.handle.is_leader()
             && !is_founder(&self.handle)
@@ -157,7 +157,7 @@ impl Node {
             tracing::warn!(%error, "failed to transfer leadership");
         }
         // Let load balancers see that the node is not ready before connections close.
-        self.app.drained().await;
+        probes::drained(&self.app).await;
         self.stop.send_replace(true);
         let served = tokio::time::timeout(CONNECTION_GRACE, &mut self.server).await;
         if served.is_err() {
@@ -312,7 +312,7 @@ async fn finish_start(
     }
     options.settings = config.to_toml()?;
     let options_url = options.base_url.clone();
-    let app = App::new(system.clone(), options)?;
+    let app = kedge_app::start(system.clone(), options)?;
     let mut metrics = Registry::with_prefix("kedge");
     system.register_metrics(&mut metrics);
     handle.set_report(Report { api_url: options_url, ..Report::default() });

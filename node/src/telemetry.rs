@@ -2,7 +2,7 @@
 //! bundles.
 
 use crate::config::{LogConfig, LogFormat};
-use kedge_app::logging::{LogControl, set_control};
+use kedge_app::system::logging::{LogControl, set_control};
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::io::{self, IsTerminal, Write};

@@ -2,7 +2,7 @@
 //! needs no restart and breaks no connections.
 
 use anyhow::{Context as _, Result, bail};
-use kedge_app::warnings::ServedCertificate;
+use kedge_app::system::warnings::ServedCertificate;
 use parking_lot::RwLock;
 use rustls::ServerConfig;
 use rustls::crypto::CryptoProvider;

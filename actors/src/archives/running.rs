@@ -107,7 +107,7 @@ impl RunningImages {
     }
 }
 
-/// The relevant part of an inventory document written by `kedge_app::inventory`.
+/// The relevant part of an inventory document written by `kedge_app::runtime::inventory`.
 #[derive(Deserialize)]
 struct InventoryDocument {
     #[serde(default)]

@@ -216,9 +216,6 @@ macro_rules! operations {
 /// Joins the operations of several modules.
 macro_rules! join_operations {
     ($($module:ident),+ $(,)?) => {
-        /// The operations of all submodules as a list of types.
-        pub type Operations = type_list!(() $(, $module::Operations)+);
-
         pub(crate) fn routes() -> impl Iterator<Item = &'static $crate::routes::Route> {
             [$($module::routes().collect::<Vec<_>>()),+].into_iter().flatten()
         }

@@ -26,6 +26,18 @@ pub enum AppError {
         /// When.
         retry_after_s: u32,
     },
+    /// A path, query, header or body cannot be parsed.
+    #[error("{0}")]
+    Malformed(String),
+    /// The body has the wrong media type.
+    #[error("Content-Type must be {expected}")]
+    MediaType { expected: &'static str },
+    /// The body exceeds `limit` bytes. `name` is the kind of body, in the plural.
+    #[error("the request body exceeds the limit of {limit} bytes for {name}")]
+    TooLarge { limit: usize, name: &'static str },
+    /// The account's requests have exhausted the resource `limit`.
+    #[error("too many concurrent requests from this account ({limit})")]
+    AccountOverloaded { limit: &'static str },
     /// The request cannot be met.
     #[error("{0}")]
     Refused(Box<Refusal>),
@@ -134,7 +146,7 @@ impl AppError {
     /// There is no such identity provider.
     #[must_use]
     pub fn no_such_provider() -> Self {
-        crate::providers::provider_not_found()
+        crate::access::providers::provider_not_found()
     }
 
     pub(crate) fn invalid(message: impl Into<String>) -> Self {
@@ -179,6 +191,19 @@ impl AppError {
         self
     }
 
+    /// Returns true if the request could not be read. Every API reports this as a problem document.
+    #[must_use]
+    pub const fn is_unreadable_request(&self) -> bool {
+        matches!(self, Self::Malformed(_) | Self::MediaType { .. } | Self::TooLarge { .. })
+    }
+
+    /// Logs the cause of an internal error, which the response omits.
+    pub fn log_cause(&self) {
+        if let Some(cause) = self.inside() {
+            tracing::error!(error = cause, code = self.code(), "request failed");
+        }
+    }
+
     /// The HTTP status it means.
     #[must_use]
     pub fn status(&self) -> u16 {
@@ -186,6 +211,10 @@ impl AppError {
             Self::Unauthenticated => 401,
             Self::Throttled { .. } => 429,
             Self::Busy { .. } => 503,
+            Self::Malformed(_) => 400,
+            Self::AccountOverloaded { .. } => 429,
+            Self::MediaType { .. } => 415,
+            Self::TooLarge { .. } => 413,
             Self::Refused(refusal) => refusal.status,
             Self::Rejected(rejection) => rejection.code.status(),
             Self::Outage(outage) => outage.status,
@@ -202,6 +231,10 @@ impl AppError {
             Self::Unauthenticated => "unauthenticated",
             Self::Throttled { .. } => "throttled",
             Self::Busy { .. } => "busy",
+            Self::AccountOverloaded { .. } => "account_overloaded",
+            Self::Malformed(_) => "malformed_request",
+            Self::MediaType { .. } => "unsupported_media_type",
+            Self::TooLarge { .. } => "limit",
             Self::Refused(refusal) => refusal.code,
             Self::Rejected(rejection) => rejection.code.as_str(),
             Self::Outage(outage) => outage.code,
@@ -218,7 +251,12 @@ impl AppError {
             Self::Rejected(rejection) if rejection.code == RejectionCode::FeedSyncRunning => {
                 vec!["FEED_SYNC_ALREADY_IN_PROGRESS"]
             }
-            Self::Rejected(_) | Self::Outage(_) => Vec::new(),
+            Self::Rejected(_)
+            | Self::Outage(_)
+            | Self::Malformed(_)
+            | Self::MediaType { .. }
+            | Self::TooLarge { .. }
+            | Self::AccountOverloaded { .. } => Vec::new(),
             Self::Fault(fault) => contract_code(&fault.code).into_iter().collect(),
         }
     }
@@ -239,7 +277,11 @@ impl AppError {
             | Self::Throttled { .. }
             | Self::Busy { .. }
             | Self::Rejected(_)
-            | Self::Fault(_) => Map::new(),
+            | Self::Fault(_)
+            | Self::Malformed(_)
+            | Self::MediaType { .. }
+            | Self::TooLarge { .. }
+            | Self::AccountOverloaded { .. } => Map::new(),
         }
     }
 
@@ -252,7 +294,13 @@ impl AppError {
             }
             Self::Outage(outage) => Some(outage.retry_after_s),
             Self::Fault(fault) => fault.retry_after_s,
-            Self::Unauthenticated | Self::Refused(_) | Self::Rejected(_) => None,
+            Self::Unauthenticated
+            | Self::Refused(_)
+            | Self::Rejected(_)
+            | Self::Malformed(_)
+            | Self::MediaType { .. }
+            | Self::TooLarge { .. }
+            | Self::AccountOverloaded { .. } => None,
         }
     }
 
@@ -267,7 +315,11 @@ impl AppError {
             | Self::Busy { .. }
             | Self::Refused(_)
             | Self::Outage(_)
-            | Self::Rejected(_) => None,
+            | Self::Rejected(_)
+            | Self::Malformed(_)
+            | Self::MediaType { .. }
+            | Self::TooLarge { .. }
+            | Self::AccountOverloaded { .. } => None,
         }
     }
 }

@@ -1,20 +1,16 @@
 //! Who asks, in which account, and whether they may.
 
-use crate::App;
+use crate::Context;
 use crate::callers::Login;
 use crate::error::AppError;
-use crate::limits::NAME_BYTES_MAX;
-use crate::logins::{Credentials, KEY_USER};
-use crate::throttle::network;
+use kedge_api::routes::{Access, Route};
 use kedge_model::account::{AccountState, Role, User};
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::role::FOREVER;
 use kedge_model::tokens::{AccountName, Caller};
 use kedge_state::row::StateError;
-use kedge_state::{access, account, provider, role, user};
-use std::net::IpAddr;
-use std::sync::Arc;
+use kedge_state::{access, account};
 
 /// What a login leaves its user of what they may do.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -67,7 +63,7 @@ impl Identity {
         self.home.is_admin() && !self.is_account_only()
     }
 
-    fn is_account_only(&self) -> bool {
+    pub(crate) fn is_account_only(&self) -> bool {
         matches!(self.scope, Scope::AccountRole(_))
     }
 
@@ -89,7 +85,7 @@ pub enum Need {
     System(Permission),
 }
 
-fn forbidden(domain: &str, permission: Permission) -> AppError {
+pub(crate) fn forbidden(domain: &str, permission: Permission) -> AppError {
     // The contract fixes how this text begins; agents match it.
     let text = format!(
         "Not authorized. Requires permissions: domain={domain} action={permission} target=*"
@@ -98,7 +94,7 @@ fn forbidden(domain: &str, permission: Permission) -> AppError {
 }
 
 /// The user has it, and this login leaves it out.
-fn out_of_scope(scope: Scope, domain: &str, permission: Permission) -> AppError {
+pub(crate) fn out_of_scope(scope: Scope, domain: &str, permission: Permission) -> AppError {
     let limit = match scope {
         Scope::User | Scope::Key => String::new(),
         Scope::Role(role) => format!("; this API key is limited to the role {}", role.as_str()),
@@ -134,118 +130,7 @@ impl Login {
     }
 }
 
-impl App {
-    /// Who has this name and password. `source` is where the request came from, when known: it
-    /// keeps one who guesses from slowing down others.
-    ///
-    /// # Errors
-    /// [`AppError::Unauthenticated`] for an unknown user and for a wrong password alike; a 403 when
-    /// the user's own account is not enabled (told only to who knows the password).
-    pub async fn authenticate(
-        &self,
-        user: &str,
-        password: &str,
-        source: Option<IpAddr>,
-    ) -> Result<Identity, AppError> {
-        // A longer name cannot exist; it is cut so that it costs the same and no memory.
-        let end = user.char_indices().nth(NAME_BYTES_MAX + 1).map_or(user.len(), |(at, _)| at);
-        let name = user[..end].to_owned();
-        let found = self.login(&name)?;
-        if found.as_ref().is_none_or(|login| login.external.is_some()) {
-            let provider = found.as_ref().and_then(|login| login.external.as_ref());
-            let directories =
-                self.directories(provider.map(|external| external.provider.as_str()))?;
-            if !directories.is_empty() {
-                // In a place of its own: nearly all logins go on below, and would carry the room for it.
-                return Box::pin(self.authenticate_in(directories, &name, password, source)).await;
-            }
-        }
-        let stored = found.as_ref().map(|login| login.user.password_hash.as_str());
-        self.inner.passwords.check(&name, password, stored, source.map(network)).await?;
-        let login = found.ok_or(AppError::Unauthenticated)?;
-        Ok(Identity::of_user(login.enabled_user()?))
-    }
-
-    /// Who stands for callers without credentials on a route that lets them in, when a setting says so.
-    ///
-    /// # Errors
-    /// [`AppError::Unauthenticated`] when none does.
-    pub fn guest(&self) -> Result<Identity, AppError> {
-        match self.options().harbor.guest_key {
-            Some(_) => Err(AppError::Unauthenticated),
-            None => self.guest_user(),
-        }
-    }
-
-    /// The same for who shows the secret that a setting has for them; `None` when it is another.
-    ///
-    /// # Errors
-    /// [`AppError::Unauthenticated`] when nobody stands for them.
-    pub fn guest_with_key(&self, shown: &Credentials) -> Result<Option<Identity>, AppError> {
-        let value = match shown {
-            Credentials::Bearer(value) => value,
-            Credentials::Basic(user, value) if user == KEY_USER => value,
-            Credentials::Basic(..) | Credentials::Session(_) => return Ok(None),
-        };
-        self.options().harbor.is_guest_key(value).then(|| self.guest_user()).transpose()
-    }
-
-    fn guest_user(&self) -> Result<Identity, AppError> {
-        let name = &self.options().harbor.guest;
-        let login = if name.is_empty() { None } else { self.login(name)? };
-        Ok(Identity::of_user(login.ok_or(AppError::Unauthenticated)?.enabled_user()?))
-    }
-
-    pub(crate) fn login(&self, name: &str) -> Result<Option<Arc<Login>>, AppError> {
-        let (callers, changes) = (&self.inner.callers, self.handle().caller_changes());
-        if let Some(known) = callers.login(changes, name) {
-            return Ok(Some(known));
-        }
-        let Some(user) = self.handle().read(|view| user::user(view, name))? else {
-            return Ok(None);
-        };
-        let account = self.handle().read(|view| account::get(view, &user.account))?;
-        let is_enabled = account.is_some_and(|account| account.state == AccountState::Enabled);
-        let external = self.handle().read(|view| provider::of_user(view, name))?;
-        let login = Arc::new(Login { user, is_enabled, external });
-        callers.insert_login(changes, &login);
-        Ok(Some(login))
-    }
-
-    /// The same user acting in another account (`x-anchore-account`). Members of the account
-    /// `admin` may act in any account; others where they hold a role, and are not told whether
-    /// another account exists.
-    ///
-    /// # Errors
-    /// 404 "User account not found" for members of `admin`, 403 for others.
-    pub fn switch_account(&self, identity: Identity, account: &str) -> Result<Identity, AppError> {
-        let account = AccountName(account.to_owned());
-        if account == identity.home {
-            return Ok(Identity { account, ..identity });
-        }
-        if identity.is_account_only() {
-            let shown: String = account.0.chars().take(NAME_BYTES_MAX).collect();
-            return Err(out_of_scope(identity.scope, &shown, Permission::GetAccount));
-        }
-        if identity.home.is_admin() {
-            let exists = self.handle().read(|view| account::get(view, &account))?;
-            if exists.is_none() {
-                return Err(AppError::not_found("account_not_found", "User account not found"));
-            }
-            return Ok(Identity { account, ..identity });
-        }
-        let now = self.now();
-        let held = self.handle().read(|view| match user::user(view, &identity.user)? {
-            Some(user) => role::of_user(view, &user, Some(&account), now),
-            None => Ok(Vec::new()),
-        })?;
-        if held.is_empty() {
-            let shown: String = account.0.chars().take(NAME_BYTES_MAX).collect();
-            return Err(forbidden(&shown, Permission::GetAccount));
-        }
-        Ok(Identity { account, ..identity })
-    }
-
+impl Context {
     /// Whether `identity` may do what needs this permission.
     ///
     /// # Errors
@@ -269,6 +154,17 @@ impl App {
                 self.check_enabled(identity)
             }
             Need::System(permission) => Err(forbidden("system", *permission)),
+        }
+    }
+
+    /// Checks the permission that a route declares for the current account or the system.
+    pub(crate) fn allow_route(&self, caller: &Identity, route: &Route) -> Result<(), AppError> {
+        match route.access {
+            Access::InAccount(permission) => self.allow(caller, permission),
+            Access::InSystem(permission) => self.allow_system(caller, permission),
+            // The handler knows the account, and checks the permission itself.
+            Access::InPathAccount(_) | Access::InNamedAccount(_) => Ok(()),
+            Access::Open | Access::AnyUser => Ok(()),
         }
     }
 
@@ -300,7 +196,7 @@ impl App {
             let domain = if permission.is_system_wide() { "system" } else { account.0.as_str() };
             return Err(out_of_scope(identity.scope, domain, permission));
         }
-        let (callers, changes) = (&self.inner.callers, self.handle().caller_changes());
+        let (callers, changes) = (&self.callers, self.handle().caller_changes());
         let known = callers.allowed_until(changes, &identity.user, account, permission);
         if known.is_some_and(|end| end == FOREVER || self.now() < end) {
             return Ok(());

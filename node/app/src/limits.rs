@@ -289,3 +289,37 @@ pub const REPORT_RUN_MAX: Duration = Duration::from_secs(3_600);
 
 /// Bytes of a STIG evaluation: those of whole operating systems have some 5 MiB.
 pub const STIG_FILE_BYTES_MAX: usize = 32 << 20;
+/// Bytes of a JSON body: a dockerfile of the largest size in base64 fits.
+pub const JSON_BODY_BYTES_MAX: usize = 1 << 20;
+/// Bytes of a body with a policy document: the engine's bound and room for the record around it.
+pub const POLICY_BODY_BYTES_MAX: usize = (2 << 20) + (64 << 10);
+/// Bytes of the query of a request: 500 digests fit.
+pub const QUERY_BYTES_MAX: usize = 48 << 10;
+/// Bytes of a text that an error message repeats from the request.
+pub const ECHO_CHARS_MAX: usize = 300;
+/// Bytes of the credentials in a request: names and passwords have bounds of their own.
+pub const AUTHORIZATION_BYTES_MAX: usize = 8 << 10;
+/// Bytes of a form with credentials.
+pub const FORM_BYTES_MAX: usize = 16 << 10;
+/// Bytes of a piece when a file is sent.
+pub const FILE_CHUNK_BYTES: usize = 256 << 10;
+/// Findings in a report for Harbor: it fails on more than some 65,000, and takes minutes for them.
+pub const HARBOR_FINDINGS_MAX: usize = 50_000;
+/// Characters of a description that Harbor is told.
+pub const HARBOR_TEXT_CHARS_MAX: usize = 4_096;
+/// Characters of a name, version or link that Harbor is told: its database fails on thousands.
+pub const HARBOR_WORD_CHARS_MAX: usize = 512;
+/// Bytes of a notice of a registry: EventBridge and Pub/Sub send at most 256 KiB.
+pub const NOTICE_BODY_BYTES_MAX: usize = 512 << 10;
+/// New tags that the preview of a watch names; the counts are of all.
+pub const WATCH_TAGS_SHOWN_MAX: usize = 100;
+/// Bytes of a question of Kubernetes: etcd takes objects of 1.5 MiB, and a change carries two.
+pub const ADMISSION_BODY_BYTES_MAX: usize = 4 << 20;
+/// Characters of a warning: Kubernetes cuts longer ones.
+pub const WARNING_CHARS_MAX: usize = 256;
+/// Warnings of one answer: Kubernetes shows 4 KiB of all of them.
+pub const WARNINGS_MAX: usize = 16;
+/// Items on a page of an inventory, when the request does not say and at most (contract).
+pub const INVENTORY_PAGE_DEFAULT: u32 = 1_000;
+/// Bytes of a VEX document that comes with an SBOM: of one product. Larger ones are added by themselves.
+pub const IMPORT_VEX_BYTES_MAX: usize = 16 << 20;

@@ -1,8 +1,8 @@
 //! Settings of the use cases.
 
 use crate::error::AppError;
-use crate::harbor::Severities;
-use crate::warnings::ServedCertificate;
+use crate::runtime::harbor::Severities;
+use crate::system::warnings::ServedCertificate;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::image::Platform;
 use serde::{Deserialize, Serialize};

@@ -4,7 +4,7 @@
 //! The key becomes the ids of the commands that the request proposes. The state remembers the
 //! answer to each id for a day, so a repeated command answers as it did the first time.
 
-use crate::App;
+use crate::Context;
 use crate::error::AppError;
 use crate::identity::Identity;
 use kedge_artifact::time::Timestamp;
@@ -118,38 +118,36 @@ pub(crate) fn is_repeated() -> bool {
     REPEAT.try_with(|repeat| repeat.is_repeated).unwrap_or(false)
 }
 
-impl App {
-    /// Looks up what became of a key. The state must be up to date ([`App::confirm`]).
-    ///
-    /// # Errors
-    /// 422 when the key was used for another request.
-    pub fn repeat(
-        &self,
-        identity: &Identity,
-        key: &str,
-        content: &Content<'_>,
-    ) -> Result<Repeat, AppError> {
-        let look_up = |made: Option<Made>| -> Result<(Repeat, Vec<RequestId>), AppError> {
-            let repeat = Repeat::new(identity, made, key, content);
-            let whose = repeat.whose();
-            Ok((repeat, self.handle().read(|view| request::beginning(view, &whose))?))
-        };
-        let made = [
-            self.account_key(&identity.home)?.created_at.unwrap_or_default(),
-            self.account_key(&identity.account)?.created_at.unwrap_or_default(),
-        ];
-        let version = self.handle().read(version::version)?;
-        let (mut repeat, mut known) = look_up(None)?;
-        if version.is_some_and(|it| is_dated(it.level, it.since, made, !known.is_empty())) {
-            (repeat, known) = look_up(Some(made))?;
-        }
-        if known.iter().any(|id| !id.0.starts_with(&repeat.prefix)) {
-            let text = "this Idempotency-Key was used for another request";
-            return Err(AppError::refused(422, "idempotency_key_reused", text));
-        }
-        repeat.is_repeated = !known.is_empty();
-        Ok(repeat)
+/// Looks up what became of a key. The state must be up to date ([`Context::confirm`]).
+///
+/// # Errors
+/// 422 when the key was used for another request.
+pub fn repeat(
+    cx: &Context,
+    caller: &Identity,
+    key: &str,
+    content: &Content<'_>,
+) -> Result<Repeat, AppError> {
+    let look_up = |made: Option<Made>| -> Result<(Repeat, Vec<RequestId>), AppError> {
+        let repeat = Repeat::new(caller, made, key, content);
+        let whose = repeat.whose();
+        Ok((repeat, cx.handle().read(|view| request::beginning(view, &whose))?))
+    };
+    let made = [
+        cx.account_key(&caller.home)?.created_at.unwrap_or_default(),
+        cx.account_key(&caller.account)?.created_at.unwrap_or_default(),
+    ];
+    let version = cx.handle().read(version::version)?;
+    let (mut repeat, mut known) = look_up(None)?;
+    if version.is_some_and(|it| is_dated(it.level, it.since, made, !known.is_empty())) {
+        (repeat, known) = look_up(Some(made))?;
     }
+    if known.iter().any(|id| !id.0.starts_with(&repeat.prefix)) {
+        let text = "this Idempotency-Key was used for another request";
+        return Err(AppError::refused(422, "idempotency_key_reused", text));
+    }
+    repeat.is_repeated = !known.is_empty();
+    Ok(repeat)
 }
 
 #[cfg(test)]

@@ -1,12 +1,12 @@
 //! A file that arrives in pieces: written to disk as it comes, counted, hashed, and gone when it
 //! is not used.
 
-mod document;
+pub mod document;
 
 pub use document::{DocumentUpload, LargeRequestPermit};
 pub(crate) use document::{Limits, Received, Turn, check_shape};
 
-use crate::App;
+use crate::Context;
 use crate::error::AppError;
 use crate::identity::Identity;
 use crate::limits::{
@@ -177,35 +177,33 @@ impl Upload {
     }
 }
 
-impl App {
-    /// Begins to receive a generation of advisory data. The permission is checked before the first
-    /// byte is taken.
-    ///
-    /// # Errors
-    /// 403, 503 when too many uploads are running, 507 when the disk is full up to the reserve.
-    pub async fn receive_feeds(&self, identity: &Identity) -> Result<Upload, AppError> {
-        self.allow_system(identity, Permission::UpdateFeeds)?;
-        Upload::begin(&self.inner.uploads, self.upload_dir(), self.disk()).await
-    }
+/// Begins to receive a generation of advisory data. The permission is checked before the first
+/// byte is taken.
+///
+/// # Errors
+/// 403, 503 when too many uploads are running, 507 when the disk is full up to the reserve.
+pub async fn receive_feeds(cx: &Context, caller: &Identity) -> Result<Upload, AppError> {
+    cx.allow_system(caller, Permission::UpdateFeeds)?;
+    Upload::begin(&cx.uploads, upload_dir(cx), disk(cx)).await
+}
 
-    fn disk(&self) -> Disk {
-        let handle = self.handle().clone();
-        Arc::new(move || handle.metrics().is_disk_low)
-    }
+fn disk(cx: &Context) -> Disk {
+    let handle = cx.handle().clone();
+    Arc::new(move || handle.metrics().is_disk_low)
+}
 
-    fn upload_dir(&self) -> PathBuf {
-        self.handle().data_dir().root().join("uploads")
-    }
+fn upload_dir(cx: &Context) -> PathBuf {
+    cx.handle().data_dir().root().join("uploads")
+}
 
-    /// Removes what uploads of an earlier process left behind.
-    pub(crate) fn delete_stale_uploads(&self) {
-        let folder = self.upload_dir();
-        match std::fs::remove_dir_all(&folder) {
-            Ok(()) => {}
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
-            Err(error) => {
-                tracing::warn!(%error, path = %folder.display(), "failed to remove old uploads");
-            }
+/// Removes what uploads of an earlier process left behind.
+pub(crate) fn delete_stale_uploads(cx: &Context) {
+    let folder = upload_dir(cx);
+    match std::fs::remove_dir_all(&folder) {
+        Ok(()) => {}
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+        Err(error) => {
+            tracing::warn!(%error, path = %folder.display(), "failed to remove old uploads");
         }
     }
 }

@@ -17,29 +17,22 @@
 //!
 //! Only this crate uses axum. It must not access stores, the cluster or actors directly.
 
-// A handler that ignores a parameter of its operation must not compile.
-#![deny(unused_variables)]
-
 pub mod limits;
 mod options;
 
 pub use axum::body::Body;
 pub use axum::response::Response;
-pub use frame::context::Source;
 pub use frame::pending::PendingReads;
+pub use kedge_app::handler::Client as Source;
 pub use options::Options;
 pub use starting::Starting;
 
 mod frame;
 mod starting;
 
-mod anchore;
-mod harbor;
-mod kedge;
 mod v1;
 
 use crate::frame::Server;
-use crate::frame::dispatch::Handlers;
 use crate::frame::errors::{ErrorBody, problem_body};
 use crate::frame::metrics::Metrics;
 use crate::frame::observe::observe;
@@ -49,17 +42,18 @@ use axum::body::HttpBody;
 use axum::extract::Request;
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use kedge_api::routes::{ApiFamily, Operations};
-use kedge_app::App;
+use kedge_api::routes::ApiFamily;
+use kedge_app::Context;
+use kedge_app::system::support;
 use prometheus_client::registry::Registry;
 use tower::BoxError;
 
 /// How the errors of a face are written.
 fn error_body(face: ApiFamily) -> ErrorBody {
     match face {
-        ApiFamily::Anchore => anchore::errors::error_body,
+        ApiFamily::Anchore => frame::anchore_errors::error_body,
         ApiFamily::Kedge => problem_body,
-        ApiFamily::Harbor => harbor::error_body,
+        ApiFamily::Harbor => frame::harbor::error_body,
     }
 }
 
@@ -75,19 +69,18 @@ impl Interface {
     /// Over these use cases. `registry` holds the metrics of the other parts of the node and should
     /// have the prefix `kedge`.
     #[must_use]
-    pub fn new(app: App, registry: Registry, options: &Options) -> Self {
+    pub fn new(app: Context, registry: Registry, options: &Options) -> Self {
         let metrics = Metrics::new(registry);
         let told = metrics.clone();
-        app.set_metrics(Box::new(move |app| {
-            let metrics = told.clone();
-            Box::pin(async move { metrics.scrape(&app).await })
-        }));
+        support::set_metrics(
+            &app,
+            Box::new(move |app| {
+                let metrics = told.clone();
+                Box::pin(async move { metrics.scrape(&app).await })
+            }),
+        );
         let server = Server::new(app, metrics, options.clone());
-        let handlers: Handlers<Operations> = Handlers::new()
-            .join(anchore::handlers())
-            .join(kedge::handlers())
-            .join(harbor::handlers());
-        let router = v1::beside(router(&server, handlers.into_rows(), error_body));
+        let router = v1::beside(router(&server, kedge_app::handlers(), error_body));
         Self { server, router, source: Source::default() }
     }
 

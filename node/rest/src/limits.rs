@@ -1,19 +1,8 @@
 //! Limits of the REST interface, each with its reason.
 
+use kedge_app::limits::JSON_BODY_BYTES_MAX;
 use std::time::Duration;
 
-/// Bytes of a JSON body: a dockerfile of the largest size in base64 fits.
-pub const JSON_BODY_BYTES_MAX: usize = 1 << 20;
-/// Bytes of a body with a policy document: the engine's bound and room for the record around it.
-pub const POLICY_BODY_BYTES_MAX: usize = (2 << 20) + (64 << 10);
-/// Bytes of the query of a request: 500 digests fit.
-pub const QUERY_BYTES_MAX: usize = 48 << 10;
-/// Bytes of a text that an error message repeats from the request.
-pub const ECHO_CHARS_MAX: usize = 300;
-/// Bytes of the credentials in a request: names and passwords have bounds of their own.
-pub const AUTHORIZATION_BYTES_MAX: usize = 8 << 10;
-/// Bytes of a form with credentials.
-pub const FORM_BYTES_MAX: usize = 16 << 10;
 /// Logins by form worked on at a time: each may wait for its turn to have a password checked.
 pub const LOGIN_REQUESTS_MAX: usize = 128;
 /// Reads, and again as many changes, worked on at a time when the configuration does not say; more
@@ -69,45 +58,15 @@ pub const TRANSFER_TIMEOUT: Duration = Duration::from_secs(4 * 3_600);
 pub const WAIT_MARGIN: Duration = Duration::from_secs(30);
 /// When a request that was turned away may come back, in seconds.
 pub const RETRY_AFTER_S: u32 = 1;
-/// Bytes of a piece when a file is sent.
-pub const FILE_CHUNK_BYTES: usize = 256 << 10;
 /// How long a report for Harbor may take to be made: it gives up after five seconds, and the scan with it.
 /// What was found out by then is kept for its next question.
 pub const HARBOR_TIMEOUT: Duration = Duration::from_secs(4);
-/// Findings in a report for Harbor: it fails on more than some 65,000, and takes minutes for them.
-pub const HARBOR_FINDINGS_MAX: usize = 50_000;
-/// Characters of a description that Harbor is told.
-pub const HARBOR_TEXT_CHARS_MAX: usize = 4_096;
-/// Characters of a name, version or link that Harbor is told: its database fails on thousands.
-pub const HARBOR_WORD_CHARS_MAX: usize = 512;
-/// Bytes of a notice of a registry: EventBridge and Pub/Sub send at most 256 KiB.
-pub const NOTICE_BODY_BYTES_MAX: usize = 512 << 10;
-/// New tags that the preview of a watch names; the counts are of all.
-pub const WATCH_TAGS_SHOWN_MAX: usize = 100;
-/// Bytes of a question of Kubernetes: etcd takes objects of 1.5 MiB, and a change carries two.
-pub const ADMISSION_BODY_BYTES_MAX: usize = 4 << 20;
-/// Characters of a warning: Kubernetes cuts longer ones.
-pub const WARNING_CHARS_MAX: usize = 256;
-/// Warnings of one answer: Kubernetes shows 4 KiB of all of them.
-pub const WARNINGS_MAX: usize = 16;
-/// Bytes of a report of what runs: a cluster of 100,000 pods, all labels included.
-pub const INVENTORY_BODY_BYTES_MAX: usize = kedge_app::limits::INVENTORY_UPLOAD_BYTES_MAX as usize;
-/// Items on a page of an inventory, when the request does not say and at most (contract).
-pub const INVENTORY_PAGE_DEFAULT: u32 = 1_000;
-/// Bytes of a document that comes with an imported SBOM, as the use cases have it.
-pub const IMPORT_PART_BYTES_MAX: usize = 4 << 20;
-/// Bytes of an SBOM, as its reader has it.
-pub const SBOM_BODY_BYTES_MAX: usize = 1 << 30;
 /// Bytes of an answer that is translated for a client of version 1: all files of a large image have some
 /// 60 MiB.
 pub const TRANSLATED_BYTES_MAX: usize = 256 << 20;
-/// Bytes of a VEX document that comes with an SBOM: of one product. Larger ones are added by themselves.
-pub const IMPORT_VEX_BYTES_MAX: usize = 16 << 20;
-/// Bytes of each part of a form with a STIG evaluation, as the use cases have it.
-pub const STIG_BODY_BYTES_MAX: usize = 32 << 20;
 /// Longest pause within a request body. Common proxies use the same default.
 pub const BODY_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Size from which a request body counts against the large requests of its user and account.
 pub const LARGE_BODY_BYTES_MIN: usize = JSON_BODY_BYTES_MAX;
-/// Login requests whose body is still arriving. A further one replaces the oldest.
+/// LoginAttempt requests whose body is still arriving. A further one replaces the oldest.
 pub const PENDING_LOGINS_MAX: usize = 128;

@@ -2,9 +2,9 @@
 //!
 //! A load balancer that got no answer would wait for its time-out, and so would clients.
 
-use crate::anchore::errors::error_body;
+use crate::frame::anchore_errors::error_body;
 use crate::frame::errors::app_failure;
-use crate::harbor::while_starting;
+use crate::frame::harbor::while_starting;
 use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};

@@ -312,7 +312,7 @@ async fn sboms_and_what_never_was() {
 /// A "critical" threshold in Harbor blocks exactly the images that fail the policy.
 #[tokio::test]
 async fn severities_follow_the_policy() {
-    let policy = kedge_app::harbor::Severities::Policy;
+    let policy = kedge_app::runtime::harbor::Severities::Policy;
     let node = TestNode::start_with(|config| config.app.harbor.severities = policy).await;
     node.sync_feeds().await;
     let rule = |id: &str, gate: &str, trigger: &str, params: Value| json!({"id": id, "gate": gate, "trigger": trigger, "action": "STOP", "params": params});
@@ -464,7 +464,7 @@ async fn a_report_keeps_a_child_that_a_newer_index_shares() {
 
 #[tokio::test]
 async fn a_finding_that_the_policy_stops_in_one_child_is_critical_for_the_index() {
-    let severities = kedge_app::harbor::Severities::Policy;
+    let severities = kedge_app::runtime::harbor::Severities::Policy;
     let node = TestNode::start_with(|config| config.app.harbor.severities = severities).await;
     node.sync_feeds().await;
     let (lenient, strict) = (debian(), debian_layers().architecture("arm64").build());

@@ -6,7 +6,6 @@ use kedge_matcher::limits as matcher;
 use kedge_model::limits as model;
 use kedge_policy::limits as policy;
 use kedge_registry::limits as registry;
-use kedge_rest::limits as rest;
 use kedge_sbom::limits as sbom;
 use std::fmt::Display;
 
@@ -53,14 +52,14 @@ fn inputs() -> String {
         ("Watched tags per repository", count(model::WATCHED_TAGS_MAX)),
     ];
     let requests = [
-        ("Size of a JSON request body, unless listed below", bytes(rest::JSON_BODY_BYTES_MAX)),
-        ("Size of a query string", bytes(rest::QUERY_BYTES_MAX)),
+        ("Size of a JSON request body, unless listed below", bytes(app::JSON_BODY_BYTES_MAX)),
+        ("Size of a query string", bytes(app::QUERY_BYTES_MAX)),
         ("Size of an SBOM", bytes(sbom::SBOM_DOCUMENT_BYTES_MAX)),
         ("Packages per SBOM", count(sbom::SBOM_PACKAGES_MAX)),
         ("Size of a VEX document", bytes(app::VEX_UPLOAD_BYTES_MAX)),
         ("Size of a feed bundle upload", bytes(app::FEED_UPLOAD_BYTES_MAX)),
         ("Size of an inventory report", bytes(app::INVENTORY_UPLOAD_BYTES_MAX)),
-        ("Size of an admission review", bytes(rest::ADMISSION_BODY_BYTES_MAX)),
+        ("Size of an admission review", bytes(app::ADMISSION_BODY_BYTES_MAX)),
         ("Size of a STIG evaluation", bytes(app::STIG_FILE_BYTES_MAX)),
         ("Images deleted per request", count(app::DELETE_IMAGES_MAX)),
         ("Items per page of a search", count(app::SEARCH_PAGE_MAX)),

@@ -1,6 +1,6 @@
 //! Alert rules and dashboards use metrics that exist, and diagnostics suggest fixes.
 
-use kedge_app::logging::{LogControl, set_control};
+use kedge_app::system::logging::{LogControl, set_control};
 use kedge_testkit::node::{Client, PASSWORD, TestNode};
 use reqwest::Method;
 use serde_json::json;

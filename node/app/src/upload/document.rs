@@ -4,13 +4,14 @@
 //! cannot delay other accounts. The node-wide permit to parse it is acquired after the last byte.
 
 use super::{Kind, Upload};
-use crate::App;
+use crate::Context;
 use crate::error::AppError;
 use crate::limits::{
     DOCUMENT_BYTES_IN_MEMORY, DOCUMENT_OBJECT_BYTES_MIN, DOCUMENT_STRING_BYTES_MAX,
     DOCUMENT_VALUE_BYTES_MIN, LARGE_REQUESTS_PER_ACCOUNT_MAX, LARGE_REQUESTS_PER_USER_MAX,
     REPORTS_READ_MAX, SMALL_DOCUMENTS_PARSED_MAX,
 };
+use crate::upload;
 use futures::FutureExt as _;
 use kedge_actors::runtime::keyed::KeyedSemaphore;
 use kedge_artifact::digest::Digest;
@@ -88,7 +89,7 @@ struct Group {
 
 /// A document being received: a small one in memory, a large one in a file.
 pub struct DocumentUpload {
-    app: App,
+    cx: Context,
     kind: Kind,
     group: Arc<Group>,
     hash: Sha256,
@@ -115,12 +116,12 @@ impl DocumentUpload {
         }
         if self.large.is_none() && self.small.len() > DOCUMENT_BYTES_IN_MEMORY {
             self.group.has_large.store(true, Ordering::Relaxed);
-            let (folder, disk) = (self.app.upload_dir(), self.app.disk());
+            let (folder, disk) = (upload::upload_dir(&self.cx), upload::disk(&self.cx));
             self.large = Some(Upload::begin_in(None, self.kind, folder, disk).await?);
         }
         let Some(upload) = &mut self.large else { return Ok(()) };
         upload.write(&std::mem::take(&mut self.small)).await?;
-        let bytes_max = self.app.system().imports().sbom_bytes_max();
+        let bytes_max = self.cx.system().imports().sbom_bytes_max();
         if self.kind == Kind::Sbom && upload.bytes > bytes_max {
             let text = format!(
                 "the SBOM exceeds {bytes_max} bytes without its file list; split the SBOM or \
@@ -134,14 +135,14 @@ impl DocumentUpload {
     /// The list of files that comes in the same request.
     #[must_use]
     pub fn contents(&self) -> Self {
-        self.app.upload_in(Kind::Contents, Arc::clone(&self.group))
+        upload_in(&self.cx, Kind::Contents, Arc::clone(&self.group))
     }
 
     /// Waits for the request's turn and loads the document. All documents of the request must be
     /// complete.
     pub(crate) async fn finish(self) -> Result<Received, AppError> {
-        let Self { app, kind, group, hash, small, mut large, .. } = self;
-        let limits = &app.inner.documents;
+        let Self { cx, kind, group, hash, small, mut large, .. } = self;
+        let limits = &cx.documents;
         let semaphore = match (group.has_large.load(Ordering::Relaxed), kind == Kind::Inventory) {
             (false, _) => &limits.small,
             (true, false) => &limits.large,
@@ -222,53 +223,55 @@ pub(crate) fn check_shape(bytes: &[u8]) -> Result<(), AppError> {
     Ok(())
 }
 
-impl App {
-    /// Waits until a user of an account may send another large request body.
-    pub async fn admit_large_request(
-        &self,
-        user: String,
-        account: AccountName,
-    ) -> LargeRequestPermit {
-        let limits = &self.inner.documents;
-        let user = limits.users.acquire(user).await;
-        LargeRequestPermit { _permits: [user, limits.accounts.acquire(account).await] }
-    }
+/// Waits until a user of an account may send another large request body.
+pub async fn admit_large_request(
+    cx: &Context,
+    user: String,
+    account: AccountName,
+) -> LargeRequestPermit {
+    let limits = &cx.documents;
+    let user = limits.users.acquire(user).await;
+    LargeRequestPermit { _permits: [user, limits.accounts.acquire(account).await] }
+}
 
-    /// Begins to receive an inventory report.
-    #[must_use]
-    pub fn receive_inventory(&self) -> DocumentUpload {
-        self.document_upload(Kind::Inventory)
-    }
+/// Begins to receive an inventory report.
+#[must_use]
+pub fn receive_inventory(cx: &Context) -> DocumentUpload {
+    document_upload(cx, Kind::Inventory)
+}
 
-    /// Begins to receive a document of a kind.
-    pub(crate) fn document_upload(&self, kind: Kind) -> DocumentUpload {
-        self.upload_in(kind, Arc::default())
-    }
+/// Begins to receive a document of a kind.
+pub(crate) fn document_upload(cx: &Context, kind: Kind) -> DocumentUpload {
+    upload_in(cx, kind, Arc::default())
+}
 
-    fn upload_in(&self, kind: Kind, group: Arc<Group>) -> DocumentUpload {
-        DocumentUpload {
-            app: self.clone(),
-            kind,
-            group,
-            hash: Sha256::new(),
-            bytes: 0,
-            sieve: (kind == Kind::Sbom).then(Sieve::default),
-            small: Vec::new(),
-            large: None,
-        }
+fn upload_in(cx: &Context, kind: Kind, group: Arc<Group>) -> DocumentUpload {
+    DocumentUpload {
+        cx: cx.clone(),
+        kind,
+        group,
+        hash: Sha256::new(),
+        bytes: 0,
+        sieve: (kind == Kind::Sbom).then(Sieve::default),
+        small: Vec::new(),
+        large: None,
     }
+}
 
-    /// Waits for a turn to parse a document that is already in memory. The caller must not hold one.
-    pub(crate) async fn document_turn(&self, bytes: usize) -> Turn {
-        let Limits { small, large, .. } = &self.inner.documents;
-        Turn::acquire(if bytes > DOCUMENT_BYTES_IN_MEMORY { large } else { small }).await
-    }
+/// Waits for a turn to parse a document that is already in memory. The caller must not hold one.
+pub(crate) async fn document_turn(cx: &Context, bytes: usize) -> Turn {
+    let Limits { small, large, .. } = &cx.documents;
+    Turn::acquire(if bytes > DOCUMENT_BYTES_IN_MEMORY { large } else { small }).await
+}
 
-    /// Parses an uploaded SBOM.
-    pub(crate) async fn parse_sbom(&self, turn: &Turn, bytes: Vec<u8>) -> Result<Sbom, AppError> {
-        let app = self.clone();
-        turn.run(async move { Ok(app.system().imports().read(bytes).await?) }).await
-    }
+/// Parses an uploaded SBOM.
+pub(crate) async fn parse_sbom(
+    cx: &Context,
+    turn: &Turn,
+    bytes: Vec<u8>,
+) -> Result<Sbom, AppError> {
+    let cx = cx.clone();
+    turn.run(async move { Ok(cx.system().imports().read(bytes).await?) }).await
 }
 
 #[cfg(test)]

@@ -2,18 +2,22 @@
 //! limited for each user and account, and an unfinished login holds no permit that others need.
 
 use crate::frame::Server;
-use crate::frame::context::{self, Login};
+use crate::frame::context::{self};
 use crate::frame::errors::Failure;
-use crate::frame::extract::{check_length, read_body};
 use crate::frame::guard::{Endpoint, guard};
-use crate::limits::{BODY_IDLE_TIMEOUT, JSON_BODY_BYTES_MAX, LARGE_BODY_BYTES_MIN};
+use crate::frame::handler::read_body;
+use crate::limits::{BODY_IDLE_TIMEOUT, LARGE_BODY_BYTES_MIN};
 use axum::body::{Body, BodyDataStream, HttpBody as _};
 use axum::extract::Request;
 use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
 use futures::{FutureExt as _, StreamExt as _};
 use kedge_api::routes::{ConcurrencyLimit, Route};
+use kedge_app::access::credentials::LoginAttempt;
+use kedge_app::handler::check_length;
+use kedge_app::limits::JSON_BODY_BYTES_MAX;
 use kedge_app::upload::LargeRequestPermit;
+use kedge_app::upload::document;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use tokio::time::timeout;
@@ -36,9 +40,9 @@ impl Reader {
     async fn next(mut self) -> Result<Option<(Bytes, Self)>, axum::Error> {
         if self.bytes > LARGE_BODY_BYTES_MIN
             && self.status.permit.get().is_none()
-            && let Login::Known(user, account) = context::login()
+            && let LoginAttempt::Known(user, account) = context::login()
         {
-            let permit = self.server.app.admit_large_request(user, account).await;
+            let permit = document::admit_large_request(&self.server.app, user, account).await;
             self.status.permit.get_or_init(|| permit);
         }
         let piece = timeout(BODY_IDLE_TIMEOUT, self.pieces.next()).await.map_err(|elapsed| {

@@ -11,6 +11,7 @@ use crate::limits::{
     WRITES_AT_WORK,
 };
 use kedge_api::routes::{ConcurrencyLimit, Route};
+use kedge_app::error::AppError;
 use kedge_model::tokens::AccountName;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
@@ -63,14 +64,14 @@ impl Limiter {
     pub(crate) fn acquire_as(&self, login: u64) -> Result<Share<u64>, Failure> {
         self.logins
             .take(&login, self.allowed(), Instant::now())
-            .ok_or(Failure::AccountOverloaded { limit: self.name })
+            .ok_or(Failure::App(AppError::AccountOverloaded { limit: self.name }))
     }
 
     /// A permit in the share of an account.
     pub(crate) fn acquire_for(&self, account: &AccountName) -> Result<AccountPermit, Failure> {
         self.accounts
             .take(account, self.allowed(), Instant::now())
-            .ok_or(Failure::AccountOverloaded { limit: self.name })
+            .ok_or(Failure::App(AppError::AccountOverloaded { limit: self.name }))
     }
 }
 
@@ -154,7 +155,10 @@ mod tests {
         let limiter = Limiter::new("test", 2 * ACCOUNT_SHARE);
         let flood = [limiter.acquire_as(1), limiter.acquire_as(1)];
         assert!(flood.iter().all(Result::is_ok));
-        assert!(matches!(limiter.acquire_as(1), Err(Failure::AccountOverloaded { .. })));
+        assert!(matches!(
+            limiter.acquire_as(1),
+            Err(Failure::App(AppError::AccountOverloaded { .. }))
+        ));
         let others = [limiter.acquire_as(2), limiter.acquire_as(2), limiter.acquire_as(3)];
         assert!(others.iter().all(Result::is_ok), "who has none yet gets in");
     }
@@ -182,7 +186,10 @@ mod tests {
         let (one, two) = (AccountName::from("one"), AccountName::from("two"));
         let permits = [limiter.acquire_for(&one), limiter.acquire_for(&one)];
         assert!(permits.iter().all(Result::is_ok));
-        assert!(matches!(limiter.acquire_for(&one), Err(Failure::AccountOverloaded { .. })));
+        assert!(matches!(
+            limiter.acquire_for(&one),
+            Err(Failure::App(AppError::AccountOverloaded { .. }))
+        ));
         assert!(limiter.acquire_for(&two).is_ok());
         drop(permits);
         assert!(limiter.acquire_for(&one).is_ok());

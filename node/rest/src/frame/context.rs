@@ -2,7 +2,8 @@
 
 use crate::frame::errors::{ErrorBody, problem_body};
 use kedge_api::routes::{ApiFamily, Route};
-use kedge_model::tokens::AccountName;
+use kedge_app::access::credentials::LoginAttempt;
+use kedge_app::handler::Client as Source;
 use std::cell::{Cell, RefCell};
 use std::future::Future;
 use std::net::IpAddr;
@@ -11,23 +12,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The request that is being answered.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Context {
+pub(crate) struct RequestContext {
     /// `Anchore-Request-Id`, given by the client or made here.
     pub(crate) request_id: String,
 }
 
-/// Where a request comes from.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Source {
-    /// The client's address, when it is known.
-    pub address: Option<IpAddr>,
-    /// Whether what the client sends is encrypted on its way.
-    pub is_secure: bool,
-}
-
 /// The same, and what is learnt on the way.
 struct Current {
-    context: Context,
+    context: RequestContext,
     source: Source,
     /// The path of the row that answers, for the metrics.
     route: Cell<&'static str>,
@@ -35,21 +27,7 @@ struct Current {
     is_contract: Cell<bool>,
     /// How the face of that row writes errors.
     error_body: Cell<ErrorBody>,
-    login: RefCell<Login>,
-}
-
-/// Who logged in for a request, as far as that came.
-#[derive(Debug, Clone, Default)]
-pub(crate) enum Login {
-    /// Nobody tried.
-    #[default]
-    None,
-    /// Somebody, and it was refused.
-    Refused,
-    /// A login with this user name was refused.
-    RefusedUser(String),
-    /// This user, acting in this account.
-    Known(String, AccountName),
+    login: RefCell<LoginAttempt>,
 }
 
 /// The route of paths outside the table: they are chosen by whoever asks.
@@ -59,7 +37,7 @@ tokio::task_local! {
     static CURRENT: Current;
 }
 
-impl Context {
+impl RequestContext {
     /// Runs `work` as the answer to this request, which comes from there; tells also which route
     /// answered.
     pub(crate) fn scope<F: Future>(
@@ -85,19 +63,19 @@ pub(crate) fn source() -> Option<IpAddr> {
     CURRENT.try_with(|current| current.source.address).ok().flatten()
 }
 
-/// Whether what its client sends is encrypted on its way.
-pub(crate) fn is_secure() -> bool {
-    CURRENT.try_with(|current| current.source.is_secure).unwrap_or_default()
+/// The connection of the current request.
+pub(crate) fn client() -> Source {
+    CURRENT.try_with(|current| current.source).unwrap_or_default()
 }
 
 /// Takes notice of who logs in.
-pub(crate) fn set_login(login: Login) {
+pub(crate) fn set_login(login: LoginAttempt) {
     // Outside of a request nobody asks.
     let _ = CURRENT.try_with(|current| current.login.replace(login));
 }
 
 /// Who logged in for the request that is being answered.
-pub(crate) fn login() -> Login {
+pub(crate) fn login() -> LoginAttempt {
     CURRENT.try_with(|current| current.login.borrow().clone()).unwrap_or_default()
 }
 

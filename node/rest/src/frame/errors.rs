@@ -2,9 +2,9 @@
 //! and of the request's form are problem documents everywhere, because agents tell a server that is
 //! too old from one that says no by exactly this.
 
-use crate::frame::context::{self, Context};
+use crate::frame::context::{self, RequestContext};
+use crate::frame::harbor::while_busy;
 use crate::frame::refusals::OverLimit;
-use crate::harbor::while_busy;
 use crate::limits::{BODY_IDLE_TIMEOUT, RETRY_AFTER_S};
 use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, StatusCode};
@@ -17,20 +17,6 @@ use kedge_app::error::AppError;
 pub(crate) enum Failure {
     /// A use case failed.
     App(AppError),
-    /// The request has not the form that the route asks for.
-    Malformed(String),
-    /// The body is not of the media type that the route takes.
-    MediaType {
-        /// The wanted one.
-        wanted: &'static str,
-    },
-    /// The body is over a limit.
-    TooLarge {
-        /// The limit in bytes.
-        limit: usize,
-        /// Its name.
-        name: &'static str,
-    },
     /// The path is not in the table.
     UnknownRoute,
     /// The path is, the method is not.
@@ -42,17 +28,18 @@ pub(crate) enum Failure {
         /// What bounds them.
         limit: &'static str,
     },
-    /// Too many requests of this account are.
-    AccountOverloaded {
-        /// What bounds them.
-        limit: &'static str,
-    },
     /// It took too long.
     Timeout,
     /// The client stopped sending the body.
     BodyStalled,
     /// The handler panicked.
     Panicked,
+}
+
+impl Failure {
+    pub(crate) fn malformed(text: String) -> Self {
+        Self::App(AppError::Malformed(text))
+    }
 }
 
 impl From<AppError> for Failure {
@@ -76,7 +63,7 @@ fn with_retry(mut response: Response, seconds: Option<u32>) -> Response {
 }
 
 fn problem(document: ProblemDocument) -> Response {
-    let id = Context::current().request_id;
+    let id = RequestContext::current().request_id;
     let document = if id.is_empty() { document } else { document.with_request_id(id) };
     let document = if context::is_contract() { document.for_contract() } else { document };
     let mut response = (status(document.status), axum::Json(document)).into_response();
@@ -122,42 +109,27 @@ pub(crate) fn app_failure(error: &AppError, body: ErrorBody) -> Response {
         let is_whole = own.headers().contains_key(WWW_AUTHENTICATE);
         return if is_whole { own } else { unauthorized() };
     }
-    if let Some(inside) = error.inside() {
-        tracing::error!(error = inside, code = error.code(), "request failed");
+    if error.is_unreadable_request() {
+        return problem_body(error);
     }
+    error.log_cause();
     with_retry(body(error), error.retry_after_s())
-}
-
-/// A word of a request that is none of the known ones.
-pub(crate) fn unknown(what: &str, known: &[&str]) -> Failure {
-    Failure::Malformed(format!("path: unknown {what}; expected one of {}", known.join(", ")))
 }
 
 impl IntoResponse for Failure {
     fn into_response(self) -> Response {
         let is_busy = matches!(
             self,
-            Self::Overloaded { .. } | Self::AccountOverloaded { .. } | Self::Timeout
+            Self::Overloaded { .. } | Self::App(AppError::AccountOverloaded { .. }) | Self::Timeout
         );
         if let (true, Some(later)) = (is_busy, while_busy()) {
             return later;
         }
         match self {
-            Self::App(error) => app_failure(&error, context::error_body()),
-            Self::Malformed(detail) => {
-                problem(ProblemDocument::bad_request(detail).with_code("malformed_request"))
+            Self::App(error @ AppError::AccountOverloaded { .. }) => {
+                over_limit(titled(error.status(), error.to_string()).with_code(error.code()))
             }
-            Self::MediaType { wanted } => problem(
-                titled(415, format!("Content-Type must be {wanted}"))
-                    .with_code("unsupported_media_type"),
-            ),
-            Self::TooLarge { limit, name } => problem(
-                titled(
-                    413,
-                    format!("the request body exceeds the limit of {limit} bytes for {name}"),
-                )
-                .with_code("limit"),
-            ),
+            Self::App(error) => app_failure(&error, context::error_body()),
             Self::UnknownRoute => problem(ProblemDocument::unknown_route()),
             Self::UnknownMethod => problem(ProblemDocument::unknown_method()),
             Self::LeftOut(reason) => {
@@ -167,11 +139,6 @@ impl IntoResponse for Failure {
             Self::Overloaded { limit } => {
                 let text = format!("too many concurrent requests ({limit})");
                 let document = titled(503, text).with_code("overloaded");
-                over_limit(document)
-            }
-            Self::AccountOverloaded { limit } => {
-                let text = format!("too many concurrent requests from this account ({limit})");
-                let document = titled(429, text).with_code("account_overloaded");
                 over_limit(document)
             }
             Self::Timeout => with_retry(

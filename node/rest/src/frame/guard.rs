@@ -3,27 +3,30 @@
 //! routes, so that no handler can forget it.
 
 use crate::frame::concurrency::{AccountPermit, Limiter};
-use crate::frame::context::{self, Context, Login, set_route, source};
-use crate::frame::dispatch::Handler;
+use crate::frame::context::{self, RequestContext, set_route, source};
 use crate::frame::errors::{ErrorBody, Failure};
-use crate::frame::{Server, cookie, repeat, stale};
-use crate::limits::{AUTHORIZATION_BYTES_MAX, HARBOR_TIMEOUT, TRANSFER_TIMEOUT, WAIT_MARGIN};
+use crate::frame::{Server, handler, repeat, stale};
+use crate::limits::{HARBOR_TIMEOUT, TRANSFER_TIMEOUT, WAIT_MARGIN};
 use axum::extract::{FromRequestParts, RawPathParams, Request};
-use axum::http::header::{AUTHORIZATION, CONTENT_TYPE};
+use axum::http::header::CONTENT_TYPE;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, StatusCode};
 use axum::response::{IntoResponse, Response};
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use kedge_api::kedge::sessions::CSRF_HEADER;
 use kedge_api::routes::{Access, Body, ConcurrencyLimit, Method, Route, Timeout};
-use kedge_app::audit::on_behalf_of;
+use kedge_app::access::audit;
+use kedge_app::access::audit::on_behalf_of;
+use kedge_app::access::authentication;
+use kedge_app::access::credentials::{LoginAttempt, login, refused_login};
+use kedge_app::access::logins;
+use kedge_app::access::logins::{Credentials, KEY_USER};
+use kedge_app::access::sessions::is_csrf_token;
 use kedge_app::error::AppError;
+use kedge_app::handler::Handler;
 use kedge_app::identity::{Identity, Need};
-use kedge_app::logins::{Credentials, KEY_USER};
-use kedge_app::sessions::is_csrf_token;
+use kedge_app::limits::AUTHORIZATION_BYTES_MAX;
 use kedge_model::audit::Origin;
 use kedge_model::tokens::AccountName;
 use std::future::Future;
@@ -58,7 +61,8 @@ impl Endpoint {
 
     /// Calls the handler.
     pub(crate) fn handle(&self, request: Request) -> BoxFuture<'_, Response> {
-        Box::pin(self.handler.call(&self.server.app, request))
+        let response = handler::call(&self.handler, &self.server.app, request);
+        Box::pin(response.map(|result| result.unwrap_or_else(Failure::into_response)))
     }
 }
 
@@ -91,13 +95,15 @@ pub(crate) async fn guard(endpoint: Arc<Endpoint>, request: Request) -> Response
     );
     let (app, origin) = (&endpoint.server.app, || origin(endpoint.route, path));
     match (status, context::login()) {
-        (_, Login::Refused) if is_refusal => app.note_refusal(None, origin(), code),
-        (_, Login::RefusedUser(name)) if is_refusal => app.note_failed_login(&name, origin(), code),
+        (_, LoginAttempt::Refused) if is_refusal => audit::note_refusal(app, None, origin(), code),
+        (_, LoginAttempt::RefusedUser(name)) if is_refusal => {
+            audit::note_failed_login(app, &name, origin(), code)
+        }
         // Reads beyond what somebody may see are the daily business of pages and agents.
-        (StatusCode::FORBIDDEN, Login::Known(user, account))
+        (StatusCode::FORBIDDEN, LoginAttempt::Known(user, account))
             if endpoint.route.method != Method::Get =>
         {
-            app.note_refusal(Some((user, account)), origin(), code);
+            audit::note_refusal(app, Some((user, account)), origin(), code);
         }
         // Nothing was refused, or nobody tried: clients ask so before they send a password.
         _ => {}
@@ -109,7 +115,7 @@ pub(crate) async fn guard(endpoint: Arc<Endpoint>, request: Request) -> Response
 fn origin(route: &Route, path: String) -> Origin {
     Origin {
         address: source().map(|address| address.to_string()).unwrap_or_default(),
-        request_id: Context::current().request_id,
+        request_id: RequestContext::current().request_id,
         operation: route.operation_id.to_owned(),
         path,
     }
@@ -177,11 +183,11 @@ async fn admit(endpoint: &Endpoint, request: Request) -> Result<Admitted, Failur
     let Endpoint { server, route, limiter, .. } = endpoint;
     let (mut parts, body) = request.into_parts();
     // Who sends none gets to nothing below.
-    let login = login(&parts.headers).or_else(|| key_of(route, &parts.headers));
+    let login = login(&parts.headers, context::client()).or_else(|| key_of(route, &parts.headers));
     if login.is_none() && !route.allows_anonymous {
         return Err(Failure::App(AppError::Unauthenticated));
     }
-    context::set_login(login.as_ref().map_or(Login::Refused, refused_login));
+    context::set_login(login.as_ref().map_or(LoginAttempt::Refused, refused_login));
     if let Some(Credentials::Session(cookie)) = &login
         && route.method != Method::Get
     {
@@ -195,7 +201,7 @@ async fn admit(endpoint: &Endpoint, request: Request) -> Result<Admitted, Failur
         server.app.confirm().await?;
     }
     let caller = identify(server, route, login, &parts).await?;
-    context::set_login(Login::Known(caller.user.clone(), caller.account.clone()));
+    context::set_login(LoginAttempt::Known(caller.user.clone(), caller.account.clone()));
     // Of the account that the user belongs to: acting in others' does not count against theirs.
     let permit = limiter.as_ref().map(|limiter| limiter.acquire_for(&caller.home)).transpose()?;
     let need = need(route, &caller, &mut parts).await?;
@@ -215,16 +221,18 @@ async fn identify(
     parts: &Parts,
 ) -> Result<Identity, Failure> {
     let known = match &login {
-        Some(login) if route.allows_anonymous => server.app.guest_with_key(login)?,
+        Some(login) if route.allows_anonymous => {
+            authentication::guest_with_key(&server.app, login)?
+        }
         Some(_) | None => None,
     };
     let caller = match (known, login) {
         (Some(guest), _) => guest,
-        (None, Some(login)) => server.app.log_in(&login, source()).await?,
-        (None, None) => server.app.guest()?,
+        (None, Some(login)) => logins::log_in(&server.app, &login, source()).await?,
+        (None, None) => authentication::guest(&server.app)?,
     };
     match account_header(&parts.headers)? {
-        Some(account) => Ok(server.app.switch_account(caller, account)?),
+        Some(account) => Ok(authentication::switch_account(&server.app, caller, account)?),
         None => Ok(caller),
     }
 }
@@ -234,44 +242,6 @@ fn key_of(route: &Route, headers: &HeaderMap) -> Option<Credentials> {
     let value = headers.get(route.key_header?)?.to_str().ok()?;
     (value.len() <= AUTHORIZATION_BYTES_MAX)
         .then(|| Credentials::Basic(KEY_USER.to_owned(), value.trim().to_owned()))
-}
-
-/// What the audit log records if these credentials are refused.
-pub(crate) fn refused_login(credentials: &Credentials) -> Login {
-    match credentials {
-        Credentials::Basic(user, _) => Login::RefusedUser(user.clone()),
-        Credentials::Bearer(_) | Credentials::Session(_) => Login::Refused,
-    }
-}
-
-/// What a request shows to be let in.
-pub(crate) fn login(headers: &HeaderMap) -> Option<Credentials> {
-    credentials(headers).or_else(|| session(headers))
-}
-
-/// User name and password of HTTP basic authentication (RFC 7617, UTF-8), or a bearer token (RFC 6750).
-pub(crate) fn credentials(headers: &HeaderMap) -> Option<Credentials> {
-    let value = headers.get(AUTHORIZATION)?.to_str().ok()?;
-    if value.len() > AUTHORIZATION_BYTES_MAX {
-        return None;
-    }
-    let (scheme, encoded) = value.split_once(' ')?;
-    if scheme.eq_ignore_ascii_case("bearer") {
-        return Some(Credentials::Bearer(encoded.trim().to_owned()));
-    }
-    if !scheme.eq_ignore_ascii_case("basic") {
-        return None;
-    }
-    let decoded = String::from_utf8(STANDARD.decode(encoded.trim()).ok()?).ok()?;
-    let (user, password) = decoded.split_once(':')?;
-    Some(Credentials::Basic(user.to_owned(), password.to_owned()))
-}
-
-/// The cookie of a browser, which sends it unasked.
-fn session(headers: &HeaderMap) -> Option<Credentials> {
-    // Whoever logs in otherwise means that, right or wrong.
-    let is_alone = !headers.contains_key(AUTHORIZATION);
-    cookie::read(headers).filter(|_| is_alone).map(Credentials::Session)
 }
 
 /// Refuses a change that a page of somebody else may have made the browser send.
@@ -290,7 +260,7 @@ fn account_header(headers: &HeaderMap) -> Result<Option<&str>, Failure> {
     match value.to_str() {
         Ok("") => Ok(None),
         Ok(account) => Ok(Some(account)),
-        Err(_) => Err(Failure::Malformed("x-anchore-account must be ASCII text".to_owned())),
+        Err(_) => Err(Failure::malformed("x-anchore-account must be ASCII text".to_owned())),
     }
 }
 
@@ -302,7 +272,7 @@ async fn need(route: &Route, caller: &Identity, parts: &mut Parts) -> Result<Nee
         Access::InAccount(permission) => Ok(Need::In(caller.account.clone(), permission)),
         Access::InSystem(permission) => Ok(Need::System(permission)),
         Access::InPathAccount(permission) => {
-            let malformed = || Failure::Malformed("path: account_name is missing".to_owned());
+            let malformed = || Failure::malformed("path: account_name is missing".to_owned());
             let params =
                 RawPathParams::from_request_parts(parts, &()).await.map_err(|_| malformed())?;
             let named = params.iter().find(|(name, _)| *name == "account_name");
@@ -330,7 +300,7 @@ fn check_media_type(route: &Route, headers: &HeaderMap) -> Result<(), Failure> {
     if media_type(headers).eq_ignore_ascii_case(wanted) {
         return Ok(());
     }
-    Err(Failure::MediaType { wanted })
+    Err(AppError::MediaType { expected: wanted }.into())
 }
 
 /// The media type of what was sent, without parameters.
@@ -343,31 +313,6 @@ fn media_type(headers: &HeaderMap) -> &str {
 mod tests {
     use super::*;
     use axum::http::HeaderValue;
-
-    fn with(value: &str) -> Option<Credentials> {
-        let mut headers = HeaderMap::new();
-        headers.insert(AUTHORIZATION, HeaderValue::from_str(value).unwrap());
-        credentials(&headers)
-    }
-
-    fn basic(text: &str) -> String {
-        format!("Basic {}", STANDARD.encode(text))
-    }
-
-    #[test]
-    fn basic_credentials() {
-        let pair = |a: &str, b: &str| Some(Credentials::Basic(a.to_owned(), b.to_owned()));
-        assert_eq!(with(&basic("bob:secret")), pair("bob", "secret"));
-        assert_eq!(with(&basic("bob:a:b:c")), pair("bob", "a:b:c"));
-        assert_eq!(with(&basic("bob:")), pair("bob", ""));
-        assert_eq!(with(&basic("bob:pä")), pair("bob", "pä"));
-        assert_eq!(with(&basic("bob:secret").replace("Basic", "bAsIc")), pair("bob", "secret"));
-        for bad in ["", "Basic", "Basic %%%", "Digest abc", &basic("bob"), "Basic /w=="] {
-            assert_eq!(with(bad), None, "{bad}");
-        }
-        assert_eq!(with("bearer abc"), Some(Credentials::Bearer("abc".to_owned())));
-        assert_eq!(with(&basic(&format!("bob:{}", "x".repeat(AUTHORIZATION_BYTES_MAX)))), None);
-    }
 
     #[test]
     fn media_types() {

@@ -5,8 +5,9 @@ mod warnings;
 
 use self::cluster::Cluster;
 use self::warnings::Warnings;
-use kedge_app::App;
-use kedge_app::system::Statistics;
+use kedge_app::Context;
+use kedge_app::system::status;
+use kedge_app::system::status::Statistics;
 use kedge_model::image::AnalysisState;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::encoding::{EncodeLabelSet, EncodeLabelValue, LabelValueEncoder};
@@ -18,9 +19,6 @@ use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::{Registry, Unit};
 use std::sync::Arc;
 use std::time::Duration;
-
-/// The media type of what [`Metrics::scrape`] writes.
-pub(crate) const MEDIA_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Status(u16);
@@ -144,10 +142,10 @@ impl Metrics {
     }
 
     /// Everything as OpenMetrics text. What cannot be read is left as it was and logged.
-    pub(crate) async fn scrape(&self, app: &App) -> String {
+    pub(crate) async fn scrape(&self, app: &Context) -> String {
         self.inner.cluster.read(app);
         self.inner.warnings.read(app).await;
-        match app.statistics().await {
+        match status::statistics(app).await {
             Ok(statistics) => self.read(app, &statistics),
             Err(error) => tracing::warn!(%error, "failed to collect state statistics"),
         }
@@ -158,7 +156,7 @@ impl Metrics {
         text
     }
 
-    fn read(&self, app: &App, statistics: &Statistics) {
+    fn read(&self, app: &Context, statistics: &Statistics) {
         for (kind, state, count) in &statistics.jobs {
             let labels = JobLabels { kind: kind.as_str(), state: state.as_str() };
             self.inner.jobs.get_or_create(&labels).set(whole(*count));

@@ -3,18 +3,16 @@
 //! It knows routes by their rows in the table of `kedge-api` only, and no face: what is special about
 //! an operation is a field of its row, and how a face writes its errors comes with its handlers.
 
-pub(crate) mod answer;
+pub(crate) mod anchore_errors;
 mod bodies;
 pub(crate) mod concurrency;
 pub(crate) mod context;
-pub(crate) mod cookie;
-pub(crate) mod dispatch;
 pub(crate) mod errors;
-pub(crate) mod extract;
 pub(crate) mod guard;
+pub(crate) mod handler;
+pub(crate) mod harbor;
 mod load;
 pub(crate) mod metrics;
-pub(crate) mod mistakes;
 pub(crate) mod observe;
 pub(crate) mod pending;
 pub(crate) mod proxy;
@@ -34,7 +32,7 @@ use crate::frame::refusals::Refusals;
 use crate::limits::PENDING_LOGINS_MAX;
 use axum::http::header::{AUTHORIZATION, COOKIE};
 use axum::http::{HeaderMap, HeaderValue};
-use kedge_app::App;
+use kedge_app::Context;
 use std::hash::{BuildHasher as _, RandomState};
 use std::ops::Deref;
 use std::sync::Arc;
@@ -47,7 +45,7 @@ pub(crate) struct Server(Arc<Parts>);
 
 /// What a [`Server`] has.
 pub(crate) struct Parts {
-    pub(crate) app: App,
+    pub(crate) app: Context,
     pub(crate) metrics: Metrics,
     pub(crate) options: Options,
     pub(crate) limits: Limits,
@@ -59,7 +57,7 @@ pub(crate) struct Parts {
 }
 
 impl Server {
-    pub(crate) fn new(app: App, metrics: Metrics, options: Options) -> Self {
+    pub(crate) fn new(app: Context, metrics: Metrics, options: Options) -> Self {
         let load = Load::default();
         load.watch();
         let limits = Limits::new(options.requests_max, &load);

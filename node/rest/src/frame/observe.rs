@@ -2,7 +2,7 @@
 //! resort when something panics, and the headers that answers have.
 
 use crate::Interface;
-use crate::frame::context::{Context, is_request_id, new_request_id};
+use crate::frame::context::{RequestContext, is_request_id, new_request_id};
 use crate::frame::errors::Failure;
 use crate::frame::refusals::OverLimit;
 use axum::extract::Request;
@@ -13,7 +13,7 @@ use axum::http::header::{
 use axum::http::{HeaderName, HeaderValue, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use futures::FutureExt as _;
-use kedge_app::admission::WEBHOOK_KEY_PREFIX;
+use kedge_app::runtime::admission::WEBHOOK_KEY_PREFIX;
 use std::borrow::Cow;
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;
@@ -64,7 +64,7 @@ pub(crate) async fn observe(interface: Interface, request: Request) -> Response 
         account = tracing::field::Empty,
         user = tracing::field::Empty,
     );
-    let context = Context { request_id: request_id.clone() };
+    let context = RequestContext { request_id: request_id.clone() };
     let work = async {
         // Routing must see the path as it is cleaned.
         match AssertUnwindSafe(router.call(tolerate_slashes(request))).catch_unwind().await {

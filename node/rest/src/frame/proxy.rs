@@ -1,6 +1,6 @@
 //! Where a request really comes from, when proxies that are trusted stand in between.
 
-use crate::frame::context::Source;
+use crate::Source;
 use axum::http::HeaderMap;
 use ipnet::IpNet;
 use std::net::IpAddr;

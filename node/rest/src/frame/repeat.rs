@@ -1,9 +1,8 @@
 //! `Idempotency-Key`: a change that a client may send again.
 
 use crate::frame::errors::Failure;
-use crate::frame::extract::read_body;
 use crate::frame::guard::Endpoint;
-use crate::limits::POLICY_BODY_BYTES_MAX;
+use crate::frame::handler::read_body;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
@@ -11,6 +10,7 @@ use axum::response::Response;
 use kedge_api::query::IDEMPOTENCY_KEY_CHARS_MAX;
 use kedge_api::routes::{Method, Repeat, Route};
 use kedge_app::identity::Identity;
+use kedge_app::limits::POLICY_BODY_BYTES_MAX;
 use kedge_app::repeat::Content;
 
 const HEADER: HeaderName = HeaderName::from_static("idempotency-key");
@@ -25,7 +25,7 @@ pub(crate) fn key(route: &Route, headers: &HeaderMap) -> Result<Option<String>, 
     }
     if route.repeat == Repeat::Never {
         let text = "Idempotency-Key is not supported for uploads; send the request without it";
-        return Err(Failure::Malformed(text.to_owned()));
+        return Err(Failure::malformed(text.to_owned()));
     }
     let key = value.to_str().unwrap_or_default();
     let is_visible = key.bytes().all(|byte| byte.is_ascii_graphic());
@@ -33,7 +33,7 @@ pub(crate) fn key(route: &Route, headers: &HeaderMap) -> Result<Option<String>, 
         let text = format!(
             "Idempotency-Key: must be 1 to {IDEMPOTENCY_KEY_CHARS_MAX} visible ASCII characters"
         );
-        return Err(Failure::Malformed(text));
+        return Err(Failure::malformed(text));
     }
     // The body is not read here when sending it again changes nothing anyway.
     Ok(Some(key.to_owned()).filter(|_| route.repeat == Repeat::WithKey))
@@ -50,8 +50,12 @@ pub(crate) async fn run(
     let target = format!("{} {}", parts.method, parts.uri);
     let read = Request::from_parts(parts.clone(), body);
     let body = read_body(read, POLICY_BODY_BYTES_MAX, "policies and other documents").await?;
-    let repeat =
-        endpoint.server.app.repeat(caller, key, &Content { target: &target, body: &body })?;
+    let repeat = kedge_app::repeat::repeat(
+        &endpoint.server.app,
+        caller,
+        key,
+        &Content { target: &target, body: &body },
+    )?;
     let is_repeated = repeat.is_repeated();
     let request = Request::from_parts(parts, Body::from(body));
     let mut response = repeat.scope(endpoint.handle(request)).await;

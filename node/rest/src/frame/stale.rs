@@ -37,7 +37,7 @@ pub(crate) fn take(route: &Route, parts: &mut Parts) -> Result<bool, Failure> {
 }
 
 fn wrong(place: &str) -> Failure {
-    Failure::Malformed(format!("{place} must be 'ok'"))
+    Failure::malformed(format!("{place} must be 'ok'"))
 }
 
 /// Whether the node must know that it is up to date before it goes on.
@@ -67,7 +67,7 @@ mod tests {
         let (mut parts, ()) = request.body(()).unwrap().into_parts();
         match take(by_operation(operation).unwrap(), &mut parts) {
             Ok(stale) => Ok((stale, parts.uri.to_string())),
-            Err(Failure::Malformed(text)) => Err(text),
+            Err(Failure::App(kedge_app::error::AppError::Malformed(text))) => Err(text),
             Err(other) => panic!("{other:?}"),
         }
     }

@@ -2,14 +2,14 @@
 
 use crate::frame::Server;
 use crate::frame::bodies;
-use crate::frame::dispatch::Handler;
 use crate::frame::errors::{ErrorBody, Failure};
 use crate::frame::guard::Endpoint;
 use axum::Router;
-use axum::extract::{DefaultBodyLimit, Request};
+use axum::extract::Request;
 use axum::routing::{MethodFilter, on};
 use kedge_api::contract;
 use kedge_api::routes::{ApiFamily, Method};
+use kedge_app::handler::Handler;
 use std::sync::Arc;
 
 const fn filter(method: Method) -> MethodFilter {
@@ -31,7 +31,7 @@ fn unserved(request: &Request, otherwise: Failure) -> Failure {
 /// Serves every row with its handler. `error_body` tells how a face writes its errors.
 pub(crate) fn router(
     server: &Server,
-    handlers: Vec<Handler>,
+    handlers: impl Iterator<Item = Handler>,
     error_body: fn(ApiFamily) -> ErrorBody,
 ) -> Router {
     let mut router = Router::new();
@@ -51,6 +51,4 @@ pub(crate) fn router(
         .method_not_allowed_fallback(|request: Request| async move {
             unserved(&request, Failure::UnknownMethod)
         })
-        // Every body has its own bound where it is read.
-        .layer(DefaultBodyLimit::disable())
 }

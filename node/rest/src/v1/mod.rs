@@ -8,8 +8,8 @@ mod table;
 mod words;
 
 use crate::frame::errors::Failure;
-use crate::frame::extract::read_body;
-use crate::limits::{POLICY_BODY_BYTES_MAX, REQUEST_TIMEOUT, TRANSLATED_BYTES_MAX};
+use crate::frame::handler::read_body;
+use crate::limits::{REQUEST_TIMEOUT, TRANSLATED_BYTES_MAX};
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::extract::Request;
@@ -17,6 +17,8 @@ use axum::http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, RE
 use axum::http::{Extensions, HeaderMap, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{any, get};
+use kedge_app::error::AppError;
+use kedge_app::limits::POLICY_BODY_BYTES_MAX;
 use kedge_task::spawn_blocking;
 use serde_json::Value;
 use table::{Answer, Row, Sent};
@@ -53,8 +55,10 @@ async fn translate(inner: Router, request: Request) -> Result<Response, Failure>
     }
     let (mut parts, body) = response.into_parts();
     let bytes = to_bytes(body, TRANSLATED_BYTES_MAX).await;
-    let bytes = bytes
-        .map_err(|_| Failure::TooLarge { limit: TRANSLATED_BYTES_MAX, name: "v1 API responses" })?;
+    let bytes = bytes.map_err(|_| AppError::TooLarge {
+        limit: TRANSLATED_BYTES_MAX,
+        name: "v1 API responses",
+    })?;
     parts.headers.remove(CONTENT_LENGTH);
     let read = move || (serde_json::from_slice::<Value>(&bytes), bytes);
     let (answer, bytes) = spawn_blocking(read).await.map_err(|_| Failure::Panicked)?;
@@ -92,7 +96,7 @@ async fn ask(inner: &Router, request: Request) -> Response {
 async fn sent(request: Request, row: &Row, path: &str, query: &str) -> Result<Request, Failure> {
     let uri = if query.is_empty() { path.to_owned() } else { format!("{path}?{query}") };
     let uri: Uri =
-        uri.parse().map_err(|_| Failure::Malformed("invalid request path".to_owned()))?;
+        uri.parse().map_err(|_| Failure::malformed("invalid request path".to_owned()))?;
     let (mut parts, body) = request.into_parts();
     parts.uri = uri;
     // Inner routers leave their matches in the extensions; those of this one must not be taken for them.

@@ -1,7 +1,7 @@
 //! Sessions of browsers, and the audit log.
 
 use crate::world::{ADMIN, ALICE, Answer, PASSWORD, World};
-use kedge_app::sessions::csrf_token;
+use kedge_app::access::sessions::csrf_token;
 use kedge_rest::Source;
 use serde_json::{Value, json};
 

@@ -9,7 +9,8 @@ use kedge_actors::options::{FeedOptions, Options as Work};
 use kedge_actors::registries::options::RegistryOptions;
 use kedge_actors::runtime::vault::Vault;
 use kedge_actors::system::{Parts, System};
-use kedge_app::{App, bootstrap};
+use kedge_app::Context;
+use kedge_app::access::bootstrap;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::distro::Distro;
 use kedge_artifact::image::{FileEntry, FileKind, Platform};
@@ -52,7 +53,7 @@ pub(crate) const BOB: User = User("bob");
 
 pub(crate) struct World {
     pub(crate) interface: Interface,
-    pub(crate) app: App,
+    pub(crate) app: Context,
     /// The analysed image of `team-a`.
     pub(crate) image: Digest,
     /// Milliseconds that the cluster's clock is ahead of the machine's.
@@ -321,7 +322,7 @@ impl World {
         // What a node with a peer listener does by itself once it has founded its cluster.
         let level = kedge_model::cluster::LEVEL;
         handle.propose(NODE, Command::SetClusterLevel { level }).await.unwrap();
-        let hash = kedge_app::passwords::hash_password(PASSWORD).unwrap();
+        let hash = kedge_app::access::passwords::hash_password(PASSWORD).unwrap();
         for (account, user) in [("team-a", "alice"), ("team-b", "bob")] {
             create_tenant(&handle, &vault, account).await;
             create_user(&handle, account, user, &hash).await;
@@ -346,7 +347,7 @@ impl World {
         let system = system.await.unwrap();
         let mut registry = Registry::with_prefix("kedge");
         system.register_metrics(&mut registry);
-        let app = App::new(system, app_options).unwrap();
+        let app = kedge_app::start(system, app_options).unwrap();
         let interface = Interface::new(app.clone(), registry, options);
         Self { interface, app, image, ahead, mirror, _dir: dir }
     }

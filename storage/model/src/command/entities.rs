@@ -1,12 +1,13 @@
 //! Entities whose commands are in their own modules.
 //!
-//! The commands of the earliest entities are variants of [`Command`](super::Command). Their
+//! The commands of the earliest entities are variants of [`Command`]. Their
 //! positions cannot change, because existing logs store them. A later entity defines a `Change`
 //! enum that implements [`Rules`], and an `Answer` enum. One row in the table below adds these
 //! enums to `Command` and `Response`. The row also makes `kedge-state` apply the commands in its
 //! module with the entity's name.
 
 use super::needs::Needs;
+use super::{Command, Response};
 use serde::{Deserialize, Serialize};
 
 /// The properties of a command that do not depend on the state.
@@ -20,6 +21,14 @@ pub trait Rules {
     /// Returns true if the command frees space or ends work, and is therefore accepted while the
     /// disk is nearly full.
     fn allowed_when_disk_full(&self) -> bool;
+}
+
+/// An entity's `Change`, which converts to a command and has its own type of result.
+pub trait EntityChange: Into<Command> {
+    type Answer;
+
+    /// Returns `None` if `response` is not from this entity.
+    fn answer(response: Response) -> Option<Self::Answer>;
 }
 
 /// The entity table. `entities!(make)` calls `make!` with all rows, each `Variant = module;`.
@@ -84,6 +93,24 @@ macro_rules! make {
                 match *self { $(Self::$name(ref change) => change,)* }
             }
         }
+
+        $(
+            impl From<crate::$module::Change> for Command {
+                fn from(change: crate::$module::Change) -> Self {
+                    Self::Entity(Box::new(Change::$name(change)))
+                }
+            }
+
+            impl EntityChange for crate::$module::Change {
+                type Answer = crate::$module::Answer;
+
+                fn answer(response: Response) -> Option<Self::Answer> {
+                    let Response::Entity(answer) = response else { return None };
+                    let Answer::$name(answer) = *answer else { return None };
+                    Some(answer)
+                }
+            }
+        )*
     };
 }
 

@@ -1,8 +1,9 @@
 //! Metrics of consensus, peers, blobs and disk: read from the cluster when somebody scrapes.
 
 use super::whole;
-use kedge_app::App;
-use kedge_app::system::{BlobStatus, ClusterStatus, ConsensusMetrics, LaneNumbers};
+use kedge_app::Context;
+use kedge_app::system::status;
+use kedge_app::system::status::{BlobStatus, ClusterStatus, ConsensusMetrics, LaneNumbers};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -145,13 +146,13 @@ impl Cluster {
     }
 
     /// Reads everything anew.
-    pub(super) fn read(&self, app: &App) {
-        self.read_consensus(&app.consensus());
-        self.read_members(&app.cluster_view());
-        for (lane, numbers) in app.lanes() {
+    pub(super) fn read(&self, app: &Context) {
+        self.read_consensus(&status::consensus(app));
+        self.read_members(&status::cluster_view(app));
+        for (lane, numbers) in status::lanes(app) {
             self.read_lane(lane, &numbers);
         }
-        self.read_blobs(&app.blob_status());
+        self.read_blobs(&status::blob_status(app));
     }
 
     fn read_consensus(&self, metrics: &ConsensusMetrics) {

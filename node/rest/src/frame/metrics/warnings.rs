@@ -1,8 +1,9 @@
 //! Gauges of the early warnings.
 
 use super::whole;
-use kedge_app::App;
-use kedge_app::warnings::CertificateKind;
+use kedge_app::Context;
+use kedge_app::system::warnings;
+use kedge_app::system::warnings::CertificateKind;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -46,8 +47,8 @@ impl Warnings {
     }
 
     /// Updates the gauges; they keep their values if the state cannot be read.
-    pub(super) async fn read(&self, app: &App) {
-        let warnings = match app.recent_warnings().await {
+    pub(super) async fn read(&self, app: &Context) {
+        let warnings = match warnings::recent_warnings(app).await {
             Ok(warnings) => warnings,
             Err(error) => return tracing::warn!(%error, "failed to collect early warnings"),
         };

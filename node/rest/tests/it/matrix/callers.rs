@@ -216,7 +216,7 @@ impl Callers {
         callers.push(Caller::new("no CSRF token", Standing::Forged).with("cookie", cookie));
         let guess = Caller::new("guessed session", Standing::Nobody)
             .with("cookie", "kedge-session=guess".to_owned())
-            .with("x-csrf-token", kedge_app::sessions::csrf_token("guess"));
+            .with("x-csrf-token", kedge_app::access::sessions::csrf_token("guess"));
         callers.push(guess);
         let value = key(world, "carl", 86_400).await;
         let path = "/v2/accounts/team-a/users/carl/api-keys/matrix";

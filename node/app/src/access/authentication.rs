@@ -1,0 +1,132 @@
+//! Authenticates a password or a guest, and selects the account in which a request acts.
+
+use crate::Context;
+use crate::access::logins::{Credentials, KEY_USER};
+use crate::access::sign_on;
+use crate::access::throttle::network;
+use crate::callers::Login;
+use crate::error::AppError;
+use crate::identity::{Identity, forbidden, out_of_scope};
+use crate::limits::NAME_BYTES_MAX;
+use kedge_model::account::AccountState;
+use kedge_model::permission::Permission;
+use kedge_model::tokens::AccountName;
+use kedge_state::{account, provider, role, user};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+/// Who has this name and password. `source` is where the request came from, when known: it
+/// keeps one who guesses from slowing down others.
+///
+/// # Errors
+/// [`AppError::Unauthenticated`] for an unknown user and for a wrong password alike; a 403 when
+/// the user's own account is not enabled (told only to who knows the password).
+pub(crate) async fn authenticate(
+    cx: &Context,
+    user: &str,
+    password: &str,
+    source: Option<IpAddr>,
+) -> Result<Identity, AppError> {
+    // A longer name cannot exist; it is cut so that it costs the same and no memory.
+    let end = user.char_indices().nth(NAME_BYTES_MAX + 1).map_or(user.len(), |(at, _)| at);
+    let name = user[..end].to_owned();
+    let found = login(cx, &name)?;
+    if found.as_ref().is_none_or(|login| login.external.is_some()) {
+        let provider = found.as_ref().and_then(|login| login.external.as_ref());
+        let directories =
+            sign_on::directories(cx, provider.map(|external| external.provider.as_str()))?;
+        if !directories.is_empty() {
+            // In a place of its own: nearly all logins go on below, and would carry the room for it.
+            return Box::pin(sign_on::authenticate_in(cx, directories, &name, password, source))
+                .await;
+        }
+    }
+    let stored = found.as_ref().map(|login| login.user.password_hash.as_str());
+    cx.access.passwords.check(&name, password, stored, source.map(network)).await?;
+    let login = found.ok_or(AppError::Unauthenticated)?;
+    Ok(Identity::of_user(login.enabled_user()?))
+}
+
+/// Who stands for callers without credentials on a route that lets them in, when a setting says so.
+///
+/// # Errors
+/// [`AppError::Unauthenticated`] when none does.
+pub fn guest(cx: &Context) -> Result<Identity, AppError> {
+    match cx.options().harbor.guest_key {
+        Some(_) => Err(AppError::Unauthenticated),
+        None => guest_user(cx),
+    }
+}
+
+/// The same for who shows the secret that a setting has for them; `None` when it is another.
+///
+/// # Errors
+/// [`AppError::Unauthenticated`] when nobody stands for them.
+pub fn guest_with_key(cx: &Context, shown: &Credentials) -> Result<Option<Identity>, AppError> {
+    let value = match shown {
+        Credentials::Bearer(value) => value,
+        Credentials::Basic(user, value) if user == KEY_USER => value,
+        Credentials::Basic(..) | Credentials::Session(_) => return Ok(None),
+    };
+    cx.options().harbor.is_guest_key(value).then(|| guest_user(cx)).transpose()
+}
+
+fn guest_user(cx: &Context) -> Result<Identity, AppError> {
+    let name = &cx.options().harbor.guest;
+    let login = if name.is_empty() { None } else { login(cx, name)? };
+    Ok(Identity::of_user(login.ok_or(AppError::Unauthenticated)?.enabled_user()?))
+}
+
+pub(crate) fn login(cx: &Context, name: &str) -> Result<Option<Arc<Login>>, AppError> {
+    let (callers, changes) = (&cx.callers, cx.handle().caller_changes());
+    if let Some(known) = callers.login(changes, name) {
+        return Ok(Some(known));
+    }
+    let Some(user) = cx.handle().read(|view| user::user(view, name))? else {
+        return Ok(None);
+    };
+    let account = cx.handle().read(|view| account::get(view, &user.account))?;
+    let is_enabled = account.is_some_and(|account| account.state == AccountState::Enabled);
+    let external = cx.handle().read(|view| provider::of_user(view, name))?;
+    let login = Arc::new(Login { user, is_enabled, external });
+    callers.insert_login(changes, &login);
+    Ok(Some(login))
+}
+
+/// The same user acting in another account (`x-anchore-account`). Members of the account
+/// `admin` may act in any account; others where they hold a role, and are not told whether
+/// another account exists.
+///
+/// # Errors
+/// 404 "User account not found" for members of `admin`, 403 for others.
+pub fn switch_account(
+    cx: &Context,
+    identity: Identity,
+    account: &str,
+) -> Result<Identity, AppError> {
+    let account = AccountName(account.to_owned());
+    if account == identity.home {
+        return Ok(Identity { account, ..identity });
+    }
+    if identity.is_account_only() {
+        let shown: String = account.0.chars().take(NAME_BYTES_MAX).collect();
+        return Err(out_of_scope(identity.scope, &shown, Permission::GetAccount));
+    }
+    if identity.home.is_admin() {
+        let exists = cx.handle().read(|view| account::get(view, &account))?;
+        if exists.is_none() {
+            return Err(AppError::not_found("account_not_found", "User account not found"));
+        }
+        return Ok(Identity { account, ..identity });
+    }
+    let now = cx.now();
+    let held = cx.handle().read(|view| match user::user(view, &identity.user)? {
+        Some(user) => role::of_user(view, &user, Some(&account), now),
+        None => Ok(Vec::new()),
+    })?;
+    if held.is_empty() {
+        let shown: String = account.0.chars().take(NAME_BYTES_MAX).collect();
+        return Err(forbidden(&shown, Permission::GetAccount));
+    }
+    Ok(Identity { account, ..identity })
+}

@@ -1,0 +1,212 @@
+//! API keys of users.
+
+use crate::Context;
+use crate::access::keys;
+use crate::access::keys::{KeyChange, KeyStatus, NewKey, Owner};
+use crate::error::AppError;
+use crate::handler::{Handlers, time};
+use crate::identity::Identity;
+use kedge_api::anchore::keys::{
+    ApiKey, ApiKeyList, ApiKeyPatch, ApiKeyStatus, CreateApiKey, CreateUserApiKey, DeleteApiKey,
+    DeleteUserApiKey, GetApiKey, GetUserApiKey, ListApiKeys, ListUserApiKeys, Operations,
+    PatchApiKey, PatchUserApiKey,
+};
+use kedge_api::anchore::users::Secret;
+use kedge_model::key as row;
+
+/// Version of the form of values.
+const VERSION: &str = "1";
+
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_api_keys)
+        .add(create_api_key)
+        .add(get_api_key)
+        .add(patch_api_key)
+        .add(delete_api_key)
+        .add(list_user_api_keys)
+        .add(create_user_api_key)
+        .add(get_user_api_key)
+        .add(patch_user_api_key)
+        .add(delete_user_api_key)
+}
+
+pub(crate) const fn status(status: KeyStatus) -> ApiKeyStatus {
+    match status {
+        KeyStatus::Active => ApiKeyStatus::Active,
+        KeyStatus::Expired => ApiKeyStatus::Expired,
+        KeyStatus::Revoked => ApiKeyStatus::Revoked,
+    }
+}
+
+fn key(cx: &Context, row: row::ApiKey, value: Option<String>) -> ApiKey {
+    ApiKey {
+        status: Some(status(keys::key_status(cx, &row))),
+        name: row.name,
+        description: Some(row.description).filter(|text| !text.is_empty()),
+        expires_at: row.expires_at.to_string(),
+        created_at: Some(row.created_at.to_string()),
+        updated_at: Some(row.updated_at.to_string()),
+        version: Some(VERSION.to_owned()),
+        value: value.map(Secret::new),
+    }
+}
+
+async fn list(cx: &Context, caller: &Identity, owner: Owner<'_>) -> Result<ApiKeyList, AppError> {
+    let keys = keys::list_keys(cx, caller, owner).await?;
+    let items = keys.into_iter().map(|(row, _)| key(cx, row, None)).collect();
+    Ok(ApiKeyList { items })
+}
+
+async fn create(
+    cx: &Context,
+    caller: &Identity,
+    owner: Owner<'_>,
+    body: ApiKey,
+) -> Result<ApiKey, AppError> {
+    let ApiKey {
+        name,
+        description,
+        expires_at,
+        created_at: _,
+        updated_at: _,
+        version: _,
+        value: _,
+        status: _,
+    } = body;
+    let new = NewKey {
+        name,
+        description: description.unwrap_or_default(),
+        expires_at: time("expires_at", &expires_at)?,
+        scope: None,
+        is_account_only: false,
+    };
+    let (row, value) = keys::create_key(cx, caller, owner, new).await?;
+    Ok(key(cx, row, Some(value)))
+}
+
+async fn get(
+    cx: &Context,
+    caller: &Identity,
+    owner: Owner<'_>,
+    name: &str,
+) -> Result<ApiKey, AppError> {
+    let (row, _) = keys::get_key(cx, caller, owner, name).await?;
+    Ok(key(cx, row, None))
+}
+
+async fn patch(
+    cx: &Context,
+    caller: &Identity,
+    owner: Owner<'_>,
+    name: &str,
+    body: ApiKeyPatch,
+) -> Result<ApiKey, AppError> {
+    let ApiKeyPatch { name: new_name, description, status } = body;
+    let change = match (new_name, description, status) {
+        (Some(name), None, None) => KeyChange::Name(name),
+        (None, Some(text), None) => KeyChange::Description(text),
+        (None, None, Some(ApiKeyStatus::Revoked)) => KeyChange::Revoke,
+        _ => {
+            let text = "the body must set exactly one of name, description and status 'revoked'";
+            return Err(AppError::Malformed(text.to_owned()));
+        }
+    };
+    let (row, _) = keys::update_key(cx, caller, owner, name, change).await?;
+    Ok(key(cx, row, None))
+}
+
+async fn delete(
+    cx: &Context,
+    caller: &Identity,
+    owner: Owner<'_>,
+    name: &str,
+) -> Result<(), AppError> {
+    keys::delete_key(cx, caller, owner, name).await?;
+    Ok(())
+}
+
+async fn list_api_keys(
+    cx: &Context,
+    caller: &Identity,
+    _: ListApiKeys,
+) -> Result<ApiKeyList, AppError> {
+    list(cx, caller, Owner::Own).await
+}
+
+async fn create_api_key(
+    cx: &Context,
+    caller: &Identity,
+    CreateApiKey { body }: CreateApiKey,
+) -> Result<ApiKey, AppError> {
+    create(cx, caller, Owner::Own, body).await
+}
+
+async fn get_api_key(
+    cx: &Context,
+    caller: &Identity,
+    GetApiKey { key_name: name }: GetApiKey,
+) -> Result<ApiKey, AppError> {
+    get(cx, caller, Owner::Own, &name).await
+}
+
+async fn patch_api_key(
+    cx: &Context,
+    caller: &Identity,
+    PatchApiKey { key_name: name, body }: PatchApiKey,
+) -> Result<ApiKey, AppError> {
+    patch(cx, caller, Owner::Own, &name, body).await
+}
+
+async fn delete_api_key(
+    cx: &Context,
+    caller: &Identity,
+    DeleteApiKey { key_name: name }: DeleteApiKey,
+) -> Result<(), AppError> {
+    delete(cx, caller, Owner::Own, &name).await
+}
+
+async fn list_user_api_keys(
+    cx: &Context,
+    caller: &Identity,
+    ListUserApiKeys { account_name: account, username: user }: ListUserApiKeys,
+) -> Result<ApiKeyList, AppError> {
+    list(cx, caller, Owner::Of(&account, &user)).await
+}
+
+async fn create_user_api_key(
+    cx: &Context,
+    caller: &Identity,
+    CreateUserApiKey { account_name: account, username: user, body }: CreateUserApiKey,
+) -> Result<ApiKey, AppError> {
+    create(cx, caller, Owner::Of(&account, &user), body).await
+}
+
+async fn get_user_api_key(
+    cx: &Context,
+    caller: &Identity,
+    GetUserApiKey { account_name: account, username: user, key_name: name }: GetUserApiKey,
+) -> Result<ApiKey, AppError> {
+    get(cx, caller, Owner::Of(&account, &user), &name).await
+}
+
+async fn patch_user_api_key(
+    cx: &Context,
+    caller: &Identity,
+    PatchUserApiKey {
+        account_name: account,
+        username: user,
+        key_name: name,
+        body,
+    }: PatchUserApiKey,
+) -> Result<ApiKey, AppError> {
+    patch(cx, caller, Owner::Of(&account, &user), &name, body).await
+}
+
+async fn delete_user_api_key(
+    cx: &Context,
+    caller: &Identity,
+    DeleteUserApiKey { account_name: account, username: user, key_name: name }: DeleteUserApiKey,
+) -> Result<(), AppError> {
+    delete(cx, caller, Owner::Of(&account, &user), &name).await
+}

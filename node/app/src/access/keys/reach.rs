@@ -1,0 +1,54 @@
+//! The `doctor` check for integration keys that are valid in every account.
+
+use crate::Context;
+use crate::access::keys;
+use crate::access::keys::KeyStatus;
+use crate::error::AppError;
+use crate::limits::KEYS_NAMED_MAX;
+use crate::system::diagnosis::{Finding, Level};
+use kedge_model::key::ApiKey;
+use kedge_model::tokens::AccountName;
+use kedge_state::row::StateError;
+use kedge_state::{key, user};
+
+const CHECK: &str = "integration-keys";
+
+/// Returns true if the key has the name or the description that `kedgectl integration create` sets.
+/// A user may have edited one of the two.
+fn is_integration_key(key: &ApiKey) -> bool {
+    key.name == "integration" || key.description == "made by kedgectl integration create"
+}
+
+/// Warns about active integration keys of users in the account `admin` that are not limited to it.
+pub(crate) fn check_integration_keys(cx: &Context) -> Result<Finding, AppError> {
+    let mut names = Vec::new();
+    cx.handle().read(|view| {
+        for user in user::users(view, AccountName::admin())? {
+            for (key, _) in key::of_user(view, &user.name)? {
+                let is_active = keys::key_status(cx, &key) == KeyStatus::Active;
+                if is_active && is_integration_key(&key) && !key::is_account_only(view, &key)? {
+                    names.push(format!("{}/{}", key.user, key.name));
+                }
+            }
+        }
+        Ok::<_, StateError>(())
+    })?;
+    if names.is_empty() {
+        return Ok(Finding::new(
+            Level::Ok,
+            CHECK,
+            "no integration key is valid in every account",
+            "",
+        ));
+    }
+    let more = match names.len().saturating_sub(KEYS_NAMED_MAX) {
+        0 => String::new(),
+        count => format!(" and {count} more"),
+    };
+    names.truncate(KEYS_NAMED_MAX);
+    let names = names.join(", ");
+    let message = format!("these integration keys are valid in every account: {names}{more}");
+    let advice = "create a replacement with 'kedgectl integration add KIND --account admin', deploy \
+                  it, then run 'kedgectl user delete USER --account admin' for the old user";
+    Ok(Finding::new(Level::Warn, CHECK, message, advice))
+}

@@ -1,0 +1,121 @@
+//! Creation of a user with exactly one role, or none.
+//!
+//! It takes several commands, all of which released nodes can apply. The password is set last, so an
+//! interrupted request never leaves a usable login with more permissions than were requested.
+
+use super::{NewUser, user_of};
+use crate::Context;
+use crate::access::providers;
+use crate::access::roles;
+use crate::access::roles::NewMember;
+use crate::access::users;
+use crate::error::AppError;
+use crate::identity::{Identity, Need};
+use crate::text::check_user_name;
+use kedge_model::account::{NO_PASSWORD, Role};
+use kedge_model::command::Command;
+use kedge_model::password::weakness;
+use kedge_model::permission::Permission;
+use kedge_model::role::Profile;
+use kedge_model::tokens::AccountName;
+
+const FULL_CONTROL: &str = Role::FullControl.as_str();
+
+/// A user who exists but cannot log in with a password yet.
+struct PendingUser {
+    name: String,
+    account: AccountName,
+    /// Whether creating the user granted the default role.
+    has_full_control: bool,
+    password_hash: Option<String>,
+}
+
+/// Creates a user who has only `role` in the account.
+///
+/// # Errors
+/// 400 for an invalid or existing name, a weak password, or a limited role in the account `admin`;
+/// 403, also for a role that the caller cannot grant; 404 for an unknown account or role.
+pub(crate) async fn create_user_with_role(
+    cx: &Context,
+    caller: &Identity,
+    account: &str,
+    user: NewUser,
+    role: Option<String>,
+) -> Result<Profile, AppError> {
+    let account = AccountName(account.to_owned());
+    cx.authorize(caller, &Need::In(account.clone(), Permission::CreateUser))?;
+    check_user_name(&user.name)?;
+    if let Some(role) = &role {
+        cx.authorize(caller, &Need::In(account.clone(), Permission::CreateRoleMember))?;
+        roles::any_role(cx, role)?;
+    }
+    if account.is_admin() && role.as_deref() != Some(FULL_CONTROL) {
+        return Err(AppError::invalid(
+            "users of the account admin have full access to every account, whatever their role; \
+             choose the role full-control, or create the user in another account",
+        ));
+    }
+    let pending = create_pending_user(cx, caller, account.clone(), user).await?;
+    let name = pending.name.clone();
+    if let Err(error) = complete_user(cx, caller, pending, role).await {
+        let delete = Command::DeleteUser { account, name: name.clone() };
+        if let Err(error) = cx.propose(caller.caller(), delete).await {
+            tracing::warn!(user = name, %error, "failed to delete incomplete user");
+        }
+        return Err(error);
+    }
+    roles::profile(cx, users::user_in(cx, &account, &name).await?, Some(&account))
+}
+
+async fn create_pending_user(
+    cx: &Context,
+    caller: &Identity,
+    account: AccountName,
+    NewUser { name, password, provider }: NewUser,
+) -> Result<PendingUser, AppError> {
+    match (password, provider) {
+        (Some(password), None) => {
+            cx.authorize(caller, &Need::In(account.clone(), Permission::UpdateUser))?;
+            if let Some(reason) = weakness(&password, &name) {
+                return Err(AppError::invalid(reason));
+            }
+            let password_hash = Some(cx.access.passwords.hash(password).await?);
+            let create = Command::CreateUser {
+                account: account.clone(),
+                name: name.clone(),
+                password_hash: NO_PASSWORD.to_owned(),
+            };
+            let created = user_of(cx.propose(caller.caller(), create).await?)?;
+            let has_full_control = !created.roles.is_empty();
+            Ok(PendingUser { name, account, has_full_control, password_hash })
+        }
+        (None, Some(provider)) => {
+            providers::invite(cx, caller, account.clone(), name.clone(), provider).await?;
+            Ok(PendingUser { name, account, has_full_control: false, password_hash: None })
+        }
+        (Some(_), Some(_)) | (None, None) => {
+            Err(AppError::invalid("set exactly one of password and idp_name"))
+        }
+    }
+}
+
+async fn complete_user(
+    cx: &Context,
+    caller: &Identity,
+    PendingUser { name, account, has_full_control, password_hash }: PendingUser,
+    role: Option<String>,
+) -> Result<(), AppError> {
+    if has_full_control && role.as_deref() != Some(FULL_CONTROL) {
+        // Under the request's operation, this record would read like a grant.
+        let revoke = roles::revoke_role(cx, caller, &name, account.clone(), FULL_CONTROL);
+        crate::access::audit::as_operation("revoke_default_role", revoke).await?;
+    }
+    if let Some(role) = role {
+        let member = NewMember { user: name.clone(), account, role, expires_at: None };
+        roles::grant_role(cx, caller, member).await?;
+    }
+    if let Some(password_hash) = password_hash {
+        cx.propose(caller.caller(), Command::SetPassword { name, password_hash }).await?;
+    }
+    Ok(())
+}

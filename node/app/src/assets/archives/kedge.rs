@@ -1,0 +1,56 @@
+//! What archive rules and lifecycle policies would do.
+
+use crate::Context;
+use crate::assets::archives;
+use crate::assets::archives::anchore::{archive_transition, terms};
+use crate::assets::lifecycle;
+use crate::assets::lifecycle::anchore::conditions;
+use crate::error::AppError;
+use crate::handler::Handlers;
+use crate::identity::Identity;
+use kedge_api::kedge::archives::{
+    ArchivePreview, ArchivePreviewRequest, ExpiredImage, LifecyclePreview, Operations,
+    PREVIEW_IMAGES_MAX, PlannedTransition, PreviewArchive, PreviewLifecycle,
+};
+use kedge_model::archive::Transition;
+use kedge_model::image::ImageTag;
+
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new().add(preview_archive).add(preview_lifecycle)
+}
+
+async fn preview_archive(
+    cx: &Context,
+    caller: &Identity,
+    PreviewArchive { body }: PreviewArchive,
+) -> Result<ArchivePreview, AppError> {
+    let ArchivePreviewRequest { rule } = body;
+    let terms = rule.as_ref().map(terms).transpose()?;
+    let planned = archives::preview_archive(cx, caller, terms).await?;
+    let count = |transition| planned.iter().filter(|it| it.transition == transition).count() as u64;
+    let (archive_count, delete_count) = (count(Transition::Archive), count(Transition::Delete));
+    let images = planned.into_iter().take(PREVIEW_IMAGES_MAX).map(|it| PlannedTransition {
+        image_digest: it.digest,
+        tags: it.tags,
+        transition: archive_transition(it.transition),
+        rule_ids: it.rules.into_iter().filter(|id| !id.is_empty()).collect(),
+        since: it.since,
+    });
+    Ok(ArchivePreview { archive_count, delete_count, images: images.collect() })
+}
+
+async fn preview_lifecycle(
+    cx: &Context,
+    caller: &Identity,
+    PreviewLifecycle { body }: PreviewLifecycle,
+) -> Result<LifecyclePreview, AppError> {
+    let expired = lifecycle::preview_lifecycle(cx, caller, conditions(&body)).await?;
+    let delete_count = expired.len() as u64;
+    let images = expired.into_iter().take(PREVIEW_IMAGES_MAX).map(|image| ExpiredImage {
+        image_digest: image.digest,
+        tags: image.tags.iter().map(ImageTag::full_tag).collect(),
+        analyzed_at: image.analyzed_at,
+        account_name: image.account.0,
+    });
+    Ok(LifecyclePreview { delete_count, images: images.collect() })
+}

@@ -1,0 +1,46 @@
+//! Images and sources: registries, analysis, imports, SBOMs and archives.
+
+mod archives;
+mod changes;
+pub(crate) mod content;
+pub(crate) mod images;
+mod imports;
+mod lifecycle;
+mod packages;
+mod pushes;
+mod registries;
+mod relationships;
+mod repositories;
+pub(crate) mod sboms;
+pub(crate) mod sources;
+mod stigs;
+mod subscriptions;
+
+use crate::handler::Handler;
+
+pub(crate) fn handlers() -> Vec<Handler> {
+    let modules = [
+        archives::anchore::handlers().into_vec(),
+        archives::kedge::handlers().into_vec(),
+        changes::kedge::handlers().into_vec(),
+        content::anchore::handlers().into_vec(),
+        content::artifacts::handlers().into_vec(),
+        content::kedge::handlers().into_vec(),
+        images::anchore::handlers().into_vec(),
+        images::kedge::handlers().into_vec(),
+        images::summaries::handlers().into_vec(),
+        imports::anchore::handlers().into_vec(),
+        imports::kedge::handlers().into_vec(),
+        imports::scans::anchore::handlers().into_vec(),
+        lifecycle::anchore::handlers().into_vec(),
+        packages::kedge::handlers().into_vec(),
+        registries::anchore::handlers().into_vec(),
+        registries::kedge::handlers().into_vec(),
+        relationships::anchore::handlers().into_vec(),
+        repositories::kedge::handlers().into_vec(),
+        sources::anchore::handlers().into_vec(),
+        stigs::anchore::handlers().into_vec(),
+        subscriptions::anchore::handlers().into_vec(),
+    ];
+    modules.into_iter().flatten().collect()
+}

@@ -1,0 +1,283 @@
+//! Source repositories.
+
+use crate::Context;
+use crate::assets::content::anchore::{display_name, package};
+use crate::assets::content::kinds_of;
+use crate::assets::sboms::SbomFormat;
+use crate::assets::sources;
+use crate::error::AppError;
+use crate::findings::checks::anchore::{action, findings, requires_feeds};
+use crate::findings::vulnerabilities::anchore::{unchecked, vulnerability};
+use crate::findings::vulnerabilities::{Chosen, Class, Selection};
+use crate::handler::{Handlers, JSON, Response, Serialized, convert, large, unknown};
+use crate::identity::Identity;
+use kedge_api::anchore::checks::PolicyStatus;
+use kedge_api::anchore::content::{CONTENT_TYPES, ContentCount, ImageContentSummary};
+use kedge_api::anchore::images::AnalysisStatus;
+use kedge_api::anchore::sources::{
+    CheckSourceQuery, DeleteSource, DeleteSourceQuery, GetSource, GetSourceContentByType,
+    GetSourceContentSummary, GetSourceContentTypes, GetSourcePolicyCheck,
+    GetSourceSbomCyclonedxJson, GetSourceSbomNativeJson, GetSourceSbomSpdxJson,
+    GetSourceVulnerabilities, GetSourceVulnerabilityTypes, ListSources, Operations, Source,
+    SourceContentPackageResponse, SourceManifest, SourceManifestMetadataRecord,
+    SourcePackageVulnerabilityResponse, SourcePolicyEvaluation, SourceStatus,
+    SourceVulnerabilitiesQuery, SourcesList,
+};
+use kedge_api::anchore::vulnerabilities::VULNERABILITY_TYPES;
+use kedge_api::kedge::findings::convert::not_checked;
+use kedge_artifact::advisory::FixState;
+use kedge_model::source;
+use kedge_model::tokens::uuid_of;
+
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_sources)
+        .add(get_source)
+        .add(delete_source)
+        .add(get_source_policy_check)
+        .add(get_source_content_types)
+        .add(get_source_content_summary)
+        .add(get_source_content_by_type)
+        .add(get_source_sbom_native_json)
+        .add(get_source_sbom_cyclonedx_json)
+        .add(get_source_sbom_spdx_json)
+        .add(get_source_vulnerability_types)
+        .add(get_source_vulnerabilities)
+}
+
+pub(crate) fn row(source: &source::Source) -> Source {
+    Source {
+        uuid: source.id.clone(),
+        account_name: source.account.0.clone(),
+        host: source.name.host.clone(),
+        repository_name: source.name.repository.clone(),
+        revision: source.name.revision.clone(),
+        analysis_status: AnalysisStatus::Analyzed,
+        source_status: SourceStatus::Active,
+        created_at: source.created_at,
+        last_updated: source.last_updated,
+    }
+}
+
+pub(crate) fn manifest(source: source::Source) -> SourceManifest {
+    let text = |text: String| Some(text).filter(|text| !text.is_empty());
+    let record = |build: source::Build| SourceManifestMetadataRecord {
+        uuid: build.id(),
+        ci_workflow_name: text(build.workflow),
+        ci_workflow_execution_time: build.ran_at,
+        branch_name: text(build.branch),
+        change_author: text(build.author),
+    };
+    SourceManifest {
+        source: row(&source),
+        vcs_type: if source.name.is_repository() { "git" } else { "none" }.to_owned(),
+        metadata_records: source.builds.into_iter().map(record).collect(),
+        kedge_generator: source.result.catalogers,
+    }
+}
+
+async fn list_sources(
+    cx: &Context,
+    caller: &Identity,
+    _: ListSources,
+) -> Result<Serialized<SourcesList>, AppError> {
+    let sources = sources::list_sources(cx, caller).await?;
+    large(move || Ok(SourcesList { items: sources.iter().map(row).collect() })).await
+}
+
+async fn get_source(
+    cx: &Context,
+    caller: &Identity,
+    GetSource { source_id: id }: GetSource,
+) -> Result<SourceManifest, AppError> {
+    Ok(manifest(sources::get_source(cx, caller, &id)?))
+}
+
+async fn delete_source(
+    cx: &Context,
+    caller: &Identity,
+    DeleteSource { source_id: id, query }: DeleteSource,
+) -> Result<(), AppError> {
+    let DeleteSourceQuery { force: _ } = query;
+    sources::delete_source(cx, caller, &id).await?;
+    Ok(())
+}
+
+async fn get_source_policy_check(
+    cx: &Context,
+    caller: &Identity,
+    GetSourcePolicyCheck { source_id: id, query }: GetSourcePolicyCheck,
+) -> Result<Serialized<SourcePolicyEvaluation>, AppError> {
+    let CheckSourceQuery { policy_id, kedge_allow_incomplete } = query;
+    let policy = policy_id.as_deref();
+    let requires_feeds = requires_feeds(cx, kedge_allow_incomplete)?;
+    let (source, mut verdict) = sources::check_source(cx, caller, &id, policy).await?;
+    if requires_feeds {
+        verdict.detail.stop_if_feeds_are_missing();
+    }
+    let evaluation = move || {
+        let detail = verdict.detail;
+        let evaluation_time = detail.evaluated_at;
+        let name = format!("{}\0{}\0{evaluation_time}", source.id, verdict.policy_id);
+        Ok(SourcePolicyEvaluation {
+            account_name: source.account.0,
+            evaluation_id: uuid_of(&name),
+            source_id: source.id,
+            host: source.name.host,
+            repository_name: source.name.repository,
+            revision: source.name.revision,
+            policy: convert(verdict.policy.document())?,
+            source_mapped_to_rule: verdict.mapping.is_some(),
+            matched_mapping_rule: convert(&verdict.mapping)?,
+            number_of_findings: detail.findings.len() as u64 + detail.unlisted_finding_count,
+            kedge_not_checked: not_checked(&detail.not_checked()),
+            evaluation_time,
+            final_action: action(detail.final_action.as_str()),
+            final_action_reason: convert(&detail.final_action_reason)?,
+            evaluation_problems: convert(&detail.problems)?,
+            status: if detail.passed { PolicyStatus::Pass } else { PolicyStatus::Fail },
+            findings: findings(detail.findings, None),
+        })
+    };
+    large(evaluation).await
+}
+
+/// The content types of packages.
+fn package_types() -> impl Iterator<Item = &'static str> {
+    CONTENT_TYPES.iter().copied().filter(|word| kinds_of(word).is_some())
+}
+
+async fn get_source_content_types(
+    cx: &Context,
+    caller: &Identity,
+    GetSourceContentTypes { source_id: id }: GetSourceContentTypes,
+) -> Result<Vec<String>, AppError> {
+    sources::get_source(cx, caller, &id)?;
+    Ok(package_types().map(str::to_owned).collect())
+}
+
+async fn get_source_content_summary(
+    cx: &Context,
+    caller: &Identity,
+    GetSourceContentSummary { source_id: id }: GetSourceContentSummary,
+) -> Result<ImageContentSummary, AppError> {
+    let source = sources::get_source(cx, caller, &id)?;
+    let counts = &source.result.package_counts;
+    let count = |word: &str| -> u64 {
+        let kinds = kinds_of(word).unwrap_or_default();
+        let known = counts.iter().filter(|(kind, _)| kinds.contains(kind));
+        known.map(|(_, count)| u64::from(*count)).sum()
+    };
+    let row = |word: &str| ContentCount {
+        content_type: word.to_owned(),
+        display_name: display_name(word).to_owned(),
+        count: count(word),
+    };
+    let items = package_types().map(row).filter(|row| row.count > 0).collect();
+    Ok(ImageContentSummary { items })
+}
+
+async fn get_source_content_by_type(
+    cx: &Context,
+    caller: &Identity,
+    GetSourceContentByType { source_id: id, content_type }: GetSourceContentByType,
+) -> Result<Serialized<SourceContentPackageResponse>, AppError> {
+    let types: Vec<&str> = package_types().collect();
+    let kinds = kinds_of(&content_type).ok_or_else(|| unknown("content type", &types))?;
+    let (source, sbom) = sources::source_packages(cx, caller, &id).await?;
+    let response = move || {
+        let packages = sbom.packages.iter().filter(|found| kinds.contains(&found.kind));
+        let content = packages.map(package).collect();
+        Ok(SourceContentPackageResponse { source_id: source.id, content_type, content })
+    };
+    large(response).await
+}
+
+/// Answers the SBOM in a format.
+async fn sbom(
+    cx: &Context,
+    caller: &Identity,
+    id: &str,
+    format: SbomFormat,
+) -> Result<Response, AppError> {
+    let bytes = sources::source_sbom(cx, caller, id, format).await?;
+    Ok(Response::bytes(JSON, bytes))
+}
+
+async fn get_source_sbom_native_json(
+    cx: &Context,
+    caller: &Identity,
+    GetSourceSbomNativeJson { source_id: id }: GetSourceSbomNativeJson,
+) -> Result<Response, AppError> {
+    sbom(cx, caller, &id, SbomFormat::Native).await
+}
+
+async fn get_source_sbom_cyclonedx_json(
+    cx: &Context,
+    caller: &Identity,
+    GetSourceSbomCyclonedxJson { source_id: id }: GetSourceSbomCyclonedxJson,
+) -> Result<Response, AppError> {
+    sbom(cx, caller, &id, SbomFormat::CycloneDx).await
+}
+
+async fn get_source_sbom_spdx_json(
+    cx: &Context,
+    caller: &Identity,
+    GetSourceSbomSpdxJson { source_id: id }: GetSourceSbomSpdxJson,
+) -> Result<Response, AppError> {
+    sbom(cx, caller, &id, SbomFormat::Spdx).await
+}
+
+async fn get_source_vulnerability_types(
+    cx: &Context,
+    caller: &Identity,
+    GetSourceVulnerabilityTypes { source_id: id }: GetSourceVulnerabilityTypes,
+) -> Result<Vec<String>, AppError> {
+    sources::get_source(cx, caller, &id)?;
+    Ok(VULNERABILITY_TYPES.iter().map(ToString::to_string).collect())
+}
+
+async fn get_source_vulnerabilities(
+    cx: &Context,
+    caller: &Identity,
+    GetSourceVulnerabilities { source_id: id, vuln_type, query }: GetSourceVulnerabilities,
+) -> Result<Serialized<SourcePackageVulnerabilityResponse>, AppError> {
+    let SourceVulnerabilitiesQuery { force_refresh: _, include_vuln_description, will_not_fix } =
+        query;
+    let class = Class::parse(&vuln_type)
+        .ok_or_else(|| unknown("vulnerability type", VULNERABILITY_TYPES))?;
+    let selection = Selection { class, vendor_only: false, base: None };
+    let report = sources::source_findings(cx, caller, &id, &selection).await?;
+    let described = include_vuln_description.unwrap_or(false);
+    let response = move || {
+        let all = &report.matches.findings;
+        let item = |chosen: &Chosen| vulnerability(&all[chosen.index], *chosen, described);
+        let is_unfixed = |chosen: &Chosen| all[chosen.index].fix.state == FixState::WontFix;
+        let keeps = |chosen: &&Chosen| will_not_fix.is_none_or(|it| it == is_unfixed(chosen));
+        let mut vulnerabilities: Vec<_> = report.chosen.iter().filter(keeps).map(item).collect();
+        if vulnerabilities.is_empty() {
+            vulnerabilities.extend(unchecked(&report.not_checked, report.source.last_updated));
+        }
+        Ok(SourcePackageVulnerabilityResponse {
+            source_id: report.source.id,
+            vulnerability_type: vuln_type,
+            vulnerabilities,
+            kedge_not_checked: Some(not_checked(&report.not_checked)),
+        })
+    };
+    large(response).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::handler::read_query;
+
+    #[test]
+    fn deletion_accepts_any_value_of_force() {
+        for (text, force) in [("", None), ("force=True", Some(true)), ("force=maybe", None)] {
+            let query = read_query::<DeleteSourceQuery>(text).unwrap();
+            assert_eq!(query.force, force, "{text}");
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! Policy evaluations in the contract's shape.
+
+use crate::Context;
+use crate::error::AppError;
+use crate::findings::checks;
+use crate::findings::checks::{CheckInput, Checked, PolicyFinding, Verdict};
+use crate::handler::{Handlers, Serialized, convert, large};
+use crate::identity::Identity;
+use crate::system::generations;
+use kedge_api::anchore::checks::{
+    CheckQuery, GetImagePolicyCheckByDigest, Operations, PolicyAction, PolicyEvaluation,
+    PolicyEvaluationDetails, PolicyEvaluationFinding, PolicyEvaluationRemediation,
+    PolicyEvaluationRemediationSuggestion, PolicyEvaluationResult, PolicyFindingAllowlistMatch,
+    PolicyStatus,
+};
+use kedge_api::kedge::findings::convert::not_checked;
+use std::collections::{BTreeMap, HashSet};
+
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new().add(get_image_policy_check_by_digest)
+}
+
+/// What a finding is called when it is looked for in the base image.
+pub(crate) type Mark = (String, String, String);
+
+fn marks(base: &Verdict) -> HashSet<Mark> {
+    let findings = base.detail.findings.iter();
+    findings.map(|f| (f.gate.clone(), f.trigger.clone(), f.trigger_id.clone())).collect()
+}
+
+/// Takes the texts over instead of copying them: there may be a hundred thousand findings.
+pub(crate) fn findings(
+    rows: Vec<PolicyFinding>,
+    base: Option<&HashSet<Mark>>,
+) -> Vec<PolicyEvaluationFinding> {
+    let finding = |row: PolicyFinding| {
+        let mark = || (row.gate.clone(), row.trigger.clone(), row.trigger_id.clone());
+        let inherited_from_base = base.map(|base| base.contains(&mark()));
+        PolicyEvaluationFinding {
+            trigger_id: row.trigger_id,
+            gate: row.gate,
+            trigger: row.trigger,
+            message: row.message,
+            action: action(row.action.as_str()),
+            policy_id: row.policy_id,
+            recommendation: row.recommendation,
+            rule_id: row.rule_id,
+            allowlisted: row.allowlisted,
+            allowlist_match: row.allowlist_match.map(|found| PolicyFindingAllowlistMatch {
+                id: found.id,
+                name: found.name,
+                matched_rule_id: found.matched_rule_id,
+            }),
+            inherited_from_base,
+        }
+    };
+    rows.into_iter().map(finding).collect()
+}
+
+/// The engine's words are the contract's; an unknown one would have to stop.
+pub(crate) fn action(word: &str) -> PolicyAction {
+    match word {
+        "go" => PolicyAction::Go,
+        "warn" => PolicyAction::Warn,
+        _ => PolicyAction::Stop,
+    }
+}
+
+/// What the rules recommend, with the findings it is for.
+fn remediations(findings: &[PolicyEvaluationFinding]) -> Vec<PolicyEvaluationRemediation> {
+    let mut by_text: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for finding in findings.iter().filter(|finding| !finding.recommendation.is_empty()) {
+        by_text.entry(&finding.recommendation).or_default().push(finding.trigger_id.clone());
+    }
+    let row = |(message, trigger_ids): (&str, Vec<String>)| PolicyEvaluationRemediation {
+        suggestions: vec![PolicyEvaluationRemediationSuggestion {
+            message: message.to_owned(),
+            preferred: true,
+        }],
+        trigger_ids,
+    };
+    by_text.into_iter().map(row).collect()
+}
+
+fn result(
+    (verdict, kedge_changed): (Verdict, Option<Vec<String>>),
+    base: Option<(&str, &HashSet<Mark>)>,
+    with_details: bool,
+) -> Result<PolicyEvaluationResult, AppError> {
+    let Verdict { evaluation, detail, policy } = verdict;
+    let number_of_findings = detail.findings.len() as u64 + detail.unlisted_finding_count;
+    let kedge_not_checked = Some(not_checked(&detail.not_checked()));
+    let details = if with_details {
+        let findings = findings(detail.findings, base.map(|(_, marks)| marks));
+        Some(PolicyEvaluationDetails {
+            policy: convert(policy.document())?,
+            policy_action: action(detail.policy_action.as_str()),
+            remediations: remediations(&findings),
+            findings,
+        })
+    } else {
+        None
+    };
+    Ok(PolicyEvaluationResult {
+        details,
+        comparison_image_digest: base.map(|(digest, _)| digest.to_owned()),
+        evaluation_time: evaluation.at,
+        evaluation_problems: convert(&detail.problems)?,
+        status: if detail.passed { PolicyStatus::Pass } else { PolicyStatus::Fail },
+        final_action: action(detail.final_action.as_str()),
+        final_action_reason: convert(&detail.final_action_reason)?,
+        image_allowlisted: detail.matched_allowlisted_images_rule.is_some(),
+        matched_allowlisted_images_rule: convert(&detail.matched_allowlisted_images_rule)?,
+        image_denylisted: detail.matched_denylisted_images_rule.is_some(),
+        matched_denylisted_images_rule: convert(&detail.matched_denylisted_images_rule)?,
+        image_mapped_to_rule: detail.matched_mapping_rule.is_some(),
+        matched_mapping_rule: convert(&detail.matched_mapping_rule)?,
+        number_of_findings,
+        kedge_not_checked,
+        kedge_changed,
+    })
+}
+
+pub(crate) fn evaluation(
+    checked: Checked,
+    with_details: bool,
+) -> Result<PolicyEvaluation, AppError> {
+    let base = checked.base.as_ref();
+    let base = base.map(|base| (base.evaluation.digest.to_string(), marks(base)));
+    let base = base.as_ref().map(|(digest, marks)| (digest.as_str(), marks));
+    let changes = checked.changes();
+    let evaluations = checked.evaluations.into_iter().zip(changes);
+    Ok(PolicyEvaluation {
+        policy_id: checked.policy_id,
+        image_digest: checked.image.digest,
+        evaluated_tag: checked.tag,
+        evaluations: evaluations
+            .map(|verdict| result(verdict, base, with_details))
+            .collect::<Result<_, _>>()?,
+    })
+}
+
+/// Returns true if a verdict that lacks feed data must be a stop. Call it before the evaluation,
+/// because the first sync may finish during it.
+pub(crate) fn requires_feeds(
+    cx: &Context,
+    allow_incomplete: Option<bool>,
+) -> Result<bool, AppError> {
+    Ok(allow_incomplete != Some(true) && !generations::has_synced_feeds(cx)?)
+}
+
+async fn get_image_policy_check_by_digest(
+    cx: &Context,
+    caller: &Identity,
+    GetImagePolicyCheckByDigest { image_digest: digest, query }: GetImagePolicyCheckByDigest,
+) -> Result<Serialized<PolicyEvaluation>, AppError> {
+    let CheckQuery {
+        policy_id,
+        tag,
+        detail,
+        history,
+        interactive,
+        base_digest,
+        kedge_allow_incomplete,
+    } = query;
+    let input = CheckInput {
+        policy_id,
+        tag,
+        history: history.unwrap_or(false),
+        interactive: interactive.unwrap_or(false),
+        base: base_digest,
+    };
+    // Given back when the answer is written.
+    let memory = checks::verdict_memory(cx);
+    let requires_feeds = requires_feeds(cx, kedge_allow_incomplete)?;
+    let mut checked = checks::check_image(cx, caller, &digest, &input, &memory).await?;
+    if let Some(newest) = checked.evaluations.first_mut().filter(|_| requires_feeds) {
+        newest.detail.stop_if_feeds_are_missing();
+    }
+    large(move || evaluation(checked, detail.unwrap_or(true))).await
+}

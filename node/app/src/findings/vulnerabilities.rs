@@ -1,0 +1,313 @@
+//! Vulnerabilities of an image: what the matcher found, chosen as the contract chooses.
+
+pub(crate) mod anchore;
+pub(crate) mod kedge;
+
+use crate::Context;
+use crate::assets::content;
+use crate::assets::content::Inventory;
+use crate::assets::images;
+use crate::assets::images::ancestors;
+use crate::error::AppError;
+use crate::identity::Identity;
+use kedge_actors::feeds::age::{self, FeedAge};
+use kedge_actors::images::results::gap_count;
+use kedge_artifact::advisory::{FixState, Severity, SeverityScheme};
+use kedge_artifact::finding::{Finding, Matches, Reason, Suppressed};
+use kedge_artifact::not_checked::{NotChecked, not_checked};
+use kedge_artifact::time::Timestamp;
+use kedge_model::image::Image;
+use kedge_model::permission::Permission;
+use std::collections::HashSet;
+use std::sync::Arc;
+
+/// Which packages a report is about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Class {
+    /// Of the distribution.
+    Os,
+    /// Everything else.
+    NonOs,
+    /// All.
+    All,
+}
+
+impl Class {
+    /// The contract's word.
+    pub(crate) fn parse(word: &str) -> Option<Self> {
+        match word {
+            "os" => Some(Self::Os),
+            "non-os" => Some(Self::NonOs),
+            "all" => Some(Self::All),
+            _ => None,
+        }
+    }
+
+    fn contains(self, finding: &Finding) -> bool {
+        match self {
+            Self::Os => finding.package_kind.is_os(),
+            Self::NonOs => !finding.package_kind.is_os(),
+            Self::All => true,
+        }
+    }
+}
+
+/// What to report.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Selection {
+    /// Which packages.
+    pub class: Class,
+    /// Leave out what the vendor will not fix.
+    pub vendor_only: bool,
+    /// Digest of a base image to compare with, or `auto`.
+    pub base: Option<String>,
+}
+
+/// The chosen findings of an image.
+pub(crate) struct Report {
+    /// The image.
+    pub image: Image,
+    /// Everything the matcher said.
+    pub matches: Arc<Matches>,
+    /// The chosen ones, in the matcher's order.
+    pub chosen: Vec<Chosen>,
+    /// The base image that was compared with.
+    pub base_digest: Option<String>,
+    /// Why the base image could not be compared with.
+    pub base_problem: Option<String>,
+    /// What was not looked at.
+    pub not_checked: Vec<NotChecked>,
+    /// The oldest feed that the image needs.
+    pub oldest_feed: Option<FeedAge>,
+    /// Findings of the chosen packages that an exception suppresses.
+    pub accepted_count: usize,
+}
+
+/// One chosen finding.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Chosen {
+    /// Where it is in [`Matches::findings`].
+    pub index: usize,
+    /// Found in the base image too.
+    pub inherited: bool,
+    /// When it can first have been found here: when the image was analysed or the vulnerability
+    /// published, whichever came later.
+    pub detected_at: Timestamp,
+}
+
+/// Scores of one CVSS vector, rounded to one decimal as they are published.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct Scores {
+    /// Base score.
+    pub base: f64,
+    /// Exploitability sub-score.
+    pub exploitability: f64,
+    /// Impact sub-score.
+    pub impact: f64,
+}
+
+/// The CVSS 2 scores that a statement carries.
+pub(crate) fn cvss2_scores(severity: &Severity) -> Option<Scores> {
+    if severity.scheme != SeverityScheme::Cvss2 {
+        return None;
+    }
+    let vector: cvss::v2::Vector = severity.value.parse().ok()?;
+    let base = severity.score.unwrap_or_else(|| vector.score().value());
+    let (exploitability, impact) = (vector.exploitability().value(), vector.impact().value());
+    Some(rounded(base, exploitability, impact))
+}
+
+/// The CVSS 3 scores that a statement carries.
+pub(crate) fn cvss3_scores(severity: &Severity) -> Option<Scores> {
+    match severity.scheme {
+        SeverityScheme::Cvss30 | SeverityScheme::Cvss31 => {}
+        SeverityScheme::Word | SeverityScheme::Cvss2 | SeverityScheme::Cvss40 => return None,
+    }
+    let vector: cvss::v3::Vector = severity.value.parse().ok()?;
+    // The library reads a vector without its base metrics and scores it 0.
+    let given = |metric: &&str| severity.value.split('/').any(|part| part.starts_with(*metric));
+    if !["AV:", "AC:", "PR:", "UI:", "S:", "C:", "I:", "A:"].iter().all(given) {
+        return None;
+    }
+    let base = severity.score.unwrap_or_else(|| vector.base_score().value());
+    // What NVD publishes as impact is made of the library's (CVSS 3.1 specification, section 7.1).
+    let loss = vector.impact().value();
+    let impact = if severity.value.contains("/S:C") {
+        7.52 * (loss - 0.029) - 3.25 * (loss - 0.02).powi(15)
+    } else {
+        6.42 * loss
+    };
+    Some(rounded(base, vector.exploitability().value(), impact))
+}
+
+fn rounded(base: f64, exploitability: f64, impact: f64) -> Scores {
+    let round = |score: f64| (score.max(0.0) * 10.0).round() / 10.0;
+    Scores { base: round(base), exploitability: round(exploitability), impact: round(impact) }
+}
+
+/// Whether a statement comes from NVD.
+pub(crate) fn is_nvd(severity: &Severity) -> bool {
+    severity.source.eq_ignore_ascii_case("nvd")
+}
+
+type Mark<'a> = (&'a str, &'a str, &'a str);
+
+fn mark(finding: &Finding) -> Mark<'_> {
+    (&finding.vulnerability, &finding.package_name, &finding.package_version)
+}
+
+pub(crate) fn choose(
+    image: &Image,
+    matches: &Matches,
+    base: &Matches,
+    selection: &Selection,
+) -> Vec<Chosen> {
+    let inherited: HashSet<Mark<'_>> = base.findings.iter().map(mark).collect();
+    let analyzed = image.analyzed_at.unwrap_or(image.created_at);
+    let findings = matches.findings.iter().enumerate();
+    findings
+        .filter(|(_, finding)| selection.class.contains(finding))
+        .filter(|(_, finding)| !(selection.vendor_only && finding.fix.state == FixState::WontFix))
+        .map(|(index, finding)| Chosen {
+            index,
+            inherited: inherited.contains(&mark(finding)),
+            detected_at: finding.published.map_or(analyzed, |published| published.max(analyzed)),
+        })
+        .collect()
+}
+
+/// The vulnerabilities of an image against the advisory data in use.
+///
+/// # Errors
+/// 403, 404 when the image does not exist or is not analysed.
+pub(crate) async fn vulnerabilities(
+    cx: &Context,
+    caller: &Identity,
+    digest: &str,
+    selection: &Selection,
+) -> Result<Report, AppError> {
+    let (Inventory { image, sbom }, matches) = findings(cx, caller, digest).await?;
+    let base_digest = ancestors::base_to_compare(cx, &image, selection.base.as_deref()).await?;
+    let (base, base_problem) = match &base_digest {
+        None if selection.base.is_some() => {
+            let what = "no base image was found in the account";
+            (Arc::default(), Some(what.to_owned()))
+        }
+        None => (Arc::default(), None),
+        Some(base) => match base_matches(cx, caller, base).await {
+            Ok(base) => (base, None),
+            Err(error) if error.status() < 500 => (Arc::default(), Some(error.to_string())),
+            Err(error) => return Err(error),
+        },
+    };
+    let (selection, now) = (selection.clone(), cx.now());
+    let data = cx.system().matcher().dataset().await?;
+    crate::blocking(move || {
+        let chosen = choose(&image, &matches, &base, &selection);
+        let not_checked = not_checked(&matches.gaps(&sbom));
+        let scopes: Vec<String> = matches.coverage.iter().map(|it| it.scope.clone()).collect();
+        let data = data.filter(|_| !scopes.is_empty());
+        let oldest_feed = data.and_then(|data| age::oldest(&data, &scopes, now));
+        let accepted = matches.suppressed.iter().filter(|it| it.rule == "accepted_risk");
+        let accepted_count = accepted.filter(|it| selection.class.contains(&it.finding)).count();
+        Report {
+            image,
+            matches,
+            chosen,
+            base_digest,
+            base_problem,
+            not_checked,
+            oldest_feed,
+            accepted_count,
+        }
+    })
+    .await
+}
+
+async fn base_matches(
+    cx: &Context,
+    caller: &Identity,
+    base: &str,
+) -> Result<Arc<Matches>, AppError> {
+    let image = images::analyzed_image(cx, caller, base, Permission::GetImage).await?;
+    let sbom = cx.system().results().sbom(&image).await?;
+    Ok(cx.system().matcher().of_image(&image, sbom).await?)
+}
+
+/// Everything the matcher says about an image, with reasons, and the problems of the SBOM.
+///
+/// # Errors
+/// 403, 404 when the image does not exist or is not analysed.
+pub(crate) async fn findings(
+    cx: &Context,
+    caller: &Identity,
+    digest: &str,
+) -> Result<(Inventory, Arc<Matches>), AppError> {
+    let inventory = content::inventory(cx, caller, digest).await?;
+    let sbom = Arc::clone(&inventory.sbom);
+    let matches = cx.system().matcher().of_image(&inventory.image, sbom).await?;
+    Ok((inventory, matches))
+}
+
+/// What the analysis of an image did not look at; nothing before it.
+///
+/// # Errors
+/// When the SBOM cannot be read.
+pub(crate) async fn analysis_gaps(
+    cx: &Context,
+    image: &Image,
+) -> Result<Vec<NotChecked>, AppError> {
+    // Most images have none, and their documents need not be opened.
+    match &image.result {
+        Some(result) if gap_count(result) > 0 => {
+            Ok(not_checked(&cx.system().results().sbom(image).await?.problems))
+        }
+        Some(_) | None => Ok(Vec::new()),
+    }
+}
+
+/// Why a vulnerability is not reported for an image that [`Context::findings`] gave, and its suppressed
+/// matches in kernel headers.
+///
+/// # Errors
+/// When the data cannot be read.
+pub(crate) async fn explain_absence(
+    cx: &Context,
+    image: &Image,
+    id: &str,
+) -> Result<(Vec<Reason>, Vec<Suppressed>), AppError> {
+    let sbom = cx.system().results().sbom(image).await?;
+    Ok(cx.system().matcher().explain_absence(image, sbom, id.to_owned()).await?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kedge_artifact::advisory::SeverityRank;
+
+    fn severity(scheme: SeverityScheme, value: &str, score: Option<f64>) -> Severity {
+        let (value, source) = (value.to_owned(), "NVD".to_owned());
+        Severity { scheme, value, source, score, rank: SeverityRank::Critical }
+    }
+
+    #[test]
+    fn published_scores() {
+        // CVE-2021-44228 and CVE-2014-0160 as NVD publishes them.
+        let log4shell = "CVSS:3.1/AV:N/AC:L/PR:N/UI:N/S:C/C:H/I:H/A:H";
+        let scores = cvss3_scores(&severity(SeverityScheme::Cvss31, log4shell, None)).unwrap();
+        assert_eq!(scores, Scores { base: 10.0, exploitability: 3.9, impact: 6.0 });
+        let heartbleed = severity(SeverityScheme::Cvss2, "AV:N/AC:L/Au:N/C:P/I:N/A:N", Some(5.0));
+        let scores = cvss2_scores(&heartbleed).unwrap();
+        assert_eq!(scores, Scores { base: 5.0, exploitability: 10.0, impact: 2.9 });
+        assert!(is_nvd(&heartbleed));
+    }
+
+    #[test]
+    fn broken_vectors_have_no_scores() {
+        for value in ["", "CVSS:3.1", "AV:X", "high"] {
+            assert_eq!(cvss3_scores(&severity(SeverityScheme::Cvss31, value, None)), None);
+            assert_eq!(cvss2_scores(&severity(SeverityScheme::Cvss2, value, None)), None);
+        }
+        assert_eq!(cvss3_scores(&severity(SeverityScheme::Word, "high", None)), None);
+    }
+}

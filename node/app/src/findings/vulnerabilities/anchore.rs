@@ -1,0 +1,333 @@
+//! Vulnerabilities in the contract's shape: complete items, missing text as `None`.
+
+use crate::Context;
+use crate::assets::content::type_word;
+use crate::assets::images;
+use crate::assets::images::is_outdated;
+use crate::assets::sboms;
+use crate::assets::sboms::FindingDetails;
+use crate::error::AppError;
+use crate::findings::annotations;
+use crate::findings::vulnerabilities;
+use crate::findings::vulnerabilities::{
+    Chosen, Class, Scores, Selection, cvss2_scores, cvss3_scores, is_nvd,
+};
+use crate::handler::{Handlers, Response, Serialized, large, unknown};
+use crate::identity::Identity;
+use crate::system::generations::kedge::feed_age;
+use kedge_api::anchore::vulnerabilities::{
+    BaseImageProblem, CvssKind, CvssScores, GetImageVulnerabilitiesByDigest,
+    GetImageVulnerabilitiesByDigestCyclonedxJson, GetImageVulnerabilitiesByDigestCyclonedxXml,
+    GetImageVulnerabilityTypes, ImagePackageVulnerability, ImagePackageVulnerabilityResponse,
+    NOT_CHECKED, NvdDataObject, Operations, PackageEpss, VULNERABILITY_TYPES, VendorDataObject,
+    VulnerabilitiesQuery, VulnerabilityDocumentQuery,
+};
+use kedge_api::kedge::findings::convert::{fix_word, not_checked};
+use kedge_api::{NONE_TEXT, text_or_none};
+use kedge_artifact::advisory::{Epss, FixState, Severity, SeverityRank};
+use kedge_artifact::finding::Finding;
+use kedge_artifact::not_checked::NotChecked;
+use kedge_artifact::time::Timestamp;
+
+/// The feed's name in the contract; clients group by it.
+const FEED: &str = "vulnerabilities";
+
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(get_image_vulnerability_types)
+        .add(get_image_vulnerabilities_by_digest)
+        .add(get_image_vulnerabilities_by_digest_cyclonedx_json)
+        .add(get_image_vulnerabilities_by_digest_cyclonedx_xml)
+}
+
+async fn get_image_vulnerability_types(
+    cx: &Context,
+    caller: &Identity,
+    GetImageVulnerabilityTypes { image_digest: digest }: GetImageVulnerabilityTypes,
+) -> Result<Vec<String>, AppError> {
+    images::get_image(cx, caller, &digest).await?;
+    Ok(VULNERABILITY_TYPES.iter().map(ToString::to_string).collect())
+}
+
+pub(crate) fn scores(scores: Option<Scores>) -> CvssScores {
+    scores.map_or_else(CvssScores::default, |scores| CvssScores {
+        base_score: scores.base,
+        exploitability_score: scores.exploitability,
+        impact_score: scores.impact,
+    })
+}
+
+/// What is known of how bad something is, be it a finding or a record.
+pub(crate) struct Rated<'a> {
+    /// Its id.
+    pub(crate) id: &'a str,
+    /// Its CVE, or the id again.
+    pub(crate) cve: &'a str,
+    pub(crate) severities: &'a [Severity],
+    pub(crate) is_kev: bool,
+    pub(crate) epss: Option<Epss>,
+}
+
+impl<'a> Rated<'a> {
+    fn of(finding: &'a Finding) -> Self {
+        Self {
+            id: &finding.vulnerability,
+            cve: finding.cves.first().unwrap_or(&finding.vulnerability),
+            severities: &finding.severities,
+            is_kev: finding.kev.is_some(),
+            epss: finding.epss,
+        }
+    }
+
+    fn prediction(&self) -> Option<PackageEpss> {
+        self.epss.map(|epss| PackageEpss { epss: epss.score, percentile: epss.percentile })
+    }
+}
+
+pub(crate) fn nvd(rated: &Rated<'_>) -> Vec<NvdDataObject> {
+    let mine: Vec<&Severity> = rated.severities.iter().filter(|s| is_nvd(s)).collect();
+    if mine.is_empty() {
+        return Vec::new();
+    }
+    vec![NvdDataObject {
+        id: rated.cve.to_owned(),
+        description: None,
+        kind: Some(CvssKind::Primary),
+        source: Some("nvd".to_owned()),
+        cvss_v2: scores(mine.iter().find_map(|severity| cvss2_scores(severity))),
+        cvss_v3: scores(mine.iter().find_map(|severity| cvss3_scores(severity))),
+        is_kev: Some(rated.is_kev),
+        epss: rated.prediction(),
+    }]
+}
+
+/// One entry for each source that gives scores.
+pub(crate) fn vendor(rated: &Rated<'_>) -> Vec<VendorDataObject> {
+    let mut entries: Vec<VendorDataObject> = Vec::new();
+    for severity in rated.severities.iter().filter(|severity| !is_nvd(severity)) {
+        let (second, third) = (cvss2_scores(severity), cvss3_scores(severity));
+        if second.is_none() && third.is_none() {
+            continue;
+        }
+        let source = Some(severity.source.clone());
+        let known = entries.iter().position(|entry| entry.source == source);
+        let index = known.unwrap_or_else(|| {
+            entries.push(VendorDataObject {
+                id: rated.id.to_owned(),
+                kind: Some(CvssKind::Secondary),
+                source,
+                cvss_v2: CvssScores::default(),
+                cvss_v3: CvssScores::default(),
+            });
+            entries.len() - 1
+        });
+        let entry = &mut entries[index];
+        if second.is_some() {
+            entry.cvss_v2 = scores(second);
+        }
+        if third.is_some() {
+            entry.cvss_v3 = scores(third);
+        }
+    }
+    entries
+}
+
+pub(crate) fn vulnerability(
+    finding: &Finding,
+    chosen: Chosen,
+    described: bool,
+) -> ImagePackageVulnerability {
+    let description = || {
+        let text = if finding.details.is_empty() { &finding.summary } else { &finding.details };
+        text_or_none(text)
+    };
+    let rated = Rated::of(finding);
+    ImagePackageVulnerability {
+        vuln: finding.vulnerability.clone(),
+        description: described.then(description),
+        fix: text_or_none(&finding.fix.versions.join(", ")),
+        severity: finding.severity.title().to_owned(),
+        package: format!("{}-{}", finding.package_name, finding.package_version),
+        url: text_or_none(finding.references.first().map_or("", |link| &link.url)),
+        feed: FEED.to_owned(),
+        feed_group: finding.scope.label(),
+        package_name: finding.package_name.clone(),
+        package_version: finding.package_version.clone(),
+        package_type: type_word(finding.package_kind).to_owned(),
+        package_cpe: NONE_TEXT.to_owned(),
+        package_path: text_or_none(&finding.path),
+        purl: finding.purl.clone(),
+        will_not_fix: finding.fix.state == FixState::WontFix,
+        nvd_data: nvd(&rated),
+        vendor_data: vendor(&rated),
+        detected_at: chosen.detected_at,
+        fix_observed_at: finding.fix.available,
+        suggested_fix_version: finding.fix.versions.first().cloned(),
+        is_kev: finding.kev.is_some(),
+        epss: rated.prediction().into_iter().collect(),
+        inherited_from_base: chosen.inherited,
+        kedge_risk: Some(finding.risk.score),
+        kedge_fix_state: Some(fix_word(finding.fix.state).to_owned()),
+        annotation_status: finding.vex.as_ref().map(|remark| remark.status.as_str().to_owned()),
+        annotation_uuid: finding.vex.as_ref().and_then(|remark| {
+            Some(remark.document.strip_prefix(annotations::DOCUMENT)?.to_owned())
+        }),
+    }
+}
+
+/// Gaps that leave a whole distribution or ecosystem out.
+const WHOLE: [&str; 4] = [
+    "advisory_data_missing",
+    "distro_unknown",
+    "package_database_missing",
+    "package_database_not_read",
+];
+
+/// Stands in a list that would be empty although whole parts of the image were not looked at: to clients
+/// that know only the contract, as Harbor, an empty list means that there are no vulnerabilities.
+pub(crate) fn unchecked(
+    gaps: &[NotChecked],
+    detected_at: Timestamp,
+) -> Option<ImagePackageVulnerability> {
+    let gaps = || gaps.iter().filter(|gap| WHOLE.contains(&gap.code.as_str()));
+    let first = gaps().next()?;
+    let lines: Vec<String> = gaps().map(ToString::to_string).collect();
+    let place = first.places.first().unwrap_or(&first.code);
+    let none = || NONE_TEXT.to_owned();
+    Some(ImagePackageVulnerability {
+        vuln: NOT_CHECKED.to_owned(),
+        description: Some(format!("Not checked: {}", lines.join("; "))),
+        fix: none(),
+        severity: SeverityRank::Unknown.title().to_owned(),
+        package: place.clone(),
+        url: none(),
+        feed: FEED.to_owned(),
+        feed_group: first.code.clone(),
+        package_name: place.clone(),
+        package_version: none(),
+        package_type: "unknown".to_owned(),
+        package_cpe: none(),
+        package_path: none(),
+        purl: String::new(),
+        will_not_fix: false,
+        nvd_data: Vec::new(),
+        vendor_data: Vec::new(),
+        detected_at,
+        fix_observed_at: None,
+        suggested_fix_version: None,
+        is_kev: false,
+        epss: Vec::new(),
+        inherited_from_base: false,
+        annotation_status: None,
+        annotation_uuid: None,
+        kedge_risk: None,
+        kedge_fix_state: None,
+    })
+}
+
+/// The parameters of the two CycloneDX operations.
+struct DocumentRequest {
+    digest: String,
+    vuln_type: String,
+    query: VulnerabilityDocumentQuery,
+    is_xml: bool,
+}
+
+/// Answers the SBOM with its vulnerabilities.
+async fn document(
+    cx: &Context,
+    caller: &Identity,
+    request: DocumentRequest,
+) -> Result<Response, AppError> {
+    let DocumentRequest { digest, vuln_type, query, is_xml } = request;
+    let VulnerabilityDocumentQuery {
+        force_refresh: _,
+        include_vuln_description,
+        include_annotation_detail,
+        vendor_only,
+    } = query;
+    let media = if is_xml { "application/xml" } else { "application/json" };
+    let class = Class::parse(&vuln_type)
+        .ok_or_else(|| unknown("vulnerability type", VULNERABILITY_TYPES))?;
+    let vendor_only = vendor_only.unwrap_or(true);
+    let selection = Selection { class, vendor_only, base: None };
+    let told = FindingDetails {
+        texts: include_vuln_description.unwrap_or(false),
+        remarks: include_annotation_detail.unwrap_or(false),
+    };
+    let document =
+        sboms::vulnerability_document(cx, caller, &digest, &selection, told, is_xml).await?;
+    Ok(Response::bytes(media, document))
+}
+
+async fn get_image_vulnerabilities_by_digest_cyclonedx_json(
+    cx: &Context,
+    caller: &Identity,
+    GetImageVulnerabilitiesByDigestCyclonedxJson {
+        image_digest: digest,
+        vuln_type,
+        query,
+    }: GetImageVulnerabilitiesByDigestCyclonedxJson,
+) -> Result<Response, AppError> {
+    document(cx, caller, DocumentRequest { digest, vuln_type, query, is_xml: false }).await
+}
+
+async fn get_image_vulnerabilities_by_digest_cyclonedx_xml(
+    cx: &Context,
+    caller: &Identity,
+    GetImageVulnerabilitiesByDigestCyclonedxXml {
+        image_digest: digest,
+        vuln_type,
+        query,
+    }: GetImageVulnerabilitiesByDigestCyclonedxXml,
+) -> Result<Response, AppError> {
+    document(cx, caller, DocumentRequest { digest, vuln_type, query, is_xml: true }).await
+}
+
+async fn get_image_vulnerabilities_by_digest(
+    cx: &Context,
+    caller: &Identity,
+    GetImageVulnerabilitiesByDigest {
+        image_digest: digest,
+        vuln_type,
+        query,
+    }: GetImageVulnerabilitiesByDigest,
+) -> Result<Serialized<ImagePackageVulnerabilityResponse>, AppError> {
+    let VulnerabilitiesQuery {
+        force_refresh: _,
+        include_vuln_description,
+        vendor_only,
+        base_digest,
+    } = query;
+    let class = Class::parse(&vuln_type)
+        .ok_or_else(|| unknown("vulnerability type", VULNERABILITY_TYPES))?;
+    let vendor_only = vendor_only.unwrap_or(true);
+    let selection = Selection { class, vendor_only, base: base_digest };
+    let report = vulnerabilities::vulnerabilities(cx, caller, &digest, &selection).await?;
+    let described = include_vuln_description.unwrap_or(false);
+    let problem = |details: String| {
+        vec![BaseImageProblem { problem_type: "base_image_not_usable".to_owned(), details }]
+    };
+    let response = move || {
+        let findings = &report.matches.findings;
+        let item = |chosen: &Chosen| vulnerability(&findings[chosen.index], *chosen, described);
+        let mut vulnerabilities: Vec<_> = report.chosen.iter().map(item).collect();
+        if vulnerabilities.is_empty() {
+            let analyzed = report.image.analyzed_at.unwrap_or(report.image.created_at);
+            vulnerabilities.extend(unchecked(&report.not_checked, analyzed));
+        }
+        Ok(ImagePackageVulnerabilityResponse {
+            image_digest: report.image.digest,
+            base_digest: report.base_digest,
+            vulnerability_type: vuln_type,
+            extended_support: None,
+            vulnerabilities,
+            kedge_not_checked: Some(not_checked(&report.not_checked)),
+            kedge_analysis_outdated: report.image.result.as_ref().map(is_outdated),
+            kedge_stale_feed: report.oldest_feed.filter(|age| age.is_stale).map(feed_age),
+            kedge_accepted_count: Some(report.accepted_count).filter(|count| *count > 0),
+            base_image_problems: report.base_problem.map(problem),
+        })
+    };
+    large(response).await
+}

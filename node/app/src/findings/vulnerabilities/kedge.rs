@@ -1,0 +1,117 @@
+//! Findings in our own shape: with the reason of every match, with what was suppressed, and with
+//! what could not be checked.
+
+use crate::Context;
+use crate::assets::content::Inventory;
+use crate::error::AppError;
+use crate::findings::vulnerabilities;
+use crate::handler::{Handlers, Serialized, large, unknown};
+use crate::identity::Identity;
+use crate::runtime::inventory::running;
+use kedge_api::kedge::findings as api;
+use kedge_api::kedge::findings::{ExplainVulnerability, GetImageFindings, Operations, convert};
+use kedge_artifact::advisory::SeverityRank;
+use kedge_artifact::finding::{Finding, Matches, Reason, ReasonKind};
+
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new().add(get_image_findings).add(explain_vulnerability)
+}
+
+/// A query, read.
+struct Filter {
+    vulnerability: Option<String>,
+    package: Option<String>,
+    severity: Option<SeverityRank>,
+}
+
+impl Filter {
+    fn read(query: api::FindingsQuery) -> Result<Self, AppError> {
+        let api::FindingsQuery { vulnerability, package, severity } = query;
+        let severity = severity.as_deref().map(|word| {
+            let words: Vec<&str> = SeverityRank::ALL.iter().map(|rank| rank.as_str()).collect();
+            SeverityRank::parse(word).ok_or_else(|| unknown("severity", &words))
+        });
+        Ok(Self { vulnerability, package, severity: severity.transpose()? })
+    }
+
+    fn keeps(&self, finding: &Finding) -> bool {
+        self.vulnerability.as_ref().is_none_or(|id| finding.is_about(id))
+            && self.package.as_ref().is_none_or(|name| *name == finding.package_name)
+            && self.severity.is_none_or(|least| finding.severity >= least)
+    }
+}
+
+async fn get_image_findings(
+    cx: &Context,
+    caller: &Identity,
+    GetImageFindings { image_digest: digest, query }: GetImageFindings,
+) -> Result<Serialized<api::ImageFindings>, AppError> {
+    let wanted = Filter::read(query)?;
+    let (inventory, matches) = vulnerabilities::findings(cx, caller, &digest).await?;
+    let containers = running::running_counts(cx, caller).await?;
+    let running = containers.get(&inventory.image.digest).copied().unwrap_or_default();
+    large(move || {
+        Ok(api::ImageFindings { running, ..image_findings(&inventory, &matches, &wanted) })
+    })
+    .await
+}
+
+/// A reason's word, as it is written everywhere else.
+fn code(kind: ReasonKind) -> String {
+    match serde_json::to_value(kind) {
+        Ok(serde_json::Value::String(word)) => word,
+        Ok(_) | Err(_) => String::new(),
+    }
+}
+
+async fn explain_vulnerability(
+    cx: &Context,
+    caller: &Identity,
+    ExplainVulnerability { image_digest: digest, vulnerability: id }: ExplainVulnerability,
+) -> Result<Serialized<api::Explanation>, AppError> {
+    let (inventory, matches) = vulnerabilities::findings(cx, caller, &digest).await?;
+    let (absences, in_headers) =
+        vulnerabilities::explain_absence(cx, &inventory.image, &id).await?;
+    let absence = |reason: Reason| api::Absence {
+        reason: code(reason.kind),
+        text: reason.text,
+        package: reason.package_name,
+        record: reason.record,
+    };
+    // What is reported is in the list of findings already.
+    let absences = absences.into_iter().filter(|reason| reason.kind != ReasonKind::Reported);
+    let absences: Vec<api::Absence> = absences.map(absence).collect();
+    let explain = move || {
+        let suppressed = matches.suppressed.iter().filter(|found| found.finding.is_about(&id));
+        let findings = matches.findings.iter().filter(|finding| finding.is_about(&id));
+        Ok(api::Explanation {
+            image_digest: inventory.image.digest,
+            generation: matches.generation.clone(),
+            findings: findings.map(convert::finding).collect(),
+            suppressed: suppressed.chain(&in_headers).map(convert::suppressed).collect(),
+            absences,
+            vulnerability: id,
+        })
+    };
+    large(explain).await
+}
+
+fn image_findings(inventory: &Inventory, matches: &Matches, wanted: &Filter) -> api::ImageFindings {
+    let findings =
+        matches.findings.iter().filter(|finding| wanted.keeps(finding)).map(convert::finding);
+    let suppressed = matches.suppressed.iter().filter(|found| wanted.keeps(&found.finding));
+    let problems = || matches.problems.iter().chain(&inventory.sbom.problems);
+    api::ImageFindings {
+        image_digest: inventory.image.digest,
+        generation: matches.generation.clone(),
+        engine: matches.engine.clone(),
+        running: 0,
+        findings: findings.collect(),
+        suppressed: suppressed.map(convert::suppressed).collect(),
+        coverage: matches.coverage.iter().map(convert::coverage).collect(),
+        problems: problems().map(convert::problem).collect(),
+        not_checked: convert::not_checked(&kedge_artifact::not_checked::not_checked(
+            &matches.gaps(&inventory.sbom),
+        )),
+    }
+}

@@ -1,0 +1,35 @@
+//! Memory for the reviews that are in progress, per account: one tenant cannot use up another's.
+
+use crate::limits::{ADMISSION_ACCOUNT_BYTES_MAX, ADMISSION_NAMES_MAX};
+use kedge_model::tokens::AccountName;
+use quick_cache::sync::Cache;
+use std::convert::Infallible;
+use std::sync::Arc;
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+/// The memory budget of one account's reviews.
+#[derive(Debug, Clone)]
+pub(crate) struct ReviewBudget(Arc<Semaphore>);
+
+impl ReviewBudget {
+    /// Reserves memory until the permit is dropped. Returns `None` if the budget is used up.
+    pub(crate) fn reserve(&self, bytes: usize) -> Option<SemaphorePermit<'_>> {
+        self.0.try_acquire_many(u32::try_from(bytes).ok()?).ok()
+    }
+}
+
+pub(super) struct ReviewBudgets(Cache<AccountName, ReviewBudget>);
+
+impl Default for ReviewBudgets {
+    fn default() -> Self {
+        Self(Cache::new(ADMISSION_NAMES_MAX))
+    }
+}
+
+impl ReviewBudgets {
+    pub(super) fn of(&self, account: &AccountName) -> ReviewBudget {
+        let full = || ReviewBudget(Arc::new(Semaphore::new(ADMISSION_ACCOUNT_BYTES_MAX)));
+        let Ok(budget) = self.0.get_or_insert_with(account, || Ok::<_, Infallible>(full()));
+        budget
+    }
+}

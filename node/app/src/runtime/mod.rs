@@ -1,0 +1,38 @@
+//! Kubernetes admission, runtime inventory, agents and the Harbor scanner adapter.
+
+pub mod admission;
+pub mod harbor;
+mod integrations;
+pub(crate) mod inventory;
+
+use crate::Context;
+use crate::handler::Handler;
+
+#[derive(Default)]
+pub(crate) struct State {
+    admission: admission::Memory,
+    scan_lookups: harbor::Lookups,
+    inventories: inventory::Documents,
+}
+
+impl State {
+    /// Cancels the background work for Harbor scans.
+    pub(crate) async fn stop(&self) {
+        self.scan_lookups.end().await;
+    }
+}
+
+pub(crate) fn start(cx: &Context) {
+    admission::start(cx);
+}
+
+pub(crate) fn handlers() -> Vec<Handler> {
+    let modules = [
+        admission::kedge::handlers().into_vec(),
+        harbor::adapter::handlers().into_vec(),
+        integrations::anchore::handlers().into_vec(),
+        inventory::anchore::handlers().into_vec(),
+        inventory::kedge::handlers().into_vec(),
+    ];
+    modules.into_iter().flatten().collect()
+}

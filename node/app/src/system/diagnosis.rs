@@ -1,0 +1,444 @@
+//! What is wrong with the cluster, and what to do about it.
+//!
+//! Each check looks at one thing and says one sentence and one way out. The checks are functions of `Facts`,
+//! which are read once.
+
+mod early;
+
+use crate::Context;
+use crate::access::keys::reach;
+use crate::error::AppError;
+use crate::identity::Identity;
+use crate::system::status;
+use crate::system::support::Answered;
+use crate::system::warnings;
+use crate::system::warnings::Warnings;
+use kedge_actors::backups::BackupStatus;
+use kedge_actors::feeds::age::FeedAge;
+use kedge_actors::feeds::driver::FeedDriver;
+use kedge_actors::limits::FEED_STALE_MS;
+use kedge_actors::runtime::periodic::TaskStatus;
+use kedge_artifact::time::Timestamp;
+use kedge_cluster::status::ClusterStatus;
+use kedge_model::feed::DriverReport;
+use kedge_model::job::JobState;
+use kedge_model::permission::Permission;
+use kedge_state::{driver, feed};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Feeds that are named with their failures; `kedgectl feed list` has them all.
+const FEEDS_NAMED_MAX: usize = 3;
+const HOUR_MS: i64 = 3_600_000;
+const DAY_MS: i64 = 24 * HOUR_MS;
+/// Certificates renew at half of their 30 days.
+const CERTIFICATE_LEFT_MS_MIN: i64 = 5 * DAY_MS;
+/// How long the place of the backups may take to answer.
+const BACKUPS_PATIENCE: Duration = Duration::from_secs(10);
+
+/// How bad something is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Level {
+    /// Somebody cannot work, or data may be lost.
+    Fail,
+    /// It works, and will not for long, or not as well as it could.
+    Warn,
+    /// As it should be.
+    Ok,
+}
+
+impl Level {
+    /// The word in answers.
+    pub(crate) const fn as_str(self) -> &'static str {
+        match self {
+            Self::Fail => "fail",
+            Self::Warn => "warn",
+            Self::Ok => "ok",
+        }
+    }
+}
+
+/// What one check found.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Finding {
+    /// How bad it is.
+    pub level: Level,
+    /// The check.
+    pub check: &'static str,
+    /// What is.
+    pub message: String,
+    /// What to do; empty when nothing is to be done.
+    pub advice: String,
+}
+
+impl Finding {
+    /// A finding.
+    pub(crate) fn new(
+        level: Level,
+        check: &'static str,
+        message: impl Into<String>,
+        advice: impl Into<String>,
+    ) -> Self {
+        Self { level, check, message: message.into(), advice: advice.into() }
+    }
+}
+
+/// What the checks look at.
+struct Facts {
+    now: Timestamp,
+    cluster: ClusterStatus,
+    is_disk_low: bool,
+    notice: String,
+    is_drill: bool,
+    has_data: bool,
+    /// The oldest feed that any image needs.
+    oldest_feed: Result<Option<FeedAge>, String>,
+    drivers: Vec<FeedDriver>,
+    reports: Vec<DriverReport>,
+    parked_count: u64,
+    tasks: Vec<TaskStatus>,
+    backups: Result<BackupStatus, String>,
+    warnings: Arc<Warnings>,
+    /// Expiry of the REST API certificate of each reachable node, in milliseconds since 1970.
+    api_certificates: Vec<Answered<Option<i64>>>,
+}
+
+type Check = (&'static str, fn(&Facts, &mut dyn FnMut(Level, String, &str)));
+
+/// Every check, in the order in which they are told when they are equally bad.
+const CHECKS: [Check; 13] = [
+    ("quorum", quorum),
+    ("nodes", nodes),
+    ("disk", disk),
+    ("version", version),
+    ("access", access),
+    ("feeds", feeds),
+    ("jobs", jobs),
+    ("backups", backups),
+    ("tasks", tasks),
+    ("clock", early::clock),
+    ("certificates", early::certificates),
+    ("keys", early::keys),
+    ("notifications", early::notifications),
+];
+
+fn run(facts: &Facts) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for (name, check) in CHECKS {
+        let before = findings.len();
+        check(facts, &mut |level, message, advice| {
+            findings.push(Finding::new(level, name, message, advice));
+        });
+        if findings.len() == before {
+            findings.push(Finding::new(Level::Ok, name, "no problems found", ""));
+        }
+    }
+    findings.sort_by_key(|finding| finding.level);
+    findings
+}
+
+fn quorum(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
+    let cluster = &facts.cluster;
+    let answer = format!(
+        "{} of {} voters are reachable",
+        cluster.voters_reachable_count, cluster.voters_count
+    );
+    match cluster.voters_to_spare() {
+        None => {
+            let advice = "start the missing nodes with their disks; if a majority is permanently lost, \
+                 see docs/guides/lost-quorum.md";
+            tell(Level::Fail, format!("quorum is lost and writes are rejected: {answer}"), advice);
+        }
+        Some(0) if cluster.voters_count > 1 => {
+            let advice = "restart the missing node, or replace it: kedgectl cluster replace NODE";
+            tell(Level::Warn, format!("one more node failure would stop writes: {answer}"), advice);
+        }
+        Some(_) => {}
+    }
+}
+
+fn nodes(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
+    for node in &facts.cluster.nodes {
+        let name = format!("{} ({})", node.name, node.id);
+        if !node.reachable {
+            let advice = "start the node, at any address; if the machine is lost: kedgectl cluster \
+                 replace NODE";
+            tell(Level::Warn, format!("{name} is not reachable"), advice);
+            continue;
+        }
+        for problem in &node.problems {
+            tell(Level::Warn, format!("{name}: {problem}"), "check the node's log");
+        }
+        let left_ms = node.certificate_expires_ms.map(|end| end - facts.now.0);
+        if left_ms.is_some_and(|left| left < CERTIFICATE_LEFT_MS_MIN) {
+            let advice = "certificates renew automatically; search the node's log for 'certificate' and \
+                 check its clock";
+            tell(Level::Warn, format!("the certificate of {name} expires soon"), advice);
+        }
+    }
+    for problem in &facts.cluster.problems {
+        tell(Level::Warn, problem.clone(), "see kedgectl cluster status");
+    }
+}
+
+fn disk(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
+    if facts.is_disk_low {
+        let advice = "free space on the data directory's disk; deleting images still works";
+        tell(Level::Fail, "the disk is nearly full and writes are rejected".to_owned(), advice);
+    }
+}
+
+fn version(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
+    let cluster = &facts.cluster;
+    if cluster.level_available > cluster.level {
+        let text = format!(
+            "an upgrade is not finalized: the cluster has version {}, and all nodes support \
+             version {}",
+            cluster.level, cluster.level_available
+        );
+        tell(Level::Warn, text, "after verifying the new release, run: kedgectl cluster finalize");
+    }
+    let mut versions: Vec<&str> = cluster
+        .nodes
+        .iter()
+        .map(|node| node.version.as_str())
+        .filter(|it| !it.is_empty())
+        .collect();
+    versions.sort_unstable();
+    versions.dedup();
+    if versions.len() > 1 {
+        let text = format!("the nodes run different kedge versions: {}", versions.join(", "));
+        tell(Level::Warn, text, "upgrade the remaining nodes");
+    }
+}
+
+fn access(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
+    if !facts.notice.is_empty() {
+        let advice = match facts.is_drill {
+            true => "for a production node, restore again without --drill",
+            false => {
+                "set tls.certificate_file and tls.key_file, or tls.self_signed, in the \
+                 configuration file"
+            }
+        };
+        tell(Level::Warn, facts.notice.clone(), advice);
+    }
+}
+
+fn feeds(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
+    let offline = "kedgectl feed sync; without internet access, see docs/guides/air-gap.md";
+    if !facts.has_data {
+        let text = "there is no vulnerability data, so no image can be checked".to_owned();
+        return tell(Level::Fail, text, offline);
+    }
+    match &facts.oldest_feed {
+        Ok(Some(FeedAge { feed, scope, fetched, is_stale: true })) => {
+            let days = facts.now.days_since(*fetched);
+            let text = format!("vulnerability data for {scope} is {days} days old (feed {feed})");
+            tell(Level::Warn, text, offline);
+        }
+        Ok(_) => {}
+        Err(error) => {
+            tell(
+                Level::Warn,
+                format!("the age of the vulnerability data is unknown: {error}"),
+                offline,
+            );
+        }
+    }
+    let mut old = Vec::new();
+    for driver in facts.drivers.iter().filter(|driver| driver.enabled) {
+        let report = facts.reports.iter().find(|report| report.name == driver.name);
+        let Some(report) = report.filter(|report| !report.error.is_empty()) else { continue };
+        let success = report.last_success.unwrap_or_default();
+        if facts.now.0 - success.0 > FEED_STALE_MS {
+            old.push(format!("{} ({})", driver.name, report.error));
+        }
+    }
+    if !old.is_empty() {
+        let more = old.len().saturating_sub(FEEDS_NAMED_MAX);
+        old.truncate(FEEDS_NAMED_MAX);
+        let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+        let text = format!(
+            "these feeds are failing and have not synced in the last 3 days: {}{more}",
+            old.join(", ")
+        );
+        tell(Level::Warn, text, offline);
+    }
+}
+
+fn jobs(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
+    if facts.parked_count > 0 {
+        let text = format!("permanently failed jobs: {}", facts.parked_count);
+        tell(
+            Level::Warn,
+            text,
+            "see the causes with 'kedgectl job list --state parked', then run 'kedgectl job \
+             retry ID'",
+        );
+    }
+}
+
+fn backups(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
+    let standing = match &facts.backups {
+        Ok(standing) => standing,
+        Err(error) => {
+            let text = format!("the backup destination is unavailable: {error}");
+            return tell(Level::Fail, text, "check work.backups in the configuration file");
+        }
+    };
+    if standing.to.is_empty() {
+        let text = "scheduled backups are not configured".to_owned();
+        return tell(Level::Warn, text, "set work.backups.to and passphrase_file on all nodes");
+    }
+    let advice = "run 'kedgectl system backups run' and check the leader's log";
+    if let Some((at, error)) = &standing.failure {
+        tell(Level::Fail, format!("a backup failed at {at}: {error}"), advice);
+    }
+    // One may be under way.
+    let late_ms = 2 * i64::from(standing.interval_minutes) * 60_000;
+    // One from a clock that was ahead proves nothing.
+    match standing.kept.iter().rfind(|backup| backup.at <= facts.now) {
+        Some(newest) if facts.now.0 - newest.at.0 > late_ms => {
+            tell(Level::Fail, format!("the newest backup is from {}", newest.at), advice);
+        }
+        Some(_) => {}
+        None => tell(Level::Warn, format!("there is no backup in {} yet", standing.to), advice),
+    }
+}
+
+fn tasks(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
+    for task in facts.tasks.iter().filter(|task| task.is_here) {
+        if let Some(Err(fault)) = task.last.as_ref().map(|run| &run.result) {
+            let text = format!("{} failed: {}", task.name, fault.message);
+            tell(
+                Level::Warn,
+                text,
+                "the task is retried automatically; check the log if the failure persists",
+            );
+        }
+    }
+}
+
+/// What is wrong, the worst first, and one line for each check that found nothing.
+///
+/// # Errors
+/// 403, or the state cannot be read.
+pub(crate) async fn diagnosis(cx: &Context, caller: &Identity) -> Result<Vec<Finding>, AppError> {
+    cx.allow_system(caller, Permission::GetClusterStatus)?;
+    let statistics = status::statistics(cx).await?;
+    let parked = statistics.jobs.iter().filter(|(_, state, _)| *state == JobState::Parked);
+    let backups = tokio::time::timeout(BACKUPS_PATIENCE, cx.system().backups().status());
+    let backups = match backups.await {
+        Ok(standing) => standing.map_err(|fault| fault.message),
+        Err(_) => Err(format!("timed out after {} s", BACKUPS_PATIENCE.as_secs())),
+    };
+    let facts = Facts {
+        now: cx.system().now(),
+        cluster: cx.handle().cluster_status(),
+        is_disk_low: status::consensus(cx).is_disk_low || cx.handle().quorum().is_leader_disk_low,
+        notice: cx.options().notice.clone(),
+        is_drill: cx.handle().is_drill(),
+        has_data: cx.handle().read(feed::state)?.active.is_some(),
+        oldest_feed: cx.system().estate().oldest_feed(None).await.map_err(|it| it.message),
+        drivers: cx.system().feeds().drivers()?,
+        reports: cx.handle().read(driver::reports)?,
+        parked_count: parked.map(|(_, _, count)| count).sum(),
+        tasks: cx.system().tasks().status(),
+        backups,
+        warnings: warnings::warnings(cx, false).await?,
+        api_certificates: early::api_certificates(cx).await,
+    };
+    let mut findings = run(&facts);
+    findings.push(reach::check_integration_keys(cx)?);
+    findings.sort_by_key(|finding| finding.level);
+    Ok(findings)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kedge_actors::backups::StoredBackup;
+    use kedge_cluster::{ClusterId, NodeId};
+
+    fn healthy() -> Facts {
+        let now = Timestamp(100 * DAY_MS);
+        let cluster = ClusterStatus {
+            cluster: ClusterId([1; 16]),
+            node: NodeId(1),
+            leader: Some(NodeId(1)),
+            term: 1,
+            level: 8,
+            level_available: 8,
+            voters_count: 3,
+            quorum: 2,
+            voters_reachable_count: 3,
+            nodes: Vec::new(),
+            problems: Vec::new(),
+        };
+        let at = Timestamp(now.0 - HOUR_MS);
+        let newest = StoredBackup { name: "a".to_owned(), at, bytes: 1, restored_at: None };
+        let backups = BackupStatus {
+            to: "/b".to_owned(),
+            interval_minutes: 60,
+            kept: vec![newest],
+            failure: None,
+        };
+        Facts {
+            now,
+            cluster,
+            is_disk_low: false,
+            notice: String::new(),
+            is_drill: false,
+            has_data: true,
+            oldest_feed: Ok(None),
+            drivers: Vec::new(),
+            reports: Vec::new(),
+            parked_count: 0,
+            tasks: Vec::new(),
+            backups: Ok(backups),
+            warnings: Arc::default(),
+            api_certificates: Vec::new(),
+        }
+    }
+
+    pub(super) fn worst(change: impl FnOnce(&mut Facts)) -> Finding {
+        let mut facts = healthy();
+        change(&mut facts);
+        run(&facts).remove(0)
+    }
+
+    #[test]
+    fn a_healthy_cluster_has_one_line_for_each_check() {
+        let findings = run(&healthy());
+        assert_eq!(findings.len(), CHECKS.len());
+        assert!(findings.iter().all(|finding| finding.level == Level::Ok), "{findings:?}");
+    }
+
+    #[test]
+    fn the_worst_comes_first_with_a_way_out() {
+        let check = |found: Finding, level: Level, check: &str, text: &str| {
+            assert_eq!((found.level, found.check), (level, check), "{found:?}");
+            assert!(found.message.contains(text) && !found.advice.is_empty(), "{found:?}");
+        };
+        let found = worst(|facts| {
+            facts.cluster.voters_reachable_count = 1;
+            facts.parked_count = 2;
+        });
+        check(found, Level::Fail, "quorum", "1 of 3 voters");
+        let found = worst(|facts| facts.cluster.voters_reachable_count = 2);
+        check(found, Level::Warn, "quorum", "one more node failure");
+        check(worst(|facts| facts.is_disk_low = true), Level::Fail, "disk", "nearly full");
+        check(worst(|facts| facts.has_data = false), Level::Fail, "feeds", "no vulnerability data");
+        let (feed, scope, fetched) = ("osv".to_owned(), "npm".to_owned(), Timestamp(90 * DAY_MS));
+        let stale = Ok(Some(FeedAge { feed, scope, fetched, is_stale: true }));
+        check(worst(|facts| facts.oldest_feed = stale), Level::Warn, "feeds", "npm is 10 days old");
+        check(worst(|facts| facts.parked_count = 2), Level::Warn, "jobs", "failed jobs: 2");
+        check(worst(|facts| facts.cluster.level = 7), Level::Warn, "version", "version 7");
+        check(worst(|facts| facts.now.0 += 3 * HOUR_MS), Level::Fail, "backups", "newest backup");
+        let found = worst(|facts| facts.backups = Err("403".to_owned()));
+        check(found, Level::Fail, "backups", "403");
+        let found = worst(|facts| facts.backups.as_mut().unwrap().to.clear());
+        check(found, Level::Warn, "backups", "backups are not configured");
+    }
+}

@@ -1,0 +1,131 @@
+//! Checks of the early warnings; see [`crate::system::warnings`].
+
+use super::{DAY_MS, Facts, Level};
+use crate::Context;
+use crate::limits::{DEAD_LETTER_WARNING_DAYS, EXPIRY_WARNING_DAYS};
+use crate::system::support;
+use crate::system::support::{Answered, Question};
+use crate::system::warnings::{Certificate, CertificateKind, is_near};
+use kedge_artifact::time::Timestamp;
+
+/// Keys or accounts that one finding names.
+const NAMED_MAX: usize = 5;
+
+type Report<'a> = &'a mut dyn FnMut(Level, String, &str);
+
+/// Queries the reachable nodes; the check `nodes` reports the others.
+pub(super) async fn api_certificates(cx: &Context) -> Vec<Answered<Option<i64>>> {
+    let (own, question) = (cx.system().node(), Question::ApiCertificate);
+    let nodes = cx.handle().cluster_status().nodes;
+    let reachable = nodes.iter().filter(|node| node.reachable || node.id == own);
+    let asked: Vec<_> = reachable.map(|node| support::ask(cx, &question, Some(node.id))).collect();
+    futures::future::join_all(asked).await.into_iter().flatten().collect()
+}
+
+/// Joins the first names and counts the rest.
+fn listed(names: impl ExactSizeIterator<Item = String>) -> String {
+    let more = names.len().saturating_sub(NAMED_MAX);
+    let first = names.take(NAMED_MAX).collect::<Vec<_>>().join(", ");
+    if more > 0 { format!("{first} and {more} more") } else { first }
+}
+
+pub(super) fn clock(facts: &Facts, report: Report<'_>) {
+    let ahead_ms = facts.warnings.clock_ahead_ms;
+    if ahead_ms > 0 {
+        let (now, guarded) = (facts.now, facts.now.plus_ms(-ahead_ms));
+        let text = format!(
+            "the clock jumped or the cluster was stopped: the clock shows {now}, but deletions \
+             and scheduled reports still use the time {guarded}"
+        );
+        let advice = "if the leader's clock is wrong, correct it now; after one to two days of \
+             operation, kedge trusts the clock and uses it to delete old data";
+        report(Level::Warn, text, advice);
+    }
+}
+
+pub(super) fn certificates(facts: &Facts, report: Report<'_>) {
+    for Answered { name, result, .. } in &facts.api_certificates {
+        let name = format!("the TLS certificate of node {name}");
+        match result {
+            Ok(None) => {}
+            Ok(Some(expires_ms)) => {
+                let (kind, expires_at) = (CertificateKind::Api, Some(Timestamp(*expires_ms)));
+                certificate(&Certificate { kind, name, expires_at }, facts.now, report);
+            }
+            Err(error) => {
+                let advice =
+                    "upgrade the node if it runs an older release; otherwise check its log";
+                report(Level::Warn, format!("{name} was not checked: {error}"), advice);
+            }
+        }
+    }
+    for stored in &facts.warnings.certificates {
+        certificate(stored, facts.now, report);
+    }
+}
+
+fn certificate(certificate: &Certificate, now: Timestamp, report: Report<'_>) {
+    let Certificate { kind, name, expires_at } = certificate;
+    // An expired certificate of a single provider or registry does not stop the cluster.
+    let (expired, advice) = match kind {
+        CertificateKind::Api => (Level::Fail, "replace tls.certificate_file and tls.key_file"),
+        CertificateKind::ClusterCa => (Level::Fail, "kedgectl cluster rotate-ca"),
+        CertificateKind::IdentityProvider => {
+            (Level::Warn, "update the identity provider with its current certificates")
+        }
+        CertificateKind::Registry => (Level::Warn, "update the registry with its current CA"),
+    };
+    match *expires_at {
+        None => report(Level::Warn, format!("{name} cannot be parsed"), advice),
+        Some(at) if at <= now => report(expired, format!("{name} expired at {at}"), advice),
+        Some(at) if is_near(at, now) => {
+            let days = (at.0 - now.0) / DAY_MS;
+            let unit = if days == 1 { "day" } else { "days" };
+            report(Level::Warn, format!("{name} expires in {days} {unit}, at {at}"), advice);
+        }
+        Some(_) => {}
+    }
+}
+
+pub(super) fn keys(facts: &Facts, report: Report<'_>) {
+    let keys = &facts.warnings.expiring_keys;
+    if !keys.is_empty() {
+        let names = listed(keys.iter().map(|(at, name)| format!("{name} ({at})")));
+        let text = format!("these API keys expire within {EXPIRY_WARNING_DAYS} days: {names}");
+        report(Level::Warn, text, "create replacement keys, then revoke the old ones");
+    }
+}
+
+pub(super) fn notifications(facts: &Facts, report: Report<'_>) {
+    let dead = &facts.warnings.dead_letters;
+    if !dead.is_empty() {
+        let counts = listed(dead.iter().map(|(account, count)| format!("{count} in {account}")));
+        let text = format!(
+            "notifications were dead-lettered in the last {DEAD_LETTER_WARNING_DAYS} days: {counts}"
+        );
+        let advice = "in each account, run 'kedgectl notification list --state dead', fix the endpoint, \
+             then run 'kedgectl notification send --all ENDPOINT'";
+        report(Level::Warn, text, advice);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::worst;
+    use super::*;
+    use kedge_cluster::NodeId;
+
+    #[test]
+    fn a_certificate_is_reported_from_30_days_before_it_expires() {
+        let with = |result: Result<i64, &str>| {
+            worst(|facts| {
+                let result = result.map(|days| Some(facts.now.0 + days * DAY_MS));
+                let (name, result) = ("one".to_owned(), result.map_err(str::to_owned));
+                facts.api_certificates = vec![Answered { node: NodeId(1), name, result }];
+            })
+        };
+        let levels = [31, 30, 0].map(|days| with(Ok(days)).level);
+        assert_eq!(levels, [Level::Ok, Level::Warn, Level::Fail]);
+        assert!(with(Err("timeout")).message.contains("node one was not checked"));
+    }
+}
