@@ -1,5 +1,5 @@
-//! Users and what they may do, as they were read, for as long as no user and no account changes. Each
-//! request asks for its caller several times.
+//! Caches users, API keys and granted permissions until any user or account changes. Each request
+//! looks up its caller several times.
 
 use crate::identity::Scope;
 use crate::limits::{CALLERS_CACHED_MAX, PERMISSIONS_CACHED_MAX};
@@ -13,27 +13,22 @@ use quick_cache::Equivalent;
 use quick_cache::sync::Cache;
 use std::sync::Arc;
 
-/// A user and the account they belong to.
+/// A user and the state of the user's account.
 pub(crate) struct Login {
-    /// The user's row.
     pub(crate) user: User,
-    /// Whether their account is enabled.
     pub(crate) is_enabled: bool,
-    /// Where they come from; `None` for users with a password here.
+    /// The user's identity provider, or `None` for a local user.
     pub(crate) external: Option<ExternalUser>,
 }
 
-/// An API key and the user whose it is.
 pub(crate) struct KeyLogin {
-    /// The key's row.
     pub(crate) key: ApiKey,
-    /// What the key leaves of the user's permissions.
+    /// The part of the user's permissions that the key has.
     pub(crate) scope: Scope,
-    /// The user.
     pub(crate) login: Arc<Login>,
 }
 
-/// A permission that a user was found to have.
+/// A permission that was granted to a user.
 #[derive(Hash, PartialEq, Eq)]
 struct Allowed {
     user: String,
@@ -41,15 +36,15 @@ struct Allowed {
     permission: Permission,
 }
 
-/// The same to look it up with: it must hash alike.
+/// A borrowed [`Allowed`] for lookups. Both must have the same hash.
 #[derive(Hash)]
-struct Wanted<'a> {
+struct AllowedRef<'a> {
     user: &'a str,
     account: &'a AccountName,
     permission: Permission,
 }
 
-impl Equivalent<Allowed> for Wanted<'_> {
+impl Equivalent<Allowed> for AllowedRef<'_> {
     fn equivalent(&self, known: &Allowed) -> bool {
         self.user == known.user
             && *self.account == known.account
@@ -57,8 +52,8 @@ impl Equivalent<Allowed> for Wanted<'_> {
     }
 }
 
-/// What is known of callers. Every entry has the number of changes (`Handle::caller_changes`) that was
-/// asked for before it was read: after a later change it does not count.
+/// Each entry stores the value of `Handle::caller_changes` from before the entry was read. An entry
+/// with an older value is ignored.
 pub(crate) struct Callers {
     logins: Cache<String, (u64, Arc<Login>)>,
     keys: Cache<[u8; 32], (u64, Arc<KeyLogin>)>,
@@ -76,29 +71,25 @@ impl Default for Callers {
 }
 
 impl Callers {
-    /// The user of this name.
     pub(crate) fn login(&self, changes: u64, name: &str) -> Option<Arc<Login>> {
         let (known, login) = self.logins.get(name)?;
         (known >= changes).then_some(login)
     }
 
-    /// Remembers a user that was read after asking for `changes`.
     pub(crate) fn insert_login(&self, changes: u64, login: &Arc<Login>) {
         self.logins.insert(login.user.name.clone(), (changes, Arc::clone(login)));
     }
 
-    /// The API key with this hash.
     pub(crate) fn key_login(&self, changes: u64, hash: &[u8; 32]) -> Option<Arc<KeyLogin>> {
         let (known, login) = self.keys.get(hash)?;
         (known >= changes).then_some(login)
     }
 
-    /// Remembers an API key that was read after asking for `changes`.
     pub(crate) fn insert_key_login(&self, changes: u64, login: &Arc<KeyLogin>) {
         self.keys.insert(login.key.hash, (changes, Arc::clone(login)));
     }
 
-    /// Until when a user was found to have a permission.
+    /// Returns the time at which a cached permission expires.
     pub(crate) fn allowed_until(
         &self,
         changes: u64,
@@ -106,11 +97,10 @@ impl Callers {
         account: &AccountName,
         permission: Permission,
     ) -> Option<Timestamp> {
-        let (known, end) = self.allowed.get(&Wanted { user, account, permission })?;
+        let (known, end) = self.allowed.get(&AllowedRef { user, account, permission })?;
         (known >= changes).then_some(end)
     }
 
-    /// Remembers until when a user has a permission, which was found after asking for `changes`.
     pub(crate) fn insert_allowed(
         &self,
         changes: u64,
@@ -129,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_change_makes_everything_unknown() {
+    fn a_change_invalidates_all_entries() {
         let callers = Callers::default();
         let account = AccountName::from("acme");
         let user = User {

@@ -1,4 +1,4 @@
-//! Why a use case did not give what was asked for: one closed type for every face.
+//! The error type of all handlers. Each API renders it in its own format.
 
 use kedge_actors::runtime::fault::Fault;
 use kedge_cluster::{ProposeError, Unavailable};
@@ -7,25 +7,17 @@ use kedge_state::row::StateError;
 use serde_json::{Map, Value};
 use std::time::Duration;
 
-/// A failure of a use case. `Display` is for people and carries no secret; what only operators may
-/// see is behind [`AppError::inside`].
+/// `Display` is the message for the client, and contains no secrets. The cause of an internal error
+/// is only logged.
 #[derive(Debug, thiserror::Error)]
 pub enum AppError {
-    /// User name and password are missing or wrong. Says nothing about which of them.
+    /// The credentials are missing or wrong. The error does not reveal which part is wrong.
     #[error("Unauthorized")]
     Unauthenticated,
-    /// Too many wrong passwords; come back later.
     #[error("too many failed logins; try again in {retry_after_s} s")]
-    Throttled {
-        /// When.
-        retry_after_s: u32,
-    },
-    /// Too many logins wait for their check.
+    Throttled { retry_after_s: u32 },
     #[error("too many pending logins; try again in {retry_after_s} s")]
-    Busy {
-        /// When.
-        retry_after_s: u32,
-    },
+    Busy { retry_after_s: u32 },
     /// A path, query, header or body cannot be parsed.
     #[error("{0}")]
     Malformed(String),
@@ -38,16 +30,16 @@ pub enum AppError {
     /// The account's requests have exhausted the resource `limit`.
     #[error("too many concurrent requests from this account ({limit})")]
     AccountOverloaded { limit: &'static str },
-    /// The request cannot be met.
+    /// The handler rejected the request.
     #[error("{0}")]
     Refused(Box<Refusal>),
-    /// The state refused the command.
+    /// The state machine rejected the command.
     #[error(transparent)]
     Rejected(#[from] Rejection),
-    /// The cluster takes no commands, or cannot tell what is current.
+    /// The cluster cannot accept a command or confirm a read.
     #[error("{0}")]
     Outage(Box<Outage>),
-    /// Something that the request needed did not work.
+    /// An actor, a registry or the storage failed.
     #[error("{}", fault_text(.0))]
     Fault(#[from] Fault),
 }
@@ -55,32 +47,28 @@ pub enum AppError {
 /// See [`AppError::Refused`].
 #[derive(Debug, Clone, PartialEq)]
 pub struct Refusal {
-    /// HTTP status it means.
     pub status: u16,
     /// Stable code in snake case.
     pub code: &'static str,
-    /// For people; fixed by the contract in many places.
+    /// The contract fixes many of these messages.
     pub message: String,
-    /// Codes of the contract's own list.
+    /// Codes from the contract's list of error codes.
     pub error_codes: Vec<&'static str>,
-    /// Further facts.
     pub detail: Map<String, Value>,
 }
 
-/// See [`AppError::Outage`]. A request that failed so may be sent again.
+/// See [`AppError::Outage`]. The client may retry the request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Outage {
-    /// HTTP status it means: 503, or 507 when the disk is full.
+    /// 503, or 507 if the disk is full.
     pub status: u16,
     /// Stable code in snake case.
     pub code: &'static str,
-    /// For people.
     pub message: String,
-    /// When to come back, in seconds.
     pub retry_after_s: u32,
-    /// The node that leads, as far as this one knows.
+    /// The last known leader.
     pub leader: Option<String>,
-    /// Where clients reach it.
+    /// The leader's API URL.
     pub leader_url: Option<String>,
 }
 
@@ -105,7 +93,7 @@ impl Outage {
         Self { status, code, message, retry_after_s: seconds(retry_after), leader, leader_url }
     }
 
-    /// Nobody confirmed in time that this node's state is current.
+    /// No quorum confirmed in time that this node's state is current.
     pub(crate) fn no_quorum() -> Self {
         let message = "no quorum: a majority of the voters is unreachable; use stale=ok to read this \
              node's local state";
@@ -120,11 +108,10 @@ impl std::fmt::Display for Refusal {
     }
 }
 
-/// The status that says that something is broken here.
 const INTERNAL: u16 = 500;
 
 fn fault_text(fault: &Fault) -> &str {
-    // What is broken inside is for the log: paths and keys have no place in an answer.
+    // An internal error may contain paths and keys, so only the log gets its message.
     if fault.status == INTERNAL { "internal error" } else { &fault.message }
 }
 
@@ -135,7 +122,7 @@ impl AppError {
         Self::Refused(Box::new(Refusal { status, code, message, error_codes, detail }))
     }
 
-    /// Somebody wants a token for what a SAML provider said.
+    /// The client tried to exchange a SAML assertion for a token.
     #[must_use]
     pub fn no_saml_tokens() -> Self {
         let text = "SAML assertions cannot be exchanged for tokens; log in through the console, or use \
@@ -143,7 +130,6 @@ impl AppError {
         Self::refused(501, "not_implemented", text)
     }
 
-    /// There is no such identity provider.
     #[must_use]
     pub fn no_such_provider() -> Self {
         crate::access::providers::provider_not_found()
@@ -153,7 +139,7 @@ impl AppError {
         Self::refused(400, "invalid", message)
     }
 
-    /// A change came with the cookie of a session and without its CSRF token.
+    /// A write request has a session cookie but no valid CSRF token.
     #[must_use]
     pub fn csrf() -> Self {
         let text = "X-CSRF-Token is missing or invalid; send the session's csrf_token with every write \
@@ -161,7 +147,6 @@ impl AppError {
         Self::refused(403, "csrf_token", text)
     }
 
-    /// Something that a request names is not there.
     #[must_use]
     pub fn not_found(code: &'static str, message: impl Into<String>) -> Self {
         Self::refused(404, code, message)
@@ -171,10 +156,10 @@ impl AppError {
         Self::Fault(Fault::permanent("internal", INTERNAL, message))
     }
 
-    /// A command was answered with something else than it should: never the answer itself, which
-    /// may hold hashes and sealed secrets.
-    pub(crate) fn unexpected(wanted: &str) -> Self {
-        Self::internal(format!("unexpected command response: expected {wanted}"))
+    /// A command returned the wrong kind of response. The message omits the response, which may
+    /// contain hashes and encrypted secrets.
+    pub(crate) fn unexpected(expected: &str) -> Self {
+        Self::internal(format!("unexpected command response: expected {expected}"))
     }
 
     pub(crate) fn with_codes(mut self, codes: &[&'static str]) -> Self {
@@ -199,12 +184,11 @@ impl AppError {
 
     /// Logs the cause of an internal error, which the response omits.
     pub fn log_cause(&self) {
-        if let Some(cause) = self.inside() {
+        if let Some(cause) = self.internal_cause() {
             tracing::error!(error = cause, code = self.code(), "request failed");
         }
     }
 
-    /// The HTTP status it means.
     #[must_use]
     pub fn status(&self) -> u16 {
         match self {
@@ -218,7 +202,7 @@ impl AppError {
             Self::Refused(refusal) => refusal.status,
             Self::Rejected(rejection) => rejection.code.status(),
             Self::Outage(outage) => outage.status,
-            // A registry's refusal must not look like a refusal of the caller's own password.
+            // A 401 from a registry must not look like a rejection of the caller's own credentials.
             Self::Fault(fault) if fault.status == 401 => 400,
             Self::Fault(fault) => fault.status,
         }
@@ -242,7 +226,7 @@ impl AppError {
         }
     }
 
-    /// Codes of the contract's own list (`GET /v2/system/error-codes`).
+    /// Returns the codes from the contract's list (`GET /v2/system/error-codes`).
     #[must_use]
     pub fn error_codes(&self) -> Vec<&'static str> {
         match self {
@@ -261,7 +245,7 @@ impl AppError {
         }
     }
 
-    /// Further facts for the answer.
+    /// Returns additional fields for the error body.
     #[must_use]
     pub fn detail(&self) -> Map<String, Value> {
         match self {
@@ -285,7 +269,7 @@ impl AppError {
         }
     }
 
-    /// When it makes sense to come back, in seconds.
+    /// Returns the value for `Retry-After`.
     #[must_use]
     pub fn retry_after_s(&self) -> Option<u32> {
         match self {
@@ -304,9 +288,9 @@ impl AppError {
         }
     }
 
-    /// What is broken, for the log only; `None` when the answer says it all.
+    /// Returns the cause of an internal error, which only the log may contain.
     #[must_use]
-    pub fn inside(&self) -> Option<&str> {
+    pub fn internal_cause(&self) -> Option<&str> {
         match self {
             Self::Fault(fault) if fault.status == INTERNAL => Some(&fault.message),
             Self::Fault(_)
@@ -324,7 +308,7 @@ impl AppError {
     }
 }
 
-/// The contract's word for a failure at an image registry.
+/// Maps a registry error to the contract's error code.
 pub(crate) fn contract_code(code: &str) -> Option<&'static str> {
     match code {
         "registry_auth_failed" | "registry_realm_refused" => Some("REGISTRY_PERMISSION_DENIED"),
@@ -378,16 +362,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_broken_inside_stays_inside() {
+    fn the_cause_of_an_internal_error_is_hidden() {
         let error =
             AppError::from(Fault::permanent("state_unreadable", 500, "/var/lib/kedge: bad"));
         assert_eq!(error.to_string(), "internal error");
-        assert_eq!(error.inside(), Some("/var/lib/kedge: bad"));
+        assert_eq!(error.internal_cause(), Some("/var/lib/kedge: bad"));
         assert_eq!(error.status(), 500);
     }
 
     #[test]
-    fn a_registry_that_refuses_is_not_a_wrong_password_here() {
+    fn a_401_from_a_registry_becomes_a_400() {
         let error = AppError::from(Fault::permanent("registry_auth_failed", 401, "q.io refused"));
         assert_eq!(error.status(), 400);
         assert_eq!(error.error_codes(), ["REGISTRY_PERMISSION_DENIED"]);
@@ -395,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_disk_and_a_missing_leader_say_when_to_come_back() {
+    fn outages_have_a_retry_delay() {
         let gone = ProposeError::from(kedge_cluster::Unavailable::NoLeader);
         let error = AppError::from(gone);
         assert_eq!((error.status(), error.retry_after_s()), (503, Some(1)));

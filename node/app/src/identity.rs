@@ -1,4 +1,4 @@
-//! Who asks, in which account, and whether they may.
+//! The authenticated caller, and authorization.
 
 use crate::Context;
 use crate::callers::Login;
@@ -12,22 +12,22 @@ use kedge_model::tokens::{AccountName, Caller};
 use kedge_state::row::StateError;
 use kedge_state::{access, account};
 
-/// What a login leaves its user of what they may do.
+/// The part of a user's permissions that a login grants.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Scope {
-    /// Everything: who logged in knows the password.
+    /// All permissions. The user logged in with a password.
     #[default]
     User,
-    /// Everything but the user's own credentials: a key must not make itself live longer.
+    /// Everything except changing the user's credentials, so that a key cannot extend its lifetime.
     Key,
-    /// Only what this role permits, too, and nothing that would give somebody access.
+    /// Only permissions that this role also has, and none that grant access to others.
     Role(Role),
     /// Only this role's permissions, only in the user's own account, and no user management.
     AccountRole(Role),
 }
 
 impl Scope {
-    /// Whether a permission that the user has is left.
+    /// Returns true if the scope includes `permission`.
     #[must_use]
     pub fn permits(self, permission: Permission) -> bool {
         match self {
@@ -38,21 +38,19 @@ impl Scope {
     }
 }
 
-/// An authenticated user and the account the request acts in.
+/// An authenticated user, and the account in which the request acts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Identity {
-    /// User name.
     pub user: String,
     /// The account the user belongs to.
     pub home: AccountName,
     /// The account the request acts in.
     pub account: AccountName,
-    /// What the login is good for.
     pub scope: Scope,
 }
 
 impl Identity {
-    /// A user in their own account, as after a login with the password.
+    /// A user in their own account, with the full scope.
     pub(crate) fn of_user(user: &User) -> Self {
         let account = user.account.clone();
         Self { user: user.name.clone(), home: account.clone(), account, scope: Scope::User }
@@ -72,12 +70,12 @@ impl Identity {
     }
 }
 
-/// The permission that something needs.
+/// An authorization requirement.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Need {
-    /// Being somebody.
+    /// Any authenticated user.
     Any,
-    /// Being somebody who may change their own credentials.
+    /// A user who may change their own credentials.
     Own,
     /// The permission in this account.
     In(AccountName, Permission),
@@ -93,7 +91,7 @@ pub(crate) fn forbidden(domain: &str, permission: Permission) -> AppError {
     Rejection::new(RejectionCode::Forbidden, text).into()
 }
 
-/// The user has it, and this login leaves it out.
+/// The user has the permission, but the login's scope excludes it.
 pub(crate) fn out_of_scope(scope: Scope, domain: &str, permission: Permission) -> AppError {
     let limit = match scope {
         Scope::User | Scope::Key => String::new(),
@@ -114,7 +112,7 @@ fn not_enabled(account: &AccountName) -> AppError {
 }
 
 impl Login {
-    /// The user, if their account is enabled and their provider knows them.
+    /// Returns the user, unless the account is disabled or the identity provider has removed the user.
     pub(crate) fn enabled_user(&self) -> Result<&User, AppError> {
         if !self.is_enabled {
             return Err(not_enabled(&self.user.account));
@@ -131,10 +129,7 @@ impl Login {
 }
 
 impl Context {
-    /// Whether `identity` may do what needs this permission.
-    ///
-    /// # Errors
-    /// 403 when not.
+    /// Fails with 403 unless `identity` meets the requirement.
     pub fn authorize(&self, identity: &Identity, need: &Need) -> Result<(), AppError> {
         match need {
             Need::Any => self.check_enabled(identity),
@@ -168,7 +163,7 @@ impl Context {
         }
     }
 
-    /// The usual case: a permission in the account that the request acts in.
+    /// Requires a permission in the account in which the request acts.
     pub(crate) fn allow(
         &self,
         identity: &Identity,

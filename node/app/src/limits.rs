@@ -1,70 +1,66 @@
-//! Limits of the use cases, each with its reason.
+//! Limits of the server's features, each with its reason.
 
 use std::time::Duration;
 
-/// Fewest characters of a password (contract, `UserCreationRequest`).
+/// Minimum password length (the contract's `UserCreationRequest`).
 pub const PASSWORD_CHARS_MIN: usize = 6;
-/// Most characters of a password (contract, `UserCreationRequest`).
+/// Maximum password length (the contract's `UserCreationRequest`).
 pub const PASSWORD_CHARS_MAX: usize = 128;
 /// API keys that one `doctor` finding names; the rest are counted, so that the line stays readable.
 pub const KEYS_NAMED_MAX: usize = 10;
-/// Bytes of a password that are looked at when somebody logs in: longer ones are wrong without
-/// being hashed. 128 characters of four bytes fit.
+/// A longer password is rejected without being hashed. 128 four-byte characters fit.
 pub const PASSWORD_BYTES_MAX: usize = 1_024;
 /// Bytes of a user or account name (contract: 128 characters, all of them ASCII).
 pub const NAME_BYTES_MAX: usize = 128;
-/// How long a request waits for its turn to have a password checked: hashing is slow on purpose,
-/// and a longer queue only makes everybody wait.
+/// How long a login waits for a free hashing thread. Hashing is deliberately slow, and a longer queue
+/// would only delay every login.
 pub const PASSWORD_WAIT: Duration = Duration::from_secs(5);
-/// Logins that wait for their turn at once.
+/// Logins that may wait for a hashing thread.
 pub const PASSWORDS_WAITING_MAX: usize = 256;
-/// Passwords of one user from one source checked at once: what is in flight is not counted as a
-/// failure yet, so a burst must not be let through whole.
+/// Concurrent password checks for one user from one address. A check in progress does not count as a
+/// failure yet, so a burst must be limited separately.
 pub const PASSWORDS_IN_FLIGHT_PAIR: u32 = 2;
-/// Passwords from one source checked at once: nobody alone keeps the hashing busy.
+/// Concurrent password checks from one address, so that one client cannot occupy all threads.
 pub const PASSWORDS_IN_FLIGHT_SOURCE: u32 = 8;
-/// Logins of one source that wait until fewer of its passwords are in flight. The same login at the same
-/// time counts once.
+/// Logins from one address that wait for that limit. Identical concurrent logins count once.
 pub const PASSWORDS_WAITING_SOURCE: u32 = 64;
-/// Requests that wait until the same login, which another one brought a moment before, is checked. One
-/// user's share of all requests fits; strangers with wrong passwords must not fill the rest.
+/// Requests that wait for the result of an identical login in progress. One user's share of all
+/// requests fits, but requests with wrong passwords cannot fill the rest.
 pub const LOGINS_FOLLOWING_MAX: usize = 512;
-/// How long a successful check is remembered after its last use: basic authentication sends the
-/// password with every request. A changed password is noticed at once.
+/// How long a successful check is cached after its last use, because basic authentication sends the
+/// password with every request. A password change takes effect immediately.
 pub const LOGIN_REMEMBERED: Duration = Duration::from_secs(300);
-/// Successful checks remembered: one for each user and network.
+/// Cached successful checks, one per user and network.
 pub const LOGINS_REMEMBERED_MAX: usize = 4_096;
 
-/// Wrong passwords for one user from one source before further tries are slowed down: a person
-/// with a wrong clipboard does not notice.
+/// Failed logins for one user from one address before throttling starts. Typos stay below this.
 pub const FAILURES_FREE_PAIR: u32 = 5;
-/// Wrong passwords for one user from all sources before unknown sources are slowed down.
+/// Failed logins for one user from all addresses before unknown addresses are throttled.
 pub const FAILURES_FREE_USER: u32 = 50;
-/// Wrong passwords from one source for all users before it is slowed down.
+/// Failed logins from one address for all users before that address is throttled.
 pub const FAILURES_FREE_SOURCE: u32 = 100;
-/// First pause; doubles with every further failure.
+/// The first delay. It doubles with each further failure.
 pub const FAILURE_PAUSE_MIN: Duration = Duration::from_millis(250);
-/// Longest pause for one user from one source.
+/// Maximum delay for one user from one address.
 pub const FAILURE_PAUSE_MAX_PAIR: Duration = Duration::from_secs(30);
-/// Longest pause for one user or one source alone: short, because strangers can cause it.
+/// Maximum delay for a whole user or address. It is short, because other clients can cause it.
 pub const FAILURE_PAUSE_MAX_WIDE: Duration = Duration::from_secs(2);
-/// Failures older than this are forgotten.
+/// How long failures count.
 pub const FAILURES_REMEMBERED: Duration = Duration::from_secs(900);
-/// Rows of the table of failures; the oldest go first.
+/// Entries in the table of failures. The oldest are evicted first.
 pub const FAILURE_ROWS_MAX: usize = 10_000;
-/// How long a source from which a user logged in counts as known.
+/// How long an address counts as known after a user logged in from it.
 pub const SOURCE_KNOWN: Duration = Duration::from_secs(24 * 3_600);
 
-/// How often a node tells the cluster which API keys were used.
+/// How often a node writes the last-used times of API keys and sessions.
 pub const KEY_USE_INTERVAL: Duration = Duration::from_secs(5);
-/// The last use of one API key is told again after so long: a key that is used all the time must not
-/// cause a write each time.
+/// Minimum interval between updates of one key's last-used time, to avoid a write per request.
 pub const KEY_USE_TOLD: Duration = Duration::from_secs(600);
-/// The last use of a session is told again after so long, for the same reason.
+/// Minimum interval between updates of one session's last-used time.
 pub const SESSION_USE_TOLD: Duration = Duration::from_secs(300);
-/// Equal refused requests are one record of the audit log for an hour.
+/// Identical rejected requests within this period share one audit record.
 pub const REFUSALS_MERGED_MS: u64 = 3_600_000;
-/// Refused requests that a node writes to the audit log in that time: three nodes fill it in two weeks.
+/// Rejected requests that a node audits per period. Three nodes would fill the log in two weeks.
 pub const REFUSALS_AN_HOUR_MAX: usize = 100;
 /// Audit records that a node buffers while the cluster accepts no writes: days of refusals.
 pub const AUDIT_WAITING_MAX: usize = 10_000;
@@ -76,50 +72,41 @@ pub const EXPIRY_WARNING_DAYS: i64 = 30;
 pub const DEAD_LETTER_WARNING_DAYS: i64 = 7;
 /// Metrics reuse the early warnings for this long: collecting them reads every key and message.
 pub const WARNINGS_REUSED: Duration = Duration::from_secs(60);
-/// Records of the audit log on a page when the request does not say.
 pub const AUDIT_PAGE_DEFAULT: usize = 100;
-/// Records of the audit log on a page.
 pub const AUDIT_PAGE_MAX: usize = 1_000;
-/// How long an access token is good for.
 pub const ACCESS_TOKEN_LIFE: Duration = Duration::from_secs(15 * 60);
-/// How long a refresh token is good for: a working day.
+/// Longer than a working day.
 pub const REFRESH_TOKEN_LIFE: Duration = Duration::from_secs(12 * 3_600);
-/// Bytes of an access token that is looked at; ours have some 400.
+/// kedge's tokens have about 400 bytes.
 pub const TOKEN_BYTES_MAX: usize = 2_048;
 
-/// Bytes of a decoded dockerfile: far above any that a person wrote.
+/// Size of a decoded Dockerfile, far above any that is written by hand.
 pub const DOCKERFILE_BYTES_MAX: usize = 512 << 10;
 /// Bytes of a registry password; a JSON key file is about 2.3 KiB.
 pub const REGISTRY_PASSWORD_BYTES_MAX: usize = 16 << 10;
-/// Path segments of a registry entry.
 pub const REGISTRY_SEGMENTS_MAX: usize = 32;
-/// Platforms named in one request; the official images have up to twelve.
+/// Platforms in one request. Docker's official images have up to twelve.
 pub const PLATFORMS_MAX: usize = 64;
-/// Annotations in one request; the state has its own bound for an image.
+/// Annotations in one request. The state has its own limit per image.
 pub const ANNOTATIONS_MAX: usize = 256;
-/// Images deleted by one request: each is a command of its own.
+/// Images that one request deletes. Each takes a separate command.
 pub const DELETE_IMAGES_MAX: usize = 500;
-/// Events on a page.
 pub const EVENTS_PAGE_MAX: usize = 100;
-/// Jobs on a page when the request does not say.
 pub const JOBS_PAGE_DEFAULT: usize = 100;
-/// Jobs on a page.
 pub const JOBS_PAGE_MAX: usize = 1_000;
-/// Jobs looked at to fill one page of a filtered list; the next page goes on from there.
+/// Jobs examined to fill one page of a filtered list. The next page continues from there.
 pub const JOBS_LOOKED_AT_MAX: usize = 20_000;
-/// Bytes of an uploaded generation of advisory data: all feeds of all distributions are about
-/// 1 GiB.
+/// Size of an uploaded generation of advisory data. All feeds together take about 1 GiB.
 pub const FEED_UPLOAD_BYTES_MAX: u64 = 4 << 30;
-/// Bytes of an uploaded VEX document, as its reader has it.
+/// The same limit as in the VEX parser.
 pub const VEX_UPLOAD_BYTES_MAX: u64 = 256 << 20;
-/// Bytes of an uploaded SBOM, as its reader has it.
+/// The same limit as in the SBOM parser.
 pub const SBOM_UPLOAD_BYTES_MAX: u64 = 1 << 30;
 /// Bytes of an uploaded inventory report: a cluster of 100,000 pods, all labels included.
 pub const INVENTORY_UPLOAD_BYTES_MAX: u64 = 96 << 20;
-/// Bytes of a document that is received in memory. A larger one goes to a file, and is parsed when no
-/// other large one is.
+/// A larger document is written to a file. Only one large document is parsed at a time.
 pub const DOCUMENT_BYTES_IN_MEMORY: usize = kedge_actors::limits::SMALL_DOCUMENT_BYTES_MAX;
-/// Smaller documents that are parsed and stored at a time: each may need 64 times its size.
+/// Small documents that are parsed and stored concurrently. Each may need 64 times its size.
 pub const SMALL_DOCUMENTS_PARSED_MAX: usize = 4;
 /// Average bytes for each object or array of a JSON document. Minified VEX and inventories have over 40.
 pub const DOCUMENT_OBJECT_BYTES_MIN: usize = 24;
@@ -127,199 +114,193 @@ pub const DOCUMENT_OBJECT_BYTES_MIN: usize = 24;
 pub const DOCUMENT_VALUE_BYTES_MIN: usize = 8;
 /// Bytes of one string in a JSON document other than an SBOM: a retrieved file of 3 MiB in base64.
 pub const DOCUMENT_STRING_BYTES_MAX: usize = 4 << 20;
-/// Requests with a large body that one user sends at a time. Further ones wait.
+/// Concurrent requests with a large body from one user. Further requests wait.
 pub const LARGE_REQUESTS_PER_USER_MAX: usize = 4;
 /// The same for an account: each request holds up to 32 MiB of memory or a third of a GiB of disk.
 pub const LARGE_REQUESTS_PER_ACCOUNT_MAX: usize = 8;
 /// Bytes of the secret or content search results in a one-time scan: eight times an import's part.
 pub const SCAN_PART_BYTES_MAX: usize = 32 << 20;
-/// Bytes of any other document that comes with an SBOM: manifests of images have at most 4 MiB.
+/// Size of any other document that accompanies an SBOM. Image manifests have at most 4 MiB.
 pub const IMPORT_PART_BYTES_MAX: usize = 4 << 20;
-/// Bytes of the list of files that comes with an SBOM: 150 for each of a million.
+/// Size of the file list that accompanies an SBOM: a million files at 150 bytes each.
 pub const IMPORT_CONTENTS_BYTES_MAX: u64 = 256 << 20;
-/// Tags of an image that is imported.
 pub const IMPORT_TAGS_MAX: usize = 32;
-/// Uploads received at a time: each may fill a part of the disk.
+/// Concurrent feed uploads. Each can fill a large part of the disk.
 pub const UPLOADS_MAX: usize = 2;
-/// Bytes of an upload between two looks at the disk reserve: far below any sensible reserve.
+/// Bytes written between two checks of the disk reserve, far less than any useful reserve.
 pub const UPLOAD_DISK_LOOK_BYTES: u64 = 4 << 20;
-/// Bytes of all documents in one list of policies; the largest documents are read one by one.
+/// Total size of the documents in a list of policies. Larger policies must be fetched one by one.
 pub const POLICY_LIST_BYTES_MAX: usize = 32 << 20;
-/// Lists of the state read at a time: each holds a thread and all rows of a list in memory.
+/// Concurrent list reads. Each occupies a thread and holds all of its rows in memory.
 pub const LISTS_READ_MAX: usize = 8;
 
-/// How often a waiting request looks at a job although no event came.
+/// How often a request that waits for a job polls it, in case an event was missed.
 pub const JOB_LOOK_INTERVAL: Duration = Duration::from_millis(500);
-/// How long counts over all images and jobs are reused: a scrape must not walk the state each time.
+/// How long image and job counts are cached, so that not every scrape scans the state.
 pub const STATISTICS_REUSED: Duration = Duration::from_secs(10);
-/// And for so many times as long as counting took, a second for 100,000 images: scrapes take at most 3 % of a
-/// processor.
+/// They are also cached for this multiple of the time that counting took (1 s for 100,000 images), so
+/// scrapes use at most 3% of a CPU.
 pub const STATISTICS_REUSED_TIMES: u32 = 30;
 
-/// Users whose rows are cached until one of them changes.
+/// Users that are cached until any user changes.
 pub const CALLERS_CACHED_MAX: usize = 1_000;
 
-/// Permissions that are cached in the same way: ten for each of these users.
+/// Cached permissions: ten per cached user.
 pub const PERMISSIONS_CACHED_MAX: usize = 10 * CALLERS_CACHED_MAX;
 
-/// How long a request waits for a leader and a majority. An election takes about a second; a
-/// client of a cut-off node should turn elsewhere soon.
+/// How long a request waits for a leader and a quorum. An election takes about a second, and a client
+/// of a partitioned node should fail over soon.
 pub const QUORUM_WAIT: Duration = Duration::from_secs(2);
-/// First pause before the cluster is asked again; doubles.
+/// The first retry delay. It doubles with each attempt.
 pub const QUORUM_BACKOFF_MIN: Duration = Duration::from_millis(10);
-/// Longest pause.
 pub const QUORUM_BACKOFF_MAX: Duration = Duration::from_millis(200);
-/// Entries a node may be behind what it knows to be committed and still be ready: more than are
-/// under way at a time.
+/// Maximum lag behind the commit index for a ready node: more than the entries in flight.
 pub const READY_LAG_ENTRIES: u64 = 2_000;
-/// How long a stopping node waits for a load balancer to ask and be told.
+/// How long a stopping node waits for a load balancer's next readiness probe.
 pub const DRAIN_WAIT: Duration = Duration::from_secs(5);
-/// Nobody who asked longer ago is waited for.
+/// A stopping node waits only if it was probed within this time.
 pub const PROBER_REMEMBERED: Duration = Duration::from_secs(30);
-/// How often a node tells the cluster of itself.
+/// How often a node publishes its own status to the cluster.
 pub const REPORT_INTERVAL: Duration = Duration::from_secs(1);
-/// Leases looked at to count those of this node: all nodes together hold some hundred.
+/// Leases examined to count this node's jobs. A whole cluster holds a few hundred.
 pub const REPORT_LEASES_MAX: usize = 2_000;
 
-/// Items on a page of a search when the request does not say.
 pub const SEARCH_PAGE_DEFAULT: usize = 100;
-/// Most items on a page of a search: an answer stays well below a megabyte.
+/// Keeps a page of search results well below a megabyte.
 pub const SEARCH_PAGE_MAX: usize = 1_000;
 
-/// Clients that follow a node at a time: each keeps one of its 600 connections.
+/// Concurrent event streams. Each occupies one of the node's 600 connections.
 pub const FOLLOWERS_MAX: usize = 200;
 /// Event streams of one user: each browser tab has one.
 pub const FOLLOWERS_PER_USER_MAX: usize = 25;
-/// Changes kept for clients that come back: some seconds of a busy cluster, hours of a quiet one.
+/// Changes buffered for clients that reconnect: seconds of a busy cluster, or hours of an idle one.
 pub const CHANGES_KEPT_MAX: usize = 4_096;
-/// When nothing happens, a follower hears from the node so often: proxies end what is silent for a minute.
+/// Keep-alive interval of an event stream. Proxies close a connection that is idle for a minute.
 pub const FOLLOWER_INTERVAL: Duration = Duration::from_secs(15);
 
-/// How long a scan that Harbor asks for waits for the registry: Harbor gives up after five seconds, of
-/// which [`QUORUM_WAIT`] may be over. The next question for the report goes on.
+/// How long a Harbor scan request waits for the registry. Harbor times out after five seconds, which
+/// include [`QUORUM_WAIT`]. The next request for the report continues the lookup.
 pub const SCAN_WAIT: Duration = Duration::from_millis(2_500);
-/// How long the registry may take to say which images a scan is about: an index has many, and each takes
-/// two requests.
+/// Timeout for resolving a scan's images. An index can have many, and each takes two requests.
 pub const SCAN_LOOKUP_WAIT: Duration = Duration::from_secs(120);
-/// Such lookups that a node keeps for Harbor's next question: one for each worker of ten large Harbors.
+/// Lookups kept for Harbor's next request: one per worker of ten large Harbor installations.
 pub const SCAN_LOOKUPS_MAX: usize = 1_024;
-/// How long a question for a report waits for an analysis that is under way. The report is made after it,
-/// in the same five seconds.
+/// How long a report request waits for an analysis. The report must fit in the same five seconds.
 pub const SCAN_REPORT_WAIT: Duration = Duration::from_millis(1_500);
-/// Seconds after which Harbor is to ask again for a report that is not ready; it takes at most 127.
+/// Seconds after which Harbor should poll again for a report. Harbor accepts at most 127.
 pub const SCAN_ASKED_AGAIN_S: std::ops::RangeInclusive<u32> = 1..=15;
-/// How long a scan waits for a registry that does not answer: a restart passes, a wrong address does not.
+/// How long a scan retries an unreachable registry: enough for a restart, but not forever.
 pub const SCAN_LIFE_MS: i64 = 5 * 60_000;
-/// Bytes of the login that comes with a scan: bearer tokens of Harbor have some 1,500.
+/// Size of the registry credentials in a scan request. Harbor's tokens have about 1,500 bytes.
 pub const SCAN_LOGIN_BYTES_MAX: usize = 16 << 10;
 
-/// Subscriptions in one answer, some 300 bytes each. The contract has no pages for them.
+/// Subscriptions in one response, at about 300 bytes each. The contract does not paginate them.
 pub const SUBSCRIPTIONS_LISTED_MAX: usize = 100_000;
-/// Tags in one notice of a registry: those send a handful.
+/// Tags in one push notification. Registries send only a few.
 pub const PUSHES_TOLD_MAX: usize = 100;
 
-/// How long a question of Kubernetes waits for an analysis when it does not say: its own default.
+/// Timeout of an admission review that does not specify one. This is Kubernetes' default.
 pub const ADMISSION_WAIT: Duration = Duration::from_secs(30);
-/// How much earlier it is answered: the answer must be there before Kubernetes gives up.
+/// The response is sent this long before the timeout, so that it reaches Kubernetes in time.
 pub const ADMISSION_MARGIN: Duration = Duration::from_millis(1_000);
-/// Images of one object that are judged; a pod has room for some hundred containers.
+/// Images evaluated for one object. A pod has room for a few hundred containers.
 pub const IMAGES_REVIEWED_MAX: usize = 500;
-/// Images of one object that are judged at a time.
+/// Images of one object that are evaluated concurrently.
 pub const IMAGES_JUDGED_AT_ONCE: usize = 16;
-/// How deep an object is searched for pods: those of Kubernetes have them at the sixth level.
+/// How deeply an object is searched for pod templates. Built-in kinds have them at depth six.
 pub const OBJECT_DEPTH_MAX: usize = 32;
-/// How long the digest of a tag is trusted: many replicas ask within seconds.
+/// How long a tag's digest is cached. The reviews for a workload's replicas arrive within seconds.
 pub const TAG_TRUSTED: Duration = Duration::from_secs(10);
-/// Names of images that are remembered for admission.
+/// Image references that are cached for admission.
 pub const ADMISSION_NAMES_MAX: usize = 10_000;
 /// Memory for one account's admission reviews in progress: 1,000 usual ones, or five of the largest.
 pub const ADMISSION_ACCOUNT_BYTES_MAX: usize = 64 << 20;
-/// Locks for finding out what a policy says; two images may share one.
+/// Locks that serialize policy evaluation for admission. Two images may share a lock.
 pub const ADMISSION_TURNS: usize = 64;
-/// Characters of one reason that Kubernetes shows to people.
+/// Length of one denial reason that Kubernetes shows to users.
 pub const REASON_CHARS_MAX: usize = 160;
-/// Findings that a reason names.
+/// Findings that a denial reason lists.
 pub const REASONS_TOLD_MAX: usize = 2;
-/// How often decisions of admission are written to the lists of events.
+/// How often admission decisions are written to the event log.
 pub const DECISION_INTERVAL: Duration = Duration::from_secs(1);
-/// The same decision about the same object is written once in so long.
+/// The same decision about the same object is recorded once in this period.
 pub const DECISION_TOLD: Duration = Duration::from_secs(3_600);
-/// Decisions that are remembered for it.
+/// Decisions that are cached to detect duplicates.
 pub const DECISIONS_KNOWN_MAX: usize = 10_000;
-/// Decisions that wait to be written: what a node takes in during an election.
+/// Decisions queued for writing: as many as a node makes during an election.
 pub const DECISIONS_WAITING_MAX: usize = 10_000;
-/// Bytes of the texts of the decisions in one command; the rest of an entry is for their lengths.
+/// Total text size of the decisions in one command. The rest of the entry holds their lengths.
 pub const DECISIONS_BYTES_MAX: usize = kedge_cluster::limits::ENTRY_BYTES_MAX / 4 * 3;
 
-/// How long a password that a directory found right is not checked there again.
+/// How long a successful LDAP password check is cached.
 pub const DIRECTORY_LOGIN_REMEMBERED: Duration = Duration::from_secs(60);
-/// Bytes of an identity provider's name.
 pub const PROVIDER_NAME_BYTES_MAX: usize = 32;
-/// Characters on a provider's button.
+/// Length of the label on a provider's login button.
 pub const PROVIDER_LABEL_CHARS_MAX: usize = 64;
-/// Bytes of a client secret or of the password of who searches a directory.
+/// Size of an OIDC client secret or an LDAP bind password.
 pub const PROVIDER_SECRET_BYTES_MAX: usize = 4_096;
-/// How long somebody may take to log in at a provider.
+/// How long a user may take to log in at a provider.
 pub const SIGN_ON_LIFE_MS: i64 = 10 * 60_000;
 
-/// Documents of inventories kept in memory: those of a large cluster.
+/// Cached inventory documents, enough for a large cluster.
 pub const INVENTORY_DOCUMENTS_CACHED: usize = 1_000;
-/// Images that are remembered to have run in one namespace: each report writes them again, 200 bytes each.
+/// Images remembered as having run in one namespace. Each report rewrites them, at 200 bytes each.
 pub const INVENTORY_ENDED_MAX: usize = 1_000;
-/// Hours after which a node of Kubernetes is forgotten that no report names any more.
+/// Hours until a Kubernetes node that no longer appears in any report is removed.
 pub const NODE_FORGOTTEN_H: i64 = 24;
 pub use kedge_actors::limits::INVENTORY_CURRENT_MS;
-/// Reports of what runs that are read at a time: each may have a hundred megabytes.
+/// Inventory reports that are parsed concurrently. Each may have 100 MB.
 pub const REPORTS_READ_MAX: usize = 2;
-/// How long counts of running containers are reused: every list of images asks for them.
+/// How long counts of running containers are cached. Every image list needs them.
 pub const RUNNING_REUSED: Duration = Duration::from_secs(5);
-/// Accounts whose counts are kept for it.
+/// Accounts whose counts of running containers are cached.
 pub const ACCOUNTS_COUNTED_MAX: usize = 100;
 
-/// Images that one request archives: each is looked up, and read who runs it.
+/// Images that one request archives. Each needs a lookup and a check for running containers.
 pub const ARCHIVED_AT_ONCE_MAX: usize = 1_000;
 
-/// Images and source repositories of a version that are read or judged at a time.
+/// Images and sources of an application version that are read or evaluated concurrently.
 pub const MEMBERS_AT_A_TIME: usize = 4;
 
-/// How often it is looked at which saved reports are due: schedules count in minutes.
+/// How often the scheduler checks for due reports. Schedules have a resolution of one minute.
 pub const REPORT_LOOK_INTERVAL: Duration = Duration::from_secs(15);
-/// How long a report whose result is kept may take: ten million rows take minutes.
+/// Timeout of a report whose result is stored. Ten million rows take minutes.
 pub const REPORT_RUN_MAX: Duration = Duration::from_secs(3_600);
 
-/// Bytes of a STIG evaluation: those of whole operating systems have some 5 MiB.
+/// Size of a STIG evaluation. One for a whole operating system has about 5 MiB.
 pub const STIG_FILE_BYTES_MAX: usize = 32 << 20;
-/// Bytes of a JSON body: a dockerfile of the largest size in base64 fits.
+
+/// Size of a JSON body. The largest Dockerfile fits in base64.
 pub const JSON_BODY_BYTES_MAX: usize = 1 << 20;
-/// Bytes of a body with a policy document: the engine's bound and room for the record around it.
+/// Size of a body with a policy: the engine's limit, plus room for the enclosing record.
 pub const POLICY_BODY_BYTES_MAX: usize = (2 << 20) + (64 << 10);
-/// Bytes of the query of a request: 500 digests fit.
+/// Size of a query string. 500 digests fit.
 pub const QUERY_BYTES_MAX: usize = 48 << 10;
-/// Bytes of a text that an error message repeats from the request.
+/// Length of an error message that quotes the request.
 pub const ECHO_CHARS_MAX: usize = 300;
-/// Bytes of the credentials in a request: names and passwords have bounds of their own.
+/// Size of the credentials in a request. Names and passwords have their own limits.
 pub const AUTHORIZATION_BYTES_MAX: usize = 8 << 10;
-/// Bytes of a form with credentials.
+/// Size of a form with credentials.
 pub const FORM_BYTES_MAX: usize = 16 << 10;
-/// Bytes of a piece when a file is sent.
+/// Chunk size of a file download.
 pub const FILE_CHUNK_BYTES: usize = 256 << 10;
-/// Findings in a report for Harbor: it fails on more than some 65,000, and takes minutes for them.
+/// Findings in a Harbor report. Harbor takes minutes for this many, and fails above about 65,000.
 pub const HARBOR_FINDINGS_MAX: usize = 50_000;
-/// Characters of a description that Harbor is told.
+/// Length of a description in a Harbor report.
 pub const HARBOR_TEXT_CHARS_MAX: usize = 4_096;
-/// Characters of a name, version or link that Harbor is told: its database fails on thousands.
+/// Length of a name, version or link in a Harbor report. Harbor's database fails on longer values.
 pub const HARBOR_WORD_CHARS_MAX: usize = 512;
-/// Bytes of a notice of a registry: EventBridge and Pub/Sub send at most 256 KiB.
+/// Size of a push notification. EventBridge and Pub/Sub send at most 256 KiB.
 pub const NOTICE_BODY_BYTES_MAX: usize = 512 << 10;
-/// New tags that the preview of a watch names; the counts are of all.
+/// New tags listed in the preview of a watch. The counts include all tags.
 pub const WATCH_TAGS_SHOWN_MAX: usize = 100;
-/// Bytes of a question of Kubernetes: etcd takes objects of 1.5 MiB, and a change carries two.
+/// Size of an admission review. etcd accepts objects of 1.5 MiB, and an update contains two.
 pub const ADMISSION_BODY_BYTES_MAX: usize = 4 << 20;
-/// Characters of a warning: Kubernetes cuts longer ones.
+/// Kubernetes truncates longer admission warnings.
 pub const WARNING_CHARS_MAX: usize = 256;
-/// Warnings of one answer: Kubernetes shows 4 KiB of all of them.
+/// Warnings in one admission response. Kubernetes shows 4 KiB in total.
 pub const WARNINGS_MAX: usize = 16;
-/// Items on a page of an inventory, when the request does not say and at most (contract).
+/// The contract's default and maximum page size for inventories.
 pub const INVENTORY_PAGE_DEFAULT: u32 = 1_000;
-/// Bytes of a VEX document that comes with an SBOM: of one product. Larger ones are added by themselves.
+/// Size of a VEX document that accompanies an SBOM. Larger documents must be added separately.
 pub const IMPORT_VEX_BYTES_MAX: usize = 16 << 20;

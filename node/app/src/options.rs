@@ -1,4 +1,4 @@
-//! Settings of the use cases.
+//! Settings of the server's features.
 
 use crate::error::AppError;
 use crate::runtime::harbor::Severities;
@@ -7,21 +7,20 @@ use kedge_artifact::digest::Digest;
 use kedge_artifact::image::Platform;
 use serde::{Deserialize, Serialize};
 
-/// How the use cases behave. Field names are the keys of the configuration file.
+/// Field names are keys of the configuration file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Options {
-    /// Platform that is taken from a multi-platform image: `os/architecture[/variant]`.
+    /// The platform to select from a multi-platform image: `os/architecture[/variant]`.
     pub platform: String,
-    /// Largest image that is taken in, in MB of compressed layers; 0 for any.
+    /// Maximum size of an image's compressed layers, in MB. 0 means no limit.
     pub image_compressed_mb_max: u64,
-    /// How long a request for a feed sync waits for its end, in seconds.
+    /// How long a feed sync request waits for the sync to finish.
     pub feed_sync_wait_s: u32,
-    /// URL under which clients reach this node; shown in the list of services and in events.
+    /// This node's URL for clients. It appears in the service list and in events.
     pub base_url: String,
-    /// Scans that Harbor asks for.
     pub harbor: HarborOptions,
-    /// What people should know of how this node is set up; told in its status.
+    /// A warning about this node's configuration, shown in its status.
     #[serde(skip)]
     pub notice: String,
     /// All settings of the node as text, for support bundles.
@@ -32,48 +31,46 @@ pub struct Options {
     pub api_certificate: ServedCertificate,
 }
 
-/// How scans of Harbor are dealt with.
+/// Settings of the Harbor scanner adapter.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct HarborOptions {
-    /// The user that stands for a Harbor without credentials; empty: it must log in.
+    /// The user for requests without credentials. If empty, Harbor must authenticate.
     pub guest: String,
-    /// What decides the severities that Harbor is told: `advisories`, or `policy`.
+    /// The source of the severities in reports: `advisories` or `policy`.
     pub severities: Severities,
-    /// Leaves out what its vendor will not fix, unless the policy stops the image for it.
+    /// Omits findings that the vendor will not fix, unless they make the image fail the policy.
     pub hide_wont_fix: bool,
-    /// Takes certificates of Harbor's registries that cannot be checked, and registries without TLS.
+    /// Accepts registries without TLS or with a certificate that cannot be verified.
     pub insecure: bool,
-    /// A secret that stands for the guest, by its hash. With it, nobody gets in without credentials.
+    /// The hash of a secret that authenticates the guest. If it is set, credentials are required.
     #[serde(skip)]
     pub(crate) guest_key: Option<Digest>,
-    /// Registries that Harbor calls otherwise than people do, or that nodes reach elsewhere.
+    /// Registries that have different addresses for Harbor, users or nodes.
     pub registries: Vec<HarborRegistry>,
 }
 
 impl HarborOptions {
-    /// Lets the guest in by a secret only.
     pub fn set_guest_key(&mut self, key: &str) {
         self.guest_key = Some(Digest::of(key.as_bytes()));
     }
 
-    /// Whether the guest is let in by this secret.
     #[must_use]
     pub fn is_guest_key(&self, key: &str) -> bool {
-        // Hashes are compared: how long that takes says nothing about the secret.
+        // Comparing hashes keeps the timing independent of the secret.
         self.guest_key.is_some_and(|known| known == Digest::of(key.as_bytes()))
     }
 }
 
-/// A registry of Harbor by all its addresses.
+/// The addresses of one Harbor registry.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct HarborRegistry {
-    /// Host under which people and policies know it.
+    /// The host name that users and policies use.
     pub name: String,
     /// Other hosts that Harbor sends for it, such as its internal address.
     pub sent_as: Vec<String>,
-    /// Address that nodes pull from, with `http://` where it has no TLS; that of its name when empty.
+    /// The address from which nodes pull, with `http://` if it has no TLS. Defaults to `name`.
     pub pull_from: String,
 }
 
@@ -93,10 +90,6 @@ impl Default for Options {
 }
 
 impl Options {
-    /// The platform, parsed.
-    ///
-    /// # Errors
-    /// When it is not of the form `os/architecture[/variant]`.
     pub fn platform(&self) -> Result<Platform, AppError> {
         self.platform.parse().map_err(|error| AppError::invalid(format!("platform: {error}")))
     }

@@ -1,5 +1,4 @@
-//! Commands and confirmations: how long a request waits for a cluster that is choosing a leader,
-//! and what it is told when that takes too long.
+//! Proposes commands and confirms reads. Both retry for a short time while a leader is elected.
 
 use crate::Context;
 use crate::access::audit;
@@ -13,17 +12,17 @@ use kedge_model::tokens::Caller;
 use std::pin::Pin;
 use tokio::time::{Instant, timeout_at};
 
-/// Whether the same may succeed a moment later, and trying again can do no harm.
+/// Returns true if a retry is safe and may succeed soon.
 fn is_transient(error: &ProposeError) -> bool {
     let ProposeError::Unavailable { reason, .. } = error else { return false };
     match reason {
-        // The request id stays the same, so a command that took effect after all does so once.
+        // A retry has the same request ID, so the command is applied at most once.
         Unavailable::LeaderChanged
         | Unavailable::NoLeader
         | Unavailable::NotLeader { .. }
         | Unavailable::NoQuorum
         | Unavailable::Behind => true,
-        // It has waited long already, or waiting would only make it worse.
+        // The request has already waited for a long time, or a retry would add to the load.
         Unavailable::Timeout
         | Unavailable::Overloaded
         | Unavailable::PeerDiskFull { .. }
@@ -32,16 +31,14 @@ fn is_transient(error: &ProposeError) -> bool {
     }
 }
 
-/// A future of an answer. Boxed by a function that is not `async` itself: the code behind it is
-/// compiled with this crate, not once more with whatever awaits it.
+/// Boxed by a function that is not `async`, so that its code is not compiled again for each caller.
 type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, AppError>> + Send + 'a>>;
 
 impl Context {
-    /// Returns once this node has everything that was acknowledged before the call, anywhere in the
-    /// cluster.
+    /// Waits until this node has applied every write that any node acknowledged before the call.
     ///
     /// # Errors
-    /// 503 `no_quorum` when nobody can tell within [`QUORUM_WAIT`].
+    /// 503 `no_quorum` if no quorum responds within [`QUORUM_WAIT`].
     pub fn confirm(&self) -> BoxFuture<'_, ()> {
         Box::pin(self.confirm_in_time())
     }
@@ -64,7 +61,7 @@ impl Context {
         }
     }
 
-    /// Proposes a command for a request. An election that passes soon goes unnoticed.
+    /// Proposes a command on behalf of the current request, and records it in the audit log.
     pub(crate) fn propose(&self, caller: Caller, command: Command) -> BoxFuture<'_, Response> {
         Box::pin(self.propose_in_time(caller, command))
     }
@@ -100,7 +97,7 @@ impl Context {
         }
     }
 
-    /// Adds who leads, as far as this node knows: a client may try there.
+    /// Adds the last known leader to an outage, so that the client can retry there.
     pub(crate) fn with_leader(&self, mut error: AppError) -> AppError {
         if let AppError::Outage(outage) = &mut error {
             let status = self.handle().cluster_status();
@@ -117,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_passes_is_tried_again() {
+    fn only_transient_errors_are_retried() {
         let tried = |reason: Unavailable| is_transient(&reason.into());
         assert!(tried(Unavailable::NoLeader) && tried(Unavailable::NoQuorum));
         assert!(tried(Unavailable::LeaderChanged));

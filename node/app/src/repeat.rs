@@ -1,8 +1,8 @@
-//! Requests that may be sent again: a client that got no answer repeats its request with the same
-//! `Idempotency-Key`, through any node, and what it asked for happens once.
+//! Idempotent retries. A client that received no response can send its request to any node with the
+//! same `Idempotency-Key`, and the request takes effect only once.
 //!
-//! The key becomes the ids of the commands that the request proposes. The state remembers the
-//! answer to each id for a day, so a repeated command answers as it did the first time.
+//! The IDs of the request's commands are derived from the key. The state stores the result for each
+//! ID for one day, so a repeated command returns its first result.
 
 use crate::Context;
 use crate::error::AppError;
@@ -15,27 +15,26 @@ use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
 
-/// Bytes of a request id that say whose key it is.
+/// Bytes of a request ID that identify the key and its owner.
 const KEY_BYTES: usize = 8;
-/// Bytes that say what was asked for. The last two count the commands of one request.
+/// Bytes that identify the request's content. The last two bytes of the ID number its commands.
 const CONTENT_BYTES: usize = 6;
-/// From this cluster version on, ids say when the accounts were made: their names are given again. Before,
-/// they must be those that nodes of earlier releases make.
+/// From this cluster version on, IDs include the creation times of the accounts, because account
+/// names can be reused. In older clusters, IDs must match those from nodes of earlier releases.
 const DATED_LEVEL: u32 = 9;
 
-/// When the caller's own account was made, and the one that they act in.
-type Made = [Timestamp; 2];
+/// The creation times of the caller's own account and of the account in which the caller acts.
+type CreationTimes = [Timestamp; 2];
 
-/// What a request asks for, as far as a repetition must be the same.
+/// The parts of a request that must be the same in a retry.
 #[derive(Debug, Clone, Copy)]
 pub struct Content<'a> {
     /// Method and path with the query.
     pub target: &'a str,
-    /// The body.
     pub body: &'a [u8],
 }
 
-/// A repeatable request being answered.
+/// The current request's idempotency key.
 #[derive(Debug, Clone)]
 pub struct Repeat {
     prefix: [u8; KEY_BYTES + CONTENT_BYTES],
@@ -50,7 +49,7 @@ tokio::task_local! {
 fn short_hash<const N: usize>(parts: &[&[u8]]) -> [u8; N] {
     let mut hash = Sha256::new();
     for part in parts {
-        // With their lengths: no two lists of parts are the same bytes.
+        // The length prefix keeps different lists of parts from having the same encoding.
         hash.update((part.len() as u64).to_be_bytes());
         hash.update(part);
     }
@@ -60,29 +59,34 @@ fn short_hash<const N: usize>(parts: &[&[u8]]) -> [u8; N] {
     bytes
 }
 
-/// Whether ids say when the accounts were made, in a cluster that has version `level` since `since`. A
-/// request that `is_known` by an id without that was first sent before the upgrade was finalized. It keeps
-/// that id, so that it happens once, unless an account is newer.
-fn is_dated(level: u32, since: Timestamp, made: Made, is_known: bool) -> bool {
-    level >= DATED_LEVEL && (!is_known || made.iter().any(|at| *at > since))
+/// Returns true if IDs include the creation times, in a cluster that reached version `level` at
+/// `since`. A request that `is_known` by an ID without them was first sent before the upgrade was
+/// finalized. It keeps that ID, so that it takes effect once, unless an account is newer.
+fn is_dated(level: u32, since: Timestamp, created: CreationTimes, is_known: bool) -> bool {
+    level >= DATED_LEVEL && (!is_known || created.iter().any(|at| *at > since))
 }
 
 impl Repeat {
-    fn new(identity: &Identity, made: Option<Made>, key: &str, content: &Content<'_>) -> Self {
-        // Whose it is goes into the key: nobody can meet or guess another account's answers.
+    fn new(
+        identity: &Identity,
+        created: Option<CreationTimes>,
+        key: &str,
+        content: &Content<'_>,
+    ) -> Self {
+        // The owner is part of the ID, so that no account can collide with or guess another's results.
         let (home, acting) = (identity.home.0.as_bytes(), identity.account.0.as_bytes());
-        let times: Vec<[u8; 8]> = made.iter().flatten().map(|at| at.0.to_be_bytes()).collect();
+        let times: Vec<[u8; 8]> = created.iter().flatten().map(|at| at.0.to_be_bytes()).collect();
         let mut parts = vec![home, acting, identity.user.as_bytes(), key.as_bytes()];
         parts.extend(times.iter().map(|time| time.as_slice()));
-        let whose = short_hash::<KEY_BYTES>(&parts);
+        let owner_prefix = short_hash::<KEY_BYTES>(&parts);
         let what = short_hash::<CONTENT_BYTES>(&[content.target.as_bytes(), content.body]);
         let mut prefix = [0; KEY_BYTES + CONTENT_BYTES];
-        prefix[..KEY_BYTES].copy_from_slice(&whose);
+        prefix[..KEY_BYTES].copy_from_slice(&owner_prefix);
         prefix[KEY_BYTES..].copy_from_slice(&what);
         Self { prefix, count: Arc::default(), is_repeated: false }
     }
 
-    fn whose(&self) -> [u8; KEY_BYTES] {
+    fn owner_prefix(&self) -> [u8; KEY_BYTES] {
         let mut key = [0; KEY_BYTES];
         key.copy_from_slice(&self.prefix[..KEY_BYTES]);
         key
@@ -96,29 +100,29 @@ impl Repeat {
         RequestId(id)
     }
 
-    /// Whether this request was answered before.
+    /// Returns true if the request has been processed before.
     #[must_use]
     pub fn is_repeated(&self) -> bool {
         self.is_repeated
     }
 
-    /// Does `work` as this request.
+    /// Runs `work` as this request.
     pub async fn scope<F: Future>(self, work: F) -> F::Output {
         REPEAT.scope(self, work).await
     }
 }
 
-/// The id of the next command of the request that is being answered, if that is repeatable.
+/// Returns the ID for the current request's next command, if the request has a key.
 pub(crate) fn next_id() -> Option<RequestId> {
     REPEAT.try_with(Repeat::next_id).ok()
 }
 
-/// Whether the request that is being answered was answered before: what it makes may exist.
+/// Returns true if the current request is a retry. The object that it creates may then exist.
 pub(crate) fn is_repeated() -> bool {
     REPEAT.try_with(|repeat| repeat.is_repeated).unwrap_or(false)
 }
 
-/// Looks up what became of a key. The state must be up to date ([`Context::confirm`]).
+/// Looks up an idempotency key. The state must be up to date ([`Context::confirm`]).
 ///
 /// # Errors
 /// 422 when the key was used for another request.
@@ -128,19 +132,19 @@ pub fn repeat(
     key: &str,
     content: &Content<'_>,
 ) -> Result<Repeat, AppError> {
-    let look_up = |made: Option<Made>| -> Result<(Repeat, Vec<RequestId>), AppError> {
-        let repeat = Repeat::new(caller, made, key, content);
-        let whose = repeat.whose();
-        Ok((repeat, cx.handle().read(|view| request::beginning(view, &whose))?))
+    let look_up = |created: Option<CreationTimes>| -> Result<(Repeat, Vec<RequestId>), AppError> {
+        let repeat = Repeat::new(caller, created, key, content);
+        let owner_prefix = repeat.owner_prefix();
+        Ok((repeat, cx.handle().read(|view| request::beginning(view, &owner_prefix))?))
     };
-    let made = [
+    let created = [
         cx.account_key(&caller.home)?.created_at.unwrap_or_default(),
         cx.account_key(&caller.account)?.created_at.unwrap_or_default(),
     ];
     let version = cx.handle().read(version::version)?;
     let (mut repeat, mut known) = look_up(None)?;
-    if version.is_some_and(|it| is_dated(it.level, it.since, made, !known.is_empty())) {
-        (repeat, known) = look_up(Some(made))?;
+    if version.is_some_and(|it| is_dated(it.level, it.since, created, !known.is_empty())) {
+        (repeat, known) = look_up(Some(created))?;
     }
     if known.iter().any(|id| !id.0.starts_with(&repeat.prefix)) {
         let text = "this Idempotency-Key was used for another request";
@@ -193,19 +197,19 @@ mod tests {
     }
 
     #[test]
-    fn ids_differ_by_when_either_account_was_made() {
+    fn ids_depend_on_both_creation_times() {
         let content = Content { target: "t", body: b"" };
-        let whose = |made: Option<[i64; 2]>| {
-            Repeat::new(&identity("a", "x"), made.map(|it| it.map(Timestamp)), "k", &content)
-                .whose()
+        let owner_prefix = |created: Option<[i64; 2]>| {
+            Repeat::new(&identity("a", "x"), created.map(|it| it.map(Timestamp)), "k", &content)
+                .owner_prefix()
         };
         assert_eq!(
-            whose(None),
+            owner_prefix(None),
             [235, 103, 44, 184, 30, 158, 72, 230],
             "what earlier releases make"
         );
         for other in [None, Some([3, 2]), Some([1, 3])] {
-            assert_ne!(whose(Some([1, 2])), whose(other));
+            assert_ne!(owner_prefix(Some([1, 2])), owner_prefix(other));
         }
     }
 
@@ -219,7 +223,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_inside_of_a_scope_there_are_ids() {
+    async fn ids_exist_only_inside_a_scope() {
         assert!(next_id().is_none() && !is_repeated());
         let content = Content { target: "t", body: b"" };
         let repeat = Repeat::new(&identity("a", "x"), None, "k", &content);

@@ -1,4 +1,4 @@
-//! Forms of names that the contract fixes.
+//! Validates names, email addresses and times as the contract defines them.
 
 use crate::error::AppError;
 use crate::limits::NAME_BYTES_MAX;
@@ -19,7 +19,6 @@ fn has_form(name: &str, marks: &[u8]) -> bool {
         && middle.iter().all(|byte| byte.is_ascii_alphanumeric() || marks.contains(byte))
 }
 
-/// Refuses what is not the name of an account.
 pub(crate) fn check_account_name(name: &str) -> Result<(), AppError> {
     if has_form(name, ACCOUNT_MARKS) {
         return Ok(());
@@ -30,7 +29,6 @@ pub(crate) fn check_account_name(name: &str) -> Result<(), AppError> {
     ))
 }
 
-/// Refuses what is not the name of a user.
 pub(crate) fn check_user_name(name: &str) -> Result<(), AppError> {
     if has_form(name, USER_MARKS) && name != "_api_key" {
         return Ok(());
@@ -41,7 +39,6 @@ pub(crate) fn check_user_name(name: &str) -> Result<(), AppError> {
     ))
 }
 
-/// Refuses what is not an e-mail address in the contract's form.
 pub(crate) fn check_email(email: &str) -> Result<(), AppError> {
     let local_byte = |b: u8| b.is_ascii_alphanumeric() || b"!#$%&'*+/=?^_`{|}~-.".contains(&b);
     let label = |label: &str| {
@@ -63,9 +60,9 @@ pub(crate) fn check_email(email: &str) -> Result<(), AppError> {
     Err(AppError::invalid("email is not a valid email address"))
 }
 
-/// Reads an RFC 3339 time of a request.
+/// Parses an RFC 3339 time from a query parameter.
 pub(crate) fn time(name: &str, text: &str) -> Result<Timestamp, AppError> {
-    // A `+` of a time zone that was not encoded arrives as a blank.
+    // An unencoded `+` in the time zone arrives as a space.
     text.replace(' ', "+")
         .parse()
         .or_else(|_| text.parse())

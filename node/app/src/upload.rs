@@ -1,5 +1,4 @@
-//! A file that arrives in pieces: written to disk as it comes, counted, hashed, and gone when it
-//! is not used.
+//! Uploads that are streamed to a temporary file, with a size limit and a checksum.
 
 pub mod document;
 
@@ -22,7 +21,7 @@ use tokio::fs::File;
 use tokio::io::AsyncWriteExt as _;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// A file being received. Dropping it removes what was written and makes room for another.
+/// A file being received. Dropping it deletes the file and releases its slot.
 pub struct Upload {
     path: PathBuf,
     file: File,
@@ -30,22 +29,19 @@ pub struct Upload {
     bytes: u64,
     kind: Kind,
     disk: Disk,
-    /// Bytes at which the disk is looked at again.
-    look_at: u64,
-    /// Of a feed upload. Documents are limited by [`Limits`].
+    /// The size at which to check the disk reserve again.
+    next_disk_check: u64,
+    /// Only a feed upload holds a slot. Documents are limited by [`Limits`].
     _slot: Option<OwnedSemaphorePermit>,
 }
 
-/// What is received.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     /// A generation of advisory data.
     Feeds,
-    /// A VEX document.
     Vex,
-    /// An SBOM.
     Sbom,
-    /// The list of files that comes with one.
+    /// The file list that accompanies an SBOM.
     Contents,
     /// A Kubernetes or ECS inventory report.
     Inventory,
@@ -75,12 +71,12 @@ impl Kind {
     }
 }
 
-/// Tells whether the disk is filled up to its reserve.
+/// Returns true if free disk space is down to the reserve.
 type Disk = Arc<dyn Fn() -> bool + Send + Sync>;
 
 impl Drop for Upload {
     fn drop(&mut self) {
-        // A file that is not there needs no removing.
+        // The file may already have been moved or deleted.
         let _ = std::fs::remove_file(&self.path);
     }
 }
@@ -97,28 +93,31 @@ fn failed(path: &Path, error: &std::io::Error) -> AppError {
 }
 
 impl Upload {
-    async fn begin(slots: &Arc<Semaphore>, folder: PathBuf, disk: Disk) -> Result<Self, AppError> {
+    async fn begin(
+        slots: &Arc<Semaphore>,
+        directory: PathBuf,
+        disk: Disk,
+    ) -> Result<Self, AppError> {
         let busy = |_| AppError::Busy { retry_after_s: 30 };
         let slot = Arc::clone(slots).try_acquire_owned().map_err(busy)?;
-        Self::begin_in(Some(slot), Kind::Feeds, folder, disk).await
+        Self::begin_in(Some(slot), Kind::Feeds, directory, disk).await
     }
 
     async fn begin_in(
         slot: Option<OwnedSemaphorePermit>,
         kind: Kind,
-        folder: PathBuf,
+        directory: PathBuf,
         disk: Disk,
     ) -> Result<Self, AppError> {
         if disk() {
             return Err(disk_full());
         }
-        // Whole in one piece of work: when the caller goes away, its result is dropped, and with
-        // it the file and the slot.
-        crate::blocking(move || Self::open(&folder, disk, kind, slot)).await?
+        // One blocking task, so that the file and the slot are dropped if the request is canceled.
+        crate::blocking(move || Self::open(&directory, disk, kind, slot)).await?
     }
 
     fn open(
-        folder: &Path,
+        directory: &Path,
         disk: Disk,
         kind: Kind,
         slot: Option<OwnedSemaphorePermit>,
@@ -128,36 +127,32 @@ impl Upload {
             AppError::internal(format!("failed to generate random bytes: {error}"))
         })?;
         let name: String = name.iter().map(|byte| format!("{byte:02x}")).collect();
-        let path = folder.join(name);
-        std::fs::create_dir_all(folder).map_err(|error| failed(folder, &error))?;
+        let path = directory.join(name);
+        std::fs::create_dir_all(directory).map_err(|error| failed(directory, &error))?;
         let file = std::fs::File::create_new(&path).map_err(|error| failed(&path, &error))?;
-        let (hash, look_at) = (Sha256::new(), UPLOAD_DISK_LOOK_BYTES);
+        let (hash, next_disk_check) = (Sha256::new(), UPLOAD_DISK_LOOK_BYTES);
         let file = File::from_std(file);
-        Ok(Self { path, file, hash, bytes: 0, kind, disk, look_at, _slot: slot })
+        Ok(Self { path, file, hash, bytes: 0, kind, disk, next_disk_check, _slot: slot })
     }
 
-    /// Takes the next piece.
-    ///
-    /// # Errors
-    /// 413 over the limit, 507 when the disk is full up to the reserve.
-    pub async fn write(&mut self, piece: &[u8]) -> Result<(), AppError> {
-        self.bytes = self.bytes.saturating_add(piece.len() as u64);
+    /// Appends a chunk. Fails with 413 over the size limit, and with 507 at the disk reserve.
+    pub async fn write(&mut self, chunk: &[u8]) -> Result<(), AppError> {
+        self.bytes = self.bytes.saturating_add(chunk.len() as u64);
         self.kind.check(self.bytes)?;
-        if self.bytes >= self.look_at {
-            self.look_at = self.bytes.saturating_add(UPLOAD_DISK_LOOK_BYTES);
+        if self.bytes >= self.next_disk_check {
+            self.next_disk_check = self.bytes.saturating_add(UPLOAD_DISK_LOOK_BYTES);
             if (self.disk)() {
                 return Err(disk_full());
             }
         }
-        self.hash.update(piece);
-        self.file.write_all(piece).await.map_err(|error| failed(&self.path, &error))
+        self.hash.update(chunk);
+        self.file.write_all(chunk).await.map_err(|error| failed(&self.path, &error))
     }
 
-    /// Ends the upload; the file is complete and readable afterwards, until `self` is dropped.
+    /// Finishes the upload. The file remains readable until `self` is dropped.
     ///
     /// # Errors
-    /// 400 when it is empty or its sha256 is not `expected` (hex digits, with or without
-    /// `sha256:`).
+    /// 400 if the file is empty or its SHA-256 is not `expected` (hex, with an optional `sha256:`).
     pub(crate) async fn finish(&mut self, expected: Option<&str>) -> Result<(), AppError> {
         self.file.flush().await.map_err(|error| failed(&self.path, &error))?;
         if self.bytes == 0 {
@@ -177,11 +172,11 @@ impl Upload {
     }
 }
 
-/// Begins to receive a generation of advisory data. The permission is checked before the first
-/// byte is taken.
+/// Starts to receive a generation of advisory data. The permission is checked before the first
+/// byte is read.
 ///
 /// # Errors
-/// 403, 503 when too many uploads are running, 507 when the disk is full up to the reserve.
+/// 503 if too many uploads are running, and 507 at the disk reserve.
 pub async fn receive_feeds(cx: &Context, caller: &Identity) -> Result<Upload, AppError> {
     cx.allow_system(caller, Permission::UpdateFeeds)?;
     Upload::begin(&cx.uploads, upload_dir(cx), disk(cx)).await
@@ -196,14 +191,14 @@ fn upload_dir(cx: &Context) -> PathBuf {
     cx.handle().data_dir().root().join("uploads")
 }
 
-/// Removes what uploads of an earlier process left behind.
+/// Deletes the uploads that an earlier process left behind.
 pub(crate) fn delete_stale_uploads(cx: &Context) {
-    let folder = upload_dir(cx);
-    match std::fs::remove_dir_all(&folder) {
+    let directory = upload_dir(cx);
+    match std::fs::remove_dir_all(&directory) {
         Ok(()) => {}
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
         Err(error) => {
-            tracing::warn!(%error, path = %folder.display(), "failed to remove old uploads");
+            tracing::warn!(%error, path = %directory.display(), "failed to remove old uploads");
         }
     }
 }
@@ -213,8 +208,8 @@ mod tests {
     use super::*;
     use std::sync::atomic::{AtomicBool, Ordering};
 
-    fn files(folder: &Path) -> usize {
-        std::fs::read_dir(folder).unwrap().count()
+    fn files(directory: &Path) -> usize {
+        std::fs::read_dir(directory).unwrap().count()
     }
 
     #[tokio::test]
@@ -229,7 +224,7 @@ mod tests {
         drop(upload);
         assert_eq!((files(dir.path()), slots.available_permits()), (0, 1));
 
-        // A request that goes away while the file is made, or just after.
+        // The request is canceled during or just after the creation of the file.
         let mut opening = Box::pin(begin());
         let first = std::future::poll_fn(|cx| std::task::Poll::Ready(opening.as_mut().poll(cx)));
         let answer = first.await;
@@ -247,20 +242,20 @@ mod tests {
         let is_low = Arc::new(AtomicBool::new(false));
         let seen = Arc::clone(&is_low);
         let disk: Disk = Arc::new(move || seen.load(Ordering::Relaxed));
-        let folder = || dir.path().to_owned();
-        let mut upload = Upload::begin(&slots, folder(), Arc::clone(&disk)).await.unwrap();
-        let piece = vec![0; 1 << 20];
-        upload.write(&piece).await.unwrap();
+        let directory = || dir.path().to_owned();
+        let mut upload = Upload::begin(&slots, directory(), Arc::clone(&disk)).await.unwrap();
+        let chunk = vec![0; 1 << 20];
+        upload.write(&chunk).await.unwrap();
         is_low.store(true, Ordering::Relaxed);
         let mut outcome = Ok(());
         for _ in 0..UPLOAD_DISK_LOOK_BYTES >> 20 {
-            outcome = outcome.and(upload.write(&piece).await);
+            outcome = outcome.and(upload.write(&chunk).await);
         }
         let error = outcome.unwrap_err();
         assert_eq!((error.status(), error.code()), (507, "disk_full"));
         drop(upload);
         assert_eq!(files(dir.path()), 0);
-        let error = Upload::begin(&slots, folder(), disk).await.err().unwrap();
+        let error = Upload::begin(&slots, directory(), disk).await.err().unwrap();
         assert_eq!((error.status(), slots.available_permits()), (507, 1));
     }
 }

@@ -1,21 +1,15 @@
-//! The REST API, built on the use cases of `kedge-app`. Each API family has a directory: `anchore`
-//! for `/v2` as the contract defines it, `kedge` for the native `/kedge/v1`, and `harbor` for Harbor's
-//! scanner adapter API. `v1` translates Anchore Engine requests to `/v2`, and `frame` contains the
-//! code that all families share.
+//! The HTTP server for the handlers of `kedge-app`: the Anchore API (`/v2`), the native API
+//! (`/kedge/v1`) and Harbor's scanner adapter API. `frame` contains the middleware, and `v1` translates
+//! Anchore Engine requests to `/v2`.
 //!
 //! A request passes through these stages, in order:
 //!
 //! 1. `observe` assigns the request ID, opens the span, records metrics and catches panics.
 //! 2. `table` selects the route from the operations that `kedge-api` declares.
 //! 3. `guard` checks the concurrency limit, state freshness, credentials, permission and media type.
-//! 4. `dispatch` decodes the path, query and JSON body into the operation's type, calls the handler,
-//!    and encodes the result with the route's status.
+//! 4. `handler` passes the request to the operation's handler, and converts the response.
 //!
-//! Each operation has exactly one handler; a missing handler is a compile error. A handler only
-//! converts between API types and application types. It destructures its operation, query and body
-//! without `..`, so the compiler reports a parameter that the handler ignores.
-//!
-//! Only this crate uses axum. It must not access stores, the cluster or actors directly.
+//! This crate contains no feature code. It must not access stores, the cluster or actors directly.
 
 pub mod limits;
 mod options;
@@ -48,16 +42,16 @@ use kedge_app::system::support;
 use prometheus_client::registry::Registry;
 use tower::BoxError;
 
-/// How the errors of a face are written.
-fn error_body(face: ApiFamily) -> ErrorBody {
-    match face {
+/// Returns the error format of an API.
+fn error_body(family: ApiFamily) -> ErrorBody {
+    match family {
         ApiFamily::Anchore => frame::anchore_errors::error_body,
         ApiFamily::Kedge => problem_body,
         ApiFamily::Harbor => frame::harbor::error_body,
     }
 }
 
-/// The interface: what answers requests. Cheap to clone.
+/// The REST API as a service. Cheap to clone.
 #[derive(Clone)]
 pub struct Interface {
     server: Server,
@@ -66,16 +60,15 @@ pub struct Interface {
 }
 
 impl Interface {
-    /// Over these use cases. `registry` holds the metrics of the other parts of the node and should
-    /// have the prefix `kedge`.
+    /// `registry` holds the metrics of the node's other parts, and should have the prefix `kedge`.
     #[must_use]
     pub fn new(app: Context, registry: Registry, options: &Options) -> Self {
         let metrics = Metrics::new(registry);
-        let told = metrics.clone();
+        let scraped = metrics.clone();
         support::set_metrics(
             &app,
             Box::new(move |app| {
-                let metrics = told.clone();
+                let metrics = scraped.clone();
                 Box::pin(async move { metrics.scrape(&app).await })
             }),
         );
@@ -84,14 +77,13 @@ impl Interface {
         Self { server, router, source: Source::default() }
     }
 
-    /// The same for requests that come from there: guessing of passwords is slowed down by its
-    /// source, and cookies are protected as far as the way there allows.
+    /// Returns the service for one connection. Its address is used to throttle password guessing, and its
+    /// encryption determines the attributes of cookies.
     #[must_use]
     pub fn to(&self, source: Source) -> Self {
         Self { source, ..self.clone() }
     }
 
-    /// Answers a request.
     pub fn answer<B>(&self, request: Request<B>) -> BoxFuture<'static, Response>
     where
         B: HttpBody<Data = Bytes> + Send + 'static,

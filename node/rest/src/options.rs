@@ -4,18 +4,17 @@ use crate::frame::proxy::parse;
 use crate::limits::{REQUEST_TIMEOUT, REQUESTS_MAX};
 use serde::{Deserialize, Serialize};
 
-/// How requests are served. Field names are the keys of the configuration file.
+/// Field names are keys of the configuration file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Options {
-    /// Reads worked on at a time, and again as many changes; more are answered with 503, and an
-    /// account with more than half of them with 429. Verdicts have a quarter of this of their own;
-    /// health, metrics and the cluster are outside.
+    /// Limit for concurrent reads, and separately for writes. Further requests get 503, and an account
+    /// with more than half gets 429. Verdicts have their own limit of a quarter of this value. Health,
+    /// metrics and cluster requests do not count.
     pub requests_max: usize,
-    /// How long an ordinary request may take, in seconds.
     pub request_timeout_s: u64,
-    /// Addresses and networks (`address/prefix`) of proxies that tell in `X-Forwarded-For` and
-    /// `X-Forwarded-Proto` for whom they ask.
+    /// Addresses and networks (`address/prefix`) of the proxies whose `X-Forwarded-For` and
+    /// `X-Forwarded-Proto` headers are trusted.
     pub trusted_proxies: Vec<String>,
 }
 

@@ -1,6 +1,6 @@
-//! What a node answers while it comes up: that it lives, and why it is not ready.
+//! Responses during startup: the node is live, and reports why it is not ready.
 //!
-//! A load balancer that got no answer would wait for its time-out, and so would clients.
+//! Without a response, load balancers and clients would wait for their timeouts.
 
 use crate::frame::anchore_errors::error_body;
 use crate::frame::errors::app_failure;
@@ -13,17 +13,16 @@ use kedge_app::error::{AppError, Outage};
 use parking_lot::Mutex;
 use std::sync::Arc;
 
-/// Answers requests of a node that has no state yet. Cheap to clone; all clones say the same.
+/// Serves requests while the node has no state yet. Clones share the status text.
 #[derive(Debug, Clone, Default)]
 pub struct Starting(Arc<Mutex<String>>);
 
 impl Starting {
-    /// What the node is doing now, for people.
+    /// Sets the text that describes the current startup step.
     pub fn say(&self, what: impl Into<String>) {
         *self.0.lock() = what.into();
     }
 
-    /// Answers a request.
     pub fn answer<B>(&self, request: &Request<B>) -> Response {
         let what = self.0.lock().clone();
         let path = request.uri().path();
@@ -34,7 +33,7 @@ impl Starting {
                 let text = format!("[-] starting {what}\nnot ready\n");
                 (StatusCode::SERVICE_UNAVAILABLE, text).into_response()
             }
-            // Also `/health`: whoever waits for that goes on with requests.
+            // Includes `/health`, because a script that waits for it sends requests next.
             None => {
                 if let Some(later) = while_starting(path) {
                     return later;

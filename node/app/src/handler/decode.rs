@@ -97,12 +97,12 @@ fn merged(query: &str) -> Result<String, AppError> {
     Ok(url::form_urlencoded::Serializer::new(String::new()).extend_pairs(&merged).finish())
 }
 
-/// A word of a request that is none of the known ones.
+/// The error for a path parameter that is not one of the `known` values.
 pub(crate) fn unknown(what: &str, known: &[&str]) -> AppError {
     AppError::Malformed(format!("path: unknown {what}; expected one of {}", known.join(", ")))
 }
 
-/// Refuses arrays in the place of objects: the reader would take their elements for properties.
+/// Rejects an array in place of an object. Serde would read its items as the fields, in order.
 fn check_objects<T: Serialize>(bytes: &[u8], body: &T) -> Result<(), AppError> {
     let unreadable = |error: serde_json::Error| AppError::Malformed(cut(&error.to_string()));
     let sent: Value = serde_json::from_slice(bytes).map_err(unreadable)?;
@@ -117,8 +117,8 @@ fn check_objects<T: Serialize>(bytes: &[u8], body: &T) -> Result<(), AppError> {
     }
 }
 
-/// The place of the first array that was read as an object. Both values come from the reader, whose
-/// depth is bounded.
+/// Returns the path of the first array that was read as an object. The JSON parser limits the depth
+/// of both values.
 fn array_for_object(sent: &Value, read: &Value) -> Option<String> {
     match (sent, read) {
         (Value::Array(_), Value::Object(_)) => Some(String::new()),
@@ -129,7 +129,7 @@ fn array_for_object(sent: &Value, read: &Value) -> Option<String> {
     }
 }
 
-/// Reads a JSON document; a mistake is told with its place.
+/// Parses a JSON document. An error includes the path of the invalid value.
 pub(crate) fn parse_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, AppError> {
     let mut reader = serde_json::Deserializer::from_slice(bytes);
     let value = serde_path_to_error::deserialize(&mut reader).map_err(|error| {
@@ -140,7 +140,7 @@ pub(crate) fn parse_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, AppErro
     Ok(value)
 }
 
-/// Reads a time of a body.
+/// Parses an RFC 3339 time from a body.
 pub(crate) fn time(name: &str, text: &str) -> Result<Timestamp, AppError> {
     text.parse().map_err(|error| AppError::Malformed(format!("'{name}': {error}")))
 }
@@ -153,7 +153,7 @@ mod tests {
     use kedge_api::anchore::images::{DeleteImagesQuery, ImageAnalysisRequest, ListImagesQuery};
     use kedge_api::anchore::policies::PolicyUpdateRequest;
 
-    fn mistake<T: DeserializeOwned>(result: Result<T, AppError>) -> String {
+    fn error_text<T: DeserializeOwned>(result: Result<T, AppError>) -> String {
         match result {
             Err(AppError::Malformed(text)) => text,
             Err(other) => panic!("{other:?}"),
@@ -162,8 +162,8 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_in_bodies_are_told_with_their_place() {
-        let read = |text: &str| mistake(parse_json::<ImageAnalysisRequest>(text.as_bytes()));
+    fn body_errors_name_the_field() {
+        let read = |text: &str| error_text(parse_json::<ImageAnalysisRequest>(text.as_bytes()));
         assert_eq!(
             read(r#"{"source":{"tag":{}}}"#),
             "'pull_string' is a required property - 'source.tag'"
@@ -178,14 +178,14 @@ mod tests {
     }
 
     #[test]
-    fn arrays_are_no_objects() {
+    fn an_array_is_not_accepted_as_an_object() {
         let check = |text: &str| {
             let body: ImageAnalysisRequest = parse_json(text.as_bytes()).unwrap();
             check_objects(text.as_bytes(), &body)
         };
         assert!(check(r#"{"source":{"tag":{"pull_string":"a"}}}"#).is_ok());
-        assert!(mistake(check("[]")).contains("must be an object"));
-        let text = mistake(check(r#"{"source":{"tag":["a"]}}"#));
+        assert!(error_text(check("[]")).contains("must be an object"));
+        let text = error_text(check(r#"{"source":{"tag":["a"]}}"#));
         assert!(text.contains("'source.tag'"), "{text}");
     }
 
@@ -209,14 +209,16 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_in_queries_name_the_parameter() {
-        let text = mistake(read_query::<DeleteImagesQuery>(""));
+    fn query_errors_name_the_parameter() {
+        let text = error_text(read_query::<DeleteImagesQuery>(""));
         assert_eq!(text, "Missing query parameter 'image_digests'");
-        let text = mistake(read_query::<ListEventsQuery>("limit=many"));
+        let text = error_text(read_query::<ListEventsQuery>("limit=many"));
         assert!(text.contains("limit"), "{text}");
-        let text = mistake(read_query::<ListImagesQuery>("history=perhaps"));
+        let text = error_text(read_query::<ListImagesQuery>("history=perhaps"));
         assert!(text.contains("history") && text.contains("boolean"), "{text}");
         let long = format!("full_tag={}", "x".repeat(QUERY_BYTES_MAX));
-        assert!(mistake(read_query::<ListImagesQuery>(&long)).contains("query exceeds the limit"));
+        assert!(
+            error_text(read_query::<ListImagesQuery>(&long)).contains("query exceeds the limit")
+        );
     }
 }

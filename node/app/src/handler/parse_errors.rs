@@ -1,9 +1,8 @@
-//! What is wrong with a request, in words of the interface: the readers of JSON and queries speak of
-//! types of the program.
+//! Rewrites serde's errors, which refer to Rust types, in terms of JSON and query parameters.
 
 use crate::limits::ECHO_CHARS_MAX;
 
-/// A mistake in a JSON body, at `place` (`.` for the whole).
+/// Describes an error in a JSON body at the path `place`, which is `.` for the whole body.
 pub(crate) fn in_body(place: &str, reason: &str) -> String {
     let reason = without_position(reason);
     let whole = place == ".";
@@ -14,15 +13,14 @@ pub(crate) fn in_body(place: &str, reason: &str) -> String {
         });
     }
     let subject = if whole { "the body".to_owned() } else { format!("'{place}'") };
-    cut(&match said(reason) {
-        Some(said) => format!("{subject} {said}"),
+    cut(&match predicate(reason) {
+        Some(predicate) => format!("{subject} {predicate}"),
         None if reason.starts_with("EOF") => "the body is not complete JSON".to_owned(),
         None if is_syntax(reason) => format!("the body is not JSON: {reason}"),
         None => format!("{subject}: {reason}"),
     })
 }
 
-/// A mistake in the query.
 pub(crate) fn in_query(reason: &str) -> String {
     if let Some(name) = missing(reason) {
         return format!("Missing query parameter '{name}'");
@@ -31,13 +29,13 @@ pub(crate) fn in_query(reason: &str) -> String {
         Some((name, rest)) if is_name(name) => (format!("query parameter '{name}'"), rest),
         Some(_) | None => ("the query".to_owned(), reason),
     };
-    cut(&match said(rest) {
-        Some(said) => format!("{name} {said}"),
+    cut(&match predicate(rest) {
+        Some(predicate) => format!("{name} {predicate}"),
         None => format!("{name}: {rest}"),
     })
 }
 
-/// At most as much as an answer repeats of what was sent.
+/// Truncates a message that quotes the request.
 pub fn cut(text: &str) -> String {
     text.chars().take(ECHO_CHARS_MAX).collect()
 }
@@ -46,7 +44,7 @@ fn is_name(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
 }
 
-/// Lines and columns help nobody who did not write the JSON by hand.
+/// Removes the line and column, which are useless for generated JSON.
 fn without_position(reason: &str) -> &str {
     reason.rfind(" at line ").map_or(reason, |at| &reason[..at])
 }
@@ -61,21 +59,21 @@ fn is_syntax(reason: &str) -> bool {
     starts.iter().any(|start| reason.starts_with(start)) || reason.starts_with("key must be")
 }
 
-/// What follows the name of the thing.
-fn said(reason: &str) -> Option<String> {
+/// Returns the part of the message that follows the field's name.
+fn predicate(reason: &str) -> Option<String> {
     if let Some(rest) = reason.strip_prefix("invalid type: ") {
-        let (found, wanted) = rest.rsplit_once(", expected ")?;
-        return Some(format!("must be {}, not {}", wanted_word(wanted), found_word(found)));
+        let (found, expected) = rest.rsplit_once(", expected ")?;
+        return Some(format!("must be {}, not {}", expected_type(expected), found_value(found)));
     }
     if let Some(rest) = reason.strip_prefix("invalid value: ") {
-        let (found, wanted) = rest.rsplit_once(", expected ")?;
-        return Some(format!("must be {}, not {}", wanted_word(wanted), found_word(found)));
+        let (found, expected) = rest.rsplit_once(", expected ")?;
+        return Some(format!("must be {}, not {}", expected_type(expected), found_value(found)));
     }
     if let Some(rest) = reason.strip_prefix("unknown variant `") {
-        let (found, wanted) = rest.split_once("`, expected ")?;
-        let wanted = wanted.strip_prefix("one of ").unwrap_or(wanted);
-        let wanted = wanted.replace("` or `", ", ").replace('`', "");
-        return Some(format!("must be one of {wanted}, not '{found}'"));
+        let (found, expected) = rest.split_once("`, expected ")?;
+        let expected = expected.strip_prefix("one of ").unwrap_or(expected);
+        let expected = expected.replace("` or `", ", ").replace('`', "");
+        return Some(format!("must be one of {expected}, not '{found}'"));
     }
     if let Some(rest) = reason.strip_prefix("unknown field `") {
         let (found, known) = rest.split_once('`')?;
@@ -96,8 +94,8 @@ fn said(reason: &str) -> Option<String> {
     }
 }
 
-fn wanted_word(wanted: &str) -> &str {
-    match wanted {
+fn expected_type(expected: &str) -> &str {
+    match expected {
         "a string" | "a borrowed string" => "text",
         "a boolean" => "true or false",
         "a sequence" => "a list",
@@ -105,13 +103,13 @@ fn wanted_word(wanted: &str) -> &str {
         "u8" | "u16" | "u32" | "u64" | "usize" => "a whole number from 0",
         "i8" | "i16" | "i32" | "i64" | "isize" => "a whole number",
         "f32" | "f64" => "a number",
-        _ if wanted.starts_with("struct ") => "an object",
-        _ if wanted.contains("enum ") => "one of the allowed values",
-        _ => wanted,
+        _ if expected.starts_with("struct ") => "an object",
+        _ if expected.contains("enum ") => "one of the allowed values",
+        _ => expected,
     }
 }
 
-fn found_word(found: &str) -> String {
+fn found_value(found: &str) -> String {
     let (kind, value) = found.split_once(' ').unwrap_or((found, ""));
     match kind {
         "integer" => format!("the number {}", value.trim_matches('`')),
@@ -119,7 +117,7 @@ fn found_word(found: &str) -> String {
             format!("the number {}", value.trim_start_matches("point ").trim_matches('`'))
         }
         "boolean" => value.trim_matches('`').to_owned(),
-        // Not which: it may be a password in the wrong place.
+        // The value is omitted, because it may be a password in the wrong field.
         "string" => "text".to_owned(),
         "map" => "an object".to_owned(),
         "sequence" => "a list".to_owned(),
@@ -154,14 +152,14 @@ mod tests {
         parts: Vec<Value>,
     }
 
-    fn mistake(text: &str) -> String {
+    fn error_text(text: &str) -> String {
         let mut reader = serde_json::Deserializer::from_str(text);
         let error = serde_path_to_error::deserialize::<_, Thing>(&mut reader).unwrap_err();
         in_body(&error.path().to_string(), &error.inner().to_string())
     }
 
     #[test]
-    fn mistakes_are_told_to_people() {
+    fn body_errors_use_json_terms() {
         for (text, expect) in [
             (r#"{"name":7}"#, "'name' must be text, not the number 7"),
             (r#"{"name":"a","count":"7"}"#, "'count' must be a whole number from 0, not text"),
@@ -182,9 +180,9 @@ mod tests {
             (r#"{"name":"a""#, "the body is not complete JSON"),
             ("name=a", "the body is not JSON: expected ident"),
         ] {
-            assert_eq!(mistake(text), expect, "{text}");
+            assert_eq!(error_text(text), expect, "{text}");
         }
-        let unknown = mistake(r#"{"name":"a","nmae":"b"}"#);
+        let unknown = error_text(r#"{"name":"a","nmae":"b"}"#);
         assert!(
             unknown.contains("has no field 'nmae'; expected one of 'name', 'count'"),
             "{unknown}"
@@ -192,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_in_queries_are_too() {
+    fn query_errors_use_plain_terms() {
         for (reason, expect) in [
             ("missing field `tag`", "Missing query parameter 'tag'"),
             (

@@ -93,7 +93,6 @@ pub struct DocumentUpload {
     kind: Kind,
     group: Arc<Group>,
     hash: Sha256,
-    /// Bytes received.
     bytes: u64,
     /// Drops the file list of an SBOM.
     sieve: Option<Sieve>,
@@ -102,17 +101,14 @@ pub struct DocumentUpload {
 }
 
 impl DocumentUpload {
-    /// Takes the next piece.
-    ///
-    /// # Errors
-    /// 413 over the limit, 507 when the disk is full up to the reserve.
-    pub async fn write(&mut self, piece: &[u8]) -> Result<(), AppError> {
-        self.hash.update(piece);
-        self.bytes = self.bytes.saturating_add(piece.len() as u64);
+    /// Appends a chunk. Fails with 413 over the size limit, and with 507 at the disk reserve.
+    pub async fn write(&mut self, chunk: &[u8]) -> Result<(), AppError> {
+        self.hash.update(chunk);
+        self.bytes = self.bytes.saturating_add(chunk.len() as u64);
         self.kind.check(self.bytes)?;
         match &mut self.sieve {
-            Some(sieve) => sieve.push(piece, &mut self.small),
-            None => self.small.extend_from_slice(piece),
+            Some(sieve) => sieve.push(chunk, &mut self.small),
+            None => self.small.extend_from_slice(chunk),
         }
         if self.large.is_none() && self.small.len() > DOCUMENT_BYTES_IN_MEMORY {
             self.group.has_large.store(true, Ordering::Relaxed);
@@ -132,7 +128,7 @@ impl DocumentUpload {
         Ok(())
     }
 
-    /// The list of files that comes in the same request.
+    /// Starts to receive the file list that is part of the same request.
     #[must_use]
     pub fn contents(&self) -> Self {
         upload_in(&self.cx, Kind::Contents, Arc::clone(&self.group))
@@ -178,7 +174,7 @@ impl DocumentUpload {
     }
 }
 
-/// A document that was received.
+/// A completely received document.
 pub(crate) struct Received {
     pub(crate) bytes: Vec<u8>,
     /// SHA-256 of the document as it was sent.
@@ -234,13 +230,11 @@ pub async fn admit_large_request(
     LargeRequestPermit { _permits: [user, limits.accounts.acquire(account).await] }
 }
 
-/// Begins to receive an inventory report.
 #[must_use]
 pub fn receive_inventory(cx: &Context) -> DocumentUpload {
     document_upload(cx, Kind::Inventory)
 }
 
-/// Begins to receive a document of a kind.
 pub(crate) fn document_upload(cx: &Context, kind: Kind) -> DocumentUpload {
     upload_in(cx, kind, Arc::default())
 }
@@ -264,7 +258,6 @@ pub(crate) async fn document_turn(cx: &Context, bytes: usize) -> Turn {
     Turn::acquire(if bytes > DOCUMENT_BYTES_IN_MEMORY { large } else { small }).await
 }
 
-/// Parses an uploaded SBOM.
 pub(crate) async fn parse_sbom(
     cx: &Context,
     turn: &Turn,

@@ -1,4 +1,4 @@
-//! Errors of handlers: the union of the shapes that the contract's clients read.
+//! The error format of the Anchore API: the union of the fields that its clients read.
 
 use crate::frame::context::RequestContext;
 use crate::frame::errors::status;
@@ -6,7 +6,7 @@ use axum::response::{IntoResponse, Response};
 use kedge_api::error::{ApiError, ErrorDetail};
 use kedge_app::error::AppError;
 
-/// The class that answers name.
+/// Returns the error class for an HTTP status.
 fn error_type(status: u16) -> &'static str {
     match status {
         400 => "BadRequest",
@@ -28,7 +28,6 @@ fn error_type(status: u16) -> &'static str {
     }
 }
 
-/// An error of a use case in the contract's form.
 pub(crate) fn error_body(error: &AppError) -> Response {
     let code = error.status();
     let mut detail = ErrorDetail { error_codes: Vec::new(), more: error.detail() };

@@ -1,7 +1,7 @@
-//! Concurrency limits: requests of one kind count against one limit, so that a flood of one kind
-//! leaves the others as they are, and each account has a share of it, so that one tenant with slow
-//! requests does not take all. While the processors cannot keep up, reads and changes have lower limits
-//! ([`Load`]). A request over a limit is refused at once.
+//! Concurrency limits. Each kind of request has its own limit, so a flood of one kind does not affect
+//! the others. Each account gets a share of a limit, so one tenant's slow requests cannot exhaust it.
+//! While the CPUs are overloaded, the limits for reads and writes are lower ([`Load`]). A request over
+//! a limit is rejected immediately.
 
 use crate::frame::errors::Failure;
 use crate::frame::load::Load;
@@ -22,17 +22,17 @@ use tokio::time::Instant;
 /// One concurrency limit. Clones share it.
 #[derive(Debug, Clone)]
 pub(crate) struct Limiter {
-    /// How the limit is called when it is reached.
+    /// The limit's name in error messages.
     name: &'static str,
     requests_max: usize,
     permits: Arc<Semaphore>,
-    /// What lowers the limit; `None` for what must get through.
+    /// Lowers the limit under load. `None` for requests that must always get through.
     load: Option<Load>,
     logins: Arc<Shares<u64>>,
     accounts: Arc<Shares<AccountName>>,
 }
 
-/// In the share of an account.
+/// A permit from an account's share.
 pub(crate) type AccountPermit = Share<AccountName>;
 
 impl Limiter {
@@ -43,10 +43,10 @@ impl Limiter {
         Self { name, requests_max, permits, load: None, logins, accounts }
     }
 
-    /// The same limit, lower while the processors cannot keep up, each of which so many requests keep at work.
+    /// Makes the limit depend on the load. `per_processor` requests saturate one CPU.
     fn under(self, load: &Load, per_processor: usize) -> Self {
         let at_work_max = per_processor * available_parallelism().map_or(1, NonZeroUsize::get);
-        // Of logins alone: one script that runs wild must not cut the share of its whole account.
+        // Only per login: one runaway script must not reduce the share of its whole account.
         Self { load: Some(load.clone()), logins: Shares::new(at_work_max), ..self }
     }
 
@@ -54,20 +54,19 @@ impl Limiter {
         self.load.as_ref().map_or(self.requests_max, |load| load.allowed(self.requests_max))
     }
 
-    /// A permit for a request, before it is known whose it is.
+    /// Acquires a permit before the caller is known.
     pub(crate) fn acquire(&self) -> Result<SemaphorePermit<'_>, Failure> {
         self.permits.try_acquire().map_err(|_| Failure::Overloaded { limit: self.name })
     }
 
-    /// A permit in the share of whoever sends this login, whether it is good or not. To refuse a flood must cost
-    /// next to nothing, and checking a login is the most expensive part of many requests.
+    /// Acquires a permit from the share of these credentials, before they are verified. Rejecting a flood
+    /// must be very cheap, and authentication is the most expensive part of many requests.
     pub(crate) fn acquire_as(&self, login: u64) -> Result<Share<u64>, Failure> {
         self.logins
             .take(&login, self.allowed(), Instant::now())
             .ok_or(Failure::App(AppError::AccountOverloaded { limit: self.name }))
     }
 
-    /// A permit in the share of an account.
     pub(crate) fn acquire_for(&self, account: &AccountName) -> Result<AccountPermit, Failure> {
         self.accounts
             .take(account, self.allowed(), Instant::now())
@@ -99,7 +98,7 @@ impl Limits {
         }
     }
 
-    /// What the requests of a route count against.
+    /// Returns the limit that applies to a route.
     pub(crate) fn of(&self, route: &Route) -> Option<Limiter> {
         match route.limit {
             ConcurrencyLimit::Unlimited => None,

@@ -1,4 +1,4 @@
-//! What every part of an answer may want to know of its request.
+//! Task-local information about the current request.
 
 use crate::frame::errors::{ErrorBody, problem_body};
 use kedge_api::routes::{ApiFamily, Route};
@@ -10,27 +10,26 @@ use std::net::IpAddr;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// The request that is being answered.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct RequestContext {
-    /// `Anchore-Request-Id`, given by the client or made here.
+    /// `Anchore-Request-Id`, from the client or generated.
     pub(crate) request_id: String,
 }
 
-/// The same, and what is learnt on the way.
+/// The request, and what the server has learned about it so far.
 struct Current {
     context: RequestContext,
     source: Source,
-    /// The path of the row that answers, for the metrics.
+    /// The path pattern of the matched route, for metrics.
     route: Cell<&'static str>,
-    /// Whether that row is one of the contract, whose clients read errors in its form.
+    /// Whether the route belongs to the Anchore API, whose clients expect its error format.
     is_contract: Cell<bool>,
-    /// How the face of that row writes errors.
+    /// The error format of the route's API.
     error_body: Cell<ErrorBody>,
     login: RefCell<LoginAttempt>,
 }
 
-/// The route of paths outside the table: they are chosen by whoever asks.
+/// The metric label for an unknown path. The path itself is chosen by the client.
 const UNMATCHED: &str = "unmatched";
 
 tokio::task_local! {
@@ -38,8 +37,7 @@ tokio::task_local! {
 }
 
 impl RequestContext {
-    /// Runs `work` as the answer to this request, which comes from there; tells also which route
-    /// answered.
+    /// Runs `work` as this request. Also returns the path pattern of the route that matched.
     pub(crate) fn scope<F: Future>(
         self,
         source: Source,
@@ -52,13 +50,12 @@ impl RequestContext {
         CURRENT.scope(current, async { (work.await, CURRENT.with(|current| current.route.get())) })
     }
 
-    /// The request that is being answered; empty outside of one.
     pub(crate) fn current() -> Self {
         CURRENT.try_with(|current| current.context.clone()).unwrap_or_default()
     }
 }
 
-/// Where the request that is being answered comes from, when the server tells.
+/// Returns the client's address, if it is known.
 pub(crate) fn source() -> Option<IpAddr> {
     CURRENT.try_with(|current| current.source.address).ok().flatten()
 }
@@ -68,20 +65,19 @@ pub(crate) fn client() -> Source {
     CURRENT.try_with(|current| current.source).unwrap_or_default()
 }
 
-/// Takes notice of who logs in.
+/// Records the result of authentication for the audit log.
 pub(crate) fn set_login(login: LoginAttempt) {
-    // Outside of a request nobody asks.
+    // Has no effect outside a request.
     let _ = CURRENT.try_with(|current| current.login.replace(login));
 }
 
-/// Who logged in for the request that is being answered.
 pub(crate) fn login() -> LoginAttempt {
     CURRENT.try_with(|current| current.login.borrow().clone()).unwrap_or_default()
 }
 
-/// Takes notice of the row that answers the request, and of how its face writes errors.
+/// Records the matched route and its error format.
 pub(crate) fn set_route(route: &Route, error_body: ErrorBody) {
-    // Outside of a request nobody counts.
+    // Has no effect outside a request.
     let _ = CURRENT.try_with(|current| {
         current.route.set(route.path);
         current.is_contract.set(route.api_family == ApiFamily::Anchore);
@@ -89,31 +85,30 @@ pub(crate) fn set_route(route: &Route, error_body: ErrorBody) {
     });
 }
 
-/// The path of the row that answers the request.
+/// Returns the path pattern of the matched route.
 pub(crate) fn route() -> &'static str {
     CURRENT.try_with(|current| current.route.get()).unwrap_or(UNMATCHED)
 }
 
-/// Whether the row that answers the request is one of the contract.
+/// Returns true if the matched route belongs to the Anchore API.
 pub(crate) fn is_contract() -> bool {
     CURRENT.try_with(|current| current.is_contract.get()).unwrap_or_default()
 }
 
-/// How errors of the request that is being answered are written.
 pub(crate) fn error_body() -> ErrorBody {
     CURRENT.try_with(|current| current.error_body.get()).unwrap_or(problem_body)
 }
 
-/// Whether a client may choose this id: `^[a-z0-9-]{1,64}$`.
+/// Returns true if a client may choose this ID: `^[a-z0-9-]{1,64}$`.
 pub(crate) fn is_request_id(text: &str) -> bool {
     (1..=64).contains(&text.len())
         && text.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
 }
 
-/// A fresh id: random for each run of the program, then counted.
+/// Returns a new ID: a random prefix for the process, followed by a counter.
 pub(crate) fn new_request_id() -> String {
     static RUN: LazyLock<u64> = LazyLock::new(|| {
-        // An id that is not random is still an id; there is nothing better to do without randomness.
+        // Without random bytes, IDs are still unique within the process.
         getrandom::u64().unwrap_or_default()
     });
     static COUNT: AtomicU64 = AtomicU64::new(0);

@@ -1,6 +1,6 @@
-//! Failures as answers. A face writes the errors of its use cases in its own form; errors of routing
-//! and of the request's form are problem documents everywhere, because agents tell a server that is
-//! too old from one that says no by exactly this.
+//! Converts errors to responses. Each API has its own format for handler errors. Routing errors and
+//! unreadable requests are problem documents in every API, because agents rely on that to distinguish
+//! an outdated server from a rejection.
 
 use crate::frame::context::{self, RequestContext};
 use crate::frame::harbor::while_busy;
@@ -12,27 +12,21 @@ use axum::response::{IntoResponse, Response};
 use kedge_api::error::ProblemDocument;
 use kedge_app::error::AppError;
 
-/// Why there is no answer of the wanted form.
 #[derive(Debug)]
 pub(crate) enum Failure {
-    /// A use case failed.
     App(AppError),
-    /// The path is not in the table.
     UnknownRoute,
-    /// The path is, the method is not.
+    /// The path exists, but not with this method.
     UnknownMethod,
-    /// The operation is left out on purpose, for this reason.
+    /// The operation is deliberately unsupported, for this reason.
     LeftOut(&'static str),
-    /// Too many requests are being worked on.
+    /// The concurrency limit named `limit` is reached.
     Overloaded {
-        /// What bounds them.
         limit: &'static str,
     },
-    /// It took too long.
     Timeout,
     /// The client stopped sending the body.
     BodyStalled,
-    /// The handler panicked.
     Panicked,
 }
 
@@ -48,7 +42,7 @@ impl From<AppError> for Failure {
     }
 }
 
-/// How a face writes an error of a use case.
+/// Renders a handler error in the format of one API.
 pub(crate) type ErrorBody = fn(&AppError) -> Response;
 
 pub(crate) fn status(code: u16) -> StatusCode {
@@ -85,7 +79,7 @@ fn titled(code: u16, detail: impl Into<String>) -> ProblemDocument {
     document
 }
 
-/// The contract's answer to missing or wrong credentials, for every method.
+/// The contract's response to missing or wrong credentials, for every method.
 fn unauthorized() -> Response {
     let mut response = (StatusCode::UNAUTHORIZED, "Unauthorized").into_response();
     let challenge = HeaderValue::from_static("basic realm=\"Authentication required\"");
@@ -93,7 +87,6 @@ fn unauthorized() -> Response {
     response
 }
 
-/// An error of a use case as a problem document.
 pub(crate) fn problem_body(error: &AppError) -> Response {
     let mut document = titled(error.status(), error.to_string()).with_code(error.code());
     let hint = |name: &str| Some(error.detail().get(name)?.as_str()?.to_owned());
@@ -101,10 +94,10 @@ pub(crate) fn problem_body(error: &AppError) -> Response {
     problem(document)
 }
 
-/// An error of a use case, written as a face does.
+/// Renders a handler error with `body`, unless all APIs share a format for that error.
 pub(crate) fn app_failure(error: &AppError, body: ErrorBody) -> Response {
     if let AppError::Unauthenticated = error {
-        // A face may have a form of its own for it.
+        // An API may have its own 401 response.
         let own = body(error);
         let is_whole = own.headers().contains_key(WWW_AUTHENTICATE);
         return if is_whole { own } else { unauthorized() };

@@ -1,6 +1,5 @@
-//! What stands before every handler: a concurrency limit, a state that is up to date, who the caller
-//! is, whether they may, and the media type of what they send. Works on the row of the table of
-//! routes, so that no handler can forget it.
+//! The checks that precede every handler: concurrency limit, state freshness, authentication,
+//! authorization and media type. They follow from the route, so no handler can omit one.
 
 use crate::frame::concurrency::{AccountPermit, Limiter};
 use crate::frame::context::{self, RequestContext, set_route, source};
@@ -34,11 +33,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
-/// Header that names the account to act in, and our own name for it.
+/// The headers that select the account in which a request acts.
 const ACCOUNT_HEADERS: [HeaderName; 2] =
     [HeaderName::from_static("x-anchore-account"), HeaderName::from_static("x-kedge-account")];
 
-/// A route as it is served.
+/// A route with its handler and limits.
 pub(crate) struct Endpoint {
     pub(crate) server: Server,
     route: &'static Route,
@@ -59,7 +58,6 @@ impl Endpoint {
         Self { server, route, handler, error_body, limiter, timeout }
     }
 
-    /// Calls the handler.
     pub(crate) fn handle(&self, request: Request) -> BoxFuture<'_, Response> {
         let response = handler::call(&self.handler, &self.server.app, request);
         Box::pin(response.map(|result| result.unwrap_or_else(Failure::into_response)))
@@ -79,7 +77,7 @@ fn timeout(server: &Server, route: &Route) -> Duration {
     }
 }
 
-/// Lets a request through to its handler, or answers it.
+/// Runs the checks and then the handler, and audits a rejection.
 pub(crate) async fn guard(endpoint: Arc<Endpoint>, request: Request) -> Response {
     set_route(endpoint.route, endpoint.error_body);
     let path = request.uri().path().to_owned();
@@ -99,19 +97,19 @@ pub(crate) async fn guard(endpoint: Arc<Endpoint>, request: Request) -> Response
         (_, LoginAttempt::RefusedUser(name)) if is_refusal => {
             audit::note_failed_login(app, &name, origin(), code)
         }
-        // Reads beyond what somebody may see are the daily business of pages and agents.
+        // Forbidden reads are not audited, because the console and agents cause them routinely.
         (StatusCode::FORBIDDEN, LoginAttempt::Known(user, account))
             if endpoint.route.method != Method::Get =>
         {
             audit::note_refusal(app, Some((user, account)), origin(), code);
         }
-        // Nothing was refused, or nobody tried: clients ask so before they send a password.
+        // Includes requests without credentials, which clients send before they authenticate.
         _ => {}
     }
     response
 }
 
-/// The request that is being answered, for the audit log.
+/// Describes the current request for the audit log.
 fn origin(route: &Route, path: String) -> Origin {
     Origin {
         address: source().map(|address| address.to_string()).unwrap_or_default(),
@@ -123,7 +121,7 @@ fn origin(route: &Route, path: String) -> Origin {
 
 async fn answer(endpoint: &Endpoint, request: Request) -> Result<Response, Failure> {
     let deadline = Instant::now() + endpoint.timeout;
-    // Before the credentials are looked at: checking them is the most expensive part.
+    // Limits come first, because authentication is the most expensive check.
     let limiter = endpoint.limiter.as_ref();
     let _permit = limiter.map(Limiter::acquire).transpose()?;
     let share = match endpoint.route.access {
@@ -133,7 +131,7 @@ async fn answer(endpoint: &Endpoint, request: Request) -> Result<Response, Failu
         | Access::InPathAccount(_)
         | Access::InNamedAccount(_)
         | Access::InSystem(_) => {
-            let login = endpoint.server.name_login(request.headers());
+            let login = endpoint.server.login_hash(request.headers());
             limiter.map(|limiter| limiter.acquire_as(login)).transpose()?
         }
     };
@@ -143,46 +141,45 @@ async fn answer(endpoint: &Endpoint, request: Request) -> Result<Response, Failu
         if route.request == Body::Json {
             check_media_type(route, request.headers())?;
         }
-        return in_time(deadline, origin, endpoint.handle(request).map(Ok)).await;
+        return with_deadline(deadline, origin, endpoint.handle(request).map(Ok)).await;
     }
     let admitted = timeout_at(deadline, admit(endpoint, request)).await;
     let (request, _permit, repeated) = admitted.map_err(|_| Failure::Timeout)??;
-    // Only now: reads that wait together are confirmed together.
+    // Wait only after the confirmation, so that concurrent reads share one confirmation.
     let _turn = match &share {
         Some(share) if route.limit == ConcurrencyLimit::Reads => share.turn().await,
         Some(_) | None => None,
     };
     match repeated {
-        None => in_time(deadline, origin, endpoint.handle(request).map(Ok)).await,
+        None => with_deadline(deadline, origin, endpoint.handle(request).map(Ok)).await,
         Some((caller, key)) => {
-            // Boxed: requests without a key would carry the room for it, too.
-            let answering = repeat::run(endpoint, &caller, &key, request);
-            Box::pin(in_time(deadline, origin, answering)).await
+            // Boxed to keep the future small for requests without a key.
+            let response = repeat::run(endpoint, &caller, &key, request);
+            Box::pin(with_deadline(deadline, origin, response)).await
         }
     }
 }
 
-/// An answer that comes in time. What it changes is written down with the request, if there is one.
-async fn in_time(
+/// Applies the deadline. With an `origin`, the request's commands are audited.
+async fn with_deadline(
     deadline: Instant,
     origin: Option<Origin>,
-    answering: impl Future<Output = Result<Response, Failure>> + Send,
+    response: impl Future<Output = Result<Response, Failure>> + Send,
 ) -> Result<Response, Failure> {
     let answer = match origin {
-        None => timeout_at(deadline, answering).await,
-        Some(origin) => Box::pin(timeout_at(deadline, on_behalf_of(origin, answering))).await,
+        None => timeout_at(deadline, response).await,
+        Some(origin) => Box::pin(timeout_at(deadline, on_behalf_of(origin, response))).await,
     };
     answer.map_err(|_| Failure::Timeout)?
 }
 
-/// A request that may be answered, its permit among those of its account, and who may repeat it under
-/// which key.
+/// An admitted request, its permit from the account's share, and its idempotency key and owner.
 type Admitted = (Request, Option<AccountPermit>, Option<(Identity, String)>);
 
 async fn admit(endpoint: &Endpoint, request: Request) -> Result<Admitted, Failure> {
     let Endpoint { server, route, limiter, .. } = endpoint;
     let (mut parts, body) = request.into_parts();
-    // Who sends none gets to nothing below.
+    // Reject a request without credentials before any expensive work.
     let login = login(&parts.headers, context::client()).or_else(|| key_of(route, &parts.headers));
     if login.is_none() && !route.allows_anonymous {
         return Err(Failure::App(AppError::Unauthenticated));
@@ -195,14 +192,13 @@ async fn admit(endpoint: &Endpoint, request: Request) -> Result<Admitted, Failur
     }
     let key = repeat::key(route, &parts.headers)?;
     let may_be_stale = stale::take(route, &mut parts)?;
-    // The one place where reads become linearizable: of the caller, the permissions, and whatever
-    // the use case looks at.
+    // This makes all later reads linearizable: the caller, its permissions and the handler's data.
     if stale::must_confirm(route, may_be_stale, key.is_some()) {
         server.app.confirm().await?;
     }
     let caller = identify(server, route, login, &parts).await?;
     context::set_login(LoginAttempt::Known(caller.user.clone(), caller.account.clone()));
-    // Of the account that the user belongs to: acting in others' does not count against theirs.
+    // The user's own account is charged, even if the request acts in another account.
     let permit = limiter.as_ref().map(|limiter| limiter.acquire_for(&caller.home)).transpose()?;
     let need = need(route, &caller, &mut parts).await?;
     server.app.authorize(&caller, &need)?;
@@ -237,14 +233,14 @@ async fn identify(
     }
 }
 
-/// An API key in the header that the route has for it.
+/// Reads an API key from the route's alternative header.
 fn key_of(route: &Route, headers: &HeaderMap) -> Option<Credentials> {
     let value = headers.get(route.key_header?)?.to_str().ok()?;
     (value.len() <= AUTHORIZATION_BYTES_MAX)
         .then(|| Credentials::Basic(KEY_USER.to_owned(), value.trim().to_owned()))
 }
 
-/// Refuses a change that a page of somebody else may have made the browser send.
+/// Rejects a write that another site may have made the browser send.
 fn check_csrf_token(cookie: &str, headers: &HeaderMap) -> Result<(), Failure> {
     let given = headers.get(CSRF_HEADER).and_then(|value| value.to_str().ok()).unwrap_or_default();
     match is_csrf_token(cookie, given) {
@@ -266,7 +262,7 @@ fn account_header(headers: &HeaderMap) -> Result<Option<&str>, Failure> {
 
 async fn need(route: &Route, caller: &Identity, parts: &mut Parts) -> Result<Need, Failure> {
     match route.access {
-        // What anybody may change is their own credentials.
+        // The only writes that every user may make change their own credentials.
         Access::AnyUser if route.method != Method::Get => Ok(Need::Own),
         Access::Open | Access::AnyUser | Access::InNamedAccount(_) => Ok(Need::Any),
         Access::InAccount(permission) => Ok(Need::In(caller.account.clone(), permission)),
@@ -282,9 +278,8 @@ async fn need(route: &Route, caller: &Identity, parts: &mut Parts) -> Result<Nee
     }
 }
 
-/// The essence of the media type, without parameters.
 fn check_media_type(route: &Route, headers: &HeaderMap) -> Result<(), Failure> {
-    let wanted = match route.request {
+    let expected = match route.request {
         Body::Json | Body::JsonObject => "application/json",
         Body::Form => "application/x-www-form-urlencoded",
         Body::Upload | Body::Parts => "multipart/form-data",
@@ -297,13 +292,13 @@ fn check_media_type(route: &Route, headers: &HeaderMap) -> Result<(), Failure> {
         }
         Body::Empty => return Ok(()),
     };
-    if media_type(headers).eq_ignore_ascii_case(wanted) {
+    if media_type(headers).eq_ignore_ascii_case(expected) {
         return Ok(());
     }
-    Err(AppError::MediaType { expected: wanted }.into())
+    Err(AppError::MediaType { expected: expected }.into())
 }
 
-/// The media type of what was sent, without parameters.
+/// Returns the request's media type without parameters.
 fn media_type(headers: &HeaderMap) -> &str {
     let given = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or("");
     given.split(';').next().unwrap_or("").trim()

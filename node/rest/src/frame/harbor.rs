@@ -8,13 +8,12 @@ use axum::response::{IntoResponse, Response};
 use kedge_app::error::AppError;
 use kedge_app::runtime::harbor::adapter::{later, metadata, refusal};
 
-/// How the path of a report ends.
 const REPORT: &str = "/report";
-/// Seconds until a node is up, or has a leader again.
+/// Seconds until a node has probably started or has a leader again.
 const OUTAGE_S: u32 = 3;
 
-/// The answer of a node that is starting. To a question for a report every other one than "not ready" ends
-/// the scan; and without metadata Harbor leaves out the images that are pushed meanwhile, and tells nobody.
+/// Responds while the node starts. Any response to a report request other than "not ready" fails the
+/// scan, and without metadata Harbor silently skips the images that are pushed in the meantime.
 pub(crate) fn while_starting(path: &str) -> Option<Response> {
     if path == "/api/v1/metadata" {
         return Some(axum::Json(metadata(None)).into_response());
@@ -22,14 +21,13 @@ pub(crate) fn while_starting(path: &str) -> Option<Response> {
     (path.starts_with("/api/v1/scan/") && path.ends_with(REPORT)).then(|| respond(later(OUTAGE_S)))
 }
 
-/// The answer in place of a refusal that is over soon, to a question for a report.
+/// Returns "not ready" in place of a transient error, if the request is for a report.
 pub(crate) fn while_busy() -> Option<Response> {
     let route = context::route();
     (route.starts_with("/api/v1/scan/") && route.ends_with(REPORT))
         .then(|| respond(later(OUTAGE_S)))
 }
 
-/// An error of a use case.
 pub(crate) fn error_body(error: &AppError) -> Response {
     if let AppError::Unauthenticated = error {
         let text = "user name, password or API key is missing or wrong".to_owned();

@@ -1,9 +1,9 @@
-//! How many requests this node can work on at a time without making each of them wait.
+//! Adapts the concurrency limits to the CPU load.
 //!
-//! A fixed number fits neither a small machine nor slow requests. So a task sleeps for a moment, again and
-//! again, and looks how late it is woken: that is how long every task of the process waits for a processor.
-//! Is it too long, fewer requests are let in; else more are, up to the number in the settings. What is let in
-//! keeps its time, and the rest hears at once that it should come back.
+//! A fixed limit suits neither small machines nor slow requests. A task therefore sleeps repeatedly and
+//! measures how late it wakes up, which is how long every task waits for a CPU. A long delay lowers the
+//! limit, and a short delay raises it up to the configured value. Admitted requests keep their latency,
+//! and the others are rejected immediately with `Retry-After`.
 
 use crate::limits::{LOAD_LATE_MAX, LOAD_LOOK, REQUESTS_MIN};
 use std::sync::Arc;
@@ -11,14 +11,13 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How many requests may be worked on now, of a number that the settings give. Clones share it.
+/// The fraction of the configured limit that currently applies. Clones share it.
 #[derive(Debug, Clone)]
 pub(crate) struct Load {
-    /// In thousandths of what the settings allow.
+    /// In thousandths.
     share: Arc<AtomicUsize>,
 }
 
-/// All of it.
 const WHOLE: usize = 1_000;
 
 impl Default for Load {
@@ -28,16 +27,16 @@ impl Default for Load {
 }
 
 impl Load {
-    /// Looks at the processors until the last clone is dropped.
+    /// Samples the scheduling delay until the last clone is dropped.
     pub(crate) fn watch(&self) {
         let share = Arc::downgrade(&self.share);
         kedge_task::spawn(async move {
             let mut late = Duration::ZERO;
             loop {
-                let wanted = Instant::now() + LOAD_LOOK;
-                tokio::time::sleep_until(wanted).await;
-                // The clock of the runtime ticks in milliseconds. One late look says little.
-                late = (late * 3 + wanted.elapsed()) / 4;
+                let due = Instant::now() + LOAD_LOOK;
+                tokio::time::sleep_until(due).await;
+                // The runtime's timer has millisecond resolution. The average smooths out single late samples.
+                late = (late * 3 + due.elapsed()) / 4;
                 let Some(share) = share.upgrade() else { return };
                 let now = share.load(Ordering::Relaxed);
                 share.store(next(now, late), Ordering::Relaxed);
@@ -45,19 +44,19 @@ impl Load {
         });
     }
 
-    /// How many of `requests_max` may be worked on.
+    /// Scales `requests_max` to the current load.
     pub(crate) fn allowed(&self, requests_max: usize) -> usize {
         let share = self.share.load(Ordering::Relaxed);
         (requests_max * share / WHOLE).max(REQUESTS_MIN.min(requests_max))
     }
 }
 
-/// Less by a tenth or more while tasks wait too long, more by a little while they do not.
+/// Lowers the share by at least a tenth while tasks wait too long, and otherwise raises it slightly.
 fn next(share: usize, late: Duration) -> usize {
     if late <= LOAD_LATE_MAX {
         return (share + share / 50 + 1).min(WHOLE);
     }
-    // The later the looks are, the fewer there are: each must count for more.
+    // Longer delays produce fewer samples, so each must have more weight.
     let times = usize::try_from(late.as_millis() / LOAD_LATE_MAX.as_millis()).unwrap_or(4);
     (share * 9 / 10 / times.clamp(1, 4)).max(1)
 }
@@ -67,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_follows_the_load_and_never_shuts() {
+    fn the_limit_follows_the_load_and_never_reaches_zero() {
         let load = Load::default();
         assert_eq!(load.allowed(1_024), 1_024);
         let mut share = WHOLE;

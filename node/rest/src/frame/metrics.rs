@@ -1,4 +1,4 @@
-//! Counts of requests, and the gauges that are read when somebody scrapes.
+//! Request metrics, and the gauges that are read on each scrape.
 
 mod cluster;
 mod warnings;
@@ -30,14 +30,14 @@ impl EncodeLabelValue for Status {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Answered {
+struct ResponseLabels {
     route: &'static str,
     method: &'static str,
     status: Status,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Timed {
+struct DurationLabels {
     route: &'static str,
     method: &'static str,
 }
@@ -60,8 +60,8 @@ struct FeedLabels {
 
 struct Inner {
     registry: Registry,
-    requests: Family<Answered, Counter>,
-    durations: Family<Timed, Histogram>,
+    requests: Family<ResponseLabels, Counter>,
+    durations: Family<DurationLabels, Histogram>,
     jobs: Family<JobLabels, Gauge>,
     images: Family<ImageLabels, Gauge>,
     feed_age: Family<FeedLabels, Gauge>,
@@ -82,13 +82,13 @@ fn whole(number: u64) -> i64 {
 }
 
 impl Metrics {
-    /// Adds the metrics of requests, state and consensus to a registry in which other parts of the
-    /// node (`System::register_metrics`) have put theirs. Its prefix should be `kedge`.
+    /// Adds the request, state and consensus metrics to `registry`, which holds the actors' metrics
+    /// (`System::register_metrics`) and should have the prefix `kedge`.
     pub(crate) fn new(mut registry: Registry) -> Self {
         let requests = Family::default();
         registry.register("http_requests", "HTTP requests handled", requests.clone());
         // 1 ms to about 33 s.
-        let durations = Family::<Timed, Histogram>::new_with_constructor(|| {
+        let durations = Family::<DurationLabels, Histogram>::new_with_constructor(|| {
             Histogram::new(exponential_buckets(0.001, 2.0, 16))
         });
         let help = "HTTP request duration";
@@ -135,13 +135,13 @@ impl Metrics {
         status: u16,
         elapsed: Duration,
     ) {
-        let labels = Answered { route, method, status: Status(status) };
+        let labels = ResponseLabels { route, method, status: Status(status) };
         self.inner.requests.get_or_create(&labels).inc();
-        let labels = Timed { route, method };
+        let labels = DurationLabels { route, method };
         self.inner.durations.get_or_create(&labels).observe(elapsed.as_secs_f64());
     }
 
-    /// Everything as OpenMetrics text. What cannot be read is left as it was and logged.
+    /// Returns all metrics as OpenMetrics text. A gauge that cannot be read keeps its value.
     pub(crate) async fn scrape(&self, app: &Context) -> String {
         self.inner.cluster.read(app);
         self.inner.warnings.read(app).await;

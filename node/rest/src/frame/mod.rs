@@ -1,7 +1,7 @@
-//! What stands around every handler, whichever face it belongs to.
+//! The middleware around every handler.
 //!
-//! It knows routes by their rows in the table of `kedge-api` only, and no face: what is special about
-//! an operation is a field of its row, and how a face writes its errors comes with its handlers.
+//! It knows only the route table of `kedge-api`. Anything that is specific to an operation is a field
+//! of its route.
 
 pub(crate) mod anchore_errors;
 mod bodies;
@@ -39,17 +39,16 @@ use std::sync::Arc;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 
-/// What every handler holds. Cloned several times for each request.
+/// The server's shared state. Cloned several times per request.
 #[derive(Clone)]
 pub(crate) struct Server(Arc<Parts>);
 
-/// What a [`Server`] has.
 pub(crate) struct Parts {
     pub(crate) app: Context,
     pub(crate) metrics: Metrics,
     pub(crate) options: Options,
     pub(crate) limits: Limits,
-    /// Names logins for the limits; another one in each process.
+    /// Hashes credentials for the concurrency limits, with a different key in each process.
     logins: RandomState,
     pub(crate) proxies: Proxies,
     refusals: Refusals,
@@ -77,10 +76,10 @@ impl Server {
         }))
     }
 
-    /// A number for what a request shows to be let in, or for where it comes from.
-    fn name_login(&self, headers: &HeaderMap) -> u64 {
-        let shown = headers.get(AUTHORIZATION).or_else(|| headers.get(COOKIE));
-        self.logins.hash_one((shown.map(HeaderValue::as_bytes), context::source()))
+    /// Hashes a request's credentials and client address.
+    fn login_hash(&self, headers: &HeaderMap) -> u64 {
+        let credentials = headers.get(AUTHORIZATION).or_else(|| headers.get(COOKIE));
+        self.logins.hash_one((credentials.map(HeaderValue::as_bytes), context::source()))
     }
 }
 

@@ -1,5 +1,5 @@
-//! What surrounds every request, known route or not: its id, its span, its counts, its last
-//! resort when something panics, and the headers that answers have.
+//! Wraps every request, including those for unknown routes: request ID, span, metrics, panic handling
+//! and common response headers.
 
 use crate::Interface;
 use crate::frame::context::{RequestContext, is_request_id, new_request_id};
@@ -23,7 +23,7 @@ use tracing::Instrument as _;
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("anchore-request-id");
 
-/// Words for the metrics; closed, because methods are chosen by whoever asks.
+/// Maps a method to a fixed set of metric labels, because clients can send any method.
 fn method_word(method: &Method) -> &'static str {
     match method.as_str() {
         "GET" => "GET",
@@ -37,7 +37,7 @@ fn method_word(method: &Method) -> &'static str {
     }
 }
 
-/// A path without the keys in it: some callers can show one nowhere else.
+/// Redacts keys in a path. Some callers cannot send a key anywhere else.
 fn without_keys(path: &str) -> Cow<'_, str> {
     if !path.contains(WEBHOOK_KEY_PREFIX) {
         return Cow::Borrowed(path);
@@ -46,7 +46,6 @@ fn without_keys(path: &str) -> Cow<'_, str> {
     Cow::Owned(path.split('/').map(hide).collect::<Vec<_>>().join("/"))
 }
 
-/// Surrounds a request.
 pub(crate) async fn observe(interface: Interface, request: Request) -> Response {
     let Interface { server, mut router, source } = interface;
     let begun = Instant::now();
@@ -55,7 +54,7 @@ pub(crate) async fn observe(interface: Interface, request: Request) -> Response 
     let request_id =
         given.filter(|id| is_request_id(id)).map_or_else(new_request_id, str::to_owned);
     let method = method_word(request.method());
-    // Path only: a query may hold what somebody took for a good place for a token.
+    // The query is omitted, because a client may have put a token in it.
     let span = tracing::info_span!(
         "request",
         request_id,
@@ -66,7 +65,7 @@ pub(crate) async fn observe(interface: Interface, request: Request) -> Response 
     );
     let context = RequestContext { request_id: request_id.clone() };
     let work = async {
-        // Routing must see the path as it is cleaned.
+        // Routing must see the normalized path.
         match AssertUnwindSafe(router.call(tolerate_slashes(request))).catch_unwind().await {
             Ok(Ok(response)) => response,
             Err(_) => {
@@ -93,7 +92,7 @@ pub(crate) async fn observe(interface: Interface, request: Request) -> Response 
     }
     add_headers(&mut response, request_id);
     if source.is_secure {
-        // A year: browsers ask over plain HTTP never again.
+        // Browsers will not use plain HTTP for this host for one year.
         let value = HeaderValue::from_static("max-age=31536000");
         response.headers_mut().insert(STRICT_TRANSPORT_SECURITY, value);
     }
@@ -108,13 +107,13 @@ fn add_headers(response: &mut Response, request_id: String) {
     let headers = response.headers_mut();
     headers.reserve(if is_empty { 1 } else { HEADERS_ADDED });
     if let Ok(mut id) = HeaderValue::try_from(request_id) {
-        // No two answers have the same: HTTP/2 would drop what does come again from its table for it.
+        // Each value is unique. Indexing it would evict useful entries from the HTTP/2 header table.
         id.set_sensitive(true);
         headers.insert(REQUEST_ID, id);
     }
     if is_empty {
-        // Only changes are answered so: nothing that a browser could show, keep or misread. The length
-        // must not be told (RFC 9110, section 8.6).
+        // Only writes get this status, so a browser has nothing to display, cache or misinterpret. The
+        // response must not have a length (RFC 9110, section 8.6).
         headers.remove(CONTENT_LENGTH);
         return;
     }
@@ -129,8 +128,8 @@ fn add_headers(response: &mut Response, request_id: String) {
     }
 }
 
-/// Agents glue `/version` to a URL that ends in a slash: several slashes at the start are one. One at
-/// the end is none, because base URLs are written both ways.
+/// Collapses leading slashes, because agents append `/version` to a URL that ends in a slash. Removes
+/// a trailing slash, because base URLs are written both ways.
 fn tolerate_slashes(mut request: Request) -> Request {
     let uri = request.uri();
     let is_clean = |path: &str| !path.starts_with("//") && (path == "/" || !path.ends_with('/'));

@@ -1,4 +1,4 @@
-//! Where a request really comes from, when proxies that are trusted stand in between.
+//! Determines the client's address behind trusted proxies.
 
 use crate::Source;
 use axum::http::HeaderMap;
@@ -8,12 +8,12 @@ use std::net::IpAddr;
 const FORWARDED_FOR: &str = "x-forwarded-for";
 const FORWARDED_PROTO: &str = "x-forwarded-proto";
 
-/// Proxies whose word counts.
+/// The trusted proxies.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Proxies(Vec<IpNet>);
 
 impl Proxies {
-    /// Reads addresses and networks (`address/prefix`). What is none was refused with the settings.
+    /// Parses addresses and networks (`address/prefix`). Invalid entries were rejected at startup.
     pub(crate) fn new(networks: &[String]) -> Self {
         Self(networks.iter().filter_map(|text| parse(text)).collect())
     }
@@ -23,8 +23,8 @@ impl Proxies {
         self.0.iter().any(|network| network.contains(&address))
     }
 
-    /// The client behind a connection. A header that the client itself may have sent counts for nothing:
-    /// the addresses are read from the nearest on, as long as trusted proxies wrote them.
+    /// Returns the client behind a connection. Forwarded addresses are read from the nearest hop outward,
+    /// and only while a trusted proxy wrote them, so the client cannot forge its address.
     pub(crate) fn client(&self, peer: Source, headers: &HeaderMap) -> Source {
         let Some(address) = peer.address.filter(|address| self.has(*address)) else {
             return peer;
@@ -45,7 +45,7 @@ impl Proxies {
     }
 }
 
-/// An address or a network.
+/// Parses an address or a network.
 pub(crate) fn parse(text: &str) -> Option<IpNet> {
     text.parse().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from))
 }

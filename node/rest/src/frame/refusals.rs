@@ -1,6 +1,6 @@
-//! What refusals may cost. One is cheap, but a flood of them would fill the processors and the log. So only the
-//! first ones of a second are logged, and beyond a rate they are answered later: a client has only so many
-//! requests under way, and thus makes the pause that `Retry-After` asks for.
+//! Limits the cost of rejected requests. One rejection is cheap, but a flood would fill the CPUs and
+//! the log. Only the first rejections in each second are logged, and above a certain rate the responses
+//! are delayed. A client has a limited number of requests in flight, so this enforces `Retry-After`.
 
 use crate::limits::{REFUSAL_BURST, REFUSAL_DELAY_MAX, REFUSALS_LOGGED_MAX, REFUSALS_PER_THREAD};
 use parking_lot::Mutex;
@@ -9,18 +9,17 @@ use tokio::time::Instant;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Marks the answer to a request over a concurrency limit.
+/// Marks the response to a request over a concurrency limit.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct OverLimit;
 
-/// The refusals of a node.
 #[derive(Debug)]
 pub(crate) struct Refusals {
-    /// From one to the next, at the highest rate.
+    /// The time between two rejections at the maximum rate.
     interval: Duration,
-    /// When all so far would be answered at that rate.
+    /// When all rejections so far would have been sent at that rate.
     done: Mutex<Instant>,
-    /// When the current second began, and how many there were in it.
+    /// The start of the current second, and the number of rejections in it.
     second: Mutex<(Instant, u32)>,
 }
 
@@ -31,7 +30,7 @@ impl Refusals {
         Self { interval, done: Mutex::new(now), second: Mutex::new((now, 0)) }
     }
 
-    /// Whether one more may be logged; it is counted then.
+    /// Counts a rejection, and returns true if it may be logged.
     pub(crate) fn may_log(&self, now: Instant) -> bool {
         let mut second = self.second.lock();
         let (begun, count) = if now - second.0 < SECOND { *second } else { (now, 0) };
@@ -39,7 +38,7 @@ impl Refusals {
         count < REFUSALS_LOGGED_MAX
     }
 
-    /// How long one more has to wait; it is counted then.
+    /// Counts a rejection, and returns how long to delay it.
     pub(crate) fn delay(&self, now: Instant) -> Duration {
         let mut done = self.done.lock();
         let ahead = (*done - now + self.interval).min(REFUSAL_BURST + REFUSAL_DELAY_MAX);

@@ -1,4 +1,4 @@
-//! `Idempotency-Key`: a change that a client may send again.
+//! Handles the `Idempotency-Key` header, which lets a client retry a write safely.
 
 use crate::frame::errors::Failure;
 use crate::frame::guard::Endpoint;
@@ -14,10 +14,10 @@ use kedge_app::limits::POLICY_BODY_BYTES_MAX;
 use kedge_app::repeat::Content;
 
 const HEADER: HeaderName = HeaderName::from_static("idempotency-key");
-/// Put on the answer to a repetition.
+/// Marks the response to a retry.
 const REPLAYED: HeaderName = HeaderName::from_static("idempotency-replayed");
 
-/// The key of a change, if the client gave one. A read needs none.
+/// Returns the key of a write, if the client sent one. Reads ignore the header.
 pub(crate) fn key(route: &Route, headers: &HeaderMap) -> Result<Option<String>, Failure> {
     let Some(value) = headers.get(HEADER) else { return Ok(None) };
     if route.method == Method::Get {
@@ -35,11 +35,11 @@ pub(crate) fn key(route: &Route, headers: &HeaderMap) -> Result<Option<String>, 
         );
         return Err(Failure::malformed(text));
     }
-    // The body is not read here when sending it again changes nothing anyway.
+    // An idempotent operation needs no key, so its body need not be buffered.
     Ok(Some(key.to_owned()).filter(|_| route.repeat == Repeat::WithKey))
 }
 
-/// Answers a change so that sending it again changes nothing.
+/// Runs the handler so that a retry has no further effect.
 pub(crate) async fn run(
     endpoint: &Endpoint,
     caller: &Identity,
@@ -83,7 +83,7 @@ mod tests {
             assert!(check("add_image", bad).is_err(), "{bad}");
         }
         assert!(check("import_feeds", "a").is_err());
-        // A document of a hundred megabytes would have to be read for it.
+        // Using the key would require buffering a document of up to hundreds of megabytes.
         assert_eq!(check("add_vex_document", "a").unwrap(), None);
         assert_eq!(key(by_operation("add_image").unwrap(), &HeaderMap::new()).unwrap(), None);
     }

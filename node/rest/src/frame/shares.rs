@@ -1,9 +1,9 @@
-//! The part of a concurrency limit that one login or one account may have.
+//! The share of a concurrency limit that one *owner*, a login or an account, may use.
 //!
-//! Half of a limit is room for a burst: hundreds of requests, where a few keep the processors at work. So that
-//! nobody else waits behind them, they can take turns. A flood would keep that line full for good, so whoever
-//! is refused hundreds of times a second has only those few, until that has ended for a second
-//! (`docs/decisions/024-overload.md`).
+//! Half of a limit leaves room for a burst of hundreds of requests, although a few saturate the CPUs.
+//! An owner's requests therefore take turns, so that other owners do not wait behind them. A flood would
+//! keep that queue full, so an owner that is rejected hundreds of times per second gets only those few
+//! permits until it has paused for a second (`docs/decisions/024-overload.md`).
 
 use crate::limits::{
     ACCOUNT_SHARE, FLOOD_REFUSALS, FLOOD_TIME_MAX, FLOODS_MAX, RETRY_AFTER_S, TURN_WAIT_MAX,
@@ -16,13 +16,13 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout};
 
-/// What a refusal asks for.
+/// The pause that `Retry-After` requests.
 const PAUSE: Duration = Duration::from_secs(RETRY_AFTER_S as u64);
 
-/// The requests of all, and of each.
+/// Counts requests in total and per owner.
 #[derive(Debug)]
 pub(crate) struct Shares<K> {
-    /// Requests of one owner that have their turn at a time, and all that one has who floods.
+    /// Requests of one owner that run at a time. This is the whole share of a flooding owner.
     at_work_max: usize,
     counts: Mutex<Counts<K>>,
 }
@@ -30,29 +30,29 @@ pub(crate) struct Shares<K> {
 #[derive(Debug)]
 struct Counts<K> {
     all: usize,
-    /// Those without a request have no entry, so there are never more entries than requests.
-    each: HashMap<K, Own>,
-    refused: HashMap<K, Refused>,
+    /// Owners without a request have no entry, so there are never more entries than requests.
+    each: HashMap<K, OwnerRequests>,
+    refused: HashMap<K, Rejections>,
 }
 
 /// The requests of one owner.
 #[derive(Debug)]
-struct Own {
+struct OwnerRequests {
     count: usize,
     turns: Arc<Semaphore>,
 }
 
-/// The refusals of one owner.
+/// The rejections of one owner.
 #[derive(Debug, Clone, Copy)]
-struct Refused {
-    /// When the second that is counted began.
+struct Rejections {
+    /// The start of the second that is being counted.
     begun: Instant,
     count: usize,
-    /// When there were too many in a second, for the first and the last time.
+    /// The first and the last time that the count reached the flood threshold.
     flood: Option<(Instant, Instant)>,
 }
 
-impl Refused {
+impl Rejections {
     fn flood_began(self, now: Instant) -> Option<Instant> {
         let (first, last) = self.flood?;
         (now - last < PAUSE && now - first < FLOOD_TIME_MAX).then_some(first)
@@ -78,8 +78,8 @@ pub(crate) struct Share<K: Eq + Hash> {
 }
 
 impl<K: Eq + Hash> Share<K> {
-    /// Waits until only a few earlier requests of its owner are at work. `None` after [`TURN_WAIT_MAX`]: it
-    /// goes on beside them.
+    /// Waits until only a few earlier requests of the owner are running. Returns `None` after
+    /// [`TURN_WAIT_MAX`], and the request then runs alongside them.
     pub(crate) async fn turn(&self) -> Option<SemaphorePermit<'_>> {
         timeout(TURN_WAIT_MAX, self.turns.acquire()).await.ok()?.ok()
     }
@@ -91,7 +91,7 @@ impl<K: Eq + Hash + Clone> Shares<K> {
         Arc::new(Self { at_work_max, counts: Mutex::new(counts) })
     }
 
-    /// One more of `owner`, of `allowed` in all. Who has none yet gets in: others have taken the rest.
+    /// Takes a share for `owner`, out of `allowed` in total. An owner's first request always gets one.
     pub(crate) fn take(
         self: &Arc<Self>,
         owner: &K,
@@ -110,7 +110,8 @@ impl<K: Eq + Hash + Clone> Shares<K> {
             return None;
         }
         counts.all += 1;
-        let first = || Own { count: 0, turns: Arc::new(Semaphore::new(self.at_work_max)) };
+        let first =
+            || OwnerRequests { count: 0, turns: Arc::new(Semaphore::new(self.at_work_max)) };
         let own = counts.each.entry(owner.clone()).or_insert_with(first);
         own.count += 1;
         Some(Share {
@@ -128,7 +129,7 @@ impl<K: Eq + Hash + Clone> Counts<K> {
         }
         self.refused.retain(|_, other| now - other.begun < 2 * PAUSE);
         if self.refused.len() < FLOODS_MAX {
-            self.refused.insert(owner.clone(), Refused { begun: now, count: 1, flood: None });
+            self.refused.insert(owner.clone(), Rejections { begun: now, count: 1, flood: None });
         }
     }
 }
@@ -154,7 +155,7 @@ mod tests {
     const SHARE: usize = 10;
     const SMALL: usize = 2;
 
-    /// How many requests the owner gets in at once. So many more are refused, and then all end.
+    /// Returns how many requests the owner can start. `refused` more are rejected, and then all end.
     fn burst(shares: &Arc<Shares<usize>>, owner: usize, refused: usize, now: Instant) -> usize {
         let take = || shares.take(&owner, SHARE * ACCOUNT_SHARE, now);
         let taken: Vec<_> = std::iter::from_fn(take).collect();
@@ -177,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn who_floods_has_a_small_share_until_they_pause() {
+    fn a_flooding_owner_has_a_small_share_until_it_pauses() {
         let (shares, now) = (Shares::new(SMALL), Instant::now());
         assert_eq!(burst(&shares, 1, FLOOD_REFUSALS, now), SHARE);
         assert_eq!(burst(&shares, 2, 1, now), SHARE, "others have all of theirs");
@@ -188,9 +189,9 @@ mod tests {
     }
 
     #[test]
-    fn clients_that_wait_as_they_are_told_are_no_flood() {
+    fn clients_that_honor_retry_after_are_not_a_flood() {
         let (shares, first) = (Shares::new(SMALL), Instant::now());
-        // Half of them at a time, and each comes back after a second.
+        // Half of the clients send at a time, and each retries after a second.
         for step in 0..10 {
             assert_eq!(burst(&shares, 1, FLOOD_REFUSALS / 2 - 1, first + PAUSE / 2 * step), SHARE);
         }
@@ -206,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_refused_because_of_others_does_not_flood() {
+    fn rejections_caused_by_others_are_not_a_flood() {
         let (shares, now) = (Shares::new(SMALL), Instant::now());
         let allowed = SHARE * ACCOUNT_SHARE;
         let others: Vec<_> = (1..=allowed).map(|other| shares.take(&other, allowed, now)).collect();

@@ -1,6 +1,5 @@
-//! How current the answer to a read must be. By default everything that was acknowledged before
-//! the request is in it; with `stale=ok` (or the header `Kedge-Stale: ok`) it is what this node has,
-//! which needs no quorum.
+//! Read consistency. By default, a read includes every write that was acknowledged before the request.
+//! With `stale=ok` or the header `Kedge-Stale: ok`, it uses this node's state and needs no quorum.
 
 use crate::frame::errors::Failure;
 use axum::http::Uri;
@@ -10,8 +9,8 @@ use kedge_api::routes::{Access, Reads, Route};
 const PARAMETER: &str = "stale";
 const HEADER: &str = "kedge-stale";
 
-/// Whether the client takes a stale answer. The word is taken out of the query, so that no handler
-/// stumbles over it.
+/// Returns true if the client accepts a stale read. Removes the parameter from the query, so that the
+/// handler does not reject it as unknown.
 pub(crate) fn take(route: &Route, parts: &mut Parts) -> Result<bool, Failure> {
     if !route.takes_stale() {
         return Ok(false);
@@ -40,7 +39,7 @@ fn wrong(place: &str) -> Failure {
     Failure::malformed(format!("{place} must be 'ok'"))
 }
 
-/// Whether the node must know that it is up to date before it goes on.
+/// Returns true if the node must confirm that its state is current before it runs the handler.
 pub(crate) fn must_confirm(route: &Route, may_be_stale: bool, is_repeatable: bool) -> bool {
     if route.access == Access::Open || may_be_stale {
         return false;
@@ -48,7 +47,7 @@ pub(crate) fn must_confirm(route: &Route, may_be_stale: bool, is_repeatable: boo
     match route.reads {
         Reads::Cluster => true,
         Reads::Node => false,
-        // What became of a key must be known.
+        // The result stored for an idempotency key must be current.
         Reads::Nothing => is_repeatable,
     }
 }

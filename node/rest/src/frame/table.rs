@@ -1,4 +1,4 @@
-//! Joins the rows of the table of routes with their handlers to a router.
+//! Builds the router from the handlers and their routes.
 
 use crate::frame::Server;
 use crate::frame::bodies;
@@ -22,13 +22,13 @@ const fn filter(method: Method) -> MethodFilter {
     }
 }
 
-/// Why a request has no row: it may be for an operation that is left out on purpose.
+/// Explains why no route matches: the operation may be deliberately unsupported.
 fn unserved(request: &Request, otherwise: Failure) -> Failure {
     let left_out = contract::find(request.method().as_str(), request.uri().path());
     left_out.map_or(otherwise, |row| Failure::LeftOut(row.reason))
 }
 
-/// Serves every row with its handler. `error_body` tells how a face writes its errors.
+/// Routes each operation to its handler. `error_body` selects an API's error format.
 pub(crate) fn router(
     server: &Server,
     handlers: impl Iterator<Item = Handler>,
@@ -42,7 +42,7 @@ pub(crate) fn router(
         let answer = move |request: Request| bodies::watch(Arc::clone(&endpoint), route, request);
         let paths = std::iter::once(route.pattern()).chain(route.alias.map(str::to_owned));
         for path in paths {
-            // Behind the method: a wrong one is wrong, whoever asks.
+            // The guard runs after method matching, so a wrong method is a 405 even without credentials.
             router = router.route(&path, on(filter(route.method), answer.clone()));
         }
     }

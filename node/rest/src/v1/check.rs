@@ -1,4 +1,4 @@
-//! Verdicts as version 1 writes them: by digest and tag, with findings as rows of a table.
+//! Policy evaluations in the v1 format: keyed by digest and tag, with findings as table rows.
 
 use super::policy;
 use serde_json::{Map, Value, json};
@@ -16,7 +16,7 @@ const HEADER: [&str; 9] = [
     "Policy_Id",
 ];
 
-/// The evaluations of an image; `image` is the image itself.
+/// Converts the evaluations of `image` to v1.
 pub(super) fn older(checked: &Value, image: &Value) -> Value {
     let digest = checked["image_digest"].as_str().unwrap_or_default();
     let tag = checked["evaluated_tag"].as_str().unwrap_or_default();
@@ -33,7 +33,7 @@ pub(super) fn older(checked: &Value, image: &Value) -> Value {
     json!([Map::from_iter([(digest.to_owned(), Value::Object(by_tag))])])
 }
 
-/// Whether an image is on a list, and by which entry.
+/// Returns the allowlist or denylist entry that matched the image, in the v1 format.
 fn matched(rule: &Value) -> Value {
     if rule.is_null() { json!(false) } else { rule.clone() }
 }

@@ -1,6 +1,5 @@
-//! Version 1 of the contract, for clients that were written for Anchore Engine: a translation of version
-//! 2 in both directions, and nothing else. A request is answered as its counterpart would be, with its
-//! limits, permissions and records.
+//! The Anchore Engine API (v1), as a translation to and from v2. A request has the limits, permissions
+//! and audit records of its v2 counterpart.
 
 mod check;
 mod policy;
@@ -25,7 +24,7 @@ use table::{Answer, Row, Sent};
 use tokio::time::{Instant, timeout};
 use tower::ServiceExt as _;
 
-/// The same router with version 1 beside version 2.
+/// Adds the v1 routes to the router.
 pub(crate) fn beside(router: Router) -> Router {
     let inner = router.clone();
     let answer = move |request: Request| {
@@ -43,7 +42,7 @@ async fn translate(inner: Router, request: Request) -> Result<Response, Failure>
     let login = login(request.headers());
     let is_read = !matches!(row.sent, Sent::Same);
     if is_read && let Some(refused) = refused(&inner, &login).await {
-        // Before anything of the body is read.
+        // Reject the caller before reading any of the body.
         return Ok(refused);
     }
     let place = row.place(&values);
@@ -63,7 +62,7 @@ async fn translate(inner: Router, request: Request) -> Result<Response, Failure>
     let read = move || (serde_json::from_slice::<Value>(&bytes), bytes);
     let (answer, bytes) = spawn_blocking(read).await.map_err(|_| Failure::Panicked)?;
     let Ok(answer) = answer else {
-        // No document: nothing but that it is done.
+        // The v2 response has no body.
         if let Answer::Done(word) = row.answer {
             return Ok((StatusCode::OK, axum::Json(word)).into_response());
         }
@@ -78,7 +77,7 @@ async fn translate(inner: Router, request: Request) -> Result<Response, Failure>
     Ok(Response::from_parts(parts, Body::from(bytes.map_err(|_| Failure::Panicked)?)))
 }
 
-/// What a caller is told who may not come in.
+/// Returns the error response if the caller fails authentication.
 async fn refused(inner: &Router, login: &HeaderMap) -> Option<Response> {
     let mut request = Request::new(Body::empty());
     *request.headers_mut() = login.clone();
@@ -88,18 +87,18 @@ async fn refused(inner: &Router, login: &HeaderMap) -> Option<Response> {
 }
 
 async fn ask(inner: &Router, request: Request) -> Response {
-    // A router has no errors of its own.
+    // The router's error type is `Infallible`.
     inner.clone().oneshot(request).await.unwrap_or_else(|never| match never {})
 }
 
-/// The request as version 2 has it.
+/// Translates the request to v2.
 async fn sent(request: Request, row: &Row, path: &str, query: &str) -> Result<Request, Failure> {
     let uri = if query.is_empty() { path.to_owned() } else { format!("{path}?{query}") };
     let uri: Uri =
         uri.parse().map_err(|_| Failure::malformed("invalid request path".to_owned()))?;
     let (mut parts, body) = request.into_parts();
     parts.uri = uri;
-    // Inner routers leave their matches in the extensions; those of this one must not be taken for them.
+    // Routers store path parameters in the extensions. The inner router must not see this one's.
     parts.extensions = Extensions::new();
     if let Sent::Same = row.sent {
         return Ok(Request::from_parts(parts, body));
@@ -107,7 +106,7 @@ async fn sent(request: Request, row: &Row, path: &str, query: &str) -> Result<Re
     let request = Request::from_parts(parts.clone(), body);
     let bytes = read_body(request, POLICY_BODY_BYTES_MAX, "policies and other documents").await?;
     parts.headers.remove(CONTENT_LENGTH);
-    // What is no document is refused by who would have read it.
+    // Invalid JSON is passed on, and the v2 handler rejects it.
     let body = match serde_json::from_slice::<Value>(&bytes) {
         Ok(document) => Body::from(row.sent.reshape(document).to_string()),
         Err(_) => Body::from(bytes),
@@ -115,7 +114,7 @@ async fn sent(request: Request, row: &Row, path: &str, query: &str) -> Result<Re
     Ok(Request::from_parts(parts, body))
 }
 
-/// Headers with which the same caller asks again.
+/// Copies the headers that authenticate the caller, for an additional request.
 fn login(headers: &HeaderMap) -> HeaderMap {
     let is_wanted = |name: &str| {
         [AUTHORIZATION.as_str(), COOKIE.as_str(), "x-anchore-account", "x-kedge-account"]
@@ -125,7 +124,7 @@ fn login(headers: &HeaderMap) -> HeaderMap {
     kept.map(|(name, value)| (name.clone(), value.clone())).collect()
 }
 
-/// What version 1 tells in an answer and version 2 in another one; or that the caller should ask again.
+/// Fetches data that v1 includes in a response but v2 serves separately, or returns a retry error.
 async fn more(
     inner: &Router,
     login: HeaderMap,
@@ -145,7 +144,7 @@ async fn more(
     let Ok(uri) = path.parse() else { return Ok(Value::Null) };
     *request.uri_mut() = uri;
     let response = ask(inner, request).await;
-    // A check can be repeated, and must not name another image id. A sync has been done.
+    // A check can be retried, and must not report a wrong image ID. A sync has already happened.
     if matches!(row.answer, Answer::Check) && response.headers().contains_key(RETRY_AFTER) {
         return Err(response);
     }

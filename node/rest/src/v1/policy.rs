@@ -1,8 +1,8 @@
-//! Policies as version 1 writes them. Those of version 1 are taken as they are: the engine reads both.
+//! Converts policies to v1. The other direction needs no conversion, because the engine reads both.
 
 use serde_json::{Map, Value, json};
 
-/// Members of documents: of version 2, of version 1.
+/// Field names in v2 and v1.
 const MEMBERS: &[(&str, &str)] = &[
     ("rule_sets", "policies"),
     ("allowlists", "whitelists"),
@@ -12,15 +12,14 @@ const MEMBERS: &[(&str, &str)] = &[
     ("description", "comment"),
 ];
 
-/// What version 1 has no place for.
+/// Fields that v1 does not have.
 const LATER: &[&str] = &["source_mappings", "sbom_mappings", "artifact_type", "recommendation"];
 
-/// A policy document in version 1.
 pub(super) fn older(document: Value) -> Value {
     convert(document, "")
 }
 
-/// `place` is the member that the value is in, by its name of version 2.
+/// `place` is the v2 name of the field that contains the value.
 fn convert(value: Value, place: &str) -> Value {
     match value {
         Value::Object(members) => Value::Object(object(members)),
@@ -38,7 +37,7 @@ fn object(members: Map<String, Value>) -> Map<String, Value> {
             continue;
         }
         if name == "rule_set_ids" {
-            // A mapping has one or several, under different names.
+            // In v1, the field's name depends on whether a mapping has one value or several.
             match value.as_array().map(Vec::as_slice) {
                 Some([only]) => converted.insert("policy_id".to_owned(), only.clone()),
                 _ => converted.insert("policy_ids".to_owned(), value),
@@ -52,7 +51,7 @@ fn object(members: Map<String, Value>) -> Map<String, Value> {
     converted
 }
 
-/// Only whole words: a value may be a text of the user's.
+/// Converts only exact matches, because a value may be the user's own text.
 fn word(text: String) -> String {
     let is_word = text.split('_').all(|part| part.bytes().all(|byte| byte.is_ascii_alphabetic()));
     match is_word {

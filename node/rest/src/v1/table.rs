@@ -1,4 +1,4 @@
-//! Which call of version 1 is which of version 2, and how body and answer differ beyond their names.
+//! Maps v1 operations to v2, and converts the bodies and responses whose structure differs.
 
 use super::{check, policy, words};
 use crate::frame::errors::Failure;
@@ -9,54 +9,51 @@ use std::time::Duration;
 /// How a body is translated.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Sent {
-    /// Not at all: there is none, or it is the same.
+    /// There is no body, or it is the same in both versions.
     Same,
-    /// By its names.
+    /// Only field names differ.
     Named,
-    /// An image to be analysed: version 1 has its place in the body itself.
+    /// An image to analyze. In v1, its reference is at the top level of the body.
     Image,
-    /// The record of a policy.
+    /// A policy record.
     Policy,
 }
 
-/// How an answer is translated, beside its names.
+/// How a response is translated, in addition to its field names.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Answer {
-    /// Not.
     Same,
-    /// A list has nothing around it.
+    /// A list without an enclosing object.
     Items,
-    /// Images, one or a list.
+    /// One image or a list of images.
     Images,
-    /// What became of an image that was deleted.
+    /// The result of deleting an image.
     Deleted,
-    /// The record of a policy that was added.
+    /// The record of an added policy.
     Policy,
-    /// Records of policies, one or a list.
+    /// One policy record or a list of them.
     Policies,
-    /// Verdicts.
     Check,
-    /// Images with what was found in them.
+    /// Images with their search results.
     Found,
-    /// Rules of the archive, one or a list.
+    /// One archive rule or a list of them.
     Rules,
-    /// A sync of the feeds.
+    /// The result of a feed sync.
     Synced,
-    /// This text, where version 2 answers nothing.
+    /// This text, in place of v2's empty response.
     Done(&'static str),
 }
 
-/// One call.
 #[derive(Debug)]
 pub(super) struct Row {
     method: &'static str,
-    /// Below `/v1`. `{}` is one part of a path, `{..}` all that are left.
+    /// The path below `/v1`. `{}` matches one segment, and `{..}` matches the rest.
     path: &'static str,
-    /// The path of version 2 with the same parts in `{}`.
+    /// The v2 path, with the same values for `{}`.
     to: &'static str,
     pub(super) sent: Sent,
     pub(super) answer: Answer,
-    /// Parameters that are not absent in version 2, or mean something else then.
+    /// Defaults for parameters that v2 requires or defaults differently.
     pub(super) defaults: &'static [(&'static str, &'static str)],
 }
 
@@ -80,7 +77,7 @@ const fn delete(path: &'static str, to: &'static str, answer: Answer) -> Row {
     row("DELETE", path, to, answer)
 }
 
-/// A document of an import.
+/// An upload of one document of an import.
 const fn part(path: &'static str, to: &'static str) -> Row {
     post(path, to, Sent::Same, Answer::Same)
 }
@@ -88,7 +85,7 @@ const fn part(path: &'static str, to: &'static str) -> Row {
 const PARENT: &str = "/v2/imports/images/{}/parent-manifest";
 const CONFIG: &str = "/v2/imports/images/{}/image-config";
 
-/// Calls of version 1 that have no counterpart, and what to use instead.
+/// Unsupported v1 operations, each with its replacement.
 const LEFT_OUT: &[(&str, &str, &str)] = &[
     (
         "POST",
@@ -108,7 +105,7 @@ const LEFT_OUT: &[(&str, &str, &str)] = &[
 
 const GROUPS: &str = "feed groups cannot be changed individually; enable or disable the whole feed";
 
-/// An image by its id instead of its digest.
+/// Addresses an image by ID instead of digest.
 const BY_ID: &str = "/v2/images/sha256:{}";
 
 static ROWS: &[Row] = &[
@@ -244,7 +241,7 @@ static ROWS: &[Row] = &[
     delete("/enterprise/corrections/{}", "/v2/corrections/{}", Answer::Same),
 ];
 
-/// The row for a request, and what its path has in the places of `{}`.
+/// Returns the row that matches a request, and the values of its path parameters.
 pub(super) fn find(method: &Method, path: &str) -> Result<(&'static Row, Vec<String>), Failure> {
     let mut is_known = false;
     for row in ROWS {
@@ -265,7 +262,7 @@ pub(super) fn find(method: &Method, path: &str) -> Result<(&'static Row, Vec<Str
     })
 }
 
-/// What a path has in the places of `{}`, if it is one of this pattern.
+/// Returns the values of the path parameters if `path` matches `pattern`.
 fn values(pattern: &str, path: &str) -> Option<Vec<String>> {
     let mut values = Vec::new();
     let mut rest = path;
@@ -286,7 +283,7 @@ fn values(pattern: &str, path: &str) -> Option<Vec<String>> {
 }
 
 impl Row {
-    /// The path of version 2.
+    /// Returns the v2 path.
     pub(super) fn place(&self, values: &[String]) -> String {
         let mut values = values.iter();
         let mut path = String::new();
@@ -313,14 +310,14 @@ impl Sent {
                     "policyId" => "policy_id".to_owned(),
                     _ => name,
                 };
-                // The document inside stays as it is.
+                // The embedded policy document is not changed.
                 members.into_iter().map(|(key, value)| (name(key), value)).collect()
             }
         }
     }
 }
 
-/// Version 1 says `tag`, `digest` and `dockerfile` beside each other, or `source` as version 2 does.
+/// A v1 request has either `tag`, `digest` and `dockerfile` at the top level, or `source` as in v2.
 fn image_request(document: Value) -> Value {
     if let Some(source) = document.get("source").filter(|source| !source.is_null()) {
         let source = words::newer(source.clone());
@@ -366,7 +363,7 @@ fn list(answer: Value) -> Vec<Value> {
 }
 
 impl Answer {
-    /// `more` is what another answer says to it.
+    /// `more` is the additional data from a second request.
     pub(super) fn reshape(self, answer: Value, more: Value, elapsed: Duration) -> Value {
         match self {
             Self::Same | Self::Done(_) => words::older(answer),
@@ -391,7 +388,7 @@ fn image(image: Value) -> Value {
     image
 }
 
-/// Clients read these members without looking whether they are there.
+/// Clients require these fields.
 fn rules(answer: Value) -> Value {
     match answer {
         Value::Array(items) => items.into_iter().map(rules).collect(),
@@ -430,8 +427,7 @@ fn record(answer: Value) -> Value {
     record
 }
 
-/// The document of version 1 calls things otherwise than its server did, and its clients read the latter:
-/// both are there.
+/// The v1 specification and the v1 server used different names. Clients read the server's, so set both.
 fn found(mut answer: Value) -> Value {
     for row in answer["images"].as_array_mut().into_iter().flatten() {
         if let Some(packages) = row.get("affected_packages").cloned() {
@@ -448,7 +444,7 @@ fn found(mut answer: Value) -> Value {
     words::older(answer)
 }
 
-/// All data is replaced as a whole, so each record of each group is a new one.
+/// A sync replaces all data, so every record of every group counts as new.
 fn synced(feeds: &Value, elapsed: Duration) -> Value {
     let seconds = elapsed.as_secs_f64();
     let group = |group: &Value| {

@@ -1,9 +1,9 @@
-//! The same things under the names of both versions.
+//! Field and parameter names in v1 and v2.
 
 use super::table::Row;
 use serde_json::{Map, Value};
 
-/// Members of documents: of version 1, of version 2.
+/// Field names in v1 and v2.
 const MEMBERS: &[(&str, &str)] = &[
     ("imageDigest", "image_digest"),
     ("imageId", "image_id"),
@@ -19,7 +19,7 @@ const MEMBERS: &[(&str, &str)] = &[
     ("superceded_by", "superseded_by"),
 ];
 
-/// Parameters of queries, the same way.
+/// Query parameter names in v1 and v2.
 const PARAMETERS: &[(&str, &str)] = &[
     ("fulltag", "full_tag"),
     ("policyId", "policy_id"),
@@ -31,10 +31,10 @@ const PARAMETERS: &[(&str, &str)] = &[
     ("flush", "force_sync"),
 ];
 
-/// What users and parts of the product fill in with names of their own.
+/// Objects with user-defined keys, which are not renamed.
 const FREE: &[&str] = &["annotations", "details", "metadata", "match", "validator"];
 
-/// The query with the names of version 2, and what the row adds when it is absent.
+/// Renames a query's parameters to v2, and adds the row's defaults.
 pub(super) fn query(query: &str, row: &Row) -> String {
     let mut pairs: Vec<(String, String)> = url::form_urlencoded::parse(query.as_bytes())
         .map(|(name, value)| {
@@ -50,17 +50,17 @@ pub(super) fn query(query: &str, row: &Row) -> String {
     url::form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish()
 }
 
-/// A document of version 1 with the names of version 2.
+/// Renames a document's fields from v1 to v2.
 pub(super) fn newer(document: Value) -> Value {
     rename(document, |name| MEMBERS.iter().find(|(old, _)| *old == name).map(|(_, new)| *new))
 }
 
-/// A document of version 2 with the names of version 1.
+/// Renames a document's fields from v2 to v1.
 pub(super) fn older(document: Value) -> Value {
     rename(document, |name| MEMBERS.iter().find(|(_, new)| *new == name).map(|(old, _)| *old))
 }
 
-/// The reader of JSON bounds the depth.
+/// The JSON parser limits the recursion depth.
 fn rename(value: Value, other: fn(&str) -> Option<&'static str>) -> Value {
     match value {
         Value::Object(members) => {

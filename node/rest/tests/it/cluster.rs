@@ -1,5 +1,4 @@
-//! The cluster of one node: status, members, parameters, requests that are sent again, answers
-//! that may be stale, lanes.
+//! A single-node cluster: status, members, parameters, retries, stale reads and lanes.
 
 use crate::world::{ADMIN, ALICE, Answer, BOB, World};
 use axum::body::Body;
@@ -95,7 +94,7 @@ async fn a_change_with_a_key_happens_once() {
     send("k-2", account.clone()).await.expect(409);
     send("k-2", account).await.expect(409);
     send("bad key", json!({"name": "team-e"})).await.expect(400);
-    // Checks that an honest first request passed do not stand in the way of its repetition.
+    // A retry is not rejected by checks that the first request passed.
     let user = json!({"username": "carol", "password": "correct horse 8"});
     let create = |user: &serde_json::Value| {
         let call = world.call("POST", "/v2/accounts/team-c/users").by(ADMIN);
@@ -109,7 +108,7 @@ async fn a_change_with_a_key_happens_once() {
         call.header("idempotency-key", "k-4").json(&registry).send()
     };
     assert_eq!(add().await.expect(200).json(), add().await.expect(200).json());
-    // Keys belong to who used them.
+    // Idempotency keys are scoped to the user.
     let bobs = world.call("POST", "/v2/registries?validate=false").by(BOB);
     let bobs = bobs.header("idempotency-key", "k-4").json(&registry).send().await.expect(200);
     assert_eq!(

@@ -1,4 +1,4 @@
-//! What clients of the contract expect of answers, whatever the route is about.
+//! What clients of the Anchore API expect of all responses.
 
 use crate::world::{ADMIN, ALICE, PASSWORD, TAG, World};
 use serde_json::json;
@@ -21,7 +21,7 @@ async fn what_is_left_out_says_why() {
 async fn credentials_are_answered_masked_and_names_may_have_colons() {
     let world = World::start().await;
     let users = "/v2/accounts/team-a/users";
-    // Generated clients send what they have no value for.
+    // Generated clients also send fields that have no value.
     let new = json!({"username": "ci:main", "password": PASSWORD, "idp_name": "", "extra": 1});
     world.send("POST", users, ALICE, &new).await.expect(200);
     let get = |name: &'static str, password: &'static str| {
@@ -193,9 +193,9 @@ async fn sboms_are_scanned_without_being_kept() {
     assert!(scan["sbom_id"].as_str().unwrap().starts_with("sha256:"));
     let body = json!({"sbom": sbom});
     let path = format!("/v2/scan?tag={TAG}");
-    let judged = world.send("POST", &path, ALICE, &body).await.expect(200).json();
-    assert_eq!(judged["policy_scan"]["evaluated_tag"], TAG);
-    assert!(judged["policy_scan"]["evaluations"][0]["details"]["findings"].is_array());
+    let evaluated = world.send("POST", &path, ALICE, &body).await.expect(200).json();
+    assert_eq!(evaluated["policy_scan"]["evaluated_tag"], TAG);
+    assert!(evaluated["policy_scan"]["evaluations"][0]["details"]["findings"].is_array());
     let images = world.get("/v2/images", ALICE).await.expect(200).json();
     assert_eq!(images["items"].as_array().unwrap().len(), 1);
     for bad in [json!({}), json!({"sbom": {}})] {
@@ -244,7 +244,7 @@ async fn version_1_is_a_translation() {
     assert_eq!(by_id[0]["imageDigest"], json!(digest));
     let policies = get("/v1/policies?detail=True".to_owned()).await;
     assert_eq!(policies[0]["policybundle"]["version"], "1_0");
-    // As `policy activate` does: what was read goes back.
+    // Like `policy activate`, send back the record that was read.
     let path = format!("/v1/policies/{}", policies[0]["policyId"].as_str().unwrap());
     let put = world.send("PUT", &path, ALICE, &policies[0]).await.expect(200).json();
     assert_eq!(put[0]["active"], true);

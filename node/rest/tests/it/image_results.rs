@@ -1,4 +1,4 @@
-//! What is answered about an analysed image, in the shapes that clients index into.
+//! The structure of the responses about an analyzed image.
 
 use crate::world::{ALICE, TAG, World};
 use base64::Engine as _;
@@ -114,7 +114,7 @@ async fn without_advisory_data_nothing_is_called_clean() {
     assert_eq!(get("/vuln").await, json!(["os", "non-os", "all"]));
     let report = get("/vuln/all").await;
     assert_eq!(report["vulnerability_type"], "all");
-    // Clients that know only the contract take an empty list for an all-clear.
+    // Anchore clients treat an empty list as "no vulnerabilities".
     let items = report["vulnerabilities"].as_array().unwrap();
     assert_eq!(items.len(), 1, "{report}");
     assert_eq!(

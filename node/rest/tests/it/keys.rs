@@ -66,7 +66,7 @@ async fn a_key_does_less_than_its_user() {
     let all = create(&world, OWN, json!({})).await;
     let few = create(&world, OURS, json!({"name": "read", "scope": "read-only"})).await;
     let (all, few) = (all["value"].as_str().unwrap(), few["value"].as_str().unwrap());
-    // It cannot make itself live longer, or keep its user out.
+    // A key cannot extend its lifetime or lock out its user.
     let password = json!({"type": "password", "value": "another one"});
     for (method, path) in [("POST", OWN), ("DELETE", "/v2/user/api-keys/ci"), ("POST", OURS)] {
         with_key(&world, method, path, all).await.expect(403);
@@ -86,7 +86,7 @@ async fn a_key_does_less_than_its_user() {
     assert!(refused.text.contains("limited to the role read-only"), "{}", refused.text);
     with_key(&world, "GET", "/v2/accounts/team-a/users", few).await.expect(403);
 
-    // A limited key of an administrator is limited, too, and lets nobody else in.
+    // An administrator's limited key is limited too, and cannot grant access to others.
     let body = json!({"name": "a", "expires_at": soon(), "scope": "full-control"});
     let admin = world.send("POST", OURS, ADMIN, &body).await.expect(201).json();
     let admin = admin["value"].as_str().unwrap();
@@ -154,7 +154,7 @@ async fn tokens_in_exchange_for_a_password() {
         );
     }
 
-    // Another password ends them.
+    // A password change revokes the tokens.
     let change = json!({"type": "password", "value": "another one"});
     world.send("POST", "/v2/user/credentials", ALICE, &change).await.expect(200);
     with_token(&world, "/v2/images", access).await.expect(401);
@@ -177,7 +177,7 @@ async fn tokens_that_are_none() {
     {
         with_token(&world, "/v2/user", bad).await.expect(401);
     }
-    // Sealed by another cluster.
+    // Issued by another cluster.
     let other = World::start().await;
     with_token(&other, "/v2/user", access).await.expect(401);
 }

@@ -1,15 +1,14 @@
-//! The interface over a node of its own, without sockets: requests go into the router, answers
-//! come out.
+//! Tests of the REST API on an in-process node. Requests go directly to the router, without sockets.
 
 #![allow(clippy::unwrap_used, reason = "the helpers of tests stand outside of test functions")]
 
-// Its own tests need more of it.
+// These tests use only part of the module.
 #[allow(dead_code)]
 #[path = "../../../../actors/identity/tests/it/provider.rs"]
 mod provider;
 
 mod accounts;
-mod authorisation;
+mod authorization;
 mod bodies;
 mod cluster;
 mod contract;

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use std::fs;
 use std::time::Duration;
 
-/// Starts a node whose data is one file of a mirror.
+/// Starts a node whose advisory data comes from one file in a mirror.
 async fn with_feed(path: &str, content: &Value) -> World {
     let world = World::start().await;
     let path = world.mirror.join(path);

@@ -1,8 +1,8 @@
-//! Every operation, asked by every kind of caller, for things of their own, of another account, and for
-//! such that do not exist: what the table of routes says is what the answers say. A new route is in it by
-//! being in the table; one that leads to a new kind of thing fails until `matrix/objects.rs` can make one.
+//! The authorization matrix. Every kind of caller sends every operation for its own objects, another
+//! account's objects and missing objects. The responses must agree with the route table. A new route is
+//! included automatically; one for a new kind of object fails until `matrix/objects.rs` can create it.
 //!
-//! `kc test`, or `cargo test -p kedge-rest --test it matrix -- --nocapture`, prints what was asked.
+//! `cargo test -p kedge-rest --test it matrix -- --nocapture` prints the requests.
 
 mod callers;
 mod objects;
@@ -15,7 +15,7 @@ use objects::{FORM, Objects, absent};
 use serde_json::{Value, json};
 use wiremock::MockServer;
 
-/// Cases that may be refused for their form: a new route needs a document that is read, or one more here.
+/// Cases that may be rejected as malformed. A new route needs a valid body, or a higher number here.
 const UNREAD_MAX: usize = 18;
 
 /// RFC 3339, this many seconds from now.
@@ -28,13 +28,13 @@ fn place(route: &Route) -> String {
     format!("{} {}", route.method.as_str(), route.path)
 }
 
-/// What was asked, and what was answered wrongly.
+/// The requests that were sent, and the wrong responses.
 #[derive(Default)]
 struct Tally {
     operations: usize,
     cases: usize,
-    /// Changes whose least document is refused before the thing is looked for: that tells nothing of it,
-    /// and proves nothing of what comes after.
+    /// Writes whose minimal body is rejected before the object is looked up. That reveals nothing about
+    /// the object, but also leaves the later checks untested.
     unread: usize,
     failures: Vec<String>,
 }
@@ -58,9 +58,9 @@ impl Tally {
     }
 }
 
-/// Things that a request can be about.
+/// The objects that requests can address.
 struct Things {
-    /// They get whatever the node sends out; each account knows one.
+    /// Servers that receive the node's outgoing requests, one per account.
     server: MockServer,
     _other: MockServer,
     own: Objects,
@@ -78,7 +78,7 @@ impl Things {
     }
 }
 
-/// A request that a route can read, as far as it must to look for the thing that it is about.
+/// Builds a request that is valid enough for the route to look up its object.
 fn readable(world: &World, server: &MockServer, route: &Route, path: &str) -> Call {
     let query = match route.path.rsplit('/').next() {
         Some("check") => "?tag=q.io/team/app:1",
@@ -86,7 +86,7 @@ fn readable(world: &World, server: &MockServer, route: &Route, path: &str) -> Ca
             "?from=sha256:aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
         }
         Some("credentials") => "?credential_type=password",
-        // It would ask the registry.
+        // The handler would contact the registry.
         Some("{registry}") if route.method == Method::Put => "?validate=false",
         _ => "",
     };
@@ -97,7 +97,7 @@ fn readable(world: &World, server: &MockServer, route: &Route, path: &str) -> Ca
     if route.method == Method::Get { call } else { call.json(&document(route, server)) }
 }
 
-/// Where the least is not enough.
+/// Bodies for routes that need more than the required fields.
 fn document(route: &Route, server: &MockServer) -> Value {
     match route.path {
         "/v2/registries/{registry}" => json!({"registry": server.address().to_string()}),
@@ -113,7 +113,7 @@ fn is_in_system(route: &Route) -> bool {
     matches!(route.access, Access::InSystem(_) | Access::Open)
 }
 
-/// What nobody owns has names that nothing has.
+/// Objects without an owner get unused names.
 fn any_path(route: &Route) -> String {
     let mut path = route.path.replace("{account_name}", "team-a");
     for name in route.path_params() {
@@ -122,7 +122,7 @@ fn any_path(route: &Route) -> String {
     path
 }
 
-/// The paths of a route to what is one's own, another account's, and missing.
+/// Returns a route's paths for an own object, another account's object and a missing object.
 fn paths(route: &Route, things: &Things) -> Result<Vec<(&'static str, String)>, String> {
     if is_in_system(route) {
         return Ok(vec![("missing", any_path(route))]);
@@ -158,7 +158,7 @@ async fn each_caller(
         for caller in callers.all() {
             for (which, path) in &paths {
                 let expected = caller.expected(route);
-                // Allowed changes of what exists come last, by one caller.
+                // Permitted writes to existing objects come last, from one caller.
                 if !is_read && *which == "own" && expected == Outcome::Passed {
                     continue;
                 }
@@ -173,12 +173,12 @@ async fn each_caller(
     }
 }
 
-/// Whether it is about the caller, whose own things only they see.
+/// Returns true if the route is about the caller's personal objects, which only the caller sees.
 fn is_personal(route: &Route) -> bool {
     matches!(route.access, Access::AnyUser)
 }
 
-/// What an answer says, whatever was asked for and when.
+/// Returns a response without the parts that depend on the ID or the time.
 fn anonymous(answer: &Answer, ids: &Objects) -> String {
     let mut text = answer.text.replace(answer.header("anchore-request-id"), "");
     for id in ids.values().filter(|id| id.len() > 2) {
@@ -187,7 +187,7 @@ fn anonymous(answer: &Answer, ids: &Objects) -> String {
     text
 }
 
-/// Another account's things answer like missing ones: as a whole, and inside of something of one's own.
+/// Another account's object must look like a missing object, even when nested in an own object.
 async fn strangers(world: &World, things: &Things, tally: &mut Tally, is_read: bool) {
     for route in all().filter(|route| (route.method == Method::Get) == is_read) {
         let stems = objects::stems(route, &things.own);
@@ -195,7 +195,7 @@ async fn strangers(world: &World, things: &Things, tally: &mut Tally, is_read: b
             continue;
         }
         for inner in 0..stems.len() {
-            // All above `inner` is the caller's own.
+            // The caller owns every object above `inner`.
             let with = |others: &Objects| {
                 let mut mixed = others.clone();
                 for stem in &stems[..inner] {
@@ -212,7 +212,7 @@ async fn strangers(world: &World, things: &Things, tally: &mut Tally, is_read: b
             let none = readable(world, &things.server, route, &none).by(BOB).send().await;
             let is_same = theirs.status == none.status
                 && anonymous(&theirs, &things.own) == anonymous(&none, &things.missing);
-            // Some deletions say for each thing that there was none, and subscriptions are a list.
+            // Some deletions report "not found" per item, and subscriptions are a list.
             let found_nothing =
                 theirs.status == 404 || theirs.text.contains("not_found") || theirs.text == "[]";
             let what = || {
@@ -228,12 +228,12 @@ async fn strangers(world: &World, things: &Things, tally: &mut Tally, is_read: b
     }
 }
 
-/// Who may change everything changes what is theirs: all that was refused before is still there.
+/// A fully privileged user changes each own object, which shows that no rejected write took effect.
 async fn own_changes(world: &World, things: &Things, tally: &mut Tally) {
     let has_own = |route: &&Route| !objects::stems(route, &things.own).is_empty();
     let changes = all().filter(|route| route.method != Method::Get && !is_in_system(route));
     let mut changes: Vec<&Route> = changes.filter(has_own).collect();
-    // Deletions last, and what is inside of something before it.
+    // Deletions come last, and nested objects before their parents.
     changes.sort_by_key(|route| {
         let is_deletion = route.method == Method::Delete;
         (is_deletion, if is_deletion { usize::MAX - route.path.len() } else { 0 })

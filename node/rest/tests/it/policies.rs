@@ -61,7 +61,7 @@ async fn documents_and_changes_that_are_refused() {
     let refused = world.send("POST", "/v2/policies", ALICE, &broken).await.expect(400).json();
     assert_eq!(refused["message"], "Policy failed validation");
     let details = refused["detail"]["validation_details"].as_array().unwrap();
-    assert!(details.len() >= 2, "every mistake is told: {details:?}");
+    assert!(details.len() >= 2, "every error is reported: {details:?}");
     let empty = world.send("POST", "/v2/policies", ALICE, &json!({})).await.expect(400).json();
     assert_eq!(empty["message"], "Policy failed validation");
 

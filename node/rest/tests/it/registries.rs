@@ -1,4 +1,4 @@
-//! Registries: names, texts, and a password that never comes back.
+//! Registries: names, messages, and passwords that are never returned.
 
 use crate::world::{ALICE, World};
 use serde_json::json;

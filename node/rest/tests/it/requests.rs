@@ -1,4 +1,4 @@
-//! The form of requests and answers: ids, media types, sizes, mistakes, routing, overload.
+//! Behavior common to all requests: IDs, media types, sizes, errors, routing and overload.
 
 use crate::world::{ADMIN, ALICE, BOB, World};
 use axum::body::Body;
@@ -234,17 +234,17 @@ async fn too_many_requests_are_turned_away_and_health_is_not() {
     }
 }
 
-/// A body whose end never comes; tells when it is waited for.
+/// A body that never ends. It signals when the server waits for more.
 fn endless() -> (Body, tokio::sync::oneshot::Receiver<()>) {
-    let (tell, told) = tokio::sync::oneshot::channel();
-    let mut tell = Some(tell);
+    let (signal, waiting) = tokio::sync::oneshot::channel();
+    let mut signal = Some(tell);
     let pieces = futures::stream::poll_fn(move |_| {
-        if let Some(tell) = tell.take() {
-            tell.send(()).unwrap();
+        if let Some(signal) = tell.take() {
+            signal.send(()).unwrap();
         }
         Poll::<Option<Result<Vec<u8>, std::io::Error>>>::Pending
     });
-    (Body::from_stream(pieces), told)
+    (Body::from_stream(pieces), waiting)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -254,17 +254,17 @@ async fn slow_requests_of_one_account_leave_room_for_others() {
     let world = World::start_with(&options).await;
     let mut slow = Vec::new();
     for _ in 0..share {
-        let (body, told) = endless();
+        let (body, waiting) = endless();
         let call = world.call("POST", "/v2/images").by(ALICE);
         let call = call.header("content-type", "application/json").body(body);
         slow.push(tokio::spawn(call.send()));
-        told.await.unwrap();
+        waiting.await.unwrap();
     }
     let account = json!({"email": "a@example.com"});
     let turned_away = world.send("POST", "/v2/images", ALICE, &account).await.expect(429);
     assert_eq!(turned_away.json()["error_type"], "account_overloaded");
     assert_eq!(turned_away.header("retry-after"), "1");
-    // Another tenant's changes, and the same tenant's reads, have room.
+    // Another tenant's writes and this tenant's reads are still admitted.
     world.send("POST", "/v2/images", BOB, &account).await.expect(400);
     world.get("/v2/images", ALICE).await.expect(200);
     for task in slow {
@@ -366,7 +366,7 @@ async fn a_failed_sync_that_waits_makes_way_for_a_new_one() {
         if answer.status == 200 {
             break job(&answer.json());
         }
-        // It runs at this moment.
+        // A sync is in progress.
         assert_eq!(answer.status, 409, "{}", answer.text);
         events.recv().await.unwrap();
     };

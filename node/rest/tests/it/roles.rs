@@ -1,4 +1,4 @@
-//! Roles: granted by the contract's routes and by ours, and explained.
+//! Granting roles through both APIs, and explaining permissions.
 
 use crate::world::{ADMIN, ALICE, BOB, World};
 use serde_json::{Value, json};
@@ -56,7 +56,7 @@ async fn members_are_seen_where_one_may_know_them() {
     assert_eq!(of_alice, ["alice@team-a", "bob@team-a"]);
     world.get("/kedge/v1/role-members?account=team-a", BOB).await.expect(403);
 
-    // What alice may know of bob is what he may do in her account; of others not even that they exist.
+    // Alice sees only Bob's permissions in her account, and cannot tell whether other users exist.
     let roles = |name: &str| format!("/v2/rbac-manager/users/{name}/roles");
     let bob = world.get(&roles("bob"), ALICE).await.expect(200).json();
     assert_eq!(bob.as_array().unwrap().len(), 1, "{bob}");

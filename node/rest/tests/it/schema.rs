@@ -1,4 +1,4 @@
-//! Holds every answer that a test gets against the document of the interface.
+//! Validates every response in the tests against the OpenAPI document.
 
 use axum::http::StatusCode;
 use kedge_api::openapi::OPENAPI_JSON;
@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 
 static DOCUMENT: LazyLock<Value> = LazyLock::new(|| serde_json::from_str(OPENAPI_JSON).unwrap());
 
-/// The row that a request is for; that without parameters first.
+/// Finds a request's route. A route without parameters takes precedence.
 fn route(method: &str, path: &str) -> Option<&'static Route> {
     let path = path.split('?').next().unwrap_or_default();
     let path = format!("/{}", path.trim_matches('/'));
@@ -23,7 +23,7 @@ fn route(method: &str, path: &str) -> Option<&'static Route> {
     all().filter(fits).min_by_key(|route| route.path_params().count())
 }
 
-/// Fails when an answer is not what the document says.
+/// Panics if a response does not match the document.
 pub(crate) fn check(method: &str, path: &str, status: StatusCode, media: &str, text: &str) {
     let Some(route) = route(method, path) else { return };
     let responses = &DOCUMENT["paths"][route.path][method.to_ascii_lowercase()]["responses"];
@@ -43,7 +43,7 @@ pub(crate) fn check(method: &str, path: &str, status: StatusCode, media: &str, t
     }
 }
 
-/// The least that a route takes: what its document calls required, and nothing else.
+/// Returns a route's minimal input: only what the document requires.
 pub(crate) fn least(route: &Route) -> Value {
     let operation = &DOCUMENT["paths"][route.path][route.method.as_str().to_ascii_lowercase()];
     least_of(&operation["requestBody"]["content"]["application/json"]["schema"])

@@ -12,7 +12,7 @@ async fn begin(world: &World, user: &str, password: &str) -> Answer {
     world.call("POST", SESSION).header("user-agent", "a browser").json(&body).send().await
 }
 
-/// The pair that a browser sends back.
+/// The cookie that a browser sends back.
 fn cookie(answer: &Answer) -> String {
     answer.header("set-cookie").split(';').next().unwrap().to_owned()
 }
@@ -41,7 +41,7 @@ async fn a_browser_logs_in_and_out() {
     assert_eq!(list["sessions"][0]["user_agent"], "a browser");
     assert_eq!(list["sessions"][0]["is_current"], true);
 
-    // A page of somebody else makes the browser send the cookie, and nothing more.
+    // Another site can make the browser send the cookie, but nothing else.
     let delete = "/v2/registries/none";
     for wrong in ["", "guess", &csrf_token("another cookie")] {
         let refused = with(&world, "DELETE", delete, &cookie, wrong).await.expect(403);
@@ -64,7 +64,7 @@ async fn sessions_are_ended_from_elsewhere() {
     let ids: Vec<&str> =
         list["sessions"].as_array().unwrap().iter().map(|it| it["id"].as_str().unwrap()).collect();
     assert_eq!(ids.len(), 2);
-    assert!(!one.contains(ids[0]) && !one.contains(ids[1]), "an id lets nobody in");
+    assert!(!one.contains(ids[0]) && !one.contains(ids[1]), "a session ID is not a credential");
     let end = format!("/kedge/v1/sessions/{}", ids[0]);
     world.call("DELETE", &end).by(crate::world::BOB).send().await.expect(404);
     world.call("DELETE", &end).by(ALICE).send().await.expect(204);
@@ -73,7 +73,7 @@ async fn sessions_are_ended_from_elsewhere() {
         with(&world, "GET", "/v2/user", &other, "").await.status,
     ];
     assert_eq!(open.iter().filter(|status| status.is_success()).count(), 1, "{open:?}");
-    // Another password ends the rest.
+    // A password change ends the other sessions.
     let change = json!({"type": "password", "value": "another one"});
     world.send("POST", "/v2/user/credentials", ALICE, &change).await.expect(200);
     for cookie in [&one, &other] {
@@ -92,7 +92,7 @@ async fn over_tls_the_cookie_is_bound_to_the_host() {
     with(&world, "GET", "/v2/user", &cookie(&begun), "").await.expect(200);
 }
 
-/// Waits until the log has a record with these words: refusals are written down a little later.
+/// Waits for an audit record that contains these words. Rejections are recorded asynchronously.
 async fn until(world: &World, operation: &str, outcome: &str) -> Value {
     loop {
         let page = world.get("/kedge/v1/audit?after=0", ADMIN).await.expect(200).json();
@@ -124,7 +124,7 @@ async fn changes_and_refused_requests_are_in_the_audit_log() {
     assert_eq!((&refused["user"], &refused["account"]), (&json!("alice"), &json!("team-a")));
     world.call("GET", "/v2/images").login("alice", "wrong").send().await.expect(401);
     assert_eq!(until(&world, "list_images", "unauthenticated").await["user"], "alice");
-    // Who asks without a password is asked for one: nothing was refused.
+    // A request without credentials only gets a challenge, and is not audited.
     world.call("GET", "/v2/policies").send().await.expect(401);
     let page = world.get("/kedge/v1/audit", ADMIN).await.expect(200);
     for unrecorded in ["list_policies", "list_accounts"] {

@@ -43,7 +43,7 @@ fn asked(url: &str, name: &str) -> String {
     found.map(|(_, value)| value.into_owned()).unwrap_or_default()
 }
 
-/// Logs somebody in; `pending` may be changed on the way.
+/// Logs a user in. The test may modify `pending` before the login finishes.
 async fn log_in(
     (world, provider, signer): &(World, Provider, Signer),
     (name, subject): (&str, &str),
@@ -93,7 +93,7 @@ async fn a_login_is_for_one_browser_and_one_person() {
     for wrong in ["", "x", "AAAA"] {
         log_in(&all, ("eve.smith", "1"), |it| it["pending"] = json!(wrong)).await.expect(403);
     }
-    // A name that somebody has already, with a password here.
+    // A local user already has this name.
     let taken = log_in(&all, ("alice", "2"), |_| {}).await.expect(403);
     assert!(taken.text.contains("is taken by another user"), "{}", taken.text);
     let strange = log_in(&all, ("a/b", "3"), |_| {}).await.expect(403);

@@ -1,5 +1,5 @@
-//! A node in a temporary folder with the in-memory engine: the administrators, two tenants, and
-//! one analysed image of the first tenant.
+//! A node in a temporary directory with the in-memory engine. It has the administrators, two tenants
+//! and one analyzed image of the first tenant.
 
 use axum::body::{Body, to_bytes};
 use axum::http::{HeaderMap, Request, StatusCode};
@@ -54,7 +54,7 @@ pub(crate) const BOB: User = User("bob");
 pub(crate) struct World {
     pub(crate) interface: Interface,
     pub(crate) app: Context,
-    /// The analysed image of `team-a`.
+    /// The analyzed image of `team-a`.
     pub(crate) image: Digest,
     /// Milliseconds that the cluster's clock is ahead of the machine's.
     pub(crate) ahead: Arc<AtomicI64>,
@@ -63,7 +63,7 @@ pub(crate) struct World {
     _dir: TempDir,
 }
 
-/// An answer, read whole.
+/// A response with its complete body.
 pub(crate) struct Answer {
     pub(crate) status: StatusCode,
     pub(crate) headers: HeaderMap,
@@ -79,14 +79,14 @@ impl Answer {
         self.headers.get(name).map_or("", |value| value.to_str().unwrap())
     }
 
-    /// Fails with the body when the status is another one.
+    /// Asserts the status, and prints the body on failure.
     pub(crate) fn expect(self, status: u16) -> Self {
         assert_eq!(self.status.as_u16(), status, "{}", self.text);
         self
     }
 }
 
-/// A request being made.
+/// A request builder.
 pub(crate) struct Call {
     interface: Interface,
     request: axum::http::request::Builder,
@@ -132,7 +132,7 @@ impl Call {
         let response = self.interface.answer(request).await;
         let (status, headers) = (response.status(), response.headers().clone());
         if headers.get("content-type").is_some_and(|it| it == "text/event-stream") {
-            // It has no end.
+            // The stream never ends.
             return Answer { status, headers, text: String::new() };
         }
         let bytes = to_bytes(response.into_body(), usize::MAX).await.unwrap();
@@ -280,7 +280,7 @@ fn result(handle: &Handle) -> AnalysisResult {
     }
 }
 
-/// Before the actors run, so that none of them takes the job.
+/// Must run before the actors start, so that none of them takes the job.
 async fn analyse_image(handle: &Handle) -> Digest {
     let digest = Digest::of(MANIFEST);
     let add = AddImage {
@@ -319,7 +319,7 @@ impl World {
         let handle = start_cluster(&dir.path().join("data"), Arc::clone(&ahead)).await;
         let vault = Vault::new(NodeKey::create(&dir.path().join("node.key")).unwrap());
         bootstrap::bootstrap(&handle, &vault, Some(PASSWORD.to_owned())).await.unwrap();
-        // What a node with a peer listener does by itself once it has founded its cluster.
+        // A node with a peer listener does this by itself after it creates its cluster.
         let level = kedge_model::cluster::LEVEL;
         handle.propose(NODE, Command::SetClusterLevel { level }).await.unwrap();
         let hash = kedge_app::access::passwords::hash_password(PASSWORD).unwrap();
@@ -335,7 +335,7 @@ impl World {
             mirror: mirror.display().to_string(),
             ..FeedOptions::default()
         };
-        // The registries that tests store are not theirs to ask.
+        // Do not contact the registries that tests store.
         let registries = RegistryOptions { check_logins: false, ..RegistryOptions::default() };
         let system = System::start(Parts {
             handle,

@@ -1,4 +1,4 @@
-//! Metrics of consensus, peers, blobs and disk: read from the cluster when somebody scrapes.
+//! Metrics of consensus, peers, blobs and disk space, which are read on each scrape.
 
 use super::whole;
 use kedge_app::Context;
@@ -32,7 +32,6 @@ struct CopyLabels {
     what: &'static str,
 }
 
-/// Everything of the cluster.
 #[derive(Default)]
 pub(super) struct Cluster {
     term: Gauge,
@@ -66,7 +65,7 @@ pub(super) struct Cluster {
     copies: Family<CopyLabels, Counter>,
 }
 
-/// Sets a counter whose count is kept elsewhere.
+/// Sets a counter to a value that is counted elsewhere.
 fn count_to(counter: &Counter, value: u64) {
     counter.inner().store(value, Ordering::Relaxed);
 }
@@ -145,7 +144,6 @@ impl Cluster {
         registry.register("blob_copies", help, self.copies.clone());
     }
 
-    /// Reads everything anew.
     pub(super) fn read(&self, app: &Context) {
         self.read_consensus(&status::consensus(app));
         self.read_members(&status::cluster_view(app));
@@ -177,7 +175,7 @@ impl Cluster {
         self.voters.set(whole(status.voters_count as u64));
         self.voters_reachable.set(whole(status.voters_reachable_count as u64));
         self.quorum.set(whole(status.quorum as u64));
-        // Nodes that are gone must not be told for ever.
+        // Drop the series of removed nodes.
         self.lag.clear();
         self.silent.clear();
         for node in &status.nodes {

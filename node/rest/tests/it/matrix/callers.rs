@@ -1,4 +1,4 @@
-//! Everybody who can ask, and what they are to be told.
+//! Every kind of caller, and the response that each must receive.
 
 use super::later;
 use crate::world::{ADMIN, ALICE, Answer, BOB, Call, PASSWORD, World};
@@ -13,14 +13,14 @@ use serde_json::json;
 use std::sync::atomic::Ordering;
 use wiremock::MockServer;
 
-/// What somebody is told, whatever they ask for.
+/// The expected outcome, regardless of the object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Outcome {
-    /// Nobody is known by these credentials; after many of them, that there were too many.
+    /// The credentials are unknown. After many attempts, the caller is throttled.
     Unknown,
-    /// They may not.
+    /// The caller lacks the permission.
     Refused,
-    /// A browser was made to send it by another site.
+    /// Another site made a browser send the request.
     Forged,
     /// The request reached its handler.
     Passed,
@@ -38,20 +38,19 @@ impl Outcome {
     }
 }
 
-/// Whom the interface takes a caller for.
+/// How the server classifies a caller.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Standing {
-    Nobody,
+    Anonymous,
     /// The account or the user is locked out.
     Disabled,
     Member(Role),
-    /// Of another account, and wants to act in this one.
+    /// Belongs to another account and tries to act in this one.
     Stranger,
-    /// With a session's cookie and nothing that a page of another site could not send.
+    /// Has a session cookie, but nothing that a page on another site could not send.
     Forged,
 }
 
-/// Somebody who asks.
 pub(super) struct Caller {
     pub(super) name: String,
     standing: Standing,
@@ -80,13 +79,13 @@ impl Caller {
 
     pub(super) fn expected(&self, route: &Route) -> Outcome {
         if route.auth() == Auth::None {
-            // The only one that looks at a login itself: who is locked out gets no token for it.
+            // The only open route that authenticates by itself. A locked-out user gets no token.
             let is_locked_out = self.standing == Standing::Disabled;
             let gives_tokens = route.path.ends_with("/oauth/token");
             return if is_locked_out && gives_tokens { Outcome::Refused } else { Outcome::Passed };
         }
         let may = match self.standing {
-            Standing::Nobody => return Outcome::Unknown,
+            Standing::Anonymous => return Outcome::Unknown,
             Standing::Disabled | Standing::Stranger => return Outcome::Refused,
             Standing::Forged if route.method != Method::Get => return Outcome::Forged,
             Standing::Forged => may(Role::FullControl, route),
@@ -103,7 +102,7 @@ fn may(role: Role, route: &Route) -> bool {
         Access::InAccount(permission) | Access::InPathAccount(permission) => {
             role.permits(permission)
         }
-        // The use case looks at the accounts that are named, and here none is.
+        // The handler checks the accounts that the request names, and this request names none.
         Access::InNamedAccount(_) => true,
         Access::InSystem(_) => false,
     }
@@ -128,7 +127,7 @@ async fn member(world: &World, role: Role) -> Caller {
     Caller::new(role.as_str(), Standing::Member(role)).login(&name, PASSWORD)
 }
 
-/// A key of `user`, made by who manages them.
+/// Creates a key for `user` as the user's administrator.
 async fn key(world: &World, user: &str, seconds: i64) -> String {
     let body = json!({"name": "matrix", "expires_at": later(seconds)});
     let path = format!("/v2/accounts/team-a/users/{user}/api-keys");
@@ -194,8 +193,8 @@ impl Callers {
             create_user(world, "team-a", name).await;
         }
         let mut callers = vec![
-            Caller::new("nobody", Standing::Nobody),
-            Caller::new("wrong password", Standing::Nobody).login("typo", "wrong password"),
+            Caller::new("nobody", Standing::Anonymous),
+            Caller::new("wrong password", Standing::Anonymous).login("typo", "wrong password"),
             disabled_user(world, server).await,
             Caller::new("other account", Standing::Stranger)
                 .login(BOB.0, PASSWORD)
@@ -214,7 +213,7 @@ impl Callers {
         let begun = world.call("POST", "/kedge/v1/session").json(&body).send().await.expect(200);
         let cookie = begun.header("set-cookie").split(';').next().unwrap().to_owned();
         callers.push(Caller::new("no CSRF token", Standing::Forged).with("cookie", cookie));
-        let guess = Caller::new("guessed session", Standing::Nobody)
+        let guess = Caller::new("guessed session", Standing::Anonymous)
             .with("cookie", "kedge-session=guess".to_owned())
             .with("x-csrf-token", kedge_app::access::sessions::csrf_token("guess"));
         callers.push(guess);
@@ -222,11 +221,11 @@ impl Callers {
         let path = "/v2/accounts/team-a/users/carl/api-keys/matrix";
         let revoked = json!({"status": "revoked"});
         world.send("PATCH", path, ADMIN, &revoked).await.expect(200);
-        callers.push(Caller::new("revoked key", Standing::Nobody).login("_api_key", &value));
+        callers.push(Caller::new("revoked key", Standing::Anonymous).login("_api_key", &value));
         let value = key(world, "typo", 600).await;
         world.call("GET", "/v2/user").login("_api_key", &value).send().await.expect(200);
         world.ahead.store(601_000, Ordering::Relaxed);
-        callers.push(Caller::new("expired key", Standing::Nobody).login("_api_key", &value));
+        callers.push(Caller::new("expired key", Standing::Anonymous).login("_api_key", &value));
         Self(callers)
     }
 }

@@ -1,14 +1,14 @@
-//! One thing of every kind that an account can own, made as its users make it.
+//! Creates one object of every kind that an account can own, through the API.
 
 use crate::world::{ALICE, PASSWORD, TAG, User, World};
 use kedge_api::routes::Route;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// Ids by the path that leads to such a thing, with the name of the last parameter.
+/// IDs, keyed by the path to such an object, including the name of the last parameter.
 pub(super) type Objects = BTreeMap<&'static str, String>;
 
-/// What a parameter may be that names no thing of an account.
+/// Values for parameters that do not identify an account's object.
 const WORDS: [(&str, &str); 12] = [
     ("content_type", "os"),
     ("driver", "debian"),
@@ -27,14 +27,14 @@ const WORDS: [(&str, &str); 12] = [
 /// A feed segment belongs to no account.
 const SEGMENT: &str = "sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef";
 
-/// An upload that is right for every route that takes one for an image.
+/// A valid body for every route that takes an upload for an image.
 pub(super) const FORM: &str = "--x\r\nContent-Disposition: form-data; name=\"stig_profile\"\r\n\r\np\r\n\
      --x\r\nContent-Disposition: form-data; name=\"file\"\r\n\r\n{\"profiles\":[]}\r\n--x--\r\n";
 
-/// The path of a route that leads to these things.
+/// Returns a route's path for these objects.
 ///
 /// # Errors
-/// The parameter that nothing here belongs to.
+/// Returns the parameter for which there is no object.
 pub(super) fn path(route: &Route, account: &str, objects: &Objects) -> Result<String, String> {
     let (mut stem, mut path) = (String::new(), String::new());
     for part in route.path.split('/').skip(1) {
@@ -54,7 +54,7 @@ pub(super) fn path(route: &Route, account: &str, objects: &Objects) -> Result<St
     Ok(path)
 }
 
-/// Paths of the things that a route leads to, the outer first.
+/// Returns the paths of the objects that a route addresses, outermost first.
 pub(super) fn stems(route: &Route, objects: &Objects) -> Vec<&'static str> {
     let is_above = |stem: &&str| {
         route.path.strip_prefix(stem).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
@@ -62,7 +62,7 @@ pub(super) fn stems(route: &Route, objects: &Objects) -> Vec<&'static str> {
     objects.keys().copied().filter(is_above).collect()
 }
 
-/// An id of the same form that nothing has.
+/// Returns an unused ID in the same format.
 pub(super) fn absent(id: &str) -> String {
     if let Some(hex) = id.strip_prefix("sha256:") {
         return format!("sha256:{}", "0123456789abcdef".repeat(hex.len() / 16));
@@ -74,7 +74,7 @@ pub(super) fn absent(id: &str) -> String {
     if !is_hex {
         return format!("{id}0");
     }
-    // Numbers may follow one another, so the end could be that of another thing.
+    // IDs may be consecutive, so changing the end could give another object's ID.
     let other = if id.starts_with('7') { "6" } else { "7" };
     format!("{other}{}", &id[1..])
 }
@@ -82,9 +82,9 @@ pub(super) fn absent(id: &str) -> String {
 struct Maker<'a> {
     world: &'a World,
     user: User,
-    /// A server of the test, for all that is sent somewhere.
+    /// A local server that receives all outgoing requests.
     server: String,
-    /// Names things that have no id of their own, in another way for each account.
+    /// A name for objects without a generated ID. It differs per account.
     name: String,
     objects: Objects,
 }
@@ -107,7 +107,7 @@ impl Maker<'_> {
         id
     }
 
-    /// Makes something and keeps the member of the answer that names it.
+    /// Creates an object and stores the response field that identifies it.
     async fn make(&mut self, stem: &'static str, path: &str, body: Value, name: &str) -> String {
         let made = self.send("POST", path, &body).await;
         let id = made.pointer(name).unwrap_or_else(|| panic!("{path}: {made}")).clone();
@@ -129,7 +129,7 @@ impl Maker<'_> {
             "match": {"type": "os", "field_matches": [{"field_name": "package", "field_value": "x"}]},
             "replace": [{"field_name": "version", "field_value": "2"}]});
         self.make("/v2/corrections/{uuid}", "/v2/corrections", correction, "/uuid").await;
-        // Its id is made of what it is about: another account's must be another.
+        // The ID is derived from the content, so the content must differ per account.
         let repository = format!("q.io/{}", self.name);
         let exception = json!({"subject": {"vulnerability": "CVE-2026-1", "repository": repository},
             "reason": "not reachable", "expires_at": "2999-01-31T00:00:00Z"});
@@ -162,7 +162,7 @@ impl Maker<'_> {
         let mut record = self.send("POST", path, &policy("strict")).await;
         record["policy"] = policy("strict");
         self.send("PUT", "/v2/policies/strict?active=true", &record).await;
-        // An alert comes from a verdict, a message from an event about a policy.
+        // A verdict creates an alert, and a policy event creates a notification.
         let image = self.objects["/v2/images/{image_digest}"].clone();
         self.get(&format!("/v2/images/{image}/check?tag={TAG}")).await;
         let alerts = self.get("/v2/alerts/compliance-violations").await;
@@ -191,7 +191,7 @@ impl Maker<'_> {
     }
 
     async fn images(&mut self) {
-        // Another one than the other account's: its archive is looked for by it.
+        // The digest differs per account, because it identifies the archived image.
         let digit = if self.user.0 == ALICE.0 { "5" } else { "6" };
         let archived = self.import(digit, "q.io/old:1").await;
         self.send("POST", "/v2/archives/images", &json!([archived])).await;
@@ -231,7 +231,7 @@ impl Maker<'_> {
         self.make(stem, path, endpoint, "/id").await;
     }
 
-    /// Things that a source repository and an application with it are made of.
+    /// Creates a source and an application that contains it.
     async fn sources(&mut self) {
         let imports = "/v2/imports/sources";
         let stem = "/v2/imports/sources/{operation_id}";
@@ -299,7 +299,7 @@ impl Maker<'_> {
         self.keep("/v2/events/{event_id}", &events["results"][0]["event_id"]);
     }
 
-    /// What belongs to one person.
+    /// Creates the objects that belong to one user.
     async fn people(&mut self, account: &str) {
         let name = format!("helper-of-{}", self.user.0);
         let users = format!("/v2/accounts/{account}/users");
@@ -322,7 +322,7 @@ impl Maker<'_> {
         self.keep("/kedge/v1/sessions/{session_id}", &sessions["sessions"][0]["id"]);
     }
 
-    /// What is said of an image.
+    /// Creates the objects that refer to an image.
     async fn of_image(&mut self) {
         let image = self.objects["/v2/images/{image_digest}"].clone();
         let source = self.objects["/v2/sources/{source_id}"].clone();
@@ -349,8 +349,7 @@ impl Maker<'_> {
     }
 }
 
-/// Makes one of everything for the account of a user who controls it. What sends something sends it to
-/// `server`.
+/// Creates one of each object as a user with full control. Notifications go to `server`.
 pub(super) async fn make(world: &World, user: User, account: &str, server: &str) -> Objects {
     let mut maker = Maker {
         world,

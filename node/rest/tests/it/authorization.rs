@@ -1,11 +1,11 @@
-//! Every row of the table of routes: nobody without credentials, no tenant in the system, no
-//! tenant in another's account, nothing of another tenant by its id.
+//! Checks every route: it requires credentials, and a tenant cannot reach the system, another account
+//! or another tenant's objects by ID.
 
 use crate::world::{ADMIN, ALICE, Answer, BOB, User, World};
 use kedge_api::routes::{Access, ApiFamily, Auth, Body, Method, Route, all};
 use serde_json::{Value, json};
 
-/// The path of a row with `value` for every parameter that is not the account.
+/// Returns a route's path with `value` for every parameter except the account.
 fn path(route: &Route, account: &str, value: &str) -> String {
     let mut path = route.path.replace("{account_name}", account);
     for name in route.path_params() {
@@ -42,7 +42,7 @@ async fn without_credentials_every_row_but_the_open_ones_is_401() {
         }
         assert_eq!(answer.status, 401, "{}", place(route));
         if route.api_family == ApiFamily::Harbor {
-            // Its errors have a form of their own.
+            // This route has its own error format.
             continue;
         }
         assert_eq!(answer.text, "Unauthorized", "{}", place(route));
@@ -92,7 +92,7 @@ async fn a_tenant_may_nothing_in_another_account() {
     }
 }
 
-/// Things of `team-a`, by the name of the path parameter that would name them.
+/// Objects of `team-a`, keyed by the name of their path parameter.
 async fn things(world: &World) -> Vec<(&'static str, String)> {
     let add = json!({"registry": "a.example.com", "registry_user": "u", "registry_pass": "p"});
     world.send("POST", "/v2/registries?validate=false", ALICE, &add).await.expect(200);
@@ -107,7 +107,7 @@ async fn things(world: &World) -> Vec<(&'static str, String)> {
     ]
 }
 
-/// An id of the same form that nothing has.
+/// Returns an unused ID in the same format.
 fn absent(parameter: &str) -> String {
     match parameter {
         "image_digest" => kedge_artifact::digest::Digest::of(b"none").to_string(),
@@ -118,12 +118,12 @@ fn absent(parameter: &str) -> String {
     }
 }
 
-/// An upload that is right for every route that takes one for an image.
+/// A valid body for every route that takes an upload for an image.
 const FORM: &str = "--x\r\nContent-Disposition: form-data; name=\"stig_profile\"\r\n\r\np\r\n\
                     --x\r\nContent-Disposition: form-data; name=\"file\"\r\n\r\n\
                     {\"profiles\":[]}\r\n--x--\r\n";
 
-/// The least that a route reads before it looks for the thing.
+/// The smallest input that a route accepts before it looks up the object.
 fn document(route: &Route) -> Value {
     if route.path.contains("/vuln-annotations") {
         let annotation = json!({"vulnerability_id": "CVE-2026-1", "status": "affected"});
@@ -133,7 +133,7 @@ fn document(route: &Route) -> Value {
     json!({})
 }
 
-/// What follows an id and must itself be right.
+/// A path segment after an ID, which must be valid too.
 fn completed(path: String) -> String {
     path.replace("{content_type}", "os")
         .replace("{metadata_type}", "manifest")
@@ -166,7 +166,7 @@ async fn another_tenants_things_answer_like_absent_ones() {
         };
         let (theirs, none) = (with(id).send().await, with(&absent(name)).send().await);
         assert_eq!(theirs.status, none.status, "{}", place(route));
-        // A deletion of images answers 200 and says that there was none.
+        // Deleting images returns 200 and reports that the image was not found.
         let found_nothing = theirs.status == 404 || theirs.text.contains("not_found");
         assert!(found_nothing, "{}: {} {}", place(route), theirs.status, theirs.text);
         let anonymous = |answer: &Answer, id: &str| {
