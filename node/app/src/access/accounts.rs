@@ -1,30 +1,162 @@
-//! Accounts.
-
-pub(crate) mod anchore;
+//! Accounts, which are kedge's tenants.
 
 use crate::Context;
 use crate::error::AppError;
+use crate::findings::policies::document_bytes;
+use crate::handler::Handlers;
 use crate::identity::{Identity, Need};
 use crate::text::{check_account_name, check_email};
+use kedge_api::anchore::accounts::{
+    Account, AccountCreationRequest, AccountInfo, AccountKind, AccountState, AccountStatus,
+    CreateAccount, DeleteAccount, GetAccount, GetUsersAccount, ListAccounts, ListAccountsQuery,
+    Operations, UpdateAccount, UpdateAccountState,
+};
 use kedge_cluster::Handle;
-use kedge_model::account::{Account, AccountState};
-use kedge_model::command::{Command, CreateAccount, PolicySeed, Response};
+use kedge_model::account as model;
+use kedge_model::command::{self, Command, PolicySeed, Response};
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::tokens::AccountName;
 use kedge_policy::default::default_policy;
-use kedge_state::account::{self};
+use kedge_state::account;
 
-fn account_not_found() -> AppError {
-    // The contract fixes this text.
-    Rejection::new(RejectionCode::AccountNotFound, "Account not found").into()
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(get_users_account)
+        .add(list_accounts)
+        .add(create_account)
+        .add(get_account)
+        .add(update_account)
+        .add(delete_account)
+        .add(update_account_state)
 }
 
-fn account_of(response: Response) -> Result<Account, AppError> {
-    let Response::Account(account) = response else {
+async fn get_users_account(
+    cx: &Context,
+    caller: &Identity,
+    _: GetUsersAccount,
+) -> Result<Account, AppError> {
+    read_account(cx, caller, caller.account.clone()).await
+}
+
+async fn list_accounts(
+    cx: &Context,
+    caller: &Identity,
+    ListAccounts { query }: ListAccounts,
+) -> Result<Vec<Account>, AppError> {
+    let ListAccountsQuery { state } = query;
+    let state = state.map(state_from_api);
+    cx.allow_system(caller, Permission::ListAccounts)?;
+    let list = |handle: &Handle| handle.read(account::list);
+    let mut accounts = cx.read_blocking(list).await?;
+    accounts.retain(|account| state.is_none_or(|state| account.state == state));
+    Ok(accounts.into_iter().map(to_api).collect())
+}
+
+async fn create_account(
+    cx: &Context,
+    caller: &Identity,
+    CreateAccount { body }: CreateAccount,
+) -> Result<Account, AppError> {
+    let AccountCreationRequest { name, email } = body;
+    cx.allow_system(caller, Permission::CreateAccount)?;
+    check_account_name(&name)?;
+    let email = email.filter(|email| !email.is_empty());
+    email.as_deref().map_or(Ok(()), check_email)?;
+    let name = AccountName(name);
+    let create = command::CreateAccount {
+        data_key: new_data_key(cx, &name)?,
+        policy: default_policy_seed(cx).await?,
+        email: email.unwrap_or_default(),
+        name,
+    };
+    change_account(cx, caller, Command::CreateAccount(Box::new(create))).await
+}
+
+async fn get_account(
+    cx: &Context,
+    caller: &Identity,
+    GetAccount { account_name: name }: GetAccount,
+) -> Result<Account, AppError> {
+    read_account(cx, caller, AccountName(name)).await
+}
+
+async fn update_account(
+    cx: &Context,
+    caller: &Identity,
+    UpdateAccount { account_name: name, body }: UpdateAccount,
+) -> Result<Account, AppError> {
+    let AccountInfo { email } = body;
+    cx.allow_system(caller, Permission::UpdateAccount)?;
+    let account = AccountName(name);
+    let Some(email) = email else { return existing_account(cx, &account).await.map(to_api) };
+    if !email.is_empty() {
+        check_email(&email)?;
+    }
+    change_account(cx, caller, Command::UpdateAccount { account, email }).await
+}
+
+/// Starts the deletion of a disabled account and all of its data.
+async fn delete_account(
+    cx: &Context,
+    caller: &Identity,
+    DeleteAccount { account_name: name }: DeleteAccount,
+) -> Result<(), AppError> {
+    cx.allow_system(caller, Permission::DeleteAccount)?;
+    let (account, state) = (AccountName(name), model::AccountState::Deleting);
+    cx.propose(caller.caller(), Command::SetAccountState { account, state }).await?;
+    Ok(())
+}
+
+async fn update_account_state(
+    cx: &Context,
+    caller: &Identity,
+    UpdateAccountState { account_name: name, body }: UpdateAccountState,
+) -> Result<AccountStatus, AppError> {
+    let AccountStatus { state } = body;
+    let state = state_from_api(state);
+    cx.allow_system(caller, Permission::UpdateAccount)?;
+    if state == model::AccountState::Deleting {
+        return Err(AppError::invalid(
+            "state must be enabled or disabled; use DELETE to delete an account",
+        ));
+    }
+    let command = Command::SetAccountState { account: AccountName(name), state };
+    Ok(AccountStatus { state: change_account(cx, caller, command).await?.state })
+}
+
+async fn read_account(
+    cx: &Context,
+    caller: &Identity,
+    name: AccountName,
+) -> Result<Account, AppError> {
+    cx.authorize(caller, &Need::In(name.clone(), Permission::GetAccount))?;
+    existing_account(cx, &name).await.map(to_api)
+}
+
+/// Returns the account, or a 404 error. Checks no permission.
+pub(crate) async fn existing_account(
+    cx: &Context,
+    name: &AccountName,
+) -> Result<model::Account, AppError> {
+    let found = cx.handle().read(|view| account::get(view, name));
+    found?.ok_or_else(account_not_found)
+}
+
+async fn change_account(
+    cx: &Context,
+    caller: &Identity,
+    command: Command,
+) -> Result<Account, AppError> {
+    let Response::Account(account) = cx.propose(caller.caller(), command).await? else {
         return Err(AppError::unexpected("an account"));
     };
-    Ok(*account)
+    Ok(to_api(*account))
+}
+
+fn account_not_found() -> AppError {
+    // The API contract fixes this text.
+    Rejection::new(RejectionCode::AccountNotFound, "Account not found").into()
 }
 
 fn new_data_key(cx: &Context, account: &AccountName) -> Result<Vec<u8>, AppError> {
@@ -36,7 +168,7 @@ fn new_data_key(cx: &Context, account: &AccountName) -> Result<Vec<u8>, AppError
 
 async fn default_policy_seed(cx: &Context) -> Result<PolicySeed, AppError> {
     let document = default_policy();
-    let bytes = crate::findings::policies::document_bytes(&document)?;
+    let bytes = document_bytes(&document)?;
     Ok(PolicySeed {
         id: document.id,
         name: document.name,
@@ -45,127 +177,33 @@ async fn default_policy_seed(cx: &Context) -> Result<PolicySeed, AppError> {
     })
 }
 
-/// The account that the request acts in.
-///
-/// # Errors
-/// 403 without the permission.
-pub(crate) async fn own_account(cx: &Context, caller: &Identity) -> Result<Account, AppError> {
-    get_account(cx, caller, &caller.account.0).await
-}
-
-/// All accounts, by name.
-///
-/// # Errors
-/// 403 without the permission.
-pub(crate) async fn list_accounts(
-    cx: &Context,
-    caller: &Identity,
-    state: Option<AccountState>,
-) -> Result<Vec<Account>, AppError> {
-    cx.allow_system(caller, Permission::ListAccounts)?;
-    let list = |handle: &Handle| handle.read(account::list);
-    let mut accounts = cx.read_blocking(list).await?;
-    accounts.retain(|account| state.is_none_or(|state| account.state == state));
-    Ok(accounts)
-}
-
-/// One account.
-///
-/// # Errors
-/// 403 without the permission, 404 when it does not exist.
-pub(crate) async fn get_account(
-    cx: &Context,
-    caller: &Identity,
-    name: &str,
-) -> Result<Account, AppError> {
-    let name = AccountName(name.to_owned());
-    cx.authorize(caller, &Need::In(name.clone(), Permission::GetAccount))?;
-    existing_account(cx, &name).await
-}
-
-pub(crate) async fn existing_account(
-    cx: &Context,
-    name: &AccountName,
-) -> Result<Account, AppError> {
-    let found = cx.handle().read(|view| account::get(view, name));
-    found?.ok_or_else(account_not_found)
-}
-
-/// Makes an account with the default policy, active.
-///
-/// # Errors
-/// 400 for a bad or reserved name or address, 403, 409 when it exists or existed.
-pub(crate) async fn create_account(
-    cx: &Context,
-    caller: &Identity,
-    name: &str,
-    email: Option<&str>,
-) -> Result<Account, AppError> {
-    cx.allow_system(caller, Permission::CreateAccount)?;
-    check_account_name(name)?;
-    let email = email.filter(|email| !email.is_empty());
-    email.map_or(Ok(()), check_email)?;
-    let name = AccountName(name.to_owned());
-    let command = CreateAccount {
-        data_key: new_data_key(cx, &name)?,
-        policy: default_policy_seed(cx).await?,
-        email: email.unwrap_or_default().to_owned(),
-        name,
-    };
-    account_of(cx.propose(caller.caller(), Command::CreateAccount(Box::new(command))).await?)
-}
-
-/// Changes the e-mail address; absent leaves it.
-///
-/// # Errors
-/// 400 for a bad address, 403, 404.
-pub(crate) async fn update_account(
-    cx: &Context,
-    caller: &Identity,
-    name: &str,
-    email: Option<&str>,
-) -> Result<Account, AppError> {
-    cx.allow_system(caller, Permission::UpdateAccount)?;
-    let account = AccountName(name.to_owned());
-    let Some(email) = email else { return existing_account(cx, &account).await };
-    if !email.is_empty() {
-        check_email(email)?;
+const fn state_to_api(state: model::AccountState) -> AccountState {
+    match state {
+        model::AccountState::Enabled => AccountState::Enabled,
+        model::AccountState::Disabled => AccountState::Disabled,
+        model::AccountState::Deleting => AccountState::Deleting,
     }
-    let command = Command::UpdateAccount { account, email: email.to_owned() };
-    account_of(cx.propose(caller.caller(), command).await?)
 }
 
-/// Enables or disables an account.
-///
-/// # Errors
-/// 400 when it cannot go there (deleting has its own call), 403, 404.
-pub(crate) async fn set_account_state(
-    cx: &Context,
-    caller: &Identity,
-    name: &str,
-    state: AccountState,
-) -> Result<Account, AppError> {
-    cx.allow_system(caller, Permission::UpdateAccount)?;
-    if state == AccountState::Deleting {
-        return Err(AppError::invalid(
-            "state must be enabled or disabled; use DELETE to delete an account",
-        ));
+const fn state_from_api(state: AccountState) -> model::AccountState {
+    match state {
+        AccountState::Enabled => model::AccountState::Enabled,
+        AccountState::Disabled => model::AccountState::Disabled,
+        AccountState::Deleting => model::AccountState::Deleting,
     }
-    let command = Command::SetAccountState { account: AccountName(name.to_owned()), state };
-    account_of(cx.propose(caller.caller(), command).await?)
 }
 
-/// Begins to delete a disabled account and everything in it.
-///
-/// # Errors
-/// 400 when it is not disabled, 403, 404.
-pub(crate) async fn delete_account(
-    cx: &Context,
-    caller: &Identity,
-    name: &str,
-) -> Result<(), AppError> {
-    cx.allow_system(caller, Permission::DeleteAccount)?;
-    let (account, state) = (AccountName(name.to_owned()), AccountState::Deleting);
-    cx.propose(caller.caller(), Command::SetAccountState { account, state }).await?;
-    Ok(())
+pub(super) fn to_api(row: model::Account) -> Account {
+    Account {
+        name: row.name.0,
+        kind: match row.kind {
+            model::AccountKind::Admin => AccountKind::Admin,
+            model::AccountKind::User => AccountKind::User,
+            model::AccountKind::Service => AccountKind::Service,
+        },
+        state: state_to_api(row.state),
+        email: Some(row.email).filter(|email| !email.is_empty()),
+        created_at: row.created_at,
+        last_updated: row.last_updated,
+    }
 }

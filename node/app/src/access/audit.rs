@@ -1,25 +1,28 @@
-//! The audit log: every change with the request behind it, and every refused request.
+//! The audit log, which records every change with its request, and rejected requests.
+//!
+//! A change is recorded by its own command. Rejected requests and actions that change no replicated
+//! state are queued in memory and written in batches. `export` serves the log as signed pages.
 
 mod export;
-pub(crate) mod kedge;
-
-pub(crate) use export::SignedPage;
 
 use crate::Context;
 use crate::access::authentication;
 use crate::access::logins::KEY_USER;
 use crate::error::AppError;
+use crate::handler::Handlers;
 use crate::identity::Identity;
 use crate::limits::{
     AUDIT_PAGE_DEFAULT, AUDIT_PAGE_MAX, AUDIT_WAITING_MAX, AUDIT_WRITE_WAIT, REFUSALS_AN_HOUR_MAX,
     REFUSALS_MERGED_MS,
 };
-use kedge_artifact::time::Timestamp;
-use kedge_model::audit::{
-    self, Attempt, AuditRecord, Audited, Origin, RETENTION_SINCE, Retention, RetentionUpdate,
+use kedge_api::kedge::audit::{
+    AuditPage, AuditQuery, AuditRecord, GetRetention, ListAuditRecords, Operations, Retention,
+    RetentionUpdate, UpdateRetention,
 };
-use kedge_model::command::entities::{Answer, Change};
-use kedge_model::command::{Command, Response};
+use kedge_artifact::digest::Digest;
+use kedge_artifact::time::Timestamp;
+use kedge_model::audit::{self, Attempt, Audited, Origin, RETENTION_SINCE};
+use kedge_model::command::Command;
 use kedge_model::limits::{ATTEMPTS_MAX, AUDIT_TEXT_BYTES_MAX};
 use kedge_model::permission::Permission;
 use kedge_model::tokens::{AccountName, Caller};
@@ -28,14 +31,108 @@ use parking_lot::Mutex;
 use std::collections::{HashSet, VecDeque};
 use std::future::Future;
 
-/// Recorded for a login name that no user has: it may be a password in the wrong field.
+/// Replaces an unknown user name in a record, because it may be a password in the wrong field.
 const UNKNOWN_USER: &str = "(unknown user)";
 
 tokio::task_local! {
     static ORIGIN: Origin;
 }
 
-/// Does `work` on behalf of a request: what it changes is written down with it.
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_audit_records)
+        .add(export::export_audit_records)
+        .add(export::get_audit_key)
+        .add(get_retention)
+        .add(update_retention)
+}
+
+/// Returns the records after a number, or the newest records, oldest first. The result has no gaps,
+/// so it omits the older access changes that an export includes.
+async fn list_audit_records(
+    cx: &Context,
+    caller: &Identity,
+    ListAuditRecords { query }: ListAuditRecords,
+) -> Result<AuditPage, AppError> {
+    let AuditQuery { after, limit } = query;
+    cx.allow_system(caller, Permission::ListAuditRecords)?;
+    let limit = limit.map_or(AUDIT_PAGE_DEFAULT, |limit| limit as usize);
+    let limit = limit.clamp(1, AUDIT_PAGE_MAX);
+    let records = cx.read_blocking(move |handle| {
+        handle.read(|view| match after {
+            Some(number) => state::after(view, number.max(state::dropped_through(view)?), limit),
+            None => state::latest(view, limit),
+        })
+    });
+    Ok(AuditPage { records: records.await?.into_iter().map(record_to_api).collect() })
+}
+
+async fn get_retention(
+    cx: &Context,
+    caller: &Identity,
+    _: GetRetention,
+) -> Result<Retention, AppError> {
+    cx.allow_system(caller, Permission::GetSystemConfig)?;
+    Ok(retention_to_api(cx.handle().read(state::retention)?))
+}
+
+/// Requires cluster version 10.
+async fn update_retention(
+    cx: &Context,
+    caller: &Identity,
+    UpdateRetention { body }: UpdateRetention,
+) -> Result<Retention, AppError> {
+    let RetentionUpdate {
+        audit_records,
+        access_changes,
+        events,
+        admission_decisions,
+        breakglass_decisions,
+    } = body;
+    let update = audit::RetentionUpdate {
+        audit_records,
+        access_changes,
+        events,
+        admission_decisions,
+        breakglass_decisions,
+    };
+    cx.allow_system(caller, Permission::UpdateSystemConfig)?;
+    let change = audit::Change::SetRetention(update);
+    let audit::Answer::Retention(retention) = cx.change(caller.caller(), change).await? else {
+        return Err(AppError::unexpected("the retention settings"));
+    };
+    Ok(retention_to_api(retention))
+}
+
+fn record_to_api(row: audit::AuditRecord) -> AuditRecord {
+    AuditRecord {
+        hash: row.hash().to_string(),
+        number: row.number,
+        at: row.at.to_string(),
+        user: row.user,
+        account: row.account.0,
+        address: row.origin.address,
+        request_id: row.origin.request_id,
+        operation: row.origin.operation,
+        path: row.origin.path,
+        subject: row.subject,
+        outcome: row.outcome,
+        previous: Digest::from_bytes(row.previous).to_string(),
+    }
+}
+
+const fn retention_to_api(stored: audit::Retention) -> Retention {
+    let audit::Retention {
+        audit_records,
+        access_changes,
+        events,
+        admission_decisions,
+        breakglass_decisions,
+    } = stored;
+    Retention { audit_records, access_changes, events, admission_decisions, breakglass_decisions }
+}
+
+/// Runs `work` on behalf of a request, so that its changes are recorded with `origin`.
 pub fn on_behalf_of<F: Future>(origin: Origin, work: F) -> impl Future<Output = F::Output> {
     ORIGIN.scope(origin, work)
 }
@@ -50,37 +147,39 @@ pub(crate) async fn as_operation<F: Future>(operation: &str, work: F) -> F::Outp
     }
 }
 
-/// Refused requests of the last hour, and those of them that wait to be written down.
+/// Audit records that are not written yet.
 #[derive(Debug, Default)]
-pub(crate) struct Attempts(Mutex<Hour>);
+pub(super) struct Queue(Mutex<QueueState>);
 
 #[derive(Debug, Default)]
-struct Hour {
-    began: Timestamp,
-    /// Who was refused what, from where.
-    known: HashSet<String>,
-    /// Whether refusals beyond the hourly limit were dropped.
+struct QueueState {
+    /// The start of the hour in which rejections are deduplicated and counted.
+    window_start: Timestamp,
+    /// The user, address, operation and outcome of each rejection in this hour.
+    seen: HashSet<String>,
+    /// Whether rejections beyond the hourly limit were dropped.
     has_overflowed: bool,
-    /// Records that are not written yet, each with its subject.
-    waiting: VecDeque<(Attempt, String)>,
+    /// Each record with its subject.
+    pending: VecDeque<(Attempt, String)>,
 }
 
-impl Hour {
-    /// Queues a refusal, unless an equal one was queued in this hour or the hourly limit is reached.
-    fn note(&mut self, attempt: Attempt) {
-        if attempt.at.0.abs_diff(self.began.0) > REFUSALS_MERGED_MS {
-            (self.began, self.known, self.has_overflowed) = (attempt.at, HashSet::new(), false);
+impl QueueState {
+    /// Queues a rejection, unless this hour already has an equal one or has reached its limit.
+    fn push_rejection(&mut self, attempt: Attempt) {
+        if attempt.at.0.abs_diff(self.window_start.0) > REFUSALS_MERGED_MS {
+            (self.window_start, self.seen, self.has_overflowed) =
+                (attempt.at, HashSet::new(), false);
         }
         let Attempt { user, account, outcome, origin, at } = &attempt;
-        // Failed logins are equal whatever they request.
+        // Failed logins are deduplicated regardless of the operation.
         let operation = if account.0.is_empty() { "" } else { origin.operation.as_str() };
-        let like = format!("{user}\0{}\0{operation}\0{outcome}", origin.address);
-        if self.known.contains(&like) {
+        let key = format!("{user}\0{}\0{operation}\0{outcome}", origin.address);
+        if self.seen.contains(&key) {
             return;
         }
-        if self.known.len() < REFUSALS_AN_HOUR_MAX {
-            self.known.insert(like);
-            self.queue(attempt, "");
+        if self.seen.len() < REFUSALS_AN_HOUR_MAX {
+            self.seen.insert(key);
+            self.push(attempt, "");
         } else if !std::mem::replace(&mut self.has_overflowed, true) {
             let notice = Attempt {
                 at: *at,
@@ -93,25 +192,26 @@ impl Hour {
                 "more than {REFUSALS_AN_HOUR_MAX} distinct rejected requests in one hour; \
                  further rejections in this hour are not recorded"
             );
-            self.queue(notice, &subject);
+            self.push(notice, &subject);
         }
     }
 
-    fn queue(&mut self, mut attempt: Attempt, subject: &str) {
-        if self.waiting.len() >= AUDIT_WAITING_MAX {
+    fn push(&mut self, mut attempt: Attempt, subject: &str) {
+        if self.pending.len() >= AUDIT_WAITING_MAX {
             let Attempt { user, origin, .. } = attempt;
             let operation = origin.operation;
             tracing::error!(user, operation, "audit record dropped: queue is full");
             return;
         }
-        // The state keeps no more, and a command that is too large would block the queue.
-        let short = |text: &str| text[..text.floor_char_boundary(AUDIT_TEXT_BYTES_MAX)].to_owned();
-        attempt.origin.path = short(&attempt.origin.path);
-        self.waiting.push_back((attempt, short(subject)));
+        // The state has the same length limit, and an oversized command would block the queue.
+        let truncate =
+            |text: &str| text[..text.floor_char_boundary(AUDIT_TEXT_BYTES_MAX)].to_owned();
+        attempt.origin.path = truncate(&attempt.origin.path);
+        self.pending.push_back((attempt, truncate(subject)));
     }
 }
 
-/// A command as it is proposed: with the request behind it, once all nodes know the audit log.
+/// Wraps a command with the current request's origin, if the cluster version has the audit log.
 pub(crate) fn audited(cx: &Context, command: Command) -> Result<Command, AppError> {
     let Ok(origin) = ORIGIN.try_with(Origin::clone) else { return Ok(command) };
     if cx.handle().read(version::level)? < audit::LEVEL {
@@ -120,8 +220,8 @@ pub(crate) fn audited(cx: &Context, command: Command) -> Result<Command, AppErro
     Ok(Command::Audited(Box::new(Audited { origin, command })))
 }
 
-/// Takes note of a request that was refused. It is written down soon after: of the same ones one in
-/// an hour, and of all a bounded number, so that they do not push changes out of the log.
+/// Queues a record of a rejected request. Equal rejections are recorded once per hour, and their
+/// total is limited, so that they cannot push changes out of the log.
 pub fn note_refusal(
     cx: &Context,
     caller: Option<(String, AccountName)>,
@@ -130,10 +230,10 @@ pub fn note_refusal(
 ) {
     let (user, account) = caller.unwrap_or_else(|| (String::new(), AccountName(String::new())));
     let attempt = Attempt { at: cx.now(), user, account, origin, outcome: code.to_owned() };
-    cx.access.attempts.0.lock().note(attempt);
+    cx.access.audit_queue.0.lock().push_rejection(attempt);
 }
 
-/// Like [`Context::note_refusal`], for a failed login with this user name.
+/// Queues a record of a failed login with this user name, under the limits for rejections.
 pub fn note_failed_login(cx: &Context, name: &str, origin: Origin, code: &str) {
     let is_known =
         name == KEY_USER || authentication::login(cx, name).is_ok_and(|login| login.is_some());
@@ -141,95 +241,43 @@ pub fn note_failed_login(cx: &Context, name: &str, origin: Origin, code: &str) {
     note_refusal(cx, Some((user.to_owned(), AccountName(String::new()))), origin, code);
 }
 
-/// Records a request that changes no replicated state, such as a backup. Without a quorum the
-/// request goes on, and its record is written when the cluster accepts writes again.
+/// Records a request that changes no replicated state, such as a backup. Without a quorum, the
+/// request continues, and its record is written when the cluster accepts writes again.
 pub(crate) async fn record_action(cx: &Context, caller: &Identity, subject: &str) {
     let Ok(origin) = ORIGIN.try_with(Origin::clone) else { return };
     let (user, account) = (caller.user.clone(), caller.account.clone());
     let action = Attempt { at: cx.now(), user, account, origin, outcome: "done".to_owned() };
-    cx.access.attempts.0.lock().queue(action, subject);
-    // A task of its own, so that the timeout cannot cancel a write and lose its records.
+    cx.access.audit_queue.0.lock().push(action, subject);
+    // The write runs in its own task, so that the timeout cannot cancel it and lose records.
     let cx = cx.clone();
-    let write = kedge_task::spawn(async move { tell_refusals(&cx).await });
+    let write = kedge_task::spawn(async move { flush_queue(&cx).await });
     if tokio::time::timeout(AUDIT_WRITE_WAIT, write).await.is_err() {
         tracing::warn!(user = caller.user, subject, "audit record is delayed");
     }
 }
 
 /// Writes a batch of the queued records.
-pub(crate) async fn tell_refusals(cx: &Context) {
+pub(super) async fn flush_queue(cx: &Context) {
     let Ok(level) = cx.handle().read(version::level) else { return };
     let batch: Vec<(Attempt, String)> = {
-        let mut hour = cx.access.attempts.0.lock();
-        let count = hour.waiting.len().min(ATTEMPTS_MAX);
-        hour.waiting.drain(..count).collect()
+        let mut queue = cx.access.audit_queue.0.lock();
+        let count = queue.pending.len().min(ATTEMPTS_MAX);
+        queue.pending.drain(..count).collect()
     };
     if batch.is_empty() || level < audit::LEVEL {
         return;
     }
     let change = match level >= RETENTION_SINCE {
         true => audit::Change::Record(batch.clone()),
-        false => audit::Change::Refused(batch.iter().map(|(it, _)| it.clone()).collect()),
+        false => audit::Change::Refused(batch.iter().map(|(attempt, _)| attempt.clone()).collect()),
     };
-    let command = Command::Entity(Box::new(Change::Audit(change)));
-    if let Err(error) = cx.handle().propose(Caller::Node(cx.system().node()), command).await {
+    if let Err(error) = cx.handle().propose(Caller::Node(cx.system().node()), change.into()).await {
         tracing::debug!(%error, "failed to write audit records, retrying");
-        let mut hour = cx.access.attempts.0.lock();
+        let mut queue = cx.access.audit_queue.0.lock();
         for record in batch.into_iter().rev() {
-            hour.waiting.push_front(record);
+            queue.pending.push_front(record);
         }
     }
-}
-
-/// The retention settings of the audit log and of events.
-///
-/// # Errors
-/// 403 without the permission.
-pub(crate) fn retention(cx: &Context, caller: &Identity) -> Result<Retention, AppError> {
-    cx.allow_system(caller, Permission::GetSystemConfig)?;
-    Ok(cx.handle().read(state::retention)?)
-}
-
-/// Changes retention settings and returns all of them.
-///
-/// # Errors
-/// 400 for a value out of range, 403, 409 before cluster version 10.
-pub(crate) async fn set_retention(
-    cx: &Context,
-    caller: &Identity,
-    update: RetentionUpdate,
-) -> Result<Retention, AppError> {
-    cx.allow_system(caller, Permission::UpdateSystemConfig)?;
-    let command = Command::Entity(Box::new(Change::Audit(audit::Change::SetRetention(update))));
-    if let Response::Entity(answer) = cx.propose(caller.caller(), command).await?
-        && let Answer::Audit(audit::Answer::Retention(retention)) = *answer
-    {
-        return Ok(retention);
-    }
-    Err(AppError::unexpected("the retention settings"))
-}
-
-/// Records of the audit log, the oldest first: those after a number, or the newest. The result
-/// has no gaps, so it leaves out the older access changes that [`Context::export_audit`] includes.
-///
-/// # Errors
-/// 403 without the permission.
-pub(crate) async fn audit_records(
-    cx: &Context,
-    caller: &Identity,
-    after: Option<u64>,
-    limit: Option<u32>,
-) -> Result<Vec<AuditRecord>, AppError> {
-    cx.allow_system(caller, Permission::ListAuditRecords)?;
-    let limit = limit.map_or(AUDIT_PAGE_DEFAULT, |limit| limit as usize);
-    let limit = limit.clamp(1, AUDIT_PAGE_MAX);
-    cx.read_blocking(move |handle| {
-        handle.read(|view| match after {
-            Some(number) => state::after(view, number.max(state::dropped_through(view)?), limit),
-            None => state::latest(view, limit),
-        })
-    })
-    .await
 }
 
 #[cfg(test)]
@@ -237,8 +285,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn refusals_are_merged_and_bounded() {
-        let mut hour = Hour::default();
+    fn rejections_are_deduplicated_and_bounded() {
+        let mut queue = QueueState::default();
         let attempt = |minute: i64, user: &str, address: usize, operation: &str| Attempt {
             at: Timestamp(minute * 60_000),
             user: user.to_owned(),
@@ -251,16 +299,16 @@ mod tests {
             outcome: "x".to_owned(),
         };
         for operation in ["list_images", "get_user"] {
-            hour.note(attempt(1, "", 1, operation));
-            hour.note(attempt(1, "ann", 1, operation));
+            queue.push_rejection(attempt(1, "", 1, operation));
+            queue.push_rejection(attempt(1, "ann", 1, operation));
         }
-        assert_eq!(hour.waiting.len(), 3, "a stranger once, ann for each operation");
+        assert_eq!(queue.pending.len(), 3, "anonymous once, and ann once per operation");
         for address in 0..2 * REFUSALS_AN_HOUR_MAX {
-            hour.note(attempt(2, "", address, "get_user"));
+            queue.push_rejection(attempt(2, "", address, "get_user"));
         }
-        assert_eq!(hour.waiting.len(), REFUSALS_AN_HOUR_MAX + 1);
-        assert_eq!(hour.waiting.back().unwrap().0.origin.operation, "drop_refusals");
-        hour.note(attempt(90, "", 1, "get_user"));
-        assert_eq!(hour.waiting.len(), REFUSALS_AN_HOUR_MAX + 2);
+        assert_eq!(queue.pending.len(), REFUSALS_AN_HOUR_MAX + 1);
+        assert_eq!(queue.pending.back().unwrap().0.origin.operation, "drop_refusals");
+        queue.push_rejection(attempt(90, "", 1, "get_user"));
+        assert_eq!(queue.pending.len(), REFUSALS_AN_HOUR_MAX + 2);
     }
 }

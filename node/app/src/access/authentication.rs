@@ -15,29 +15,29 @@ use kedge_state::{account, provider, role, user};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-/// Who has this name and password. `source` is where the request came from, when known: it
-/// keeps one who guesses from slowing down others.
+/// Authenticates a user name and password. `source` is the client's address, if known. It keeps a
+/// brute-force attack from throttling other clients.
 ///
 /// # Errors
-/// [`AppError::Unauthenticated`] for an unknown user and for a wrong password alike; a 403 when
-/// the user's own account is not enabled (told only to who knows the password).
+/// Returns [`AppError::Unauthenticated`] for both an unknown user and a wrong password. The 403
+/// error for a disabled account is returned only if the password is correct.
 pub(crate) async fn authenticate(
     cx: &Context,
     user: &str,
     password: &str,
     source: Option<IpAddr>,
 ) -> Result<Identity, AppError> {
-    // A longer name cannot exist; it is cut so that it costs the same and no memory.
+    // A longer name cannot exist. Truncating it bounds the time and memory that it costs.
     let end = user.char_indices().nth(NAME_BYTES_MAX + 1).map_or(user.len(), |(at, _)| at);
     let name = user[..end].to_owned();
     let found = login(cx, &name)?;
     if found.as_ref().is_none_or(|login| login.external.is_some()) {
         let provider = found.as_ref().and_then(|login| login.external.as_ref());
         let directories =
-            sign_on::directories(cx, provider.map(|external| external.provider.as_str()))?;
+            sign_on::ldap_directories(cx, provider.map(|external| external.provider.as_str()))?;
         if !directories.is_empty() {
-            // In a place of its own: nearly all logins go on below, and would carry the room for it.
-            return Box::pin(sign_on::authenticate_in(cx, directories, &name, password, source))
+            // Boxed, so that this rare branch does not enlarge the future of every login.
+            return Box::pin(sign_on::authenticate_ldap(cx, directories, &name, password, source))
                 .await;
         }
     }
@@ -47,10 +47,10 @@ pub(crate) async fn authenticate(
     Ok(Identity::of_user(login.enabled_user()?))
 }
 
-/// Who stands for callers without credentials on a route that lets them in, when a setting says so.
+/// Returns the guest identity for a request without credentials, on a route that allows guests.
 ///
 /// # Errors
-/// [`AppError::Unauthenticated`] when none does.
+/// Returns [`AppError::Unauthenticated`] if there is no guest user, or a guest key is required.
 pub fn guest(cx: &Context) -> Result<Identity, AppError> {
     match cx.options().harbor.guest_key {
         Some(_) => Err(AppError::Unauthenticated),
@@ -58,12 +58,15 @@ pub fn guest(cx: &Context) -> Result<Identity, AppError> {
     }
 }
 
-/// The same for who shows the secret that a setting has for them; `None` when it is another.
+/// Returns the guest identity if the credentials are the configured guest key, and `None` if not.
 ///
 /// # Errors
-/// [`AppError::Unauthenticated`] when nobody stands for them.
-pub fn guest_with_key(cx: &Context, shown: &Credentials) -> Result<Option<Identity>, AppError> {
-    let value = match shown {
+/// Returns [`AppError::Unauthenticated`] if the key matches but there is no guest user.
+pub fn guest_with_key(
+    cx: &Context,
+    credentials: &Credentials,
+) -> Result<Option<Identity>, AppError> {
+    let value = match credentials {
         Credentials::Bearer(value) => value,
         Credentials::Basic(user, value) if user == KEY_USER => value,
         Credentials::Basic(..) | Credentials::Session(_) => return Ok(None),
@@ -77,10 +80,11 @@ fn guest_user(cx: &Context) -> Result<Identity, AppError> {
     Ok(Identity::of_user(login.ok_or(AppError::Unauthenticated)?.enabled_user()?))
 }
 
+/// Looks up a user's login record, through the cache. Verifies no credentials.
 pub(crate) fn login(cx: &Context, name: &str) -> Result<Option<Arc<Login>>, AppError> {
     let (callers, changes) = (&cx.callers, cx.handle().caller_changes());
-    if let Some(known) = callers.login(changes, name) {
-        return Ok(Some(known));
+    if let Some(cached) = callers.login(changes, name) {
+        return Ok(Some(cached));
     }
     let Some(user) = cx.handle().read(|view| user::user(view, name))? else {
         return Ok(None);
@@ -93,12 +97,12 @@ pub(crate) fn login(cx: &Context, name: &str) -> Result<Option<Arc<Login>>, AppE
     Ok(Some(login))
 }
 
-/// The same user acting in another account (`x-anchore-account`). Members of the account
-/// `admin` may act in any account; others where they hold a role, and are not told whether
-/// another account exists.
+/// Returns the same user acting in another account (`x-anchore-account`). Users of the account
+/// `admin` may act in any account, and other users only in accounts where they have a role.
 ///
 /// # Errors
-/// 404 "User account not found" for members of `admin`, 403 for others.
+/// Only users of `admin` get a 404 error for an unknown account. Other users get a 403 error, which
+/// does not reveal whether the account exists.
 pub fn switch_account(
     cx: &Context,
     identity: Identity,
@@ -109,8 +113,8 @@ pub fn switch_account(
         return Ok(Identity { account, ..identity });
     }
     if identity.is_account_only() {
-        let shown: String = account.0.chars().take(NAME_BYTES_MAX).collect();
-        return Err(out_of_scope(identity.scope, &shown, Permission::GetAccount));
+        let truncated: String = account.0.chars().take(NAME_BYTES_MAX).collect();
+        return Err(out_of_scope(identity.scope, &truncated, Permission::GetAccount));
     }
     if identity.home.is_admin() {
         let exists = cx.handle().read(|view| account::get(view, &account))?;
@@ -120,13 +124,13 @@ pub fn switch_account(
         return Ok(Identity { account, ..identity });
     }
     let now = cx.now();
-    let held = cx.handle().read(|view| match user::user(view, &identity.user)? {
+    let roles = cx.handle().read(|view| match user::user(view, &identity.user)? {
         Some(user) => role::of_user(view, &user, Some(&account), now),
         None => Ok(Vec::new()),
     })?;
-    if held.is_empty() {
-        let shown: String = account.0.chars().take(NAME_BYTES_MAX).collect();
-        return Err(forbidden(&shown, Permission::GetAccount));
+    if roles.is_empty() {
+        let truncated: String = account.0.chars().take(NAME_BYTES_MAX).collect();
+        return Err(forbidden(&truncated, Permission::GetAccount));
     }
     Ok(Identity { account, ..identity })
 }

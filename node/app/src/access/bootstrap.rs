@@ -1,33 +1,35 @@
-//! The first command of a cluster, and the way back in for an administrator without a password.
+//! Initializes a new cluster, and resets a lost password.
 
 use crate::access::passwords::{check_password, hash_password};
 use crate::blocking;
 use crate::error::AppError;
+use crate::findings::policies::document_bytes;
 use kedge_actors::runtime::vault::Vault;
 use kedge_artifact::digest::Digest;
 use kedge_cluster::Handle;
 use kedge_model::account::User;
 use kedge_model::command::{Bootstrap, Command, PolicySeed};
 use kedge_model::tokens::{AccountName, Caller};
+use kedge_policy::default::default_policy;
 use kedge_state::{account, user};
 
 /// The first user's name.
 pub const ADMIN: &str = "admin";
 
-/// Whether the data folder has an administrators' account.
+/// Returns true if the account `admin` exists.
 ///
 /// # Errors
-/// When the state cannot be read.
+/// Fails if the state cannot be read.
 pub fn is_initialised(handle: &Handle) -> Result<bool, AppError> {
     let admin = AccountName::from(AccountName::ADMIN);
     Ok(handle.read(|view| account::get(view, &admin))?.is_some())
 }
 
-/// Opens something that the cluster has sealed, to see whether the vault has its key; `false` when
-/// nothing was sealed yet.
+/// Checks that the vault can decrypt the data key of the account `admin`. Returns `false` if that
+/// account does not exist yet.
 ///
 /// # Errors
-/// It has another key, or the state cannot be read.
+/// Fails if the vault has a different key, or the state cannot be read.
 pub fn check_vault(handle: &Handle, vault: &Vault) -> Result<bool, AppError> {
     let admin = handle.read(|view| account::get(view, AccountName::admin()))?;
     let Some(admin) = admin else { return Ok(false) };
@@ -35,11 +37,11 @@ pub fn check_vault(handle: &Handle, vault: &Vault) -> Result<bool, AppError> {
     checked.map(|()| true).map_err(|error| AppError::internal(error.to_string()))
 }
 
-/// Initialises a new cluster. Answers the administrator's password when this call made one; it is
-/// kept nowhere else.
+/// Initializes a new cluster. Returns the administrator's password if this call generated it. Only
+/// the password's hash is stored.
 ///
 /// # Errors
-/// When the password breaks the rules, or the command is not accepted.
+/// Fails if the password is invalid or the command is rejected.
 pub async fn bootstrap(
     handle: &Handle,
     vault: &Vault,
@@ -48,14 +50,14 @@ pub async fn bootstrap(
     if is_initialised(handle)? {
         return Ok(None);
     }
-    let (password, made) = match password {
+    let (password, generated) = match password {
         Some(password) => {
             check_password(&password)?;
             (password, None)
         }
         None => {
-            let made = random_password()?;
-            (made.clone(), Some(made))
+            let generated = random_password()?;
+            (generated.clone(), Some(generated))
         }
     };
     let bootstrap = Bootstrap {
@@ -68,13 +70,13 @@ pub async fn bootstrap(
     };
     let caller = Caller::Node(handle.identity().node);
     handle.propose(caller, Command::Bootstrap(Box::new(bootstrap))).await?;
-    Ok(made)
+    Ok(generated)
 }
 
-/// The default policy as a seed, its document stored.
+/// Stores the default policy's document as a blob, and returns a seed that refers to it.
 async fn default_seed(handle: &Handle) -> Result<PolicySeed, AppError> {
-    let document = kedge_policy::default::default_policy();
-    let bytes = crate::findings::policies::document_bytes(&document)?;
+    let document = default_policy();
+    let bytes = document_bytes(&document)?;
     let stored = handle.put_blob(bytes).await;
     let blob = stored.map_err(|error| AppError::internal(error.to_string()))?;
     Ok(PolicySeed {
@@ -85,13 +87,13 @@ async fn default_seed(handle: &Handle) -> Result<PolicySeed, AppError> {
     })
 }
 
-/// Gives a user a new random password, on a node that serves nobody. Answers it.
+/// Sets and returns a new random password for a user, on a node that is not serving requests.
 ///
 /// # Errors
-/// When there is no such user, or the command is not accepted.
+/// Fails if the user does not exist or the command is rejected.
 pub async fn reset_password(handle: &Handle, user: &str) -> Result<String, AppError> {
-    let known: Option<User> = handle.read(|view| user::user(view, user))?;
-    if known.is_none() {
+    let existing: Option<User> = handle.read(|view| user::user(view, user))?;
+    if existing.is_none() {
         return Err(AppError::invalid(format!("user '{user}' not found in this data directory")));
     }
     let password = random_password()?;
@@ -105,11 +107,11 @@ async fn hash(password: String) -> Result<String, AppError> {
     blocking(move || hash_password(&password)).await?
 }
 
-/// 24 characters of 32: 120 random bits, without letters that look alike.
+/// Generates 24 characters (120 random bits) from an alphabet of 32 without look-alikes.
 fn random_password() -> Result<String, AppError> {
-    const LETTERS: &[u8; 32] = b"abcdefghjkmnpqrstuvwxyz23456789_";
+    const ALPHABET: &[u8; 32] = b"abcdefghjkmnpqrstuvwxyz23456789_";
     let mut bytes = [0_u8; 24];
     getrandom::fill(&mut bytes)
         .map_err(|error| AppError::internal(format!("failed to generate random bytes: {error}")))?;
-    Ok(bytes.iter().map(|byte| char::from(LETTERS[usize::from(byte % 32)])).collect())
+    Ok(bytes.iter().map(|byte| char::from(ALPHABET[usize::from(byte % 32)])).collect())
 }

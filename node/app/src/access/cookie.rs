@@ -1,32 +1,32 @@
-//! The cookie of a session.
+//! The session cookie.
 
 use crate::handler::Client;
 use http::header::COOKIE;
 use http::{HeaderMap, HeaderValue};
 
-/// A name that browsers accept only over TLS, and from nobody but this very host.
+/// Browsers accept a `__Host-` cookie only over TLS, and only from the host itself.
 const NAME_SECURE: &str = "__Host-kedge-session";
-/// Over plain HTTP they would refuse that one.
+/// The name over plain HTTP, where browsers reject the `__Host-` prefix.
 const NAME_PLAIN: &str = "kedge-session";
 
 fn name(client: Client) -> &'static str {
     if client.is_secure { NAME_SECURE } else { NAME_PLAIN }
 }
 
-/// The value that the browser sent.
 pub(crate) fn read(headers: &HeaderMap, client: Client) -> Option<String> {
     let pairs = headers.get_all(COOKIE).iter().filter_map(|value| value.to_str().ok());
-    let mut pairs = pairs.flat_map(|pairs| pairs.split(';')).filter_map(|it| it.split_once('='));
-    let (_, value) = pairs.find(|(known, _)| known.trim() == name(client))?;
+    let mut pairs =
+        pairs.flat_map(|pairs| pairs.split(';')).filter_map(|pair| pair.split_once('='));
+    let (_, value) = pairs.find(|(key, _)| key.trim() == name(client))?;
     Some(value.trim().to_owned()).filter(|value| !value.is_empty())
 }
 
-/// `Set-Cookie` for a session; an empty value makes the browser forget it.
+/// Returns the `Set-Cookie` header for a session. An empty value deletes the cookie.
 pub(crate) fn write(value: &str, client: Client) -> Option<HeaderValue> {
     let secure = if client.is_secure { "; Secure" } else { "" };
-    let forget = if value.is_empty() { "; Max-Age=0" } else { "" };
+    let expiry = if value.is_empty() { "; Max-Age=0" } else { "" };
     let text =
-        format!("{}={value}; Path=/; HttpOnly; SameSite=Strict{secure}{forget}", name(client));
+        format!("{}={value}; Path=/; HttpOnly; SameSite=Strict{secure}{expiry}", name(client));
     let mut header = HeaderValue::from_str(&text).ok()?;
     header.set_sensitive(true);
     Some(header)
@@ -36,21 +36,21 @@ pub(crate) fn write(value: &str, client: Client) -> Option<HeaderValue> {
 mod tests {
     use super::*;
 
-    fn with(cookies: &[&'static str]) -> Option<String> {
+    fn read_from(cookies: &[&'static str]) -> Option<String> {
         let pairs = cookies.iter().map(|text| (COOKIE, HeaderValue::from_static(text)));
         read(&pairs.collect(), Client::default())
     }
 
     #[test]
-    fn the_cookie_among_others() {
-        let ours = Some("abc".to_owned());
-        assert_eq!(with(&["kedge-session=abc"]), ours);
-        assert_eq!(with(&["a=b; kedge-session=abc; c=d"]), ours);
-        assert_eq!(with(&["a=b", "kedge-session=abc"]), ours);
-        for none in ["", "kedge-session", "kedge-session=", "xkedge-session=abc"] {
-            assert_eq!(with(&[none]), None, "{none}");
+    fn finds_the_session_cookie_among_other_cookies() {
+        let expected = Some("abc".to_owned());
+        assert_eq!(read_from(&["kedge-session=abc"]), expected);
+        assert_eq!(read_from(&["a=b; kedge-session=abc; c=d"]), expected);
+        assert_eq!(read_from(&["a=b", "kedge-session=abc"]), expected);
+        for invalid in ["", "kedge-session", "kedge-session=", "xkedge-session=abc"] {
+            assert_eq!(read_from(&[invalid]), None, "{invalid}");
         }
-        // Set by a page of another host of the same domain: only the name proves that it was not.
-        assert_eq!(with(&["__Host-kedge-session=abc"]), None);
+        // The cookie's name must match the connection, which is plain HTTP here.
+        assert_eq!(read_from(&["__Host-kedge-session=abc"]), None);
     }
 }

@@ -24,7 +24,7 @@ pub enum LoginAttempt {
     Known(String, AccountName),
 }
 
-/// What the audit log records if these credentials are refused.
+/// Returns the attempt that the audit log records if these credentials are rejected.
 pub fn refused_login(credentials: &Credentials) -> LoginAttempt {
     match credentials {
         Credentials::Basic(user, _) => LoginAttempt::RefusedUser(user.clone()),
@@ -32,13 +32,13 @@ pub fn refused_login(credentials: &Credentials) -> LoginAttempt {
     }
 }
 
-/// What a request shows to be let in.
+/// Returns a request's credentials, from the `Authorization` header or the session cookie.
 pub fn login(headers: &HeaderMap, client: Client) -> Option<Credentials> {
-    credentials(headers).or_else(|| session(headers, client))
+    parse_authorization(headers).or_else(|| parse_session(headers, client))
 }
 
-/// User name and password of HTTP basic authentication (RFC 7617, UTF-8), or a bearer token (RFC 6750).
-pub(crate) fn credentials(headers: &HeaderMap) -> Option<Credentials> {
+/// Parses HTTP basic authentication (RFC 7617, UTF-8) or a bearer token (RFC 6750).
+pub(super) fn parse_authorization(headers: &HeaderMap) -> Option<Credentials> {
     let value = headers.get(AUTHORIZATION)?.to_str().ok()?;
     if value.len() > AUTHORIZATION_BYTES_MAX {
         return None;
@@ -55,11 +55,11 @@ pub(crate) fn credentials(headers: &HeaderMap) -> Option<Credentials> {
     Some(Credentials::Basic(user.to_owned(), password.to_owned()))
 }
 
-/// The cookie of a browser, which sends it unasked.
-fn session(headers: &HeaderMap, client: Client) -> Option<Credentials> {
-    // Whoever logs in otherwise means that, right or wrong.
-    let is_alone = !headers.contains_key(AUTHORIZATION);
-    cookie::read(headers, client).filter(|_| is_alone).map(Credentials::Session)
+fn parse_session(headers: &HeaderMap, client: Client) -> Option<Credentials> {
+    // Browsers send the cookie automatically, so an `Authorization` header takes precedence even if
+    // it is invalid.
+    let has_no_header = !headers.contains_key(AUTHORIZATION);
+    cookie::read(headers, client).filter(|_| has_no_header).map(Credentials::Session)
 }
 
 #[cfg(test)]
@@ -67,10 +67,10 @@ mod tests {
     use super::*;
     use http::HeaderValue;
 
-    fn with(value: &str) -> Option<Credentials> {
+    fn parse(value: &str) -> Option<Credentials> {
         let mut headers = HeaderMap::new();
         headers.insert(AUTHORIZATION, HeaderValue::from_str(value).unwrap());
-        credentials(&headers)
+        parse_authorization(&headers)
     }
 
     fn basic(text: &str) -> String {
@@ -80,15 +80,15 @@ mod tests {
     #[test]
     fn basic_credentials() {
         let pair = |a: &str, b: &str| Some(Credentials::Basic(a.to_owned(), b.to_owned()));
-        assert_eq!(with(&basic("bob:secret")), pair("bob", "secret"));
-        assert_eq!(with(&basic("bob:a:b:c")), pair("bob", "a:b:c"));
-        assert_eq!(with(&basic("bob:")), pair("bob", ""));
-        assert_eq!(with(&basic("bob:pä")), pair("bob", "pä"));
-        assert_eq!(with(&basic("bob:secret").replace("Basic", "bAsIc")), pair("bob", "secret"));
+        assert_eq!(parse(&basic("bob:secret")), pair("bob", "secret"));
+        assert_eq!(parse(&basic("bob:a:b:c")), pair("bob", "a:b:c"));
+        assert_eq!(parse(&basic("bob:")), pair("bob", ""));
+        assert_eq!(parse(&basic("bob:pä")), pair("bob", "pä"));
+        assert_eq!(parse(&basic("bob:secret").replace("Basic", "bAsIc")), pair("bob", "secret"));
         for bad in ["", "Basic", "Basic %%%", "Digest abc", &basic("bob"), "Basic /w=="] {
-            assert_eq!(with(bad), None, "{bad}");
+            assert_eq!(parse(bad), None, "{bad}");
         }
-        assert_eq!(with("bearer abc"), Some(Credentials::Bearer("abc".to_owned())));
-        assert_eq!(with(&basic(&format!("bob:{}", "x".repeat(AUTHORIZATION_BYTES_MAX)))), None);
+        assert_eq!(parse("bearer abc"), Some(Credentials::Bearer("abc".to_owned())));
+        assert_eq!(parse(&basic(&format!("bob:{}", "x".repeat(AUTHORIZATION_BYTES_MAX)))), None);
     }
 }

@@ -1,33 +1,233 @@
-//! User groups: roles for many users at once. Only members of the account `admin` deal with them.
-
-pub(crate) mod anchore;
+//! User groups, which grant roles to many users at once. Only users of the account `admin` can
+//! manage them.
 
 use crate::Context;
 use crate::error::AppError;
+use crate::handler::Handlers;
 use crate::identity::Identity;
 use crate::text::check_user_name;
-use kedge_artifact::time::Timestamp;
-use kedge_model::command::entities::{Answer, Change};
-use kedge_model::command::{Command, Response};
-use kedge_model::group::{self, Group, GroupId, InGroup, Membership};
+use kedge_api::anchore::groups::{
+    AddUserGroupRoles, AddUserGroupUsers, CreateUserGroup, DeleteUserGroup, DeleteUserGroupRole,
+    DeleteUserGroupUsers, GetUserGroup, GroupRole, ListMyUserGroups, ListUserGroupRoles,
+    ListUserGroupUsers, ListUserGroups, MemberName, Operations, RoleName, UpdateUserGroup,
+    UserGroup, UserGroupPatch, UserGroupPost, UserGroupRole, UserGroupRolePost, UserGroupRoles,
+    UserGroupRolesQuery, UserGroupUser, UserGroupUsers, UserGroupUsersPost, UserGroupUsersQuery,
+    UserGroupsQuery,
+};
+use kedge_model::group::{Answer, Change, Group, GroupId, Membership};
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::tokens::AccountName;
 use kedge_state::group as state;
+use std::collections::BTreeMap;
 
-/// Which user groups.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct GroupFilter {
-    /// Only the one of this name.
-    pub name: Option<String>,
-    /// Only those that this user is in.
-    pub user: Option<String>,
-    /// Only those with roles in this account.
-    pub account: Option<String>,
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_my_user_groups)
+        .add(list_user_groups)
+        .add(create_user_group)
+        .add(get_user_group)
+        .add(update_user_group)
+        .add(delete_user_group)
+        .add(list_user_group_roles)
+        .add(add_user_group_roles)
+        .add(delete_user_group_role)
+        .add(list_user_group_users)
+        .add(add_user_group_users)
+        .add(delete_user_group_users)
 }
 
-/// A group as text: a UUID.
-pub(crate) fn group_text(id: &GroupId) -> String {
+async fn list_my_user_groups(
+    cx: &Context,
+    caller: &Identity,
+    _: ListMyUserGroups,
+) -> Result<Vec<UserGroup>, AppError> {
+    let groups = cx.handle().read(|view| {
+        let memberships = state::of_user(view, &caller.user)?.groups;
+        let groups = memberships.iter().map(|entry| state::get(view, &entry.group));
+        groups.filter_map(Result::transpose).collect::<Result<Vec<_>, _>>()
+    })?;
+    Ok(groups.into_iter().map(to_api).collect())
+}
+
+async fn list_user_groups(
+    cx: &Context,
+    caller: &Identity,
+    ListUserGroups { query }: ListUserGroups,
+) -> Result<Vec<UserGroup>, AppError> {
+    let UserGroupsQuery { contains_user, user_group_name, contains_account } = query;
+    cx.allow_system(caller, Permission::ListUserGroups)?;
+    let membership = contains_user.map(|user| cx.handle().read(|view| state::of_user(view, &user)));
+    let membership = membership.transpose()?;
+    let mut groups = cx.handle().read(state::list)?;
+    groups.retain(|group| {
+        let is_member = |user: &Membership| user.groups.iter().any(|entry| entry.group == group.id);
+        let has_role_in =
+            |account: &String| group.roles.iter().any(|role| role.account.0 == *account);
+        user_group_name.as_ref().is_none_or(|name| *name == group.name)
+            && membership.as_ref().is_none_or(is_member)
+            && contains_account.as_ref().is_none_or(has_role_in)
+    });
+    Ok(groups.into_iter().map(to_api).collect())
+}
+
+async fn create_user_group(
+    cx: &Context,
+    caller: &Identity,
+    CreateUserGroup { body }: CreateUserGroup,
+) -> Result<UserGroup, AppError> {
+    let UserGroupPost { name, description } = body;
+    cx.allow_system(caller, Permission::CreateUserGroup)?;
+    // The API contract has the same pattern for group names and user names.
+    check_user_name(&name)?;
+    let id = new_id()?;
+    change_group(cx, caller, Change::Create { id, name, description }).await.map(to_api)
+}
+
+async fn get_user_group(
+    cx: &Context,
+    caller: &Identity,
+    GetUserGroup { group_uuid: id }: GetUserGroup,
+) -> Result<UserGroup, AppError> {
+    read_group(cx, caller, &id).map(to_api)
+}
+
+async fn update_user_group(
+    cx: &Context,
+    caller: &Identity,
+    UpdateUserGroup { group_uuid: id, body }: UpdateUserGroup,
+) -> Result<UserGroup, AppError> {
+    let UserGroupPatch { description } = body;
+    cx.allow_system(caller, Permission::UpdateUserGroup)?;
+    let id = find_group(cx, &id)?.id;
+    change_group(cx, caller, Change::Describe { id, description }).await.map(to_api)
+}
+
+async fn delete_user_group(
+    cx: &Context,
+    caller: &Identity,
+    DeleteUserGroup { group_uuid: id }: DeleteUserGroup,
+) -> Result<(), AppError> {
+    cx.allow_system(caller, Permission::DeleteUserGroup)?;
+    let id = find_group(cx, &id)?.id;
+    cx.change(caller.caller(), Change::Delete { id }).await?;
+    Ok(())
+}
+
+async fn list_user_group_roles(
+    cx: &Context,
+    caller: &Identity,
+    ListUserGroupRoles { group_uuid: id }: ListUserGroupRoles,
+) -> Result<UserGroupRoles, AppError> {
+    Ok(roles_to_api(&read_group(cx, caller, &id)?))
+}
+
+async fn add_user_group_roles(
+    cx: &Context,
+    caller: &Identity,
+    AddUserGroupRoles { group_uuid: id, body }: AddUserGroupRoles,
+) -> Result<UserGroupRoles, AppError> {
+    let UserGroupRolePost { for_account, domain_name, roles: names } = body;
+    let missing = || AppError::Malformed("'domain_name' is a required property".to_owned());
+    let account = AccountName(domain_name.or(for_account).ok_or_else(missing)?);
+    let roles = names.into_iter().map(|RoleName { role }| role).collect();
+    cx.allow_system(caller, Permission::AddUserGroupRole)?;
+    let id = find_group(cx, &id)?.id;
+    let group = change_group(cx, caller, Change::AddRoles { id, account, roles }).await?;
+    Ok(roles_to_api(&group))
+}
+
+async fn delete_user_group_role(
+    cx: &Context,
+    caller: &Identity,
+    DeleteUserGroupRole { group_uuid: id, query }: DeleteUserGroupRole,
+) -> Result<(), AppError> {
+    let UserGroupRolesQuery { membership_id, all_roles_for_account } = query;
+    let invalid =
+        |_| AppError::Malformed("membership_id is not a valid role membership ID".to_owned());
+    let ids = membership_id.iter().map(|id| id.parse::<u64>());
+    let roles = ids.collect::<Result<Vec<_>, _>>().map_err(invalid)?;
+    let accounts: Vec<_> = all_roles_for_account.into_iter().map(AccountName).collect();
+    cx.allow_system(caller, Permission::DeleteUserGroupRole)?;
+    if roles.is_empty() && accounts.is_empty() {
+        return Err(AppError::invalid("membership_id or all_roles_for_account is required"));
+    }
+    let id = find_group(cx, &id)?.id;
+    change_group(cx, caller, Change::RemoveRoles { id, roles, accounts }).await?;
+    Ok(())
+}
+
+async fn list_user_group_users(
+    cx: &Context,
+    caller: &Identity,
+    ListUserGroupUsers { group_uuid: id }: ListUserGroupUsers,
+) -> Result<UserGroupUsers, AppError> {
+    list_members(cx, caller, &id).await
+}
+
+async fn add_user_group_users(
+    cx: &Context,
+    caller: &Identity,
+    AddUserGroupUsers { group_uuid: id, body }: AddUserGroupUsers,
+) -> Result<UserGroupUsers, AppError> {
+    let UserGroupUsersPost { usernames } = body;
+    let users = usernames.into_iter().map(|MemberName { username }| username).collect();
+    cx.allow_system(caller, Permission::AddUserGroupUser)?;
+    let change = Change::AddUsers { id: find_group(cx, &id)?.id, users };
+    cx.change(caller.caller(), change).await?;
+    list_members(cx, caller, &id).await
+}
+
+/// Fails with 404 for a user whose membership comes only from an identity provider.
+async fn delete_user_group_users(
+    cx: &Context,
+    caller: &Identity,
+    DeleteUserGroupUsers { group_uuid: id, query }: DeleteUserGroupUsers,
+) -> Result<(), AppError> {
+    let UserGroupUsersQuery { username } = query;
+    cx.allow_system(caller, Permission::DeleteUserGroupUser)?;
+    let id = find_group(cx, &id)?.id;
+    cx.change(caller.caller(), Change::RemoveUsers { id, users: username }).await?;
+    Ok(())
+}
+
+fn read_group(cx: &Context, caller: &Identity, id: &str) -> Result<Group, AppError> {
+    cx.allow_system(caller, Permission::GetUserGroup)?;
+    find_group(cx, id)
+}
+
+async fn list_members(
+    cx: &Context,
+    caller: &Identity,
+    id: &str,
+) -> Result<UserGroupUsers, AppError> {
+    cx.allow_system(caller, Permission::GetUserGroupUsers)?;
+    let id = find_group(cx, id)?.id;
+    let all = cx.read_blocking(|handle| handle.read(state::memberships)).await?;
+    let member = |Membership { user, groups }: Membership| {
+        let entry = groups.into_iter().find(|entry| entry.group == id)?;
+        let added_on = entry.named_at.or(entry.provided_at).unwrap_or_default();
+        Some(UserGroupUser { username: user, added_on })
+    };
+    Ok(UserGroupUsers { items: all.into_iter().filter_map(member).collect() })
+}
+
+/// Finds a group by its UUID or name. Checks no permission.
+pub(super) fn find_group(cx: &Context, text: &str) -> Result<Group, AppError> {
+    let groups = cx.handle().read(state::list)?;
+    let found =
+        groups.into_iter().find(|group| group.name == text || group_uuid(&group.id) == text);
+    found.ok_or_else(group_not_found)
+}
+
+async fn change_group(cx: &Context, caller: &Identity, change: Change) -> Result<Group, AppError> {
+    match cx.change(caller.caller(), change).await? {
+        Answer::Group(group) => Ok(group),
+        Answer::Done => Err(AppError::unexpected("a user group")),
+    }
+}
+
+pub(super) fn group_uuid(id: &GroupId) -> String {
     let hex: String = id.iter().map(|byte| format!("{byte:02x}")).collect();
     format!("{}-{}-{}-{}-{}", &hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..])
 }
@@ -46,222 +246,32 @@ fn group_not_found() -> AppError {
     Rejection::new(RejectionCode::GroupNotFound, "User group not found").into()
 }
 
-/// Since when a user is in a group.
-fn since(inside: &InGroup) -> Timestamp {
-    inside.named_at.or(inside.provided_at).unwrap_or_default()
-}
-
-/// A group by its id or its name.
-///
-/// # Errors
-/// 404.
-pub(crate) fn find_group(cx: &Context, text: &str) -> Result<Group, AppError> {
-    let groups = cx.handle().read(state::list)?;
-    let found = groups.into_iter().find(|it| it.name == text || group_text(&it.id) == text);
-    found.ok_or_else(group_not_found)
-}
-
-/// User groups, by name.
-///
-/// # Errors
-/// 403 without the permission.
-pub(crate) async fn list_groups(
-    cx: &Context,
-    caller: &Identity,
-    filter: GroupFilter,
-) -> Result<Vec<Group>, AppError> {
-    cx.allow_system(caller, Permission::ListUserGroups)?;
-    let user = filter.user.as_deref();
-    let inside = user.map(|user| cx.handle().read(|view| state::of_user(view, user)));
-    let inside = inside.transpose()?;
-    let mut groups = cx.handle().read(state::list)?;
-    groups.retain(|group| {
-        let is_in = |it: &Membership| it.groups.iter().any(|it| it.group == group.id);
-        filter.name.as_ref().is_none_or(|name| *name == group.name)
-            && inside.as_ref().is_none_or(is_in)
-            && filter
-                .account
-                .as_ref()
-                .is_none_or(|account| group.roles.iter().any(|role| role.account.0 == *account))
-    });
-    Ok(groups)
-}
-
-/// The groups that the caller is in.
-///
-/// # Errors
-/// When the state cannot be read.
-pub(crate) async fn own_groups(cx: &Context, caller: &Identity) -> Result<Vec<Group>, AppError> {
-    let user = caller.user.clone();
-    Ok(cx.handle().read(|view| {
-        let inside = state::of_user(view, &user)?.groups;
-        let groups = inside.iter().map(|inside| state::get(view, &inside.group));
-        groups.filter_map(Result::transpose).collect::<Result<Vec<_>, _>>()
-    })?)
-}
-
-/// One group.
-///
-/// # Errors
-/// 403, 404.
-pub(crate) async fn get_group(
-    cx: &Context,
-    caller: &Identity,
-    id: &str,
-) -> Result<Group, AppError> {
-    cx.allow_system(caller, Permission::GetUserGroup)?;
-    find_group(cx, id)
-}
-
-/// Makes a group, without members and roles.
-///
-/// # Errors
-/// 400 for a bad name, 403, 409 when there is one of that name.
-pub(crate) async fn create_group(
-    cx: &Context,
-    caller: &Identity,
-    name: String,
-    description: String,
-) -> Result<Group, AppError> {
-    cx.allow_system(caller, Permission::CreateUserGroup)?;
-    // The contract has one pattern for both.
-    check_user_name(&name)?;
-    let id = new_id()?;
-    group(cx, caller, group::Change::Create { id, name, description }).await
-}
-
-/// Changes a group's description.
-///
-/// # Errors
-/// 400, 403, 404.
-pub(crate) async fn describe_group(
-    cx: &Context,
-    caller: &Identity,
-    id: &str,
-    description: String,
-) -> Result<Group, AppError> {
-    cx.allow_system(caller, Permission::UpdateUserGroup)?;
-    let id = find_group(cx, id)?.id;
-    group(cx, caller, group::Change::Describe { id, description }).await
-}
-
-/// Removes a group: its members lose what they could do through it.
-///
-/// # Errors
-/// 403, 404.
-pub(crate) async fn delete_group(
-    cx: &Context,
-    caller: &Identity,
-    id: &str,
-) -> Result<(), AppError> {
-    cx.allow_system(caller, Permission::DeleteUserGroup)?;
-    let id = find_group(cx, id)?.id;
-    change_group(cx, caller, group::Change::Delete { id }).await.map(drop)
-}
-
-/// Gives all members of a group roles in an account.
-///
-/// # Errors
-/// 400, 403, 404.
-pub(crate) async fn add_group_roles(
-    cx: &Context,
-    caller: &Identity,
-    id: &str,
-    account: AccountName,
-    roles: Vec<String>,
-) -> Result<Group, AppError> {
-    cx.allow_system(caller, Permission::AddUserGroupRole)?;
-    let id = find_group(cx, id)?.id;
-    group(cx, caller, group::Change::AddRoles { id, account, roles }).await
-}
-
-/// Takes roles from all members of a group: single ones, or all in some accounts.
-///
-/// # Errors
-/// 400 when none is named, 403, 404.
-pub(crate) async fn remove_group_roles(
-    cx: &Context,
-    caller: &Identity,
-    id: &str,
-    roles: Vec<u64>,
-    accounts: Vec<AccountName>,
-) -> Result<Group, AppError> {
-    cx.allow_system(caller, Permission::DeleteUserGroupRole)?;
-    if roles.is_empty() && accounts.is_empty() {
-        return Err(AppError::invalid("membership_id or all_roles_for_account is required"));
+fn roles_to_api(group: &Group) -> UserGroupRoles {
+    let mut by_account: BTreeMap<&str, Vec<GroupRole>> = BTreeMap::new();
+    for role in &group.roles {
+        by_account.entry(&role.account.0).or_default().push(GroupRole {
+            role: role.role.clone(),
+            created_at: role.granted_at,
+            membership_id: role.id.to_string(),
+        });
     }
-    let id = find_group(cx, id)?.id;
-    group(cx, caller, group::Change::RemoveRoles { id, roles, accounts }).await
-}
-
-/// Members of a group by name, each since when, and whether the identity provider put them there.
-///
-/// # Errors
-/// 403, 404.
-pub(crate) async fn group_users(
-    cx: &Context,
-    caller: &Identity,
-    id: &str,
-) -> Result<Vec<(String, Timestamp, bool)>, AppError> {
-    cx.allow_system(caller, Permission::GetUserGroupUsers)?;
-    let id = find_group(cx, id)?.id;
-    let all = cx.read_blocking(|handle| handle.read(state::memberships)).await?;
-    let member = |Membership { user, groups }: Membership| {
-        let inside = groups.into_iter().find(|inside| inside.group == id)?;
-        Some((user, since(&inside), inside.named_at.is_none()))
+    let item = |(account, roles): (&str, _)| UserGroupRole {
+        for_account: account.to_owned(),
+        domain_name: account.to_owned(),
+        roles,
     };
-    Ok(all.into_iter().filter_map(member).collect())
+    UserGroupRoles { items: by_account.into_iter().map(item).collect() }
 }
 
-/// Adds users to a group.
-///
-/// # Errors
-/// 400 when it would be too many, 403, 404 also for an unknown user.
-pub(crate) async fn add_group_users(
-    cx: &Context,
-    caller: &Identity,
-    id: &str,
-    users: Vec<String>,
-) -> Result<(), AppError> {
-    cx.allow_system(caller, Permission::AddUserGroupUser)?;
-    let id = find_group(cx, id)?.id;
-    change_group(cx, caller, group::Change::AddUsers { id, users }).await.map(drop)
-}
-
-/// Removes users from a group.
-///
-/// # Errors
-/// 403, 404 also for a user who is not in it or only by the identity provider's word.
-pub(crate) async fn remove_group_users(
-    cx: &Context,
-    caller: &Identity,
-    id: &str,
-    users: Vec<String>,
-) -> Result<(), AppError> {
-    cx.allow_system(caller, Permission::DeleteUserGroupUser)?;
-    let id = find_group(cx, id)?.id;
-    change_group(cx, caller, group::Change::RemoveUsers { id, users }).await.map(drop)
-}
-
-async fn group(cx: &Context, caller: &Identity, change: group::Change) -> Result<Group, AppError> {
-    match change_group(cx, caller, change).await? {
-        group::Answer::Group(group) => Ok(group),
-        group::Answer::Done => Err(AppError::unexpected("a user group")),
+fn to_api(group: Group) -> UserGroup {
+    UserGroup {
+        account_roles: roles_to_api(&group),
+        name: group.name,
+        description: group.description,
+        group_uuid: group_uuid(&group.id),
+        created_at: group.created_at,
+        last_updated: group.last_updated,
     }
-}
-
-async fn change_group(
-    cx: &Context,
-    caller: &Identity,
-    change: group::Change,
-) -> Result<group::Answer, AppError> {
-    let command = Command::Entity(Box::new(Change::Group(change)));
-    if let Response::Entity(answer) = cx.propose(caller.caller(), command).await?
-        && let Answer::Group(answer) = *answer
-    {
-        return Ok(answer);
-    }
-    Err(AppError::unexpected("a user group"))
 }
 
 #[cfg(test)]
@@ -270,8 +280,8 @@ mod tests {
 
     #[test]
     fn ids_are_random_uuids() {
-        let text = group_text(&new_id().unwrap());
+        let text = group_uuid(&new_id().unwrap());
         assert_eq!((text.len(), &text[14..15]), (36, "4"));
-        assert_eq!(group_text(&[0xab; 16]), "abababab-abab-abab-abab-abababababab");
+        assert_eq!(group_uuid(&[0xab; 16]), "abababab-abab-abab-abab-abababababab");
     }
 }

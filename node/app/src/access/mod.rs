@@ -1,4 +1,11 @@
 //! Accounts, users, roles, credentials, single sign-on and the audit log.
+//!
+//! To authenticate a request, `credentials` parses its headers, and `logins` passes the result to
+//! `keys`, `sessions` or `authentication`. `authentication` verifies a password with `passwords`,
+//! which `throttle` rate-limits, or with an LDAP directory through `sign_on`.
+//!
+//! Key usage, session usage and rejected requests are buffered in memory. A background task writes
+//! them to the replicated state in batches.
 
 pub(crate) mod accounts;
 pub mod audit;
@@ -14,8 +21,8 @@ pub(crate) mod providers;
 mod roles;
 mod saml;
 pub mod sessions;
-pub(crate) mod sign_on;
-pub(crate) mod throttle;
+mod sign_on;
+mod throttle;
 mod users;
 
 use crate::Context;
@@ -25,18 +32,18 @@ use crate::limits::KEY_USE_INTERVAL;
 
 pub(crate) struct State {
     passwords: passwords::Passwords,
-    attempts: audit::Attempts,
-    key_uses: keys::KeyUses,
-    session_uses: sessions::SessionUses,
+    audit_queue: audit::Queue,
+    key_usage: keys::KeyUsage,
+    session_usage: sessions::SessionUsage,
 }
 
 impl State {
     pub(crate) fn new() -> Result<Self, AppError> {
         Ok(Self {
             passwords: passwords::Passwords::new()?,
-            attempts: audit::Attempts::default(),
-            key_uses: keys::KeyUses::default(),
-            session_uses: sessions::SessionUses::default(),
+            audit_queue: audit::Queue::default(),
+            key_usage: keys::KeyUsage::default(),
+            session_usage: sessions::SessionUsage::default(),
         })
     }
 }
@@ -44,26 +51,26 @@ impl State {
 pub(crate) fn start(cx: &Context) {
     cx.every(KEY_USE_INTERVAL, |cx| {
         Box::pin(async move {
-            keys::tell_key_uses(cx).await;
-            sessions::tell_session_uses(cx).await;
-            audit::tell_refusals(cx).await;
+            keys::flush_usage(cx).await;
+            sessions::flush_usage(cx).await;
+            audit::flush_queue(cx).await;
         })
     });
 }
 
 pub(crate) fn handlers() -> Vec<Handler> {
     let modules = [
-        accounts::anchore::handlers().into_vec(),
-        audit::kedge::handlers().into_vec(),
-        groups::anchore::handlers().into_vec(),
+        accounts::handlers().into_vec(),
+        audit::handlers().into_vec(),
+        groups::handlers().into_vec(),
         keys::anchore::handlers().into_vec(),
         keys::kedge::handlers().into_vec(),
-        logins::anchore::handlers().into_vec(),
+        logins::handlers().into_vec(),
         providers::kedge::handlers().into_vec(),
         roles::anchore::handlers().into_vec(),
         roles::kedge::handlers().into_vec(),
-        saml::anchore::handlers().into_vec(),
-        sessions::kedge::handlers().into_vec(),
+        saml::handlers().into_vec(),
+        sessions::handlers().into_vec(),
         users::anchore::handlers().into_vec(),
         users::kedge::handlers().into_vec(),
     ];

@@ -1,7 +1,10 @@
-//! Passwords: argon2id in bounded numbers, the same work whether or not a user exists, and a
-//! memory of recent successes so that basic authentication does not hash on every request.
+//! Password hashing and verification with Argon2id.
+//!
+//! The number of concurrent hashes is bounded, and a check does the same work whether or not the
+//! user exists. Successful logins are cached, so that basic authentication does not hash on every
+//! request.
 
-use crate::access::throttle::{Begin, InFlight, Source, Throttle, network};
+use crate::access::throttle::{Admission, InFlight, Source, Throttle, network};
 use crate::blocking;
 use crate::error::{AppError, seconds};
 use crate::identity::Identity;
@@ -23,22 +26,22 @@ use std::sync::{Arc, Weak};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
-/// What stands in place of a hash for a password that is checked elsewhere.
-const ELSEWHERE: &str = "elsewhere";
+/// Replaces the stored hash in the tag of a password that a directory verifies.
+const EXTERNAL_HASH: &str = "elsewhere";
 
-/// Bytes of a salt: what the PHC string format recommends.
+/// The salt length that the PHC string format recommends.
 const SALT_BYTES: usize = 16;
 
-/// Verified when there is no such user or no password, with the parameters of [`hash_password`].
-/// The hash is random bytes, so nothing has it.
-const NOBODY: &str = "$argon2id$v=19$m=19456,t=2,p=1$\
+/// Verified if the user does not exist or has no password. It has the parameters of
+/// [`hash_password`], and its hash is random bytes, so no password matches.
+const DUMMY_HASH: &str = "$argon2id$v=19$m=19456,t=2,p=1$\
     Zt1S0mQk2m3c5m0mJv0b5w$Yb8m2k5Qx0h1nXcJ8r6wq3pT9uVzAeLfGsDiKoRtNcM";
 
-/// Hashes a password for storing: argon2id with 19 MiB, two passes, one lane (OWASP's second
-/// profile), as a PHC string. Takes tens of milliseconds: not for a runtime thread.
+/// Hashes a password into a PHC string: Argon2id with 19 MiB, two passes and one lane (OWASP's
+/// second profile). Takes tens of milliseconds, so do not call it on a runtime thread.
 ///
 /// # Errors
-/// When the system gives no random salt.
+/// Fails if the operating system provides no random bytes for the salt.
 pub fn hash_password(password: &str) -> Result<String, AppError> {
     let mut salt = [0; SALT_BYTES];
     getrandom::fill(&mut salt)
@@ -49,10 +52,10 @@ pub fn hash_password(password: &str) -> Result<String, AppError> {
         .map_err(|error| AppError::internal(format!("password hash: {error}")))
 }
 
-/// Refuses what may not become a password.
+/// Validates a new password.
 ///
 /// # Errors
-/// When it is shorter or longer than the contract allows.
+/// Fails if the password is shorter or longer than the API contract allows.
 pub fn check_password(password: &str) -> Result<(), AppError> {
     let count = password.chars().take(PASSWORD_CHARS_MAX + 1).count();
     if (PASSWORD_CHARS_MIN..=PASSWORD_CHARS_MAX).contains(&count) {
@@ -70,26 +73,25 @@ fn verify(password: &[u8], stored: &str) -> bool {
     }
 }
 
-/// Stands for a user, a password, the stored hash and where the login comes from: were a login
-/// remembered for everybody, a stranger could guess without being slowed down. Keyed, so nobody can
-/// learn one by the time that it takes to look it up.
+/// The cache key of a login: a hash of the user, password, stored hash and source network. Without
+/// the source, an attacker could test guesses against the cache without being throttled. The hash
+/// is keyed, so that lookup times do not reveal a tag.
 type Tag = [u8; 32];
 
-/// Held by who checks a login; all who bring the same one wait for it.
-type Turn = tokio::sync::Mutex<()>;
+/// Held during the check of a login. Concurrent requests with the same tag wait for it.
+type CheckLock = tokio::sync::Mutex<()>;
 
-/// Checks passwords for one node.
 pub(crate) struct Passwords {
     permits: Arc<Semaphore>,
     waiting: AtomicUsize,
-    /// Keys the memory of successes, so that what is in it is of no use elsewhere.
+    /// A random key for tags, which makes the cache's content useless outside this process.
     key: [u8; 32],
-    /// Logins that were right, and until when they are not checked again.
-    remembered: Mutex<HashMap<Tag, Instant>>,
-    /// Logins that are being checked.
-    turns: Mutex<HashMap<Tag, Weak<Turn>>>,
-    /// Requests that wait for one of those.
-    following: AtomicUsize,
+    /// Successful logins and their expiry times.
+    cache: Mutex<HashMap<Tag, Instant>>,
+    /// The locks of the logins that are being checked.
+    check_locks: Mutex<HashMap<Tag, Weak<CheckLock>>>,
+    /// The number of requests that wait for those locks.
+    lock_waiters: AtomicUsize,
     throttle: Arc<Throttle>,
 }
 
@@ -99,24 +101,24 @@ impl Passwords {
         getrandom::fill(&mut key).map_err(|error| {
             AppError::internal(format!("failed to generate random bytes: {error}"))
         })?;
-        // Half of the processors: logins must not starve everything else.
+        // Hashing gets half of the processors, so that logins cannot starve other work.
         let count = std::thread::available_parallelism().map_or(1, |count| count.get() / 2).max(1);
         Ok(Self {
             permits: Arc::new(Semaphore::new(count)),
             waiting: AtomicUsize::new(0),
             key,
-            remembered: Mutex::default(),
-            turns: Mutex::default(),
-            following: AtomicUsize::new(0),
+            cache: Mutex::default(),
+            check_locks: Mutex::default(),
+            lock_waiters: AtomicUsize::new(0),
             throttle: Arc::default(),
         })
     }
 
-    /// Whether `password` is the one whose hash is `stored` (`None`: no such user).
+    /// Verifies `password` against the hash `stored`, which is `None` for an unknown user.
     ///
     /// # Errors
-    /// [`AppError::Unauthenticated`] when it is not, [`AppError::Throttled`] after too many
-    /// failures, [`AppError::Busy`] when too many checks wait.
+    /// Returns [`AppError::Unauthenticated`] for a wrong password, [`AppError::Throttled`] after
+    /// too many failures, and [`AppError::Busy`] if too many checks are waiting.
     pub(crate) async fn check(
         &self,
         user: &str,
@@ -124,12 +126,12 @@ impl Passwords {
         stored: Option<&str>,
         source: Source,
     ) -> Result<(), AppError> {
-        // Made for unknown users, too, so that they wait as long as others.
-        let tag = self.tag(user, password, stored.unwrap_or(NOBODY), source);
-        if self.is_remembered(&tag, Instant::now()) {
+        // Unknown users also get a tag, so that their requests take the same time.
+        let tag = self.tag(user, password, stored.unwrap_or(DUMMY_HASH), source);
+        if self.renew_cached(&tag, Instant::now()) {
             return Ok(());
         }
-        // In a place of its own: nearly all requests are done here, and would carry the room for it.
+        // Boxed, so that a rare cache miss does not enlarge the future of every request.
         Box::pin(self.check_hash(user, password, stored, tag, source)).await
     }
 
@@ -142,76 +144,76 @@ impl Passwords {
         source: Source,
     ) -> Result<(), AppError> {
         let deadline = Instant::now() + PASSWORD_WAIT;
-        // A program that starts hundreds of requests at once logs in once.
-        let turn = self.turn(tag);
-        let _turn = if let Ok(held) = turn.try_lock() {
-            held
+        // Hundreds of concurrent requests with the same valid credentials cost only one hash.
+        let lock = self.check_lock(tag);
+        let _guard = if let Ok(guard) = lock.try_lock() {
+            guard
         } else {
             let _queued =
-                QueuePermit::acquire(&self.following, LOGINS_FOLLOWING_MAX).ok_or_else(busy)?;
-            timeout_at(deadline, turn.lock()).await.map_err(|_| busy())?
+                QueuePermit::acquire(&self.lock_waiters, LOGINS_FOLLOWING_MAX).ok_or_else(busy)?;
+            timeout_at(deadline, lock.lock()).await.map_err(|_| busy())?
         };
-        if self.is_remembered(&tag, Instant::now()) {
+        if self.renew_cached(&tag, Instant::now()) {
             return Ok(());
         }
-        let flight = self.begin(user, source, deadline).await?;
+        let attempt = self.wait_for_throttle(user, source, deadline).await?;
         let now = Instant::now();
-        let right = if password.len() <= PASSWORD_BYTES_MAX {
-            self.hash_matches(password, stored, flight).await?
+        let is_correct = if password.len() <= PASSWORD_BYTES_MAX {
+            self.hash_matches(password, stored, attempt).await?
         } else {
-            flight.ended(false, now);
+            attempt.finish(false, now);
             false
         };
-        if !right {
+        if !is_correct {
             return Err(AppError::Unauthenticated);
         }
-        self.remember(tag, now + LOGIN_REMEMBERED);
+        self.insert_cached(tag, now + LOGIN_REMEMBERED);
         Ok(())
     }
 
-    /// The same for a password that somebody else checks with `ask`, who answers nothing for a wrong one.
-    /// Answers nothing itself when that was asked a moment ago.
-    pub(crate) async fn check_elsewhere(
+    /// Checks a password with `authenticate`, which returns `None` for a wrong password. Returns
+    /// `None` without running `authenticate` if a recent success is cached.
+    pub(crate) async fn check_external(
         &self,
         user: &str,
         password: &str,
         source: Source,
-        ask: impl Future<Output = Result<Option<Identity>, AppError>>,
+        authenticate: impl Future<Output = Result<Option<Identity>, AppError>>,
     ) -> Result<Option<Identity>, AppError> {
-        let tag = self.tag(user, password, ELSEWHERE, source);
-        // Not renewed by its use: a password that was changed there ends here soon.
-        if self.remembered.lock().get(&tag).is_some_and(|until| Instant::now() < *until) {
+        let tag = self.tag(user, password, EXTERNAL_HASH, source);
+        // A hit does not renew the entry, so a password change in the directory applies soon.
+        if self.cache.lock().get(&tag).is_some_and(|until| Instant::now() < *until) {
             return Ok(None);
         }
         let deadline = Instant::now() + PASSWORD_WAIT;
         if password.len() > PASSWORD_BYTES_MAX {
             return Err(AppError::Unauthenticated);
         }
-        let flight = self.begin(user, source, deadline).await?;
-        let answer = ask.await?;
-        flight.ended(answer.is_some(), Instant::now());
-        let identity = answer.ok_or(AppError::Unauthenticated)?;
-        // Some take a name in another spelling; it is looked up by the right one only.
+        let attempt = self.wait_for_throttle(user, source, deadline).await?;
+        let identity = authenticate.await?;
+        attempt.finish(identity.is_some(), Instant::now());
+        let identity = identity.ok_or(AppError::Unauthenticated)?;
+        // Some directories accept other spellings of a name, but a cache hit needs the exact name.
         if identity.user == user {
-            self.remember(tag, Instant::now() + DIRECTORY_LOGIN_REMEMBERED);
+            self.insert_cached(tag, Instant::now() + DIRECTORY_LOGIN_REMEMBERED);
         }
         Ok(Some(identity))
     }
 
-    fn turn(&self, tag: Tag) -> Arc<Turn> {
-        let mut turns = self.turns.lock();
-        if let Some(turn) = turns.get(&tag).and_then(Weak::upgrade) {
-            return turn;
+    fn check_lock(&self, tag: Tag) -> Arc<CheckLock> {
+        let mut check_locks = self.check_locks.lock();
+        if let Some(lock) = check_locks.get(&tag).and_then(Weak::upgrade) {
+            return lock;
         }
-        // As many are left as requests wait here, which are few beside the work of a check.
-        turns.retain(|_, turn| turn.strong_count() > 0);
-        let turn = Arc::default();
-        turns.insert(tag, Arc::downgrade(&turn));
-        turn
+        // Only the locks of current requests remain, so this scan is cheap compared with a hash.
+        check_locks.retain(|_, lock| lock.strong_count() > 0);
+        let lock = Arc::default();
+        check_locks.insert(tag, Arc::downgrade(&lock));
+        lock
     }
 
-    /// Waits until a password may be checked.
-    async fn begin(
+    /// Waits until the throttle allows a check.
+    async fn wait_for_throttle(
         &self,
         user: &str,
         source: Source,
@@ -221,11 +223,11 @@ impl Passwords {
         loop {
             let freed = self.throttle.freed();
             match self.throttle.begin(user, source, Instant::now()) {
-                Begin::Go(flight) => return Ok(flight),
-                Begin::Pause(pause) => {
-                    return Err(AppError::Throttled { retry_after_s: seconds(pause) });
+                Admission::Allowed(attempt) => return Ok(attempt),
+                Admission::Backoff(backoff) => {
+                    return Err(AppError::Throttled { retry_after_s: seconds(backoff) });
                 }
-                Begin::Full => {}
+                Admission::Full => {}
             }
             if waiting.is_none() {
                 waiting = Some(self.throttle.wait(source).ok_or_else(busy)?);
@@ -234,31 +236,32 @@ impl Passwords {
         }
     }
 
-    /// Hashes a new password off the runtime's threads, in its turn.
+    /// Validates a new password, and hashes it on a blocking thread.
     pub(crate) async fn hash(&self, password: String) -> Result<String, AppError> {
         check_password(&password)?;
-        self.in_turn(move || hash_password(&password)).await?
+        self.run_with_permit(move || hash_password(&password)).await?
     }
 
     async fn hash_matches(
         &self,
         password: &str,
         stored: Option<&str>,
-        flight: InFlight,
+        attempt: InFlight,
     ) -> Result<bool, AppError> {
         let usable = stored.filter(|stored| *stored != NO_PASSWORD);
         let (password, exists) = (password.as_bytes().to_vec(), usable.is_some());
-        let stored = usable.unwrap_or(NOBODY).to_owned();
-        // Counted where it is checked: who hangs up before the answer has guessed all the same.
+        let stored = usable.unwrap_or(DUMMY_HASH).to_owned();
+        // The blocking task counts the result, so a guess counts even if the client disconnects.
         let check = move || {
-            let right = verify(&password, &stored) && exists;
-            flight.ended(right, Instant::now());
-            right
+            let is_correct = verify(&password, &stored) && exists;
+            attempt.finish(is_correct, Instant::now());
+            is_correct
         };
-        self.in_turn(check).await
+        self.run_with_permit(check).await
     }
 
-    async fn in_turn<R: Send + 'static>(
+    /// Runs `work` on a blocking thread as soon as a hashing permit is free.
+    async fn run_with_permit<R: Send + 'static>(
         &self,
         work: impl FnOnce() -> R + Send + 'static,
     ) -> Result<R, AppError> {
@@ -269,7 +272,7 @@ impl Passwords {
             Err(_) => return Err(busy()),
         };
         drop(queued);
-        // The permit goes with the work: a caller that goes away must not let another one in.
+        // The work holds the permit, so that a canceled request does not free it early.
         blocking(move || {
             let _permit = permit;
             work()
@@ -292,27 +295,27 @@ impl Passwords {
         hash.finalize()
     }
 
-    /// Whether this login is remembered, which is then renewed: a program that asks all the time would
-    /// otherwise have all that it asks at once checked anew, and most of it refused.
-    fn is_remembered(&self, tag: &Tag, now: Instant) -> bool {
-        let mut remembered = self.remembered.lock();
-        let Some(until) = remembered.get_mut(tag).filter(|until| now < **until) else {
+    /// Returns true if the login is cached, and renews its entry. Without the renewal, all
+    /// concurrent requests of a busy client would be checked again at expiry, and most rejected.
+    fn renew_cached(&self, tag: &Tag, now: Instant) -> bool {
+        let mut cache = self.cache.lock();
+        let Some(until) = cache.get_mut(tag).filter(|until| now < **until) else {
             return false;
         };
         *until = now + LOGIN_REMEMBERED;
         true
     }
 
-    /// In place of the one that was not used for the longest time, when there are too many.
-    fn remember(&self, tag: Tag, until: Instant) {
-        let mut remembered = self.remembered.lock();
-        if remembered.len() >= LOGINS_REMEMBERED_MAX && !remembered.contains_key(&tag) {
-            let oldest = remembered.iter().min_by_key(|(_, until)| **until);
+    /// Caches a login. If the cache is full, evicts the entry that expires first.
+    fn insert_cached(&self, tag: Tag, until: Instant) {
+        let mut cache = self.cache.lock();
+        if cache.len() >= LOGINS_REMEMBERED_MAX && !cache.contains_key(&tag) {
+            let oldest = cache.iter().min_by_key(|(_, until)| **until);
             if let Some(oldest) = oldest.map(|(tag, _)| *tag) {
-                remembered.remove(&oldest);
+                cache.remove(&oldest);
             }
         }
-        remembered.insert(tag, until);
+        cache.insert(tag, until);
     }
 }
 
@@ -320,14 +323,14 @@ fn busy() -> AppError {
     AppError::Busy { retry_after_s: seconds(PASSWORD_WAIT) }
 }
 
-/// A place in a queue.
+/// A slot in a bounded queue.
 struct QueuePermit<'a>(&'a AtomicUsize);
 
 impl<'a> QueuePermit<'a> {
     fn acquire(waiting: &'a AtomicUsize, waiting_max: usize) -> Option<Self> {
         let permit = Self(waiting);
         let before = waiting.fetch_add(1, Ordering::Relaxed);
-        // Dropping the permit gives it back in either case.
+        // If the queue is full, dropping the permit undoes the increment.
         (before < waiting_max).then_some(permit)
     }
 }
@@ -354,12 +357,12 @@ mod tests {
     }
 
     #[test]
-    fn nobody_has_the_parameters_of_everybody() {
+    fn the_dummy_hash_has_the_parameters_of_a_real_hash() {
         let real = hash_password("secret").unwrap();
         let parameters = |text: &str| text.split('$').take(4).collect::<Vec<_>>().join("$");
-        assert_eq!(parameters(&real), parameters(NOBODY));
-        assert!(PasswordHash::new(NOBODY).is_ok(), "the same work is done for it");
-        assert!(!verify(b"", NOBODY));
+        assert_eq!(parameters(&real), parameters(DUMMY_HASH));
+        assert!(PasswordHash::new(DUMMY_HASH).is_ok(), "the dummy hash costs the same work");
+        assert!(!verify(b"", DUMMY_HASH));
     }
 
     #[tokio::test]
@@ -376,17 +379,17 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_remembered_login_ends_with_its_password() {
+    async fn a_password_change_invalidates_a_cached_login() {
         let passwords = Passwords::new().unwrap();
         let (old, new) = (hash_password("secret").unwrap(), hash_password("other1").unwrap());
         passwords.check("bob", "secret", Some(&old), None).await.unwrap();
         let tag = passwords.tag("bob", "secret", &old, None);
-        assert!(passwords.is_remembered(&tag, Instant::now()));
+        assert!(passwords.renew_cached(&tag, Instant::now()));
         assert!(passwords.check("bob", "secret", Some(&new), None).await.is_err());
     }
 
     #[tokio::test]
-    async fn a_login_is_remembered_as_long_as_it_is_used() {
+    async fn a_cache_hit_renews_the_entry() {
         let passwords = Passwords::new().unwrap();
         let stored = hash_password("secret").unwrap();
         passwords.check("bob", "secret", Some(&stored), None).await.unwrap();
@@ -394,14 +397,14 @@ mod tests {
         let mut now = Instant::now();
         for _ in 0..3 {
             now += LOGIN_REMEMBERED * 2 / 3;
-            assert!(passwords.is_remembered(&tag, now));
+            assert!(passwords.renew_cached(&tag, now));
         }
         now += LOGIN_REMEMBERED;
-        assert!(!passwords.is_remembered(&tag, now));
+        assert!(!passwords.renew_cached(&tag, now));
     }
 
     #[tokio::test]
-    async fn a_new_login_takes_the_place_of_the_least_used() {
+    async fn a_full_cache_evicts_the_least_recently_used_login() {
         let passwords = Passwords::new().unwrap();
         let begin = Instant::now();
         let until = |step: usize| begin + LOGIN_REMEMBERED + Duration::from_secs(step as u64);
@@ -410,17 +413,17 @@ mod tests {
             .collect();
         let (new, old) = tags.split_last().unwrap();
         for (step, tag) in old.iter().enumerate() {
-            passwords.remember(*tag, until(step));
+            passwords.insert_cached(*tag, until(step));
         }
-        assert!(passwords.is_remembered(&old[0], begin + Duration::from_secs(9)));
-        passwords.remember(*new, until(0));
-        let known = [&old[0], &old[1], &old[2], new].map(|tag| passwords.is_remembered(tag, begin));
+        assert!(passwords.renew_cached(&old[0], begin + Duration::from_secs(9)));
+        passwords.insert_cached(*new, until(0));
+        let known = [&old[0], &old[1], &old[2], new].map(|tag| passwords.renew_cached(tag, begin));
         assert_eq!(known, [true, false, true, true]);
     }
 
-    // Time stands still, so that no pause ends while the hashes are made.
+    // The clock is paused, so that no backoff expires during hashing.
     #[tokio::test(start_paused = true)]
-    async fn a_burst_of_guesses_is_slowed_and_a_burst_of_right_logins_is_not() {
+    async fn a_burst_of_guesses_is_throttled_but_valid_logins_are_not() {
         let passwords = Arc::new(Passwords::new().unwrap());
         let stored = hash_password("secret").unwrap();
         let burst = async |user: &'static str, password: &'static str, count: usize| {
@@ -431,14 +434,14 @@ mod tests {
                 )
             };
             let tasks: Vec<_> = (0..count).map(|_| one()).collect();
-            let mut answers = Vec::new();
+            let mut results = Vec::new();
             for task in tasks {
-                answers.push(task.await.unwrap());
+                results.push(task.await.unwrap());
             }
-            answers
+            results
         };
         let guesses = burst("bob", "guess", 40).await;
-        let wrong = |answer: &&_| matches!(answer, Err(AppError::Unauthenticated));
+        let wrong = |result: &&_| matches!(result, Err(AppError::Unauthenticated));
         let free = crate::limits::FAILURES_FREE_PAIR + crate::limits::PASSWORDS_IN_FLIGHT_PAIR;
         let wrong_count = guesses.iter().filter(wrong).count();
         assert!((1..=free as usize).contains(&wrong_count), "{guesses:?}");
@@ -447,50 +450,50 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_hangs_up_has_guessed_all_the_same() {
+    async fn a_canceled_check_counts_as_a_failure() {
         let passwords = Passwords::new().unwrap();
         let stored = hash_password("secret").unwrap();
         let permits_count = u32::try_from(passwords.permits.available_permits()).unwrap();
         for _ in 0..=crate::limits::FAILURES_FREE_PAIR {
             let mut check = Box::pin(passwords.check("bob", "guess", Some(&stored), None));
-            // Once: the hash is being made when it is dropped.
+            // A single poll starts the hash, which is still running when the future is dropped.
             let _ = poll_fn(|context| Poll::Ready(check.as_mut().poll(context))).await;
             drop(check);
-            // The permits come back when the hash is made.
+            // The permits are released when the hash is complete.
             let _ = passwords.permits.acquire_many(permits_count).await.unwrap();
         }
-        let answer = passwords.check("bob", "guess", Some(&stored), None).await;
-        assert!(matches!(answer, Err(AppError::Throttled { .. })), "{answer:?}");
+        let result = passwords.check("bob", "guess", Some(&stored), None).await;
+        assert!(matches!(result, Err(AppError::Throttled { .. })), "{result:?}");
     }
 
     #[tokio::test]
-    async fn guessing_is_slowed_but_a_remembered_login_is_not() {
+    async fn a_cached_login_is_not_throttled() {
         let passwords = Passwords::new().unwrap();
         let stored = hash_password("secret").unwrap();
         passwords.check("bob", "secret", Some(&stored), None).await.unwrap();
         let mut throttled = false;
         for _ in 0..=crate::limits::FAILURES_FREE_PAIR + 1 {
-            let answer = passwords.check("bob", "guess", Some(&stored), None).await;
-            throttled |= matches!(answer, Err(AppError::Throttled { .. }));
+            let result = passwords.check("bob", "guess", Some(&stored), None).await;
+            throttled |= matches!(result, Err(AppError::Throttled { .. }));
         }
         assert!(throttled);
         assert!(passwords.check("bob", "secret", Some(&stored), None).await.is_ok());
     }
 
-    // Time stands still, so that no pause ends while the hashes are made.
+    // The clock is paused, so that no backoff expires during hashing.
     #[tokio::test(start_paused = true)]
     async fn a_login_is_not_remembered_for_a_stranger() {
         let passwords = Passwords::new().unwrap();
         let stored = hash_password("secret").unwrap();
         let home = Some("192.0.2.1".parse().unwrap());
-        let stranger = Some("198.51.100.1".parse().unwrap());
+        let attacker = Some("198.51.100.1".parse().unwrap());
         let check = |password, source| passwords.check("bob", password, Some(&stored), source);
         check("secret", home).await.unwrap();
         for _ in 0..=crate::limits::FAILURES_FREE_PAIR {
-            check("guess", stranger).await.unwrap_err();
+            check("guess", attacker).await.unwrap_err();
         }
-        let answer = check("secret", stranger).await;
-        assert!(matches!(answer, Err(AppError::Throttled { .. })), "{answer:?}");
+        let result = check("secret", attacker).await;
+        assert!(matches!(result, Err(AppError::Throttled { .. })), "{result:?}");
         assert!(check("secret", home).await.is_ok());
     }
 }

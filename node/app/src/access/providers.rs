@@ -1,21 +1,21 @@
-//! Identity providers as administrators set them up.
+//! The configuration of identity providers.
+//!
+//! This module validates and stores the settings, for the handlers in `kedge` and for the Anchore
+//! API's handlers in `access::saml`. Logins through a provider are in `access::sign_on`.
 
-pub(crate) mod kedge;
+pub(super) mod kedge;
 
 use crate::Context;
 use crate::access::groups;
-use crate::access::groups::group_text;
+use crate::access::groups::group_uuid;
 use crate::access::roles;
 use crate::access::saml;
-pub(crate) use crate::access::saml::{console_of, description, saml_settings};
 use crate::error::AppError;
 use crate::identity::Identity;
 use crate::limits::{PROVIDER_LABEL_CHARS_MAX, PROVIDER_NAME_BYTES_MAX, PROVIDER_SECRET_BYTES_MAX};
 use kedge_actors::identities::Source;
-pub(crate) use kedge_actors::identities::redirect_url;
 use kedge_identity::{ldap, openid};
-use kedge_model::command::entities::{Answer, Change};
-use kedge_model::command::{Command, Response};
+use kedge_model::group::GroupId;
 use kedge_model::permission::Permission;
 use kedge_model::provider::{self, GroupMapping, Protocol, Provider, RequiredSignatures};
 use kedge_model::rejection::{Rejection, RejectionCode};
@@ -23,21 +23,22 @@ use kedge_model::role::Profile;
 use kedge_model::tokens::{AccountName, Caller};
 use kedge_state::{group, provider as state, user};
 
-/// Settings of a provider as somebody writes them.
-pub(crate) struct ProviderInput {
-    /// Its name; part of addresses.
+/// The settings of a provider in a request, before validation.
+pub(super) struct ProviderInput {
+    /// The name, which is part of URLs.
     pub name: String,
-    /// What people read on the button; the name when empty.
+    /// The text on the login button. Defaults to the name if empty.
     pub label: String,
-    /// How it is spoken to.
     pub protocol: Protocol,
-    /// Password or client secret; `None` keeps the one before, empty removes it.
+    /// The password or client secret. `None` keeps the stored secret, and an empty string removes
+    /// it.
     pub secret: Option<String>,
-    /// Certificates (PEM) to trust besides the public ones.
+    /// CA certificates (PEM) to trust in addition to the public CAs.
     pub certificates: String,
-    /// The account of users who are made at their first login; `None`: only known users get in.
+    /// The account in which users are created at their first login. With `None`, only existing
+    /// users can log in.
     pub new_users: Option<String>,
-    /// Our groups, each with one of the provider's whose members its members are.
+    /// Pairs of a kedge group (UUID or name) and the provider's group that supplies its members.
     pub groups: Vec<(String, String)>,
     /// Whether SAML assertions must be signed; `None` keeps the stored setting.
     pub requires_signed_assertion: Option<bool>,
@@ -45,10 +46,10 @@ pub(crate) struct ProviderInput {
     pub requires_signed_response: Option<bool>,
 }
 
-impl ProviderInput {
-    /// What somebody would write to get this provider.
-    pub(crate) fn of(provider: Provider) -> Self {
-        let groups = provider.groups.into_iter().map(|it| (group_text(&it.group), it.name));
+impl From<Provider> for ProviderInput {
+    fn from(provider: Provider) -> Self {
+        let groups =
+            provider.groups.into_iter().map(|mapping| (group_uuid(&mapping.group), mapping.name));
         Self {
             groups: groups.collect(),
             name: provider.name,
@@ -78,7 +79,8 @@ fn check_name(name: &str) -> Result<(), AppError> {
     )))
 }
 
-/// Whether browsers can be sent there. Plain HTTP is as good or bad as it is for passwords.
+/// Returns true if browsers can be redirected to this URL. Plain HTTP is allowed, as it is for
+/// password logins.
 fn is_console_url(text: &str) -> bool {
     let host = text.strip_prefix("https://").or_else(|| text.strip_prefix("http://"));
     let is_plain = |byte: u8| byte.is_ascii_graphic() && !b"@?#\\".contains(&byte);
@@ -87,64 +89,65 @@ fn is_console_url(text: &str) -> bool {
     })
 }
 
-/// Checks what the protocol's client would only find out when somebody logs in.
+/// Validates settings that would otherwise fail only at the first login.
 fn check_protocol(protocol: &Protocol) -> Result<(), AppError> {
-    let wrong = |name: &str, what: &str| Err(AppError::invalid(format!("{name}: {what}")));
+    let invalid = |name: &str, reason: &str| Err(AppError::invalid(format!("{name}: {reason}")));
     match protocol {
-        Protocol::OpenId(it) => {
-            if let Err(what) = openid::check_url(&it.issuer) {
-                return wrong("issuer", &what);
+        Protocol::OpenId(settings) => {
+            if let Err(reason) = openid::check_url(&settings.issuer) {
+                return invalid("issuer", &reason);
             }
-            if !is_console_url(&it.console_url) {
-                return wrong("console_url", "must be a URL such as https://kedge.example.com");
+            if !is_console_url(&settings.console_url) {
+                return invalid("console_url", "must be a URL such as https://kedge.example.com");
             }
-            let needed = [("client_id", &it.client_id), ("user_claim", &it.user_claim)];
-            for (name, text) in needed {
+            let required =
+                [("client_id", &settings.client_id), ("user_claim", &settings.user_claim)];
+            for (name, text) in required {
                 if text.is_empty() {
-                    return wrong(name, "must not be empty");
+                    return invalid(name, "must not be empty");
                 }
             }
             let is_token =
                 |scope: &String| !scope.is_empty() && !scope.contains(char::is_whitespace);
-            if !it.scopes.iter().all(is_token) {
-                return wrong("scopes", "each scope must be a single word");
+            if !settings.scopes.iter().all(is_token) {
+                return invalid("scopes", "each scope must be a single word");
             }
         }
-        Protocol::Saml(it) => {
-            // Browsers keep what is needed on the way back only for a secure address.
-            if let Err(what) = openid::check_url(&it.console_url) {
-                return wrong("console_url", &what);
+        Protocol::Saml(settings) => {
+            // Browsers keep the cookie for the return from the provider only on a secure origin.
+            if let Err(reason) = openid::check_url(&settings.console_url) {
+                return invalid("console_url", &reason);
             }
-            if !is_console_url(&it.console_url) {
-                return wrong("console_url", "must be a URL such as https://kedge.example.com");
+            if !is_console_url(&settings.console_url) {
+                return invalid("console_url", "must be a URL such as https://kedge.example.com");
             }
         }
-        Protocol::Ldap(it) => {
-            if let Err(what) = ldap::check_url(&it.url) {
-                return wrong("url", &what);
+        Protocol::Ldap(settings) => {
+            if let Err(reason) = ldap::check_url(&settings.url) {
+                return invalid("url", &reason);
             }
-            if !ldap::is_filter(&it.filter) {
-                return wrong("filter", "must be an LDAP filter such as (objectClass=person)");
+            if !ldap::is_filter(&settings.filter) {
+                return invalid("filter", "must be an LDAP filter such as (objectClass=person)");
             }
             let is_attribute = |text: &str| {
                 text.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.'))
             };
-            if it.user_attribute.is_empty() || !is_attribute(&it.user_attribute) {
-                return wrong("user_attribute", "must be an attribute name such as uid");
+            if settings.user_attribute.is_empty() || !is_attribute(&settings.user_attribute) {
+                return invalid("user_attribute", "must be an attribute name such as uid");
             }
-            if !is_attribute(&it.groups_attribute) {
-                return wrong("groups_attribute", "must be an attribute name");
+            if !is_attribute(&settings.groups_attribute) {
+                return invalid("groups_attribute", "must be an attribute name");
             }
-            if it.base.is_empty() {
-                return wrong("base", "must not be empty");
+            if settings.base.is_empty() {
+                return invalid("base", "must not be empty");
             }
         }
     }
     Ok(())
 }
 
-/// Returns the stored secret for an update that has none. Refuses a change that would let another
-/// server receive it.
+/// Returns the stored secret for an update that has none. Rejects a change that would let another
+/// server receive the secret.
 fn kept_secret(
     stored: Provider,
     protocol: &Protocol,
@@ -167,7 +170,7 @@ fn kept_secret(
         Protocol::Saml(_) => true,
     };
     match changed.or(trusts_more.then_some("certificates")) {
-        // Discarded, so that a later change cannot send it to the new server.
+        // The secret is discarded, so that a later change cannot send it to the new server.
         Some(_) if is_unused => Ok(Vec::new()),
         Some(field) if !stored.secret.is_empty() => Err(AppError::invalid(format!(
             "identity provider {}: this change of {field} can send the stored password or client \
@@ -179,81 +182,43 @@ fn kept_secret(
 }
 
 /// Returns the signatures that a SAML provider must send.
-///
-/// # Errors
-/// When the state cannot be read.
-pub(crate) fn required_signatures(
+pub(super) fn required_signatures(
     cx: &Context,
     provider: &str,
 ) -> Result<RequiredSignatures, AppError> {
     Ok(cx.handle().read(|view| state::required_signatures(view, provider))?)
 }
 
-/// All providers, by name. Their secrets are sealed.
-///
-/// # Errors
-/// 403 without the permission.
-pub(crate) async fn list_providers(
-    cx: &Context,
-    caller: &Identity,
-) -> Result<Vec<Provider>, AppError> {
+/// Returns all providers, sorted by name. Their secrets stay encrypted.
+pub(super) fn list_providers(cx: &Context, caller: &Identity) -> Result<Vec<Provider>, AppError> {
     cx.allow_system(caller, Permission::GetSystemConfig)?;
     Ok(cx.handle().read(state::list)?)
 }
 
-/// One provider.
-///
-/// # Errors
-/// 403, 404.
-pub(crate) async fn get_provider(
+pub(super) fn get_provider(
     cx: &Context,
     caller: &Identity,
     name: &str,
 ) -> Result<Provider, AppError> {
     cx.allow_system(caller, Permission::GetSystemConfig)?;
-    provider(cx, name)
+    find_provider(cx, name)
 }
 
-pub(crate) fn provider(cx: &Context, name: &str) -> Result<Provider, AppError> {
+/// Returns the provider, or a 404 error. Checks no permission.
+pub(super) fn find_provider(cx: &Context, name: &str) -> Result<Provider, AppError> {
     let found = cx.handle().read(|view| state::get(view, name))?;
     found.ok_or_else(provider_not_found)
 }
 
-/// The name of a user group; its id when it was deleted.
-///
-/// # Errors
-/// When the state cannot be read.
-pub(crate) fn group_name(
-    cx: &Context,
-    id: &kedge_model::group::GroupId,
-) -> Result<String, AppError> {
+/// Returns the name of a user group, or its UUID if the group was deleted.
+pub(super) fn group_name(cx: &Context, id: &GroupId) -> Result<String, AppError> {
     let found = cx.handle().read(|view| group::get(view, id))?;
-    Ok(found.map_or_else(|| group_text(id), |group| group.name))
+    Ok(found.map_or_else(|| group_uuid(id), |group| group.name))
 }
 
-/// Sets a new provider up.
-///
-/// # Errors
-/// As [`Context::put_provider`], and 409 when there is one of this name.
-pub(crate) async fn add_provider(
-    cx: &Context,
-    caller: &Identity,
-    input: ProviderInput,
-) -> Result<Provider, AppError> {
-    cx.allow_system(caller, Permission::UpdateSystemConfig)?;
-    if cx.handle().read(|view| state::get(view, &input.name))?.is_some() {
-        let text = format!("identity provider {} already exists", input.name);
-        return Err(AppError::refused(409, "provider_exists", text));
-    }
-    put_provider(cx, caller, input, true).await
-}
-
-/// Sets a provider up or changes it. With `validate` it is asked first whether it is there.
-///
-/// # Errors
-/// 400 for a wrong setting, 403, 404 for an unknown account or group, 502 when the provider does not
-/// answer as it should.
-pub(crate) async fn put_provider(
+/// Creates or replaces a provider. With `validate`, first tests the connection, and fails with 502
+/// if the provider does not respond correctly.
+pub(super) async fn put_provider(
     cx: &Context,
     caller: &Identity,
     input: ProviderInput,
@@ -267,10 +232,11 @@ pub(crate) async fn put_provider(
         return Err(AppError::invalid(text));
     }
     let mut groups = Vec::with_capacity(input.groups.len());
-    for (ours, theirs) in input.groups {
-        groups.push(GroupMapping { name: theirs, group: groups::find_group(cx, &ours)?.id });
+    for (group, provider_group) in input.groups {
+        groups
+            .push(GroupMapping { name: provider_group, group: groups::find_group(cx, &group)?.id });
     }
-    let known = cx.handle().read(|view| state::get(view, &input.name))?;
+    let existing = cx.handle().read(|view| state::get(view, &input.name))?;
     let secret = match &input.secret {
         Some(secret) if secret.len() > PROVIDER_SECRET_BYTES_MAX => {
             let text = format!("secret exceeds the limit of {PROVIDER_SECRET_BYTES_MAX} bytes");
@@ -278,7 +244,8 @@ pub(crate) async fn put_provider(
         }
         Some(secret) => cx.system().identities().seal_secret(&input.name, secret)?,
         None => {
-            let kept = known.map(|known| kept_secret(known, &input.protocol, &input.certificates));
+            let kept =
+                existing.map(|stored| kept_secret(stored, &input.protocol, &input.certificates));
             kept.transpose()?.unwrap_or_default()
         }
     };
@@ -299,16 +266,16 @@ pub(crate) async fn put_provider(
         created_at: cx.now(),
         last_updated: cx.now(),
     };
-    saml::describe_provider(cx, &mut provider).await?;
+    saml::complete_settings(cx, &mut provider).await?;
     if validate {
-        try_provider(cx, &provider).await?;
+        test_connection(cx, &provider).await?;
     }
     // The older command keeps working before the upgrade is finalized.
     let change = match required == stored {
         true => provider::Change::Put(Box::new(provider)),
         false => provider::Change::PutWithSignatures(Box::new(provider), required),
     };
-    match change_provider(cx, caller.caller(), change).await? {
+    match cx.change(caller.caller(), change).await? {
         provider::Answer::Provider(provider) => Ok(*provider),
         provider::Answer::User(_) | provider::Answer::Done => {
             Err(AppError::unexpected("an identity provider"))
@@ -316,8 +283,8 @@ pub(crate) async fn put_provider(
     }
 }
 
-/// Asks a provider for something that it answers without anybody who logs in.
-async fn try_provider(cx: &Context, provider: &Provider) -> Result<(), AppError> {
+/// Sends the provider a request that needs no user.
+async fn test_connection(cx: &Context, provider: &Provider) -> Result<(), AppError> {
     let failed = |error: kedge_identity::Error| AppError::Fault(error.into());
     match cx.system().identities().connect(provider)? {
         Source::OpenId(client) => client.begin().await.map(drop).map_err(failed),
@@ -328,22 +295,19 @@ async fn try_provider(cx: &Context, provider: &Provider) -> Result<(), AppError>
     }
 }
 
-/// Removes a provider and all users who come from it.
-///
-/// # Errors
-/// 403, 404.
-pub(crate) async fn delete_provider(
+/// Deletes a provider and all of its users.
+pub(super) async fn delete_provider(
     cx: &Context,
     caller: &Identity,
     name: &str,
 ) -> Result<(), AppError> {
     cx.allow_system(caller, Permission::UpdateSystemConfig)?;
     let change = provider::Change::Delete { name: name.to_owned() };
-    change_provider(cx, caller.caller(), change).await.map(drop)
+    cx.change(caller.caller(), change).await.map(drop)
 }
 
-/// Makes a user who will log in through an identity provider.
-pub(crate) async fn invite(
+/// Creates a user who will log in through an identity provider.
+pub(super) async fn invite(
     cx: &Context,
     caller: &Identity,
     account: AccountName,
@@ -351,37 +315,23 @@ pub(crate) async fn invite(
     provider: String,
 ) -> Result<Profile, AppError> {
     let change = provider::Change::Invite { user, account, provider };
-    let name = external_user(cx, caller.caller(), change).await?;
+    let name = change_external_user(cx, caller.caller(), change).await?;
     let user = cx.handle().read(|view| user::user(view, &name))?;
     roles::profile(cx, user.ok_or_else(|| AppError::unexpected("a user"))?, None)
 }
 
-/// The user whom a change of external users is about.
-pub(crate) async fn external_user(
+/// Proposes a change to an external user, and returns that user's name.
+pub(super) async fn change_external_user(
     cx: &Context,
     caller: Caller,
     change: provider::Change,
 ) -> Result<String, AppError> {
-    match change_provider(cx, caller, change).await? {
+    match cx.change(caller, change).await? {
         provider::Answer::User(name) => Ok(name),
         provider::Answer::Provider(_) | provider::Answer::Done => {
             Err(AppError::unexpected("a user"))
         }
     }
-}
-
-async fn change_provider(
-    cx: &Context,
-    caller: Caller,
-    change: provider::Change,
-) -> Result<provider::Answer, AppError> {
-    let command = Command::Entity(Box::new(Change::Provider(change)));
-    if let Response::Entity(answer) = cx.propose(caller, command).await?
-        && let Answer::Provider(answer) = *answer
-    {
-        return Ok(answer);
-    }
-    Err(AppError::unexpected("an identity provider"))
 }
 
 #[cfg(test)]
@@ -390,7 +340,7 @@ mod tests {
     use kedge_model::provider::{Ldap, OpenId};
 
     #[test]
-    fn names_are_parts_of_addresses() {
+    fn names_must_be_safe_in_urls() {
         assert!(check_name("corp-2").is_ok());
         for bad in ["", "a/b", "A", "a b", "..", &"a".repeat(PROVIDER_NAME_BYTES_MAX + 1)] {
             assert!(check_name(bad).is_err(), "{bad}");
@@ -398,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_settings_are_named() {
+    fn errors_name_the_invalid_setting() {
         let refused = |protocol: Protocol| match check_protocol(&protocol) {
             Ok(()) => String::new(),
             Err(error) => error.to_string().split(':').next().unwrap().to_owned(),
@@ -417,14 +367,20 @@ mod tests {
             change(&mut changed);
             refused(Protocol::OpenId(changed))
         };
-        assert_eq!(changed(|it| it.issuer = "http://id.example".into()), "issuer");
+        assert_eq!(changed(|settings| settings.issuer = "http://id.example".into()), "issuer");
         for bad in ["kedge.example", "https://", "https:///x", "https://a@b", "javascript://a b"] {
             assert!(!is_console_url(bad), "{bad}");
         }
-        assert_eq!(changed(|it| it.console_url = "kedge.example".into()), "console_url");
-        assert_eq!(changed(|it| it.console_url = "http://kedge.example:8228".into()), "");
-        assert_eq!(changed(|it| it.client_id.clear()), "client_id");
-        assert_eq!(changed(|it| it.scopes.push("a b".into())), "scopes");
+        assert_eq!(
+            changed(|settings| settings.console_url = "kedge.example".into()),
+            "console_url"
+        );
+        assert_eq!(
+            changed(|settings| settings.console_url = "http://kedge.example:8228".into()),
+            ""
+        );
+        assert_eq!(changed(|settings| settings.client_id.clear()), "client_id");
+        assert_eq!(changed(|settings| settings.scopes.push("a b".into())), "scopes");
         let ldap = Ldap {
             url: "ldaps://id.example".into(),
             bind_dn: String::new(),

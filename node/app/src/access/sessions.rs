@@ -1,42 +1,206 @@
-//! Sessions of browsers: an opaque cookie, and a row that every node has.
-
-pub(crate) mod kedge;
+//! Browser sessions. The cookie is an opaque secret, and the replicated state stores its hash.
 
 use crate::Context;
-use crate::access::authentication;
+use crate::access::credentials::LoginAttempt;
 use crate::access::keys::{fresh_secret, hash};
-use crate::access::users;
+use crate::access::{authentication, cookie, users};
 use crate::error::AppError;
+use crate::handler::{Client, Handlers, Request, Response};
 use crate::identity::{Identity, Need};
 use crate::limits::SESSION_USE_TOLD;
+use http::header::{SET_COOKIE, USER_AGENT};
+use kedge_api::anchore::users::Secret;
+use kedge_api::kedge::sessions::{
+    BeginSession, EndOneSession, EndSession, GetSession, ListSessions, Operations, Session,
+    SessionList, SessionReport, SessionRequest, SessionsQuery,
+};
 use kedge_artifact::time::Timestamp;
-use kedge_model::command::entities::{Answer, Change};
-use kedge_model::command::{Command, Response};
 use kedge_model::limits::SESSIONS_USED_MAX;
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
-use kedge_model::session::{self, Session};
-use kedge_model::tokens::{AccountName, Caller};
+use kedge_model::session as row;
+use kedge_model::tokens::Caller;
 use kedge_state::session as state;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::fmt::Write as _;
-use std::net::IpAddr;
 
-/// Bytes of a session's hash that name it: enough to tell a user's sessions apart, and nothing that
-/// lets in.
+/// The number of hash bytes in a session ID: enough to distinguish a user's sessions, and useless
+/// for authentication.
 const ID_BYTES: usize = 8;
 
-/// How a session is named in lists.
-pub(crate) fn session_id(session: &Session) -> String {
-    session.hash[..ID_BYTES].iter().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+/// Last-use times that are not in the replicated state yet, by session hash.
+#[derive(Debug, Default)]
+pub(super) struct SessionUsage(Mutex<HashMap<[u8; 32], Timestamp>>);
+
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add_http(begin_session)
+        .add_http(get_session)
+        .add_http(end_session)
+        .add_http(list_sessions)
+        .add(end_one_session)
 }
 
-/// What a page must send with every change: other sites can make a browser send the cookie, but cannot
-/// know this.
+async fn begin_session(
+    cx: &Context,
+    request: Request,
+    BeginSession { body }: BeginSession,
+) -> Result<Response, AppError> {
+    let SessionRequest { username, password } = body;
+    (request.record_login)(LoginAttempt::RefusedUser(username.clone()));
+    let source = request.client.address;
+    let identity = authentication::authenticate(cx, &username, password.expose(), source).await?;
+    start_session(cx, request, identity).await
+}
+
+async fn get_session(
+    cx: &Context,
+    mut request: Request,
+    _: GetSession,
+) -> Result<Session, AppError> {
+    let caller = request.take_caller()?;
+    let value = cookie::read(&request.headers, request.client).ok_or_else(no_session_cookie)?;
+    let session = session(cx, &value)?.filter(|session| session.user == caller.user);
+    Ok(to_api(&session.ok_or_else(no_session_cookie)?, caller.home.0, &value))
+}
+
+async fn end_session(
+    cx: &Context,
+    mut request: Request,
+    _: EndSession,
+) -> Result<Response, AppError> {
+    let caller = &request.take_caller()?;
+    let value = cookie::read(&request.headers, request.client).ok_or_else(no_session_cookie)?;
+    cx.propose(caller.caller(), row::Change::End { hash: hash(&value) }.into()).await?;
+    Ok(with_cookie(Response::empty(204), "", request.client))
+}
+
+async fn list_sessions(
+    cx: &Context,
+    mut request: Request,
+    ListSessions { query }: ListSessions,
+) -> Result<SessionList, AppError> {
+    let SessionsQuery { username } = query;
+    let caller = &request.take_caller()?;
+    let current = cookie::read(&request.headers, request.client)
+        .map(|value| session(cx, &value))
+        .transpose()?;
+    let current = current.flatten().map(|session| session.hash);
+    let report = |session: row::Session| SessionReport {
+        id: session_id(&session),
+        is_current: current == Some(session.hash),
+        created_at: session.created_at,
+        last_used_at: session.used_at,
+        expires_at: session.expires_at,
+        address: session.address,
+        user_agent: session.agent,
+    };
+    let found = active_sessions(cx, caller, username.as_deref())?;
+    Ok(SessionList { sessions: found.into_iter().map(report).collect() })
+}
+
+async fn end_one_session(
+    cx: &Context,
+    caller: &Identity,
+    EndOneSession { session_id: id, query }: EndOneSession,
+) -> Result<(), AppError> {
+    let SessionsQuery { username } = query;
+    let user = username.as_deref();
+    if user.is_some_and(|user| user != caller.user) {
+        let account = caller.account.clone();
+        cx.authorize(caller, &Need::In(account, Permission::UpdateUser))?;
+    }
+    let sessions = active_sessions(cx, caller, user)?;
+    let found = sessions.iter().find(|session| session_id(session) == id);
+    let hash = found.ok_or_else(session_not_found)?.hash;
+    cx.propose(caller.caller(), row::Change::End { hash }.into()).await?;
+    Ok(())
+}
+
+/// Creates a session for an authenticated user, and returns the response that sets its cookie.
+/// Clears the failed login attempt that the handler recorded in advance.
+pub(super) async fn start_session(
+    cx: &Context,
+    request: Request,
+    identity: Identity,
+) -> Result<Response, AppError> {
+    let login = authentication::login(cx, &identity.user)?.ok_or(AppError::Unauthenticated)?;
+    let cookie = fresh_secret("")?;
+    let change = row::Change::Begin {
+        hash: hash(&cookie),
+        password: login.password_tag(),
+        address: request.client.address.map(|address| address.to_string()).unwrap_or_default(),
+        agent: request.header(USER_AGENT).unwrap_or_default().to_owned(),
+    };
+    let row::Answer::Session(session) = cx.change(identity.caller(), change).await? else {
+        return Err(AppError::unexpected("a session"));
+    };
+    (request.record_login)(LoginAttempt::None);
+    let response = Response::json(&to_api(&session, identity.home.0, &cookie))?;
+    Ok(with_cookie(response, &cookie, request.client))
+}
+
+/// Authenticates a session cookie. A password change invalidates the user's sessions.
+pub(super) fn authenticate_session(cx: &Context, cookie: &str) -> Result<Identity, AppError> {
+    let session = session(cx, cookie)?.ok_or(AppError::Unauthenticated)?;
+    let login = authentication::login(cx, &session.user)?.ok_or(AppError::Unauthenticated)?;
+    if login.password_tag() != session.password {
+        return Err(AppError::Unauthenticated);
+    }
+    let now = cx.now();
+    let interval_ms = i64::try_from(SESSION_USE_TOLD.as_millis()).unwrap_or(i64::MAX);
+    if session.used_at.plus_ms(interval_ms) < now {
+        cx.access.session_usage.0.lock().insert(session.hash, now);
+    }
+    Ok(Identity::of_user(login.enabled_user()?))
+}
+
+/// Returns the cookie's session, if it is still active.
+pub(crate) fn session(cx: &Context, cookie: &str) -> Result<Option<row::Session>, AppError> {
+    let found = cx.handle().read(|view| state::get(view, &hash(cookie)))?;
+    Ok(found.filter(|session| state::is_open(session, cx.now())))
+}
+
+/// Returns the active sessions of the caller, or of another user of the current account.
+fn active_sessions(
+    cx: &Context,
+    caller: &Identity,
+    user: Option<&str>,
+) -> Result<Vec<row::Session>, AppError> {
+    let name = match user.filter(|user| *user != caller.user) {
+        None => caller.user.clone(),
+        Some(user) => {
+            let account = caller.account.clone();
+            cx.authorize(caller, &Need::In(account.clone(), Permission::GetUser))?;
+            users::find_user(cx, &account, user)?.name
+        }
+    };
+    let now = cx.now();
+    let mut sessions = cx.handle().read(|view| state::of_user(view, &name))?;
+    sessions.retain(|session| state::is_open(session, now));
+    Ok(sessions)
+}
+
+/// Writes a batch of last-use times to the replicated state.
+pub(super) async fn flush_usage(cx: &Context) {
+    let used: Vec<_> = {
+        let mut pending = cx.access.session_usage.0.lock();
+        let batch: Vec<_> = pending.keys().take(SESSIONS_USED_MAX).copied().collect();
+        batch.into_iter().filter_map(|hash| pending.remove_entry(&hash)).collect()
+    };
+    if used.is_empty() {
+        return;
+    }
+    let command = row::Change::Used(used).into();
+    // After a failure, the session's next use queues the time again.
+    if let Err(error) = cx.handle().propose(Caller::Node(cx.system().node()), command).await {
+        tracing::debug!(%error, "failed to store session usage times");
+    }
+}
+
+/// Returns the token that a page must send with every write request. Another site can make a
+/// browser send the cookie, but cannot compute this token.
 #[must_use]
 pub fn csrf_token(cookie: &str) -> String {
     let bytes = hash(&format!("csrf\0{cookie}"));
@@ -46,164 +210,43 @@ pub fn csrf_token(cookie: &str) -> String {
     })
 }
 
-/// Whether a page that sends `token` knows the session's cookie. Takes as long for every wrong one.
+/// Returns true if `token` is the cookie's CSRF token. Compares hashes, so that the time reveals
+/// nothing about the token.
 #[must_use]
 pub fn is_csrf_token(cookie: &str, token: &str) -> bool {
     hash(token) == hash(&csrf_token(cookie))
 }
 
+fn session_id(session: &row::Session) -> String {
+    session.hash[..ID_BYTES].iter().fold(String::new(), |mut text, byte| {
+        let _ = write!(text, "{byte:02x}");
+        text
+    })
+}
+
+fn to_api(session: &row::Session, account: String, cookie: &str) -> Session {
+    Session {
+        username: session.user.clone(),
+        account,
+        csrf_token: Secret::new(csrf_token(cookie)),
+        expires_at: session.expires_at,
+    }
+}
+
+fn with_cookie(response: Response, value: &str, client: Client) -> Response {
+    match cookie::write(value, client) {
+        Some(header) => response.with_header(SET_COOKIE, header),
+        None => response,
+    }
+}
+
+fn no_session_cookie() -> AppError {
+    let text = "no session: the request was not authenticated with a cookie";
+    Rejection::new(RejectionCode::SessionNotFound, text).into()
+}
+
 fn session_not_found() -> AppError {
     Rejection::new(RejectionCode::SessionNotFound, "session not found").into()
-}
-
-/// Sessions that were used and whose rows do not say so yet.
-#[derive(Debug, Default)]
-pub(crate) struct SessionUses(Mutex<HashMap<[u8; 32], Timestamp>>);
-
-/// Begins a session with user name and password; answers it, the user's account and the
-/// cookie's value.
-///
-/// # Errors
-/// As [`Context::log_in`].
-pub(crate) async fn begin_session(
-    cx: &Context,
-    user: &str,
-    password: &str,
-    source: Option<IpAddr>,
-    agent: &str,
-) -> Result<(Session, String, String), AppError> {
-    let identity = authentication::authenticate(cx, user, password, source).await?;
-    begin_session_of(cx, identity, source, agent).await
-}
-
-/// The same for somebody who was let in already.
-pub(crate) async fn begin_session_of(
-    cx: &Context,
-    identity: Identity,
-    source: Option<IpAddr>,
-    agent: &str,
-) -> Result<(Session, String, String), AppError> {
-    let login = authentication::login(cx, &identity.user)?.ok_or(AppError::Unauthenticated)?;
-    let cookie = fresh_secret("")?;
-    let change = session::Change::Begin {
-        hash: hash(&cookie),
-        password: login.password_tag(),
-        address: source.map(|address| address.to_string()).unwrap_or_default(),
-        agent: agent.to_owned(),
-    };
-    let command = Command::Entity(Box::new(Change::Session(change)));
-    let response = cx.propose(identity.caller(), command).await?;
-    if let Response::Entity(answer) = response
-        && let Answer::Session(session::Answer::Session(session)) = *answer
-    {
-        return Ok((session, identity.home.0, cookie));
-    }
-    Err(AppError::unexpected("a session"))
-}
-
-/// Who has this cookie.
-///
-/// # Errors
-/// [`AppError::Unauthenticated`] when there is no such session, it ended, or the password was changed
-/// since.
-pub(crate) fn authenticate_session(cx: &Context, cookie: &str) -> Result<Identity, AppError> {
-    let session = session(cx, cookie)?.ok_or(AppError::Unauthenticated)?;
-    let login = authentication::login(cx, &session.user)?.ok_or(AppError::Unauthenticated)?;
-    if login.password_tag() != session.password {
-        return Err(AppError::Unauthenticated);
-    }
-    let now = cx.now();
-    let told_ms = i64::try_from(SESSION_USE_TOLD.as_millis()).unwrap_or(i64::MAX);
-    if session.used_at.plus_ms(told_ms) < now {
-        cx.access.session_uses.0.lock().insert(session.hash, now);
-    }
-    Ok(Identity::of_user(login.enabled_user()?))
-}
-
-/// The open session of a cookie.
-///
-/// # Errors
-/// When the state cannot be read.
-pub(crate) fn session(cx: &Context, cookie: &str) -> Result<Option<Session>, AppError> {
-    let found = cx.handle().read(|view| state::get(view, &hash(cookie)))?;
-    Ok(found.filter(|session| state::is_open(session, cx.now())))
-}
-
-/// Open sessions of a user: one's own, or those of a user of an account.
-///
-/// # Errors
-/// 403, 404.
-pub(crate) async fn list_sessions(
-    cx: &Context,
-    caller: &Identity,
-    user: Option<&str>,
-) -> Result<Vec<Session>, AppError> {
-    let name = match user.filter(|user| *user != caller.user) {
-        None => caller.user.clone(),
-        Some(user) => {
-            let account = caller.account.clone();
-            cx.authorize(caller, &Need::In(account.clone(), Permission::GetUser))?;
-            users::user_in(cx, &account, user).await?.name
-        }
-    };
-    let now = cx.now();
-    let mut sessions = cx.handle().read(|view| state::of_user(view, &name))?;
-    sessions.retain(|session| state::is_open(session, now));
-    Ok(sessions)
-}
-
-/// Ends a session: one's own, or one of a user of an account.
-///
-/// # Errors
-/// 403, 404.
-pub(crate) async fn end_session(
-    cx: &Context,
-    caller: &Identity,
-    user: Option<&str>,
-    id: &str,
-) -> Result<(), AppError> {
-    if user.is_some_and(|user| user != caller.user) {
-        let account: AccountName = caller.account.clone();
-        cx.authorize(caller, &Need::In(account, Permission::UpdateUser))?;
-    }
-    let sessions = list_sessions(cx, caller, user).await?;
-    let found = sessions.iter().find(|session| session_id(session) == id);
-    let hash = found.ok_or_else(session_not_found)?.hash;
-    end(cx, caller, hash).await
-}
-
-/// Ends the session of a cookie.
-///
-/// # Errors
-/// 404 when there is none.
-pub(crate) async fn end_own_session(
-    cx: &Context,
-    caller: &Identity,
-    cookie: &str,
-) -> Result<(), AppError> {
-    end(cx, caller, hash(cookie)).await
-}
-
-async fn end(cx: &Context, caller: &Identity, hash: [u8; 32]) -> Result<(), AppError> {
-    let change = Change::Session(session::Change::End { hash });
-    cx.propose(caller.caller(), Command::Entity(Box::new(change))).await?;
-    Ok(())
-}
-
-pub(crate) async fn tell_session_uses(cx: &Context) {
-    let used: Vec<_> = {
-        let mut known = cx.access.session_uses.0.lock();
-        let some: Vec<_> = known.keys().take(SESSIONS_USED_MAX).copied().collect();
-        some.into_iter().filter_map(|hash| known.remove_entry(&hash)).collect()
-    };
-    if used.is_empty() {
-        return;
-    }
-    let command = Command::Entity(Box::new(Change::Session(session::Change::Used(used))));
-    // Told again with the next use when it fails.
-    if let Err(error) = cx.handle().propose(Caller::Node(cx.system().node()), command).await {
-        tracing::debug!(%error, "failed to store session usage times");
-    }
 }
 
 #[cfg(test)]
@@ -211,7 +254,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_who_knows_the_cookie_knows_the_token() {
+    fn a_csrf_token_is_valid_only_for_its_cookie() {
         let token = csrf_token("a cookie");
         assert_eq!(token.len(), 64);
         assert!(is_csrf_token("a cookie", &token));

@@ -1,11 +1,11 @@
-//! Slowing down whoever guesses passwords, without locking anybody out for long.
+//! Throttles password guessing with exponential backoff, without long lockouts.
 //!
-//! Three counts: a user from one source, a user from everywhere, a source for everybody. Only the
-//! first leads to long pauses, because strangers can run up the other two; a source from which the
-//! user logged in lately is exempt from the second.
+//! Failures are counted per user and source, per user, and per source. Only the first counter
+//! causes a long backoff, because an attacker can raise the other two for a legitimate user. A
+//! source from which the user logged in recently is exempt from the per-user counter.
 //!
-//! A password in flight is no failure yet, so how many may be is bounded too, in the same lock:
-//! otherwise a burst would be let through before the first of it is counted.
+//! A check in flight is not a failure yet, so concurrent checks are limited under the same lock.
+//! Otherwise, a whole burst would pass before its first failure is counted.
 
 use crate::limits::{
     FAILURE_PAUSE_MAX_PAIR, FAILURE_PAUSE_MAX_WIDE, FAILURE_PAUSE_MIN, FAILURE_ROWS_MAX,
@@ -22,11 +22,11 @@ use tokio::sync::Notify;
 use tokio::sync::futures::Notified;
 use tokio::time::Instant;
 
-/// Where a login comes from, when the face knows.
+/// The client's address, if known.
 pub(crate) type Source = Option<IpAddr>;
 
-/// The part of an address that one who guesses cannot change at will: of IPv6 the first 64 bits,
-/// because a single machine is given all addresses behind them (RFC 4291, section 2.5.4).
+/// Returns the part of an address that an attacker cannot change at will. For IPv6, this is the /64
+/// prefix, because a single machine can use all addresses in it (RFC 4291, section 2.5.4).
 pub(crate) fn network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V4(address) => address.into(),
@@ -38,14 +38,14 @@ pub(crate) fn network(address: IpAddr) -> IpAddr {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-enum Count {
+enum Counter {
     Pair(String, Source),
     User(String),
     Source(Source),
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Row {
+struct Failures {
     failures: u32,
     last: Instant,
     until: Instant,
@@ -53,33 +53,34 @@ struct Row {
 
 #[derive(Debug, Default)]
 struct Tables {
-    failures: HashMap<Count, Row>,
+    failures: HashMap<Counter, Failures>,
+    /// The time of the last successful login of each user from each source.
     known: HashMap<(String, Source), Instant>,
-    pairs: InUse<(String, Source)>,
-    sources: InUse<Source>,
-    waiting: InUse<Source>,
+    pairs: RefCounts<(String, Source)>,
+    sources: RefCounts<Source>,
+    waiting: RefCounts<Source>,
 }
 
-/// How often each key is in use. Keys that are not have no entry.
+/// A reference count per key. Keys with a count of zero have no entry.
 #[derive(Debug)]
-struct InUse<K>(HashMap<K, u32>);
+struct RefCounts<K>(HashMap<K, u32>);
 
-impl<K> Default for InUse<K> {
+impl<K> Default for RefCounts<K> {
     fn default() -> Self {
         Self(HashMap::new())
     }
 }
 
-impl<K: Eq + Hash> InUse<K> {
+impl<K: Eq + Hash> RefCounts<K> {
     fn has_room(&self, key: &K, max: u32) -> bool {
         self.0.get(key).is_none_or(|count| *count < max)
     }
 
-    fn take(&mut self, key: K) {
+    fn acquire(&mut self, key: K) {
         *self.0.entry(key).or_default() += 1;
     }
 
-    fn give_back(&mut self, key: &K) {
+    fn release(&mut self, key: &K) {
         if let Some(count) = self.0.get_mut(key) {
             *count -= 1;
             if *count == 0 {
@@ -89,7 +90,6 @@ impl<K: Eq + Hash> InUse<K> {
     }
 }
 
-/// The counts of one node.
 #[derive(Debug, Default)]
 pub(crate) struct Throttle {
     tables: Mutex<Tables>,
@@ -98,16 +98,16 @@ pub(crate) struct Throttle {
 
 /// Whether a password may be checked now.
 #[derive(Debug)]
-pub(crate) enum Begin {
-    /// Yes.
-    Go(InFlight),
-    /// Not before this has passed.
-    Pause(Duration),
-    /// Not before an earlier one is checked; see [`Throttle::freed`].
+pub(crate) enum Admission {
+    Allowed(InFlight),
+    /// The client must retry after this time.
+    Backoff(Duration),
+    /// Too many checks are in flight. See [`Throttle::freed`].
     Full,
 }
 
-/// A password being checked. It is in flight until this is dropped, so it goes where the work goes.
+/// A password check, which is in flight until this guard is dropped. Move it into the task that
+/// does the work.
 #[derive(Debug)]
 pub(crate) struct InFlight {
     throttle: Arc<Throttle>,
@@ -116,12 +116,12 @@ pub(crate) struct InFlight {
 }
 
 impl InFlight {
-    /// The password was right or wrong. Counted before it stops being in flight.
-    pub(crate) fn ended(self, right: bool, now: Instant) {
-        if right {
-            self.throttle.succeeded(&self.user, self.source, now);
+    /// Records the result before the check stops being in flight.
+    pub(crate) fn finish(self, is_correct: bool, now: Instant) {
+        if is_correct {
+            self.throttle.record_success(&self.user, self.source, now);
         } else {
-            self.throttle.failed(&self.user, self.source, now);
+            self.throttle.record_failure(&self.user, self.source, now);
         }
     }
 }
@@ -129,14 +129,14 @@ impl InFlight {
 impl Drop for InFlight {
     fn drop(&mut self) {
         let mut tables = self.throttle.tables();
-        tables.sources.give_back(&self.source);
-        tables.pairs.give_back(&(std::mem::take(&mut self.user), self.source));
+        tables.sources.release(&self.source);
+        tables.pairs.release(&(std::mem::take(&mut self.user), self.source));
         drop(tables);
         self.throttle.freed.notify_waiters();
     }
 }
 
-/// A login that waits for another one of its source.
+/// A login that waits for another check from the same source to finish.
 #[derive(Debug)]
 pub(crate) struct Waiting<'a> {
     throttle: &'a Throttle,
@@ -145,12 +145,13 @@ pub(crate) struct Waiting<'a> {
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
-        self.throttle.tables().waiting.give_back(&self.source);
+        self.throttle.tables().waiting.release(&self.source);
     }
 }
 
-impl Count {
-    fn free(&self) -> u32 {
+impl Counter {
+    /// Returns the number of failures that cause no backoff.
+    fn free_failures(&self) -> u32 {
         match self {
             Self::Pair(..) => FAILURES_FREE_PAIR,
             Self::User(_) => FAILURES_FREE_USER,
@@ -158,7 +159,7 @@ impl Count {
         }
     }
 
-    fn pause_max(&self) -> Duration {
+    fn backoff_max(&self) -> Duration {
         match self {
             Self::Pair(..) => FAILURE_PAUSE_MAX_PAIR,
             Self::User(_) | Self::Source(_) => FAILURE_PAUSE_MAX_WIDE,
@@ -166,36 +167,40 @@ impl Count {
     }
 }
 
-fn counts(user: &str, source: Source) -> [Count; 3] {
+fn counters(user: &str, source: Source) -> [Counter; 3] {
     let user = user.to_owned();
-    [Count::Pair(user.clone(), source), Count::User(user), Count::Source(source)]
+    [Counter::Pair(user.clone(), source), Counter::User(user), Counter::Source(source)]
 }
 
-/// Makes room for one more entry: the one touched longest ago goes.
-fn make_room<K: Clone + Eq + Hash, V>(table: &mut HashMap<K, V>, touched: impl Fn(&V) -> Instant) {
+/// Evicts the least recently updated entry if the table is full.
+fn evict_if_full<K: Clone + Eq + Hash, V>(
+    table: &mut HashMap<K, V>,
+    updated_at: impl Fn(&V) -> Instant,
+) {
     if table.len() < FAILURE_ROWS_MAX {
         return;
     }
-    let oldest = table.iter().min_by_key(|(_, value)| touched(value)).map(|(key, _)| key.clone());
+    let oldest =
+        table.iter().min_by_key(|(_, value)| updated_at(value)).map(|(key, _)| key.clone());
     if let Some(oldest) = oldest {
         table.remove(&oldest);
     }
 }
 
 impl Tables {
-    /// How long this login must still wait; `None` when it may go on.
-    fn pause(&self, user: &str, source: Source, now: Instant) -> Option<Duration> {
+    /// Returns the remaining backoff of this login, or `None` if it may proceed.
+    fn backoff(&self, user: &str, source: Source, now: Instant) -> Option<Duration> {
         let known = self
             .known
             .get(&(user.to_owned(), source))
             .is_some_and(|at| now.duration_since(*at) < SOURCE_KNOWN);
-        counts(user, source)
+        counters(user, source)
             .iter()
-            .filter(|count| !(known && matches!(count, Count::User(_))))
-            .filter_map(|count| self.failures.get(count))
+            .filter(|counter| !(known && matches!(counter, Counter::User(_))))
+            .filter_map(|counter| self.failures.get(counter))
             .map(|row| row.until.saturating_duration_since(now))
             .max()
-            .filter(|pause| !pause.is_zero())
+            .filter(|backoff| !backoff.is_zero())
     }
 }
 
@@ -204,68 +209,67 @@ impl Throttle {
         self.tables.lock()
     }
 
-    /// Begins the check of a password, if it may begin now.
-    pub(crate) fn begin(self: &Arc<Self>, user: &str, source: Source, now: Instant) -> Begin {
+    /// Starts a password check, unless a backoff or a concurrency limit prevents it.
+    pub(crate) fn begin(self: &Arc<Self>, user: &str, source: Source, now: Instant) -> Admission {
         let mut tables = self.tables();
-        if let Some(pause) = tables.pause(user, source, now) {
-            return Begin::Pause(pause);
+        if let Some(backoff) = tables.backoff(user, source, now) {
+            return Admission::Backoff(backoff);
         }
         let pair = (user.to_owned(), source);
         if !tables.sources.has_room(&source, PASSWORDS_IN_FLIGHT_SOURCE)
             || !tables.pairs.has_room(&pair, PASSWORDS_IN_FLIGHT_PAIR)
         {
-            return Begin::Full;
+            return Admission::Full;
         }
-        tables.sources.take(source);
-        tables.pairs.take(pair);
+        tables.sources.acquire(source);
+        tables.pairs.acquire(pair);
         drop(tables);
-        Begin::Go(InFlight { throttle: Arc::clone(self), user: user.to_owned(), source })
+        Admission::Allowed(InFlight { throttle: Arc::clone(self), user: user.to_owned(), source })
     }
 
-    /// Takes a place among the logins of a source that wait; `None` when too many do.
+    /// Takes a slot in the source's wait queue. Returns `None` if the queue is full.
     pub(crate) fn wait(&self, source: Source) -> Option<Waiting<'_>> {
         let mut tables = self.tables();
         if !tables.waiting.has_room(&source, PASSWORDS_WAITING_SOURCE) {
             return None;
         }
-        tables.waiting.take(source);
+        tables.waiting.acquire(source);
         Some(Waiting { throttle: self, source })
     }
 
-    /// Ends when a password stops being in flight. Made (not awaited) before [`Throttle::begin`],
-    /// it misses none.
+    /// Returns a future that completes when a check finishes. Create it before calling
+    /// [`Throttle::begin`], so that no notification is missed.
     pub(crate) fn freed(&self) -> Notified<'_> {
         self.freed.notified()
     }
 
-    /// A wrong password.
-    fn failed(&self, user: &str, source: Source, now: Instant) {
+    fn record_failure(&self, user: &str, source: Source, now: Instant) {
         let mut tables = self.tables();
-        for count in counts(user, source) {
-            if !tables.failures.contains_key(&count) {
-                make_room(&mut tables.failures, |row| row.last);
+        for counter in counters(user, source) {
+            if !tables.failures.contains_key(&counter) {
+                evict_if_full(&mut tables.failures, |row| row.last);
             }
-            let fresh = Row { failures: 0, last: now, until: now };
-            let row = tables.failures.entry(count.clone()).or_insert(fresh);
+            let fresh = Failures { failures: 0, last: now, until: now };
+            let row = tables.failures.entry(counter.clone()).or_insert(fresh);
             if now.duration_since(row.last) > FAILURES_REMEMBERED {
                 *row = fresh;
             }
             row.failures = row.failures.saturating_add(1);
             row.last = now;
-            if let Some(over) = row.failures.checked_sub(count.free() + 1) {
-                let pause = FAILURE_PAUSE_MIN.saturating_mul(1 << over.min(16));
-                row.until = now + pause.min(count.pause_max());
+            if let Some(over) = row.failures.checked_sub(counter.free_failures() + 1) {
+                let backoff = FAILURE_PAUSE_MIN.saturating_mul(1 << over.min(16));
+                row.until = now + backoff.min(counter.backoff_max());
             }
         }
     }
 
-    /// A right password: this source is the user's.
-    fn succeeded(&self, user: &str, source: Source, now: Instant) {
+    /// Clears the failures of this user and source, and marks the source as known for the user.
+    fn record_success(&self, user: &str, source: Source, now: Instant) {
         let mut tables = self.tables();
-        tables.failures.remove(&Count::Pair(user.to_owned(), source));
+        tables.failures.remove(&Counter::Pair(user.to_owned(), source));
         let key = (user.to_owned(), source);
         if !tables.known.contains_key(&key) {
-            make_room(&mut tables.known, |at| *at);
+            evict_if_full(&mut tables.known, |at| *at);
         }
         tables.known.insert(key, now);
     }
@@ -280,52 +284,53 @@ mod tests {
     }
 
     impl Throttle {
-        fn pause(&self, user: &str, source: Source, now: Instant) -> Option<Duration> {
-            self.tables().pause(user, source, now)
+        fn backoff(&self, user: &str, source: Source, now: Instant) -> Option<Duration> {
+            self.tables().backoff(user, source, now)
         }
     }
 
     #[test]
-    fn a_burst_is_not_let_through_before_its_failures_count() {
+    fn a_burst_cannot_pass_before_its_failures_are_counted() {
         let throttle = Arc::new(Throttle::default());
         let now = Instant::now();
-        let mut flights = Vec::new();
+        let mut attempts = Vec::new();
         for _ in 0..100 {
             match throttle.begin("bob", ip(1), now) {
-                Begin::Go(flight) => flights.push(flight),
-                Begin::Full => {}
-                Begin::Pause(_) => panic!("nothing failed yet"),
+                Admission::Allowed(attempt) => attempts.push(attempt),
+                Admission::Full => {}
+                Admission::Backoff(_) => panic!("nothing failed yet"),
             }
         }
-        assert_eq!(flights.len(), PASSWORDS_IN_FLIGHT_PAIR as usize);
+        assert_eq!(attempts.len(), PASSWORDS_IN_FLIGHT_PAIR as usize);
         let mut checked = 0;
         for _ in 0..100 {
-            if let Some(flight) = flights.pop() {
-                flight.ended(false, now);
+            if let Some(attempt) = attempts.pop() {
+                attempt.finish(false, now);
                 checked += 1;
             }
-            if let Begin::Go(flight) = throttle.begin("bob", ip(1), now) {
-                flights.push(flight);
+            if let Admission::Allowed(attempt) = throttle.begin("bob", ip(1), now) {
+                attempts.push(attempt);
             }
         }
-        // What was in flight when the pause began is checked, nothing beyond it.
+        // Only the checks that were in flight when the backoff began can still finish.
         assert!(checked <= FAILURES_FREE_PAIR + PASSWORDS_IN_FLIGHT_PAIR, "{checked}");
-        assert!(matches!(throttle.begin("bob", ip(1), now), Begin::Pause(_)));
+        assert!(matches!(throttle.begin("bob", ip(1), now), Admission::Backoff(_)));
     }
 
     #[test]
-    fn one_source_has_a_share_and_leaves_nothing_behind() {
+    fn per_source_slots_are_limited_and_released() {
         let throttle = Arc::new(Throttle::default());
         let now = Instant::now();
         let begin = |number: u32, source| throttle.begin(&format!("user-{number}"), source, now);
-        let flights: Vec<Begin> = (0..50).map(|number| begin(number, ip(1))).collect();
-        let going = flights.iter().filter(|begun| matches!(begun, Begin::Go(_))).count();
-        assert_eq!(going, PASSWORDS_IN_FLIGHT_SOURCE as usize);
-        assert!(matches!(begin(1, ip(2)), Begin::Go(_)), "others are not kept waiting");
+        let attempts: Vec<Admission> = (0..50).map(|number| begin(number, ip(1))).collect();
+        let allowed =
+            attempts.iter().filter(|admission| matches!(admission, Admission::Allowed(_))).count();
+        assert_eq!(allowed, PASSWORDS_IN_FLIGHT_SOURCE as usize);
+        assert!(matches!(begin(1, ip(2)), Admission::Allowed(_)), "others are not kept waiting");
         let waiting: Vec<_> = (0..PASSWORDS_WAITING_SOURCE).map(|_| throttle.wait(ip(1))).collect();
         assert!(waiting.iter().all(Option::is_some) && throttle.wait(ip(1)).is_none());
         assert!(throttle.wait(ip(2)).is_some());
-        drop((flights, waiting));
+        drop((attempts, waiting));
         let tables = throttle.tables();
         assert!(tables.pairs.0.is_empty() && tables.sources.0.is_empty());
         assert!(tables.waiting.0.is_empty());
@@ -343,54 +348,54 @@ mod tests {
     }
 
     #[test]
-    fn guessing_from_one_source_gets_slower_and_slower() {
+    fn backoff_grows_with_failures_from_one_source() {
         let throttle = Throttle::default();
         let now = Instant::now();
         for _ in 0..FAILURES_FREE_PAIR {
-            throttle.failed("bob", ip(1), now);
-            assert_eq!(throttle.pause("bob", ip(1), now), None);
+            throttle.record_failure("bob", ip(1), now);
+            assert_eq!(throttle.backoff("bob", ip(1), now), None);
         }
-        throttle.failed("bob", ip(1), now);
-        assert_eq!(throttle.pause("bob", ip(1), now), Some(FAILURE_PAUSE_MIN));
-        throttle.failed("bob", ip(1), now);
-        assert_eq!(throttle.pause("bob", ip(1), now), Some(FAILURE_PAUSE_MIN * 2));
-        assert_eq!(throttle.pause("bob", ip(2), now), None, "another source is not slowed");
-        assert_eq!(throttle.pause("eve", ip(1), now), None, "another user is not slowed");
+        throttle.record_failure("bob", ip(1), now);
+        assert_eq!(throttle.backoff("bob", ip(1), now), Some(FAILURE_PAUSE_MIN));
+        throttle.record_failure("bob", ip(1), now);
+        assert_eq!(throttle.backoff("bob", ip(1), now), Some(FAILURE_PAUSE_MIN * 2));
+        assert_eq!(throttle.backoff("bob", ip(2), now), None, "another source is not slowed");
+        assert_eq!(throttle.backoff("eve", ip(1), now), None, "another user is not slowed");
         for _ in 0..40 {
-            throttle.failed("bob", ip(1), now);
+            throttle.record_failure("bob", ip(1), now);
         }
-        assert_eq!(throttle.pause("bob", ip(1), now), Some(FAILURE_PAUSE_MAX_PAIR));
+        assert_eq!(throttle.backoff("bob", ip(1), now), Some(FAILURE_PAUSE_MAX_PAIR));
         let later = now + FAILURE_PAUSE_MAX_PAIR;
-        assert_eq!(throttle.pause("bob", ip(1), later), None, "nobody is locked out for good");
+        assert_eq!(throttle.backoff("bob", ip(1), later), None, "the lockout is temporary");
     }
 
     #[test]
-    fn a_known_source_is_not_slowed_by_strangers() {
+    fn a_known_source_is_not_throttled_by_other_sources() {
         let throttle = Throttle::default();
         let now = Instant::now();
-        throttle.succeeded("bob", ip(9), now);
+        throttle.record_success("bob", ip(9), now);
         for number in 0..=200 {
-            throttle.failed("bob", ip(100 + number % 50), now);
+            throttle.record_failure("bob", ip(100 + number % 50), now);
         }
-        assert_eq!(throttle.pause("bob", ip(9), now), None);
-        assert_eq!(throttle.pause("bob", ip(8), now), Some(FAILURE_PAUSE_MAX_WIDE));
+        assert_eq!(throttle.backoff("bob", ip(9), now), None);
+        assert_eq!(throttle.backoff("bob", ip(8), now), Some(FAILURE_PAUSE_MAX_WIDE));
     }
 
     #[test]
-    fn failures_are_forgotten_and_a_success_clears_them() {
+    fn failures_expire_and_a_success_clears_them() {
         let throttle = Throttle::default();
         let now = Instant::now();
         for _ in 0..10 {
-            throttle.failed("bob", ip(1), now);
+            throttle.record_failure("bob", ip(1), now);
         }
-        throttle.succeeded("bob", ip(1), now);
-        assert_eq!(throttle.pause("bob", ip(1), now), None);
+        throttle.record_success("bob", ip(1), now);
+        assert_eq!(throttle.backoff("bob", ip(1), now), None);
         for _ in 0..10 {
-            throttle.failed("bob", ip(1), now);
+            throttle.record_failure("bob", ip(1), now);
         }
         let later = now + FAILURES_REMEMBERED + Duration::from_secs(1);
-        throttle.failed("bob", ip(1), later);
-        assert_eq!(throttle.pause("bob", ip(1), later), None);
+        throttle.record_failure("bob", ip(1), later);
+        assert_eq!(throttle.backoff("bob", ip(1), later), None);
     }
 
     #[test]
@@ -398,7 +403,7 @@ mod tests {
         let throttle = Throttle::default();
         let now = Instant::now();
         for number in 0..FAILURE_ROWS_MAX + 500 {
-            throttle.failed(&format!("user-{number}"), None, now);
+            throttle.record_failure(&format!("user-{number}"), None, now);
         }
         assert!(throttle.tables().failures.len() <= FAILURE_ROWS_MAX);
     }

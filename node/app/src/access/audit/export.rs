@@ -1,63 +1,51 @@
-//! Exports of the audit log: pages with a signed checkpoint each.
+//! Exports the audit log in pages, each with a signed checkpoint that proves its completeness.
 
 use crate::Context;
+use crate::access::audit::record_to_api;
 use crate::access::logins;
 use crate::error::AppError;
 use crate::identity::Identity;
 use crate::limits::AUDIT_PAGE_MAX;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use kedge_actors::runtime::vault::SigningKey;
-use kedge_model::audit::{AuditRecord, Checkpoint, hash};
+use kedge_api::kedge::audit::{
+    AuditCheckpoint, AuditExportPage, AuditExportQuery, AuditKey, ExportAuditRecords, GetAuditKey,
+};
+use kedge_model::audit::{Checkpoint, hash};
 use kedge_model::permission::Permission;
 use kedge_model::tokens::AccountName;
 use kedge_state::audit as state;
 use kedge_state::row::StateError;
 
-/// Selects the key among those that can be derived from the administrators' account key.
+/// The purpose for which the signing key is derived from the data key of the account `admin`.
 const KEY_PURPOSE: &str = "audit checkpoints";
-
-/// A range of the audit log and the proof that it is complete.
-#[derive(Debug)]
-pub(crate) struct SignedPage {
-    /// The records, oldest first.
-    pub records: Vec<AuditRecord>,
-    /// The statement about them.
-    pub checkpoint: Checkpoint,
-    /// ID of the signing key.
-    pub key_id: String,
-    /// Ed25519 signature of [`Checkpoint::signed_text`].
-    pub signature: Vec<u8>,
-}
 
 fn audit_signing_key(cx: &Context) -> Result<SigningKey, AppError> {
     let vault = cx.system().vault();
-    let key = vault.signing_key(AccountName::admin(), &logins::token_key(cx)?, KEY_PURPOSE);
+    let key = vault.signing_key(AccountName::admin(), &logins::admin_data_key(cx)?, KEY_PURPOSE);
     key.map_err(|error| AppError::internal(format!("audit signing key: {error}")))
 }
 
-/// Returns the ID and the PEM text of the public key that verifies checkpoints.
-///
-/// # Errors
-/// 403 without the permission.
-pub(crate) fn audit_public_key(
+pub(super) async fn get_audit_key(
     cx: &Context,
     caller: &Identity,
-) -> Result<(String, String), AppError> {
+    _: GetAuditKey,
+) -> Result<AuditKey, AppError> {
     cx.allow_system(caller, Permission::ListAuditRecords)?;
     let key = audit_signing_key(cx)?.public();
-    Ok((key.id(), key.to_pem()))
+    Ok(AuditKey { id: key.id(), public_key: key.to_pem() })
 }
 
-/// Returns the next page of all retained records after number `after`.
-///
-/// # Errors
-/// 403 without the permission.
-pub(crate) async fn export_audit(
+pub(super) async fn export_audit_records(
     cx: &Context,
     caller: &Identity,
-    after: u64,
-) -> Result<SignedPage, AppError> {
+    ExportAuditRecords { query }: ExportAuditRecords,
+) -> Result<AuditExportPage, AppError> {
+    let AuditExportQuery { after } = query;
+    let after = after.unwrap_or(0);
     cx.allow_system(caller, Permission::ListAuditRecords)?;
-    // Before the read: the checkpoint must not claim a time at which more records existed.
+    // The time is taken before the read, so that no record older than the checkpoint is missing.
     let at = cx.now().to_string();
     let read = cx.read_blocking(move |handle| {
         handle.read(|view| {
@@ -80,6 +68,19 @@ pub(crate) async fn export_audit(
         is_end,
     };
     let key = audit_signing_key(cx)?;
-    let signature = key.sign_text(&checkpoint.signed_text());
-    Ok(SignedPage { records, checkpoint, key_id: key.public().id(), signature })
+    let signature = STANDARD.encode(key.sign_text(&checkpoint.signed_text()));
+    let key_id = key.public().id();
+    let Checkpoint { cluster, at, after, last, digest, dropped_through, is_end } = checkpoint;
+    let checkpoint = AuditCheckpoint {
+        cluster,
+        at,
+        after,
+        last,
+        digest,
+        dropped_through,
+        is_end,
+        key_id,
+        signature,
+    };
+    Ok(AuditExportPage { records: records.into_iter().map(record_to_api).collect(), checkpoint })
 }

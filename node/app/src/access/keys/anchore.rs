@@ -1,8 +1,8 @@
-//! API keys of users.
+//! The Anchore API for keys. Each operation exists for the caller's keys and for a named user's.
 
 use crate::Context;
 use crate::access::keys;
-use crate::access::keys::{KeyChange, KeyStatus, NewKey, Owner};
+use crate::access::keys::{NewKey, Owner, authorize_owner, change_key};
 use crate::error::AppError;
 use crate::handler::{Handlers, time};
 use crate::identity::Identity;
@@ -13,8 +13,11 @@ use kedge_api::anchore::keys::{
 };
 use kedge_api::anchore::users::Secret;
 use kedge_model::key as row;
+use kedge_model::permission::Permission;
+use kedge_model::rejection::{Rejection, RejectionCode};
+use kedge_state::key as state;
 
-/// Version of the form of values.
+/// The version of the format of key values.
 const VERSION: &str = "1";
 
 pub(crate) fn handlers() -> Handlers<Operations> {
@@ -31,17 +34,9 @@ pub(crate) fn handlers() -> Handlers<Operations> {
         .add(delete_user_api_key)
 }
 
-pub(crate) const fn status(status: KeyStatus) -> ApiKeyStatus {
-    match status {
-        KeyStatus::Active => ApiKeyStatus::Active,
-        KeyStatus::Expired => ApiKeyStatus::Expired,
-        KeyStatus::Revoked => ApiKeyStatus::Revoked,
-    }
-}
-
-fn key(cx: &Context, row: row::ApiKey, value: Option<String>) -> ApiKey {
+fn to_api(cx: &Context, row: row::ApiKey, value: Option<String>) -> ApiKey {
     ApiKey {
-        status: Some(status(keys::key_status(cx, &row))),
+        status: Some(keys::key_status(cx, &row)),
         name: row.name,
         description: Some(row.description).filter(|text| !text.is_empty()),
         expires_at: row.expires_at.to_string(),
@@ -52,9 +47,9 @@ fn key(cx: &Context, row: row::ApiKey, value: Option<String>) -> ApiKey {
     }
 }
 
-async fn list(cx: &Context, caller: &Identity, owner: Owner<'_>) -> Result<ApiKeyList, AppError> {
-    let keys = keys::list_keys(cx, caller, owner).await?;
-    let items = keys.into_iter().map(|(row, _)| key(cx, row, None)).collect();
+fn list(cx: &Context, caller: &Identity, owner: Owner<'_>) -> Result<ApiKeyList, AppError> {
+    let keys = keys::list_keys(cx, caller, owner)?;
+    let items = keys.into_iter().map(|(row, _)| to_api(cx, row, None)).collect();
     Ok(ApiKeyList { items })
 }
 
@@ -82,17 +77,14 @@ async fn create(
         is_account_only: false,
     };
     let (row, value) = keys::create_key(cx, caller, owner, new).await?;
-    Ok(key(cx, row, Some(value)))
+    Ok(to_api(cx, row, Some(value)))
 }
 
-async fn get(
-    cx: &Context,
-    caller: &Identity,
-    owner: Owner<'_>,
-    name: &str,
-) -> Result<ApiKey, AppError> {
-    let (row, _) = keys::get_key(cx, caller, owner, name).await?;
-    Ok(key(cx, row, None))
+fn get(cx: &Context, caller: &Identity, owner: Owner<'_>, name: &str) -> Result<ApiKey, AppError> {
+    let user = authorize_owner(cx, caller, owner, Permission::GetApiKey)?;
+    let found = cx.handle().read(|view| state::get(view, &user, name))?;
+    let missing = || Rejection::new(RejectionCode::KeyNotFound, "API key not found");
+    Ok(to_api(cx, found.ok_or_else(missing)?, None))
 }
 
 async fn patch(
@@ -103,17 +95,21 @@ async fn patch(
     body: ApiKeyPatch,
 ) -> Result<ApiKey, AppError> {
     let ApiKeyPatch { name: new_name, description, status } = body;
-    let change = match (new_name, description, status) {
-        (Some(name), None, None) => KeyChange::Name(name),
-        (None, Some(text), None) => KeyChange::Description(text),
-        (None, None, Some(ApiKeyStatus::Revoked)) => KeyChange::Revoke,
+    let is_revocation = match (&new_name, &description, status) {
+        (Some(_), None, None) | (None, Some(_), None) => false,
+        (None, None, Some(ApiKeyStatus::Revoked)) => true,
         _ => {
             let text = "the body must set exactly one of name, description and status 'revoked'";
             return Err(AppError::Malformed(text.to_owned()));
         }
     };
-    let (row, _) = keys::update_key(cx, caller, owner, name, change).await?;
-    Ok(key(cx, row, None))
+    let user = authorize_owner(cx, caller, owner, Permission::UpdateApiKey)?;
+    let name = name.to_owned();
+    let change = match is_revocation {
+        true => row::Change::Revoke { user, name },
+        false => row::Change::Update { user, name, new_name, description },
+    };
+    Ok(to_api(cx, change_key(cx, caller, change).await?, None))
 }
 
 async fn delete(
@@ -122,7 +118,8 @@ async fn delete(
     owner: Owner<'_>,
     name: &str,
 ) -> Result<(), AppError> {
-    keys::delete_key(cx, caller, owner, name).await?;
+    let user = authorize_owner(cx, caller, owner, Permission::DeleteApiKey)?;
+    cx.change(caller.caller(), row::Change::Delete { user, name: name.to_owned() }).await?;
     Ok(())
 }
 
@@ -131,7 +128,7 @@ async fn list_api_keys(
     caller: &Identity,
     _: ListApiKeys,
 ) -> Result<ApiKeyList, AppError> {
-    list(cx, caller, Owner::Own).await
+    list(cx, caller, Owner::Caller)
 }
 
 async fn create_api_key(
@@ -139,7 +136,7 @@ async fn create_api_key(
     caller: &Identity,
     CreateApiKey { body }: CreateApiKey,
 ) -> Result<ApiKey, AppError> {
-    create(cx, caller, Owner::Own, body).await
+    create(cx, caller, Owner::Caller, body).await
 }
 
 async fn get_api_key(
@@ -147,7 +144,7 @@ async fn get_api_key(
     caller: &Identity,
     GetApiKey { key_name: name }: GetApiKey,
 ) -> Result<ApiKey, AppError> {
-    get(cx, caller, Owner::Own, &name).await
+    get(cx, caller, Owner::Caller, &name)
 }
 
 async fn patch_api_key(
@@ -155,7 +152,7 @@ async fn patch_api_key(
     caller: &Identity,
     PatchApiKey { key_name: name, body }: PatchApiKey,
 ) -> Result<ApiKey, AppError> {
-    patch(cx, caller, Owner::Own, &name, body).await
+    patch(cx, caller, Owner::Caller, &name, body).await
 }
 
 async fn delete_api_key(
@@ -163,7 +160,7 @@ async fn delete_api_key(
     caller: &Identity,
     DeleteApiKey { key_name: name }: DeleteApiKey,
 ) -> Result<(), AppError> {
-    delete(cx, caller, Owner::Own, &name).await
+    delete(cx, caller, Owner::Caller, &name).await
 }
 
 async fn list_user_api_keys(
@@ -171,7 +168,7 @@ async fn list_user_api_keys(
     caller: &Identity,
     ListUserApiKeys { account_name: account, username: user }: ListUserApiKeys,
 ) -> Result<ApiKeyList, AppError> {
-    list(cx, caller, Owner::Of(&account, &user)).await
+    list(cx, caller, Owner::User { account: &account, user: &user })
 }
 
 async fn create_user_api_key(
@@ -179,7 +176,7 @@ async fn create_user_api_key(
     caller: &Identity,
     CreateUserApiKey { account_name: account, username: user, body }: CreateUserApiKey,
 ) -> Result<ApiKey, AppError> {
-    create(cx, caller, Owner::Of(&account, &user), body).await
+    create(cx, caller, Owner::User { account: &account, user: &user }, body).await
 }
 
 async fn get_user_api_key(
@@ -187,7 +184,7 @@ async fn get_user_api_key(
     caller: &Identity,
     GetUserApiKey { account_name: account, username: user, key_name: name }: GetUserApiKey,
 ) -> Result<ApiKey, AppError> {
-    get(cx, caller, Owner::Of(&account, &user), &name).await
+    get(cx, caller, Owner::User { account: &account, user: &user }, &name)
 }
 
 async fn patch_user_api_key(
@@ -200,7 +197,7 @@ async fn patch_user_api_key(
         body,
     }: PatchUserApiKey,
 ) -> Result<ApiKey, AppError> {
-    patch(cx, caller, Owner::Of(&account, &user), &name, body).await
+    patch(cx, caller, Owner::User { account: &account, user: &user }, &name, body).await
 }
 
 async fn delete_user_api_key(
@@ -208,5 +205,5 @@ async fn delete_user_api_key(
     caller: &Identity,
     DeleteUserApiKey { account_name: account, username: user, key_name: name }: DeleteUserApiKey,
 ) -> Result<(), AppError> {
-    delete(cx, caller, Owner::Of(&account, &user), &name).await
+    delete(cx, caller, Owner::User { account: &account, user: &user }, &name).await
 }

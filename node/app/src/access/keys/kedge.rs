@@ -1,10 +1,9 @@
-//! API keys with scope and last use.
+//! The kedge API for keys, which adds scopes and the time of the last use.
 
 use crate::Context;
 use crate::access::keys;
-use crate::access::keys::anchore::status;
-use crate::access::keys::{KeyView, NewKey, Owner};
-use crate::access::roles::role_named;
+use crate::access::keys::{NewKey, Owner};
+use crate::access::roles::built_in_role;
 use crate::error::AppError;
 use crate::handler::{Handlers, time};
 use crate::identity::Identity;
@@ -12,27 +11,35 @@ use kedge_api::anchore::users::Secret;
 use kedge_api::kedge::keys::{
     CreateKey, Key, KeyList, KeyRequest, KeysQuery, ListKeys, Operations,
 };
+use kedge_artifact::time::Timestamp;
+use kedge_model::key::ApiKey;
+use kedge_state::key as state;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new().add(list_keys).add(create_key)
 }
 
-fn key(cx: &Context, (row, used): KeyView, value: Option<String>) -> Result<Key, AppError> {
+fn to_api(
+    cx: &Context,
+    row: ApiKey,
+    last_used_at: Option<Timestamp>,
+    value: Option<String>,
+) -> Result<Key, AppError> {
     Ok(Key {
-        account_only: keys::is_key_account_only(cx, &row)?,
-        status: status(keys::key_status(cx, &row)),
+        account_only: cx.handle().read(|view| state::is_account_only(view, &row))?,
+        status: keys::key_status(cx, &row),
         name: row.name,
         description: Some(row.description).filter(|text| !text.is_empty()),
         username: row.user,
         scope: row.scope.map(|role| role.as_str().to_owned()),
         created_at: row.created_at,
         expires_at: row.expires_at,
-        last_used_at: used,
+        last_used_at,
         value: value.map(Secret::new),
     })
 }
 
-/// Whose keys a request means: those of a user that it names, or the caller's own.
+/// Returns the user that the request names, or the caller if it names no other user.
 fn owner<'a>(
     caller: &'a Identity,
     user: Option<&'a String>,
@@ -40,9 +47,9 @@ fn owner<'a>(
 ) -> Owner<'a> {
     match user {
         Some(user) if *user != caller.user => {
-            Owner::Of(account.map_or(caller.account.0.as_str(), String::as_str), user)
+            Owner::User { account: account.map_or(caller.account.0.as_str(), String::as_str), user }
         }
-        Some(_) | None => Owner::Own,
+        Some(_) | None => Owner::Caller,
     }
 }
 
@@ -53,9 +60,9 @@ async fn list_keys(
 ) -> Result<KeyList, AppError> {
     let KeysQuery { username, account } = query;
     let owner = owner(caller, username.as_ref(), account.as_ref());
-    let keys = keys::list_keys(cx, caller, owner).await?;
-    let keys = keys.into_iter().map(|view| key(cx, view, None)).collect::<Result<_, _>>()?;
-    Ok(KeyList { keys })
+    let keys = keys::list_keys(cx, caller, owner)?;
+    let keys = keys.into_iter().map(|(row, last_used_at)| to_api(cx, row, last_used_at, None));
+    Ok(KeyList { keys: keys.collect::<Result<_, _>>()? })
 }
 
 async fn create_key(
@@ -68,10 +75,10 @@ async fn create_key(
         name,
         description: description.unwrap_or_default(),
         expires_at: time("expires_at", &expires_at)?,
-        scope: scope.as_deref().map(role_named).transpose()?,
+        scope: scope.as_deref().map(built_in_role).transpose()?,
         is_account_only: account_only,
     };
     let owner = owner(caller, username.as_ref(), account.as_ref());
     let (row, value) = keys::create_key(cx, caller, owner, new).await?;
-    key(cx, (row, None), Some(value))
+    to_api(cx, row, None, Some(value))
 }

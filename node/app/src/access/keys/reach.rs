@@ -2,10 +2,10 @@
 
 use crate::Context;
 use crate::access::keys;
-use crate::access::keys::KeyStatus;
 use crate::error::AppError;
 use crate::limits::KEYS_NAMED_MAX;
 use crate::system::diagnosis::{Finding, Level};
+use kedge_api::anchore::keys::ApiKeyStatus;
 use kedge_model::key::ApiKey;
 use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
@@ -14,18 +14,19 @@ use kedge_state::{key, user};
 const CHECK: &str = "integration-keys";
 
 /// Returns true if the key has the name or the description that `kedgectl integration create` sets.
-/// A user may have edited one of the two.
+/// A user may have edited either field.
 fn is_integration_key(key: &ApiKey) -> bool {
     key.name == "integration" || key.description == "made by kedgectl integration create"
 }
 
-/// Warns about active integration keys of users in the account `admin` that are not limited to it.
+/// Warns about active integration keys of users in the account `admin` that are not limited to
+/// that account.
 pub(crate) fn check_integration_keys(cx: &Context) -> Result<Finding, AppError> {
     let mut names = Vec::new();
     cx.handle().read(|view| {
         for user in user::users(view, AccountName::admin())? {
             for (key, _) in key::of_user(view, &user.name)? {
-                let is_active = keys::key_status(cx, &key) == KeyStatus::Active;
+                let is_active = keys::key_status(cx, &key) == ApiKeyStatus::Active;
                 if is_active && is_integration_key(&key) && !key::is_account_only(view, &key)? {
                     names.push(format!("{}/{}", key.user, key.name));
                 }

@@ -1,24 +1,18 @@
-//! Identity providers, and logging in through them.
+//! The kedge API for identity providers.
 
 use crate::Context;
-use crate::access::credentials::LoginAttempt;
-use crate::access::providers;
-use crate::access::providers::{ProviderInput, description, redirect_url, saml_settings};
-use crate::access::saml;
-use crate::access::sessions::kedge::{own, with_cookie};
+use crate::access::providers::{self, ProviderInput};
+use crate::access::saml::{self, apply_metadata, idp_metadata};
 use crate::access::sign_on;
-use crate::access::sign_on::{Departure, Returned, openid};
 use crate::error::AppError;
-use crate::handler::{Handlers, Request, Response};
+use crate::handler::Handlers;
 use crate::identity::Identity;
-use http::header::USER_AGENT;
+use kedge_actors::identities::redirect_url;
 use kedge_api::anchore::users::Secret;
 use kedge_api::kedge::providers::{
-    BeginSignOn, DeleteIdentityProvider, FinishSignOn, GetIdentityProvider,
-    GetIdentityProviderMetadata, IdentityProvider, IdentityProviderList, IdentityProviderRequest,
-    LdapSettings, ListIdentityProviders, ListSignOn, OpenIdSettings, Operations, ProviderGroup,
-    PutIdentityProvider, SamlSettings, SignOn, SignOnBegun, SignOnList, SignOnReturned,
-    ValidateQuery,
+    DeleteIdentityProvider, GetIdentityProvider, IdentityProvider, IdentityProviderList,
+    IdentityProviderRequest, LdapSettings, ListIdentityProviders, OpenIdSettings, Operations,
+    ProviderGroup, PutIdentityProvider, SamlSettings, ValidateQuery,
 };
 use kedge_model::provider::{Ldap, OpenId, Protocol, Provider, Saml};
 
@@ -28,20 +22,21 @@ pub(crate) fn handlers() -> Handlers<Operations> {
         .add(get_identity_provider)
         .add(put_identity_provider)
         .add(delete_identity_provider)
-        .add_http(get_identity_provider_metadata)
-        .add_http(list_sign_on)
-        .add_http(begin_sign_on)
-        .add_http(finish_sign_on)
+        .add_http(saml::get_identity_provider_metadata)
+        .add_http(sign_on::list_sign_on)
+        .add_http(sign_on::begin_sign_on)
+        .add_http(sign_on::finish_sign_on)
 }
 
-/// One of these, by what the provider speaks.
-type Settings = (Option<OpenIdSettings>, Option<LdapSettings>, Option<SamlSettings>);
-
-fn protocol((open_id, ldap, saml): Settings) -> Result<Protocol, AppError> {
+fn protocol_from_api(
+    open_id: Option<OpenIdSettings>,
+    ldap: Option<LdapSettings>,
+    saml: Option<SamlSettings>,
+) -> Result<Protocol, AppError> {
     match (open_id, ldap, saml) {
-        (Some(it), None, None) => {
+        (Some(settings), None, None) => {
             let OpenIdSettings { issuer, client_id, console_url, scopes, user_claim, groups_claim } =
-                it;
+                settings;
             Ok(Protocol::OpenId(OpenId {
                 issuer,
                 client_id,
@@ -51,7 +46,7 @@ fn protocol((open_id, ldap, saml): Settings) -> Result<Protocol, AppError> {
                 groups_claim,
             }))
         }
-        (None, Some(it), None) => {
+        (None, Some(settings), None) => {
             let LdapSettings {
                 url,
                 bind_dn,
@@ -60,7 +55,7 @@ fn protocol((open_id, ldap, saml): Settings) -> Result<Protocol, AppError> {
                 user_attribute,
                 groups_attribute,
                 group_base,
-            } = it;
+            } = settings;
             Ok(Protocol::Ldap(Ldap {
                 url,
                 bind_dn,
@@ -71,14 +66,14 @@ fn protocol((open_id, ldap, saml): Settings) -> Result<Protocol, AppError> {
                 group_base,
             }))
         }
-        (None, None, Some(it)) => Ok(Protocol::Saml(read_saml(it)?)),
+        (None, None, Some(settings)) => Ok(Protocol::Saml(saml_from_api(settings)?)),
         _ => {
             Err(AppError::Malformed("exactly one of open_id, ldap and saml is required".to_owned()))
         }
     }
 }
 
-fn read_saml(it: SamlSettings) -> Result<Saml, AppError> {
+fn saml_from_api(settings: SamlSettings) -> Result<Saml, AppError> {
     let SamlSettings {
         metadata_url,
         metadata,
@@ -86,7 +81,7 @@ fn read_saml(it: SamlSettings) -> Result<Saml, AppError> {
         entity_id,
         user_attribute,
         groups_attribute,
-    } = it;
+    } = settings;
     let settings = Saml {
         issuer: String::new(),
         metadata_url: metadata_url.unwrap_or_default(),
@@ -97,57 +92,60 @@ fn read_saml(it: SamlSettings) -> Result<Saml, AppError> {
         user_attribute,
         groups_attribute,
     };
-    saml_settings(metadata.as_deref(), settings)
+    apply_metadata(metadata.as_deref(), settings)
 }
 
-fn settings(protocol: Protocol) -> Settings {
+/// Returns the settings of each protocol. Exactly one is `Some`.
+fn protocol_to_api(
+    protocol: Protocol,
+) -> (Option<OpenIdSettings>, Option<LdapSettings>, Option<SamlSettings>) {
     match protocol {
-        Protocol::OpenId(it) => {
+        Protocol::OpenId(settings) => {
             let settings = OpenIdSettings {
-                issuer: it.issuer,
-                client_id: it.client_id,
-                console_url: it.console_url,
-                scopes: it.scopes,
-                user_claim: it.user_claim,
-                groups_claim: it.groups_claim,
+                issuer: settings.issuer,
+                client_id: settings.client_id,
+                console_url: settings.console_url,
+                scopes: settings.scopes,
+                user_claim: settings.user_claim,
+                groups_claim: settings.groups_claim,
             };
             (Some(settings), None, None)
         }
-        Protocol::Ldap(it) => {
+        Protocol::Ldap(settings) => {
             let settings = LdapSettings {
-                url: it.url,
-                bind_dn: it.bind_dn,
-                base: it.base,
-                filter: it.filter,
-                user_attribute: it.user_attribute,
-                groups_attribute: it.groups_attribute,
-                group_base: it.group_base,
+                url: settings.url,
+                bind_dn: settings.bind_dn,
+                base: settings.base,
+                filter: settings.filter,
+                user_attribute: settings.user_attribute,
+                groups_attribute: settings.groups_attribute,
+                group_base: settings.group_base,
             };
             (None, Some(settings), None)
         }
-        Protocol::Saml(it) => {
+        Protocol::Saml(settings) => {
             let settings = SamlSettings {
-                metadata: description(&it),
-                metadata_url: Some(it.metadata_url).filter(|url| !url.is_empty()),
-                console_url: it.console_url,
-                entity_id: it.entity_id,
-                user_attribute: it.user_attribute,
-                groups_attribute: it.groups_attribute,
+                metadata: idp_metadata(&settings),
+                metadata_url: Some(settings.metadata_url).filter(|url| !url.is_empty()),
+                console_url: settings.console_url,
+                entity_id: settings.entity_id,
+                user_attribute: settings.user_attribute,
+                groups_attribute: settings.groups_attribute,
             };
             (None, None, Some(settings))
         }
     }
 }
 
-fn shown(cx: &Context, provider: Provider) -> Result<IdentityProvider, AppError> {
+fn to_api(cx: &Context, provider: Provider) -> Result<IdentityProvider, AppError> {
     let mut groups = Vec::with_capacity(provider.groups.len());
     for mapping in provider.groups {
         let group = providers::group_name(cx, &mapping.group)?;
         groups.push(ProviderGroup { group, provider_group: mapping.name });
     }
-    let (open_id, ldap, saml) = settings(provider.protocol);
-    let console_url = open_id.as_ref().map(|it| &it.console_url);
-    let console_url = console_url.or(saml.as_ref().map(|it| &it.console_url));
+    let (open_id, ldap, saml) = protocol_to_api(provider.protocol);
+    let console_url = open_id.as_ref().map(|settings| &settings.console_url);
+    let console_url = console_url.or(saml.as_ref().map(|settings| &settings.console_url));
     let redirect = console_url.map(|url| redirect_url(url, &provider.name));
     Ok(IdentityProvider {
         name: provider.name,
@@ -170,8 +168,8 @@ async fn list_identity_providers(
     caller: &Identity,
     _: ListIdentityProviders,
 ) -> Result<IdentityProviderList, AppError> {
-    let found = providers::list_providers(cx, caller).await?;
-    let providers = found.into_iter().map(|provider| shown(cx, provider));
+    let found = providers::list_providers(cx, caller)?;
+    let providers = found.into_iter().map(|provider| to_api(cx, provider));
     Ok(IdentityProviderList { providers: providers.collect::<Result<_, _>>()? })
 }
 
@@ -180,7 +178,7 @@ async fn get_identity_provider(
     caller: &Identity,
     GetIdentityProvider { provider: name }: GetIdentityProvider,
 ) -> Result<IdentityProvider, AppError> {
-    shown(cx, providers::get_provider(cx, caller, &name).await?)
+    to_api(cx, providers::get_provider(cx, caller, &name)?)
 }
 
 async fn put_identity_provider(
@@ -204,7 +202,7 @@ async fn put_identity_provider(
     let input = ProviderInput {
         name,
         label,
-        protocol: protocol((open_id, ldap, saml))?,
+        protocol: protocol_from_api(open_id, ldap, saml)?,
         secret: secret.map(Secret::into_text),
         certificates,
         new_users: new_users.filter(|account| !account.is_empty()),
@@ -213,7 +211,7 @@ async fn put_identity_provider(
         requires_signed_response: None,
     };
     let validate = validate.unwrap_or(true);
-    shown(cx, providers::put_provider(cx, caller, input, validate).await?)
+    to_api(cx, providers::put_provider(cx, caller, input, validate).await?)
 }
 
 async fn delete_identity_provider(
@@ -221,60 +219,5 @@ async fn delete_identity_provider(
     caller: &Identity,
     DeleteIdentityProvider { provider: name }: DeleteIdentityProvider,
 ) -> Result<(), AppError> {
-    providers::delete_provider(cx, caller, &name).await?;
-    Ok(())
-}
-
-async fn get_identity_provider_metadata(
-    cx: &Context,
-    _: Request,
-    GetIdentityProviderMetadata { provider: name }: GetIdentityProviderMetadata,
-) -> Result<Response, AppError> {
-    let text = saml::saml_metadata(cx, &name)?;
-    Ok(Response::bytes("application/samlmetadata+xml", text))
-}
-
-async fn list_sign_on(cx: &Context, _: Request, _: ListSignOn) -> Result<SignOnList, AppError> {
-    let choice = |choice: crate::access::sign_on::Choice| {
-        let url = choice.console_url.trim_end_matches('/');
-        let url = format!("{url}/console/sign-in/{}", choice.name);
-        SignOn { name: choice.name, label: choice.label, url }
-    };
-    let providers = sign_on::login_choices(cx)?.into_iter().map(choice).collect();
-    Ok(SignOnList { providers })
-}
-
-async fn begin_sign_on(
-    cx: &Context,
-    _: Request,
-    BeginSignOn { provider }: BeginSignOn,
-) -> Result<SignOnBegun, AppError> {
-    let Departure { url, back, pending, is_form } = sign_on::begin_sign_on(cx, &provider).await?;
-    let pending = Secret::new(pending);
-    Ok(SignOnBegun { url, console_url: back, pending, returns_with_form: is_form })
-}
-
-async fn finish_sign_on(
-    cx: &Context,
-    request: Request,
-    FinishSignOn { provider, body }: FinishSignOn,
-) -> Result<Response, AppError> {
-    let SignOnReturned { pending, state, code, issuer, error, saml_response } = body;
-    let agent = request.header(USER_AGENT).unwrap_or_default();
-    let returned = match saml_response {
-        Some(form) => Returned::Saml(form.into_text()),
-        None => Returned::OpenId(openid::CallbackParams {
-            state,
-            code: code.map(Secret::into_text),
-            issuer,
-            error,
-        }),
-    };
-    (request.record_login)(LoginAttempt::Refused);
-    let pending = pending.expose();
-    let begun =
-        sign_on::finish_sign_on(cx, &provider, pending, &returned, (request.client.address, agent));
-    let (session, account, value) = begun.await?;
-    (request.record_login)(LoginAttempt::None);
-    Ok(with_cookie(Response::json(&own(&session, account, &value))?, &value, request.client))
+    providers::delete_provider(cx, caller, &name).await
 }

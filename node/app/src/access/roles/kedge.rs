@@ -1,19 +1,23 @@
-//! Members of roles, and why somebody may do something or not.
+//! The kedge API for role members, custom roles and explanations of access decisions.
 
 use crate::Context;
 use crate::access::roles;
 use crate::access::roles::{MemberFilter, NewMember};
+use crate::access::users::user_not_found;
 use crate::error::AppError;
 use crate::handler::{Handlers, time};
-use crate::identity::Identity;
+use crate::identity::{Identity, Need};
+use crate::text::check_user_name;
 use kedge_api::kedge::roles::{
     AccessQuery, AccessReport, DeleteRole, ExplainAccess, GrantRequest, GrantRole,
     ListAccountsMembers, Member, MemberList, MembersQuery, Operations, PutRole, RoleReport,
     RoleRequest,
 };
-use kedge_model::own_role::AnyRole;
+use kedge_model::own_role::{self, AnyRole};
+use kedge_model::permission::Permission;
 use kedge_model::role::{HeldRole, RoleOrigin};
 use kedge_model::tokens::AccountName;
+use kedge_state::{access, role as state, user};
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new()
@@ -24,7 +28,7 @@ pub(crate) fn handlers() -> Handlers<Operations> {
         .add(delete_role)
 }
 
-fn member(HeldRole { member: row, through }: HeldRole) -> Member {
+fn member_to_api(HeldRole { member: row, through }: HeldRole) -> Member {
     let (granted_by, group) = match through {
         RoleOrigin::Grant => (Some(row.granted_by).filter(|name| !name.is_empty()), None),
         RoleOrigin::Group { .. } => (None, Some(row.granted_by)),
@@ -40,8 +44,8 @@ fn member(HeldRole { member: row, through }: HeldRole) -> Member {
     }
 }
 
-fn members(rows: Vec<HeldRole>) -> Vec<Member> {
-    rows.into_iter().map(member).collect()
+fn members_to_api(rows: Vec<HeldRole>) -> Vec<Member> {
+    rows.into_iter().map(member_to_api).collect()
 }
 
 async fn list_accounts_members(
@@ -50,10 +54,10 @@ async fn list_accounts_members(
     ListAccountsMembers { query }: ListAccountsMembers,
 ) -> Result<MemberList, AppError> {
     let MembersQuery { account, role, username } = query;
-    role.as_deref().map(|name| roles::any_role(cx, name)).transpose()?;
+    role.as_deref().map(|name| roles::find_role(cx, name)).transpose()?;
     let filter = MemberFilter { account: account.map(AccountName), role, user: username };
     let found = roles::role_members(cx, caller, filter).await?;
-    Ok(MemberList { members: members(found) })
+    Ok(MemberList { members: members_to_api(found) })
 }
 
 async fn grant_role(
@@ -68,7 +72,7 @@ async fn grant_role(
         role,
         expires_at: expires_at.map(|text| time("expires_at", &text)).transpose()?,
     };
-    Ok(member(roles::grant_role(cx, caller, new).await?.into()))
+    Ok(member_to_api(roles::grant_role(cx, caller, new).await?.into()))
 }
 
 async fn explain_access(
@@ -79,16 +83,61 @@ async fn explain_access(
     let AccessQuery { permission, username, account } = query;
     let user = username.unwrap_or_else(|| caller.user.clone());
     let account = account.map_or_else(|| caller.account.clone(), AccountName);
-    let report = roles::explain_access(cx, caller, &user, account, &permission).await?;
-    Ok(AccessReport {
-        username: report.user,
-        permission: report.permission.as_str().to_owned(),
-        account: report.account.0,
-        allowed: report.allowed,
-        reason: report.reason,
-        roles: report.roles,
-        held: members(report.held),
-        holders: report.holders.map(members),
+    let permission = Permission::named(&permission).ok_or_else(|| {
+        AppError::invalid(
+            "permission must be an action name as shown in authorization errors, such as \
+             getImage",
+        )
+    })?;
+    let may_list = Need::In(account.clone(), Permission::ListRoleMembers);
+    let list_access = cx.authorize(caller, &may_list);
+    if user != caller.user {
+        list_access.as_ref().map_err(|_| user_not_found())?;
+    }
+    let now = cx.now();
+    let row = cx.handle().read(|view| user::user(view, &user))?;
+    let row = row.ok_or_else(user_not_found)?;
+    let may_get = Need::In(row.account.clone(), Permission::GetUser);
+    let is_visible =
+        user == caller.user || row.account == account || cx.authorize(caller, &may_get).is_ok();
+    let mut roles = roles::all_roles(cx)?;
+    roles.retain(|role| role.permits(permission));
+    cx.handle().read(|view| {
+        let subject = Identity::of_user(&row).caller();
+        let decision = access::check(view, &subject, &account, permission, now)?;
+        let held = state::of_user(view, &row, Some(&account), now)?;
+        // A user of another account without a role here must look like a missing user.
+        if held.is_empty() && !is_visible {
+            return Err(user_not_found());
+        }
+        let members = match list_access {
+            Ok(()) => Some(state::of_account(view, &account, now)?),
+            Err(_) => None,
+        };
+        let permits = |held: &HeldRole| held.member.role.permits(permission);
+        let reason = match &decision {
+            Err(rejection) => rejection.message.clone(),
+            Ok(_) if row.account.is_admin() => {
+                "members of the admin account have all permissions".to_owned()
+            }
+            Ok(_) => {
+                let granting = held.iter().filter(|held| permits(held));
+                let granting: Vec<&str> = granting.map(|held| held.member.role.as_str()).collect();
+                format!("allowed by the role {} in {account}", granting.join(" and "))
+            }
+        };
+        let others = |held: &HeldRole| permits(held) && held.member.user != user;
+        Ok(AccessReport {
+            username: user.clone(),
+            permission: permission.as_str().to_owned(),
+            account: account.0.clone(),
+            allowed: decision.is_ok(),
+            reason,
+            roles: roles.iter().map(|role| role.as_str().to_owned()).collect(),
+            held: members_to_api(held),
+            holders: members
+                .map(|members| members.into_iter().filter(others).map(member_to_api).collect()),
+        })
     })
 }
 
@@ -98,11 +147,17 @@ async fn put_role(
     PutRole { role_name: name, body }: PutRole,
 ) -> Result<RoleReport, AppError> {
     let RoleRequest { description, permissions } = body;
-    let role: AnyRole = roles::put_role(cx, caller, name, description, permissions).await?;
+    cx.allow_system(caller, Permission::ManageRoles)?;
+    check_user_name(&name)?;
+    let change = own_role::Change::Put { name, description, permissions };
+    let own_role::Answer::Role(role) = cx.change(caller.caller(), change).await? else {
+        return Err(AppError::unexpected("a role"));
+    };
+    let role = AnyRole::Custom(role);
     Ok(RoleReport {
         name: role.as_str().to_owned(),
         description: role.description().to_owned(),
-        permissions: role.permissions().map(|it| it.as_str().to_owned()).collect(),
+        permissions: role.permissions().map(|permission| permission.as_str().to_owned()).collect(),
     })
 }
 
@@ -111,6 +166,7 @@ async fn delete_role(
     caller: &Identity,
     DeleteRole { role_name: name }: DeleteRole,
 ) -> Result<(), AppError> {
-    roles::delete_role(cx, caller, &name).await?;
+    cx.allow_system(caller, Permission::ManageRoles)?;
+    cx.change(caller.caller(), own_role::Change::Delete { name }).await?;
     Ok(())
 }

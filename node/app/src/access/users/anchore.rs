@@ -1,19 +1,26 @@
-//! Users and their passwords.
+//! The Anchore API for users and their passwords.
 
 use crate::Context;
-use crate::access::users;
-use crate::access::users::{NewUser, has_password};
+use crate::access::users::{change_user, find_user, has_password, to_api};
+use crate::access::{accounts, providers, roles};
 use crate::error::AppError;
 use crate::handler::Handlers;
-use crate::identity::Identity;
+use crate::identity::{Identity, Need};
+use crate::repeat;
+use crate::text::check_user_name;
 use kedge_api::anchore::users::{
     AccessCredential, AddCredential, CreateUser, CreateUserCredential, CredentialKind,
     CredentialRequest, CredentialResponse, DeleteCredentialQuery, DeleteUser, DeleteUserCredential,
-    GetAccountUser, GetCredentials, GetUser, GrantType, ListAllSystemUsers, ListUserCredentials,
-    ListUsers, ListUsersWithRoles, MASKED, Operations, Secret, UnifiedRole, User,
-    UserCreationRequest, UserKind, Users,
+    GetAccountUser, GetCredentials, GetUser, ListAllSystemUsers, ListUserCredentials, ListUsers,
+    ListUsersWithRoles, MASKED, Operations, User, UserCreationRequest, UserKind, Users,
 };
-use kedge_model::role::{HeldRole, Profile, RoleOrigin};
+use kedge_model::account::NO_PASSWORD;
+use kedge_model::command::Command;
+use kedge_model::permission::Permission;
+use kedge_model::rejection::{Rejection, RejectionCode};
+use kedge_model::role::Profile;
+use kedge_model::tokens::AccountName;
+use kedge_state::{role, user};
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new()
@@ -31,48 +38,28 @@ pub(crate) fn handlers() -> Handlers<Operations> {
         .add(delete_user_credential)
 }
 
-fn role(held: HeldRole) -> UnifiedRole {
-    let HeldRole { member, through } = held;
-    let (granter, grant_type) = match through {
-        RoleOrigin::Grant => (None, GrantType::Direct),
-        RoleOrigin::Group { is_provided: false } => {
-            (Some(member.granted_by), GrantType::GroupMembership)
-        }
-        RoleOrigin::Group { is_provided: true } => {
-            (Some(member.granted_by), GrantType::SsoGroupMembership)
-        }
-    };
-    UnifiedRole {
-        role_name: member.role.as_str().to_owned(),
-        domain_name: member.account.0,
-        granter,
-        grant_type,
-        granted_at: member.granted_at,
-    }
+/// Returns the caller's profile. Fails with 401 if the user has been deleted.
+fn caller_profile(cx: &Context, caller: &Identity) -> Result<Profile, AppError> {
+    let found = cx.handle().read(|view| user::user(view, &caller.user));
+    roles::profile(cx, found?.ok_or(AppError::Unauthenticated)?, None)
 }
 
-pub(crate) fn user(Profile { user: row, held, provider }: Profile) -> User {
-    let with_password = has_password(&row);
-    User {
-        username: row.name,
-        account_name: row.account.0,
-        kind: if provider.is_some() { UserKind::Saml } else { UserKind::Native },
-        source: provider.clone(),
-        created_at: row.created_at,
-        last_updated: row.last_updated,
-        idp_name: provider,
-        password_last_updated: with_password.then_some(row.password_updated_at),
-        unified_roles: held.into_iter().map(role).collect(),
-    }
+fn read_profile(
+    cx: &Context,
+    caller: &Identity,
+    account: AccountName,
+    name: &str,
+) -> Result<Profile, AppError> {
+    cx.authorize(caller, &Need::In(account.clone(), Permission::GetUser))?;
+    roles::profile(cx, find_user(cx, &account, name)?, Some(&account))
 }
 
-fn users(rows: Vec<Profile>) -> Users {
-    let items: Vec<User> = rows.into_iter().map(user).collect();
+fn users_to_api(rows: Vec<Profile>) -> Users {
+    let items: Vec<User> = rows.into_iter().map(to_api).collect();
     Users { total_rows: items.len() as u64, items }
 }
 
-/// The password of a user, masked.
-fn credential(Profile { user: row, .. }: &Profile) -> AccessCredential {
+fn masked_credential(Profile { user: row, .. }: &Profile) -> AccessCredential {
     AccessCredential {
         kind: CredentialKind::Password,
         value: MASKED.to_owned(),
@@ -81,8 +68,8 @@ fn credential(Profile { user: row, .. }: &Profile) -> AccessCredential {
 }
 
 fn credential_response(profile: Profile) -> CredentialResponse {
-    let AccessCredential { kind, value, created_at } = credential(&profile);
-    let User { username, account_name, last_updated, unified_roles, .. } = user(profile);
+    let AccessCredential { kind, value, created_at } = masked_credential(&profile);
+    let User { username, account_name, last_updated, unified_roles, .. } = to_api(profile);
     CredentialResponse {
         kind,
         value,
@@ -96,11 +83,11 @@ fn credential_response(profile: Profile) -> CredentialResponse {
 }
 
 fn credentials(profile: &Profile) -> Vec<AccessCredential> {
-    has_password(&profile.user).then(|| credential(profile)).into_iter().collect()
+    has_password(&profile.user).then(|| masked_credential(profile)).into_iter().collect()
 }
 
 async fn get_user(cx: &Context, caller: &Identity, _: GetUser) -> Result<User, AppError> {
-    Ok(user(users::own_user(cx, caller).await?))
+    caller_profile(cx, caller).map(to_api)
 }
 
 async fn get_credentials(
@@ -108,7 +95,7 @@ async fn get_credentials(
     caller: &Identity,
     _: GetCredentials,
 ) -> Result<Vec<AccessCredential>, AppError> {
-    Ok(credentials(&users::own_user(cx, caller).await?))
+    Ok(credentials(&caller_profile(cx, caller)?))
 }
 
 async fn add_credential(
@@ -117,7 +104,11 @@ async fn add_credential(
     AddCredential { body }: AddCredential,
 ) -> Result<CredentialResponse, AppError> {
     let CredentialRequest { kind: CredentialKind::Password, value, created_at: _ } = body;
-    Ok(credential_response(users::set_own_password(cx, caller, value.into_text()).await?))
+    cx.authorize(caller, &Need::Own)?;
+    let password_hash = cx.access.passwords.hash(value.into_text()).await?;
+    let command = Command::SetPassword { name: caller.user.clone(), password_hash };
+    let user = change_user(cx, caller, command).await?;
+    roles::profile(cx, user, None).map(credential_response)
 }
 
 async fn list_all_system_users(
@@ -125,7 +116,13 @@ async fn list_all_system_users(
     caller: &Identity,
     _: ListAllSystemUsers,
 ) -> Result<Users, AppError> {
-    Ok(users(users::list_all_users(cx, caller).await?))
+    cx.allow_system(caller, Permission::ListAllUsers)?;
+    let now = cx.now();
+    cx.read_blocking(move |handle| {
+        handle.read(|view| role::show(view, user::all_users(view)?, None, now))
+    })
+    .await
+    .map(users_to_api)
 }
 
 async fn list_users(
@@ -133,16 +130,28 @@ async fn list_users(
     caller: &Identity,
     ListUsers { account_name: account }: ListUsers,
 ) -> Result<Vec<User>, AppError> {
-    Ok(users(users::list_users(cx, caller, &account).await?).items)
+    let account = AccountName(account);
+    cx.authorize(caller, &Need::In(account.clone(), Permission::ListUsers))?;
+    accounts::existing_account(cx, &account).await?;
+    let now = cx.now();
+    let profiles = cx.read_blocking(move |handle| {
+        handle.read(|view| {
+            // The users' roles in other accounts must not be visible here.
+            role::show(view, user::users(view, &account)?, Some(&account), now)
+        })
+    });
+    Ok(profiles.await?.into_iter().map(to_api).collect())
 }
 
+/// Creates a user. The user gets full control of the account if the caller has it, and otherwise
+/// no role.
 async fn create_user(
     cx: &Context,
     caller: &Identity,
     CreateUser { account_name: account, body }: CreateUser,
 ) -> Result<User, AppError> {
     let UserCreationRequest { username, password, user_type, idp_name } = body;
-    // Generated clients send what they have no value for as an empty text.
+    // Generated clients send an empty string for an unset field.
     let idp_name = idp_name.filter(|name| !name.is_empty());
     let provider = match (user_type, idp_name) {
         (Some(UserKind::Saml), None) => {
@@ -151,8 +160,25 @@ async fn create_user(
         }
         (_, name) => name,
     };
-    let new = NewUser { name: username, password: password.map(Secret::into_text), provider };
-    Ok(user(users::create_user(cx, caller, &account, new).await?))
+    let account = AccountName(account);
+    cx.authorize(caller, &Need::In(account.clone(), Permission::CreateUser))?;
+    check_user_name(&username)?;
+    if let Some(provider) = provider {
+        return providers::invite(cx, caller, account, username, provider).await.map(to_api);
+    }
+    let Some(password) = password else {
+        return Err(AppError::invalid("'password' is a required property"));
+    };
+    // Checking the name first avoids hashing a password for a user who cannot be created.
+    let taken = cx.handle().read(|view| user::user(view, &username))?;
+    if taken.is_some() && !repeat::is_repeated() {
+        accounts::existing_account(cx, &account).await?;
+        return Err(Rejection::new(RejectionCode::UserExists, "User already exists").into());
+    }
+    let password_hash = cx.access.passwords.hash(password.into_text()).await?;
+    let command = Command::CreateUser { account, name: username, password_hash };
+    let user = change_user(cx, caller, command).await?;
+    roles::profile(cx, user, None).map(to_api)
 }
 
 async fn list_users_with_roles(
@@ -160,7 +186,22 @@ async fn list_users_with_roles(
     caller: &Identity,
     ListUsersWithRoles { account_name: account }: ListUsersWithRoles,
 ) -> Result<Users, AppError> {
-    Ok(users(users::list_users_with_roles(cx, caller, &account).await?))
+    let account = AccountName(account);
+    cx.authorize(caller, &Need::In(account.clone(), Permission::ListAccountUsersWithRoles))?;
+    accounts::existing_account(cx, &account).await?;
+    let now = cx.now();
+    cx.read_blocking(move |handle| {
+        handle.read(|view| {
+            let members = role::of_account(view, &account, now)?;
+            let mut names: Vec<String> = members.into_iter().map(|held| held.member.user).collect();
+            names.dedup();
+            let users = names.iter().map(|name| user::user(view, name));
+            let users = users.filter_map(Result::transpose).collect::<Result<Vec<_>, _>>()?;
+            role::show(view, users, Some(&account), now)
+        })
+    })
+    .await
+    .map(users_to_api)
 }
 
 async fn get_account_user(
@@ -168,7 +209,7 @@ async fn get_account_user(
     caller: &Identity,
     GetAccountUser { account_name: account, username: name }: GetAccountUser,
 ) -> Result<User, AppError> {
-    Ok(user(users::get_user(cx, caller, &account, &name).await?))
+    read_profile(cx, caller, AccountName(account), &name).map(to_api)
 }
 
 async fn delete_user(
@@ -176,7 +217,9 @@ async fn delete_user(
     caller: &Identity,
     DeleteUser { account_name: account, username: name }: DeleteUser,
 ) -> Result<(), AppError> {
-    users::delete_user(cx, caller, &account, &name).await?;
+    let account = AccountName(account);
+    cx.authorize(caller, &Need::In(account.clone(), Permission::DeleteUser))?;
+    cx.propose(caller.caller(), Command::DeleteUser { account, name }).await?;
     Ok(())
 }
 
@@ -185,7 +228,7 @@ async fn list_user_credentials(
     caller: &Identity,
     ListUserCredentials { account_name: account, username: name }: ListUserCredentials,
 ) -> Result<Vec<AccessCredential>, AppError> {
-    Ok(credentials(&users::get_user(cx, caller, &account, &name).await?))
+    Ok(credentials(&read_profile(cx, caller, AccountName(account), &name)?))
 }
 
 async fn create_user_credential(
@@ -194,8 +237,15 @@ async fn create_user_credential(
     CreateUserCredential { account_name: account, username: name, body }: CreateUserCredential,
 ) -> Result<CredentialResponse, AppError> {
     let CredentialRequest { kind: CredentialKind::Password, value, created_at: _ } = body;
-    let password = value.into_text();
-    Ok(credential_response(users::set_password(cx, caller, &account, &name, password).await?))
+    let account = AccountName(account);
+    cx.authorize(caller, &Need::In(account.clone(), Permission::UpdateUser))?;
+    if name == caller.user {
+        cx.authorize(caller, &Need::Own)?;
+    }
+    find_user(cx, &account, &name)?;
+    let password_hash = cx.access.passwords.hash(value.into_text()).await?;
+    let user = change_user(cx, caller, Command::SetPassword { name, password_hash }).await?;
+    roles::profile(cx, user, Some(&account)).map(credential_response)
 }
 
 async fn delete_user_credential(
@@ -204,6 +254,15 @@ async fn delete_user_credential(
     DeleteUserCredential { account_name: account, username: name, query }: DeleteUserCredential,
 ) -> Result<(), AppError> {
     let DeleteCredentialQuery { credential_type: CredentialKind::Password } = query;
-    users::remove_password(cx, caller, &account, &name).await?;
+    let account = AccountName(account);
+    cx.authorize(caller, &Need::In(account.clone(), Permission::UpdateUser))?;
+    if name == caller.user {
+        // The API contract fixes this text.
+        let text = "Conflict, cannot delete the credential used to authenticate this request";
+        return Err(AppError::invalid(text));
+    }
+    find_user(cx, &account, &name)?;
+    let password_hash = NO_PASSWORD.to_owned();
+    cx.propose(caller.caller(), Command::SetPassword { name, password_hash }).await?;
     Ok(())
 }
