@@ -1,11 +1,18 @@
-//! Backups: a stream of sealed bytes, made by this node while it goes on working.
-
-pub(crate) mod kedge;
+//! Scheduled backups, and encrypted backups that this node streams while it keeps serving requests.
 
 use crate::Context;
 use crate::access::audit;
 use crate::error::AppError;
+use crate::handler::{Handlers, Request, Response, parse_json};
 use crate::identity::Identity;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use http::header::CACHE_CONTROL;
+use kedge_actors::backups::{BackupStatus, StoredBackup};
+use kedge_api::kedge::backup::{
+    BACKUP_BODY_BYTES_MAX, BackupBase, BackupRequest, CreateBackup, ListBackups, Operations,
+    RunBackup, ScheduledBackup, ScheduledBackups, TestBackup,
+};
 use kedge_cluster::offline::BackupError;
 use kedge_cluster::offline::backup::{
     Backup, BackupSummary, Base, Passphrase, backup as write_backup, pieces,
@@ -15,42 +22,40 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::sync::mpsc::Receiver;
 use tokio::task::JoinHandle;
 
-pub(crate) use kedge_actors::backups::{BackupStatus, StoredBackup};
+/// The number of chunks, about 64 KiB each, that are buffered for a slow client.
+const BUFFERED_CHUNKS_MAX: usize = 16;
 
-/// Pieces of some 64 KiB that may wait for a slow client.
-const PIECES_WAITING: usize = 16;
-
-/// What is asked for.
-#[derive(Debug)]
-pub(crate) struct BackupOrder {
-    /// Seals the backup.
-    pub passphrase: String,
-    /// Id of an earlier backup, and the digests of its blobs one after the other.
-    pub base: Option<(String, Vec<u8>)>,
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new().add_http(create_backup).add(list_backups).add(run_backup).add(test_backup)
 }
 
-/// A backup that is being made.
-#[derive(Debug)]
-pub(crate) struct BackupStream {
+/// The base of an incremental backup, decoded but not validated yet.
+struct DecodedBase {
+    id: String,
+    /// The concatenated digests of the base's blobs.
+    digests: Vec<u8>,
+}
+
+struct BackupStream {
     first: Option<Vec<u8>>,
-    pieces: Receiver<Vec<u8>>,
+    chunks: Receiver<Vec<u8>>,
     task: Option<JoinHandle<Result<BackupSummary, BackupError>>>,
-    _place: OwnedSemaphorePermit,
+    _permit: OwnedSemaphorePermit,
 }
 
 impl BackupStream {
-    /// The next bytes; `None` after the last ones. An error means that what came so far is no
-    /// backup.
-    pub(crate) async fn next(&mut self) -> Option<Result<Vec<u8>, String>> {
-        if let Some(piece) = self.first.take() {
-            return Some(Ok(piece));
+    /// Returns the next chunk, or `None` at the end. After an error, the earlier chunks are not a
+    /// valid backup.
+    async fn next(&mut self) -> Option<Result<Vec<u8>, String>> {
+        if let Some(chunk) = self.first.take() {
+            return Some(Ok(chunk));
         }
-        if let Some(piece) = self.pieces.recv().await {
-            return Some(Ok(piece));
+        if let Some(chunk) = self.chunks.recv().await {
+            return Some(Ok(chunk));
         }
-        match outcome(self.task.take()?).await {
-            Ok(made) => {
-                let BackupSummary { backup, index, blobs_count, blob_bytes, .. } = made;
+        match join(self.task.take()?).await {
+            Ok(summary) => {
+                let BackupSummary { backup, index, blobs_count, blob_bytes, .. } = summary;
                 tracing::info!(%backup, index, blobs_count, blob_bytes, "backup created");
                 None
             }
@@ -62,14 +67,14 @@ impl BackupStream {
     }
 }
 
-async fn outcome(
+async fn join(
     task: JoinHandle<Result<BackupSummary, BackupError>>,
 ) -> Result<BackupSummary, BackupError> {
     task.await.unwrap_or_else(|error| Err(BackupError::Stopped(error.to_string())))
 }
 
-fn base_of(base: Option<(String, Vec<u8>)>) -> Result<Option<Base>, AppError> {
-    let Some((id, digests)) = base else { return Ok(None) };
+fn parse_base(base: Option<DecodedBase>) -> Result<Option<Base>, AppError> {
+    let Some(DecodedBase { id, digests }) = base else { return Ok(None) };
     let backup =
         id.parse().map_err(|_| AppError::invalid("base.backup must be 32 hexadecimal digits"))?;
     let (whole, rest) = digests.as_chunks::<32>();
@@ -79,26 +84,40 @@ fn base_of(base: Option<(String, Vec<u8>)>) -> Result<Option<Base>, AppError> {
     Ok(Some(Base { backup, blobs: whole.iter().copied().collect() }))
 }
 
-/// Scheduled backups, as the place where they are kept tells.
-///
-/// # Errors
-/// 403, 502 when the place does not answer.
-pub(crate) async fn scheduled_backups(
-    cx: &Context,
-    caller: &Identity,
-) -> Result<BackupStatus, AppError> {
-    cx.allow_system(caller, Permission::ManageCluster)?;
-    Ok(cx.system().backups().status().await?)
+fn api_backups(status: BackupStatus) -> ScheduledBackups {
+    let backup = |kept: StoredBackup| ScheduledBackup {
+        name: kept.name,
+        created_at: kept.at,
+        bytes: kept.bytes,
+        restored_at: kept.restored_at,
+    };
+    ScheduledBackups {
+        to: Some(status.to).filter(|to| !to.is_empty()),
+        interval_minutes: status.interval_minutes,
+        backups: status.kept.into_iter().rev().map(backup).collect(),
+        error: status.failure.map(|(_, error)| error),
+    }
 }
 
-/// Makes a scheduled backup now, on this node.
-///
-/// # Errors
-/// 403, 409 when there is no place for them, 502 and 503 when it failed.
-pub(crate) async fn run_scheduled_backup(
+/// Reads the list of scheduled backups from their destination.
+async fn scheduled_backups(cx: &Context, caller: &Identity) -> Result<ScheduledBackups, AppError> {
+    cx.allow_system(caller, Permission::ManageCluster)?;
+    Ok(api_backups(cx.system().backups().status().await?))
+}
+
+async fn list_backups(
     cx: &Context,
     caller: &Identity,
-) -> Result<BackupStatus, AppError> {
+    _: ListBackups,
+) -> Result<ScheduledBackups, AppError> {
+    scheduled_backups(cx, caller).await
+}
+
+async fn run_backup(
+    cx: &Context,
+    caller: &Identity,
+    _: RunBackup,
+) -> Result<ScheduledBackups, AppError> {
     cx.allow_system(caller, Permission::ManageCluster)?;
     tracing::info!(user = caller.user, "scheduled backup requested");
     let name = cx.system().backups().make().await?;
@@ -106,52 +125,73 @@ pub(crate) async fn run_scheduled_backup(
     scheduled_backups(cx, caller).await
 }
 
-/// Restores the newest scheduled backup on the side and deletes the result.
-///
-/// # Errors
-/// 403, 409 when there is no place for them, 502 when it cannot be restored.
-pub(crate) async fn test_scheduled_backup(
+async fn test_backup(
     cx: &Context,
     caller: &Identity,
-) -> Result<BackupStatus, AppError> {
+    _: TestBackup,
+) -> Result<ScheduledBackups, AppError> {
     cx.allow_system(caller, Permission::ManageCluster)?;
     cx.system().backups().restore_newest().await?;
     audit::record_action(cx, caller, "test restore of the newest backup").await;
     scheduled_backups(cx, caller).await
 }
 
-/// Begins a backup of the whole cluster. What fails before its first byte is answered here.
-///
-/// # Errors
-/// 400 for a bad passphrase or base, 403, 503 while another backup is made, and when this node
-/// cannot make one.
-pub(crate) async fn create_backup(
+async fn create_backup(
+    cx: &Context,
+    mut request: Request,
+    _: CreateBackup,
+) -> Result<Response, AppError> {
+    let caller = &request.take_caller()?;
+    let body = request.read_body(BACKUP_BODY_BYTES_MAX, "backup requests").await?;
+    let BackupRequest { passphrase, base } = parse_json(&body)?;
+    drop(body);
+    let base = base.map(|BackupBase { backup, blobs }| {
+        let blobs = STANDARD.decode(blobs);
+        let blobs =
+            blobs.map_err(|_| AppError::Malformed("base.blobs is not valid base64".to_owned()))?;
+        Ok::<_, AppError>(DecodedBase { id: backup, digests: blobs })
+    });
+    let base = base.transpose()?;
+    cx.allow_system(caller, Permission::ManageCluster)?;
+    let passphrase = Passphrase::new(passphrase.into_text().into_bytes())
+        .map_err(|error| AppError::invalid(error.to_string()))?;
+    let stream = start_backup(cx, caller, Backup { passphrase, base: parse_base(base)? }).await?;
+    // An error aborts the connection, so that a client cannot mistake a partial backup for a
+    // complete backup.
+    let chunks = futures::stream::unfold(Some(stream), |stream| async move {
+        let mut stream = stream?;
+        match stream.next().await? {
+            Ok(chunk) => Some((Ok(bytes::Bytes::from(chunk)), Some(stream))),
+            Err(error) => Some((Err(std::io::Error::other(error)), None)),
+        }
+    });
+    Ok(Response::stream("application/octet-stream", chunks).with_header(CACHE_CONTROL, "no-store"))
+}
+
+/// Starts a backup and waits for its first chunk, so that an early failure gets an error response.
+async fn start_backup(
     cx: &Context,
     caller: &Identity,
-    order: BackupOrder,
+    backup: Backup,
 ) -> Result<BackupStream, AppError> {
-    cx.allow_system(caller, Permission::ManageCluster)?;
-    let passphrase = Passphrase::new(order.passphrase.into_bytes())
-        .map_err(|error| AppError::invalid(error.to_string()))?;
-    let what = Backup { passphrase, base: base_of(order.base)? };
-    let place = cx.system().backups().begin()?;
-    tracing::info!(user = caller.user, base = what.base.is_some(), "backup requested");
-    let kind = if what.base.is_some() { "incremental" } else { "full" };
-    let (writer, mut pieces) = pieces(PIECES_WAITING);
+    let permit = cx.system().backups().begin()?;
+    tracing::info!(user = caller.user, base = backup.base.is_some(), "backup requested");
+    let kind = if backup.base.is_some() { "incremental" } else { "full" };
+    let (writer, mut chunks) = pieces(BUFFERED_CHUNKS_MAX);
     let handle = cx.handle().clone();
-    let task = kedge_task::spawn(async move { write_backup(&handle, what, writer).await });
-    let Some(first) = pieces.recv().await else {
-        let why = match outcome(task).await {
+    let task = kedge_task::spawn(async move { write_backup(&handle, backup, writer).await });
+    let Some(first) = chunks.recv().await else {
+        let cause = match join(task).await {
             Ok(_) => "the backup is empty".to_owned(),
             Err(error) => error.to_string(),
         };
-        tracing::error!(error = why, "backup failed");
+        tracing::error!(error = cause, "backup failed");
         let text = "failed to create a backup; see this node's log for the cause";
         return Err(AppError::refused(500, "backup_failed", text));
     };
-    // Before the first byte leaves: an aborted download has disclosed data too.
+    // Record the download before the first byte is sent: an aborted download discloses data too.
     audit::record_action(cx, caller, &format!("download of a backup ({kind})")).await;
-    Ok(BackupStream { first: Some(first), pieces, task: Some(task), _place: place })
+    Ok(BackupStream { first: Some(first), chunks, task: Some(task), _permit: permit })
 }
 
 #[cfg(test)]
@@ -161,10 +201,12 @@ mod tests {
     #[test]
     fn bases_are_checked() {
         let id = "ab".repeat(16);
-        let base = base_of(Some((id.clone(), vec![7; 64]))).unwrap().unwrap();
+        let parse =
+            |id: &str, digests| parse_base(Some(DecodedBase { id: id.to_owned(), digests }));
+        let base = parse(&id, vec![7; 64]).unwrap().unwrap();
         assert_eq!((base.backup.to_string(), base.blobs.len()), (id.clone(), 1));
-        assert_eq!(base_of(None).unwrap(), None);
-        assert!(base_of(Some((id, vec![7; 33]))).is_err());
-        assert!(base_of(Some(("ab".to_owned(), Vec::new()))).is_err());
+        assert_eq!(parse_base(None).unwrap(), None);
+        assert!(parse(&id, vec![7; 33]).is_err());
+        assert!(parse("ab", Vec::new()).is_err());
     }
 }

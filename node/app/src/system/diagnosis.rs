@@ -1,7 +1,7 @@
-//! What is wrong with the cluster, and what to do about it.
+//! The checks of `doctor`, which find problems in the cluster and recommend fixes.
 //!
-//! Each check looks at one thing and says one sentence and one way out. The checks are functions of `Facts`,
-//! which are read once.
+//! Each check is a function of `Facts`, which are read once. It reports a message and advice for
+//! each problem. `early` contains the checks for problems that have not caused an outage yet.
 
 mod early;
 
@@ -10,7 +10,7 @@ use crate::access::keys::reach;
 use crate::error::AppError;
 use crate::identity::Identity;
 use crate::system::status;
-use crate::system::support::Answered;
+use crate::system::support::NodeResponse;
 use crate::system::warnings;
 use crate::system::warnings::Warnings;
 use kedge_actors::backups::BackupStatus;
@@ -27,28 +27,24 @@ use kedge_state::{driver, feed};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Feeds that are named with their failures; `kedgectl feed list` has them all.
-const FEEDS_NAMED_MAX: usize = 3;
+/// The maximum number of failing feeds in a message. `kedgectl feed list` shows all of them.
+const LISTED_FEEDS_MAX: usize = 3;
 const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 24 * HOUR_MS;
-/// Certificates renew at half of their 30 days.
+/// Certificates are valid for 30 days and renew after 15.
 const CERTIFICATE_LEFT_MS_MIN: i64 = 5 * DAY_MS;
-/// How long the place of the backups may take to answer.
-const BACKUPS_PATIENCE: Duration = Duration::from_secs(10);
+const BACKUP_STATUS_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How bad something is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Level {
-    /// Somebody cannot work, or data may be lost.
+    /// Users are blocked, or data may be lost.
     Fail,
-    /// It works, and will not for long, or not as well as it could.
+    /// The cluster works, but is degraded or will fail soon.
     Warn,
-    /// As it should be.
     Ok,
 }
 
 impl Level {
-    /// The word in answers.
     pub(crate) const fn as_str(self) -> &'static str {
         match self {
             Self::Fail => "fail",
@@ -58,21 +54,16 @@ impl Level {
     }
 }
 
-/// What one check found.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Finding {
-    /// How bad it is.
     pub level: Level,
-    /// The check.
     pub check: &'static str,
-    /// What is.
     pub message: String,
-    /// What to do; empty when nothing is to be done.
+    /// The recommended fix. Empty if no action is needed.
     pub advice: String,
 }
 
 impl Finding {
-    /// A finding.
     pub(crate) fn new(
         level: Level,
         check: &'static str,
@@ -83,7 +74,6 @@ impl Finding {
     }
 }
 
-/// What the checks look at.
 struct Facts {
     now: Timestamp,
     cluster: ClusterStatus,
@@ -100,12 +90,15 @@ struct Facts {
     backups: Result<BackupStatus, String>,
     warnings: Arc<Warnings>,
     /// Expiry of the REST API certificate of each reachable node, in milliseconds since 1970.
-    api_certificates: Vec<Answered<Option<i64>>>,
+    api_certificates: Vec<NodeResponse<Option<i64>>>,
 }
 
-type Check = (&'static str, fn(&Facts, &mut dyn FnMut(Level, String, &str)));
+/// Receives the level, message and advice of a finding.
+type Report<'a> = &'a mut dyn FnMut(Level, String, &str);
 
-/// Every check, in the order in which they are told when they are equally bad.
+type Check = (&'static str, fn(&Facts, Report<'_>));
+
+/// Findings of the same level are listed in this order.
 const CHECKS: [Check; 13] = [
     ("quorum", quorum),
     ("nodes", nodes),
@@ -137,9 +130,9 @@ fn run(facts: &Facts) -> Vec<Finding> {
     findings
 }
 
-fn quorum(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
+fn quorum(facts: &Facts, report: Report<'_>) {
     let cluster = &facts.cluster;
-    let answer = format!(
+    let voters = format!(
         "{} of {} voters are reachable",
         cluster.voters_reachable_count, cluster.voters_count
     );
@@ -147,48 +140,56 @@ fn quorum(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
         None => {
             let advice = "start the missing nodes with their disks; if a majority is permanently lost, \
                  see docs/guides/lost-quorum.md";
-            tell(Level::Fail, format!("quorum is lost and writes are rejected: {answer}"), advice);
+            report(
+                Level::Fail,
+                format!("quorum is lost and writes are rejected: {voters}"),
+                advice,
+            );
         }
         Some(0) if cluster.voters_count > 1 => {
             let advice = "restart the missing node, or replace it: kedgectl cluster replace NODE";
-            tell(Level::Warn, format!("one more node failure would stop writes: {answer}"), advice);
+            report(
+                Level::Warn,
+                format!("one more node failure would stop writes: {voters}"),
+                advice,
+            );
         }
         Some(_) => {}
     }
 }
 
-fn nodes(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
+fn nodes(facts: &Facts, report: Report<'_>) {
     for node in &facts.cluster.nodes {
         let name = format!("{} ({})", node.name, node.id);
         if !node.reachable {
             let advice = "start the node, at any address; if the machine is lost: kedgectl cluster \
                  replace NODE";
-            tell(Level::Warn, format!("{name} is not reachable"), advice);
+            report(Level::Warn, format!("{name} is not reachable"), advice);
             continue;
         }
         for problem in &node.problems {
-            tell(Level::Warn, format!("{name}: {problem}"), "check the node's log");
+            report(Level::Warn, format!("{name}: {problem}"), "check the node's log");
         }
         let left_ms = node.certificate_expires_ms.map(|end| end - facts.now.0);
         if left_ms.is_some_and(|left| left < CERTIFICATE_LEFT_MS_MIN) {
             let advice = "certificates renew automatically; search the node's log for 'certificate' and \
                  check its clock";
-            tell(Level::Warn, format!("the certificate of {name} expires soon"), advice);
+            report(Level::Warn, format!("the certificate of {name} expires soon"), advice);
         }
     }
     for problem in &facts.cluster.problems {
-        tell(Level::Warn, problem.clone(), "see kedgectl cluster status");
+        report(Level::Warn, problem.clone(), "see kedgectl cluster status");
     }
 }
 
-fn disk(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
+fn disk(facts: &Facts, report: Report<'_>) {
     if facts.is_disk_low {
         let advice = "free space on the data directory's disk; deleting images still works";
-        tell(Level::Fail, "the disk is nearly full and writes are rejected".to_owned(), advice);
+        report(Level::Fail, "the disk is nearly full and writes are rejected".to_owned(), advice);
     }
 }
 
-fn version(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
+fn version(facts: &Facts, report: Report<'_>) {
     let cluster = &facts.cluster;
     if cluster.level_available > cluster.level {
         let text = format!(
@@ -196,7 +197,11 @@ fn version(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
              version {}",
             cluster.level, cluster.level_available
         );
-        tell(Level::Warn, text, "after verifying the new release, run: kedgectl cluster finalize");
+        report(
+            Level::Warn,
+            text,
+            "after verifying the new release, run: kedgectl cluster finalize",
+        );
     }
     let mut versions: Vec<&str> = cluster
         .nodes
@@ -208,11 +213,11 @@ fn version(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
     versions.dedup();
     if versions.len() > 1 {
         let text = format!("the nodes run different kedge versions: {}", versions.join(", "));
-        tell(Level::Warn, text, "upgrade the remaining nodes");
+        report(Level::Warn, text, "upgrade the remaining nodes");
     }
 }
 
-fn access(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
+fn access(facts: &Facts, report: Report<'_>) {
     if !facts.notice.is_empty() {
         let advice = match facts.is_drill {
             true => "for a production node, restore again without --drill",
@@ -221,25 +226,25 @@ fn access(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
                  configuration file"
             }
         };
-        tell(Level::Warn, facts.notice.clone(), advice);
+        report(Level::Warn, facts.notice.clone(), advice);
     }
 }
 
-fn feeds(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
+fn feeds(facts: &Facts, report: Report<'_>) {
     let offline = "kedgectl feed sync; without internet access, see docs/guides/air-gap.md";
     if !facts.has_data {
         let text = "there is no vulnerability data, so no image can be checked".to_owned();
-        return tell(Level::Fail, text, offline);
+        return report(Level::Fail, text, offline);
     }
     match &facts.oldest_feed {
         Ok(Some(FeedAge { feed, scope, fetched, is_stale: true })) => {
             let days = facts.now.days_since(*fetched);
             let text = format!("vulnerability data for {scope} is {days} days old (feed {feed})");
-            tell(Level::Warn, text, offline);
+            report(Level::Warn, text, offline);
         }
         Ok(_) => {}
         Err(error) => {
-            tell(
+            report(
                 Level::Warn,
                 format!("the age of the vulnerability data is unknown: {error}"),
                 offline,
@@ -248,29 +253,29 @@ fn feeds(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
     }
     let mut old = Vec::new();
     for driver in facts.drivers.iter().filter(|driver| driver.enabled) {
-        let report = facts.reports.iter().find(|report| report.name == driver.name);
-        let Some(report) = report.filter(|report| !report.error.is_empty()) else { continue };
-        let success = report.last_success.unwrap_or_default();
+        let sync = facts.reports.iter().find(|sync| sync.name == driver.name);
+        let Some(sync) = sync.filter(|sync| !sync.error.is_empty()) else { continue };
+        let success = sync.last_success.unwrap_or_default();
         if facts.now.0 - success.0 > FEED_STALE_MS {
-            old.push(format!("{} ({})", driver.name, report.error));
+            old.push(format!("{} ({})", driver.name, sync.error));
         }
     }
     if !old.is_empty() {
-        let more = old.len().saturating_sub(FEEDS_NAMED_MAX);
-        old.truncate(FEEDS_NAMED_MAX);
+        let more = old.len().saturating_sub(LISTED_FEEDS_MAX);
+        old.truncate(LISTED_FEEDS_MAX);
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
         let text = format!(
             "these feeds are failing and have not synced in the last 3 days: {}{more}",
             old.join(", ")
         );
-        tell(Level::Warn, text, offline);
+        report(Level::Warn, text, offline);
     }
 }
 
-fn jobs(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
+fn jobs(facts: &Facts, report: Report<'_>) {
     if facts.parked_count > 0 {
         let text = format!("permanently failed jobs: {}", facts.parked_count);
-        tell(
+        report(
             Level::Warn,
             text,
             "see the causes with 'kedgectl job list --state parked', then run 'kedgectl job \
@@ -279,39 +284,41 @@ fn jobs(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
     }
 }
 
-fn backups(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
-    let standing = match &facts.backups {
-        Ok(standing) => standing,
+fn backups(facts: &Facts, report: Report<'_>) {
+    let destination = match &facts.backups {
+        Ok(destination) => destination,
         Err(error) => {
             let text = format!("the backup destination is unavailable: {error}");
-            return tell(Level::Fail, text, "check work.backups in the configuration file");
+            return report(Level::Fail, text, "check work.backups in the configuration file");
         }
     };
-    if standing.to.is_empty() {
+    if destination.to.is_empty() {
         let text = "scheduled backups are not configured".to_owned();
-        return tell(Level::Warn, text, "set work.backups.to and passphrase_file on all nodes");
+        return report(Level::Warn, text, "set work.backups.to and passphrase_file on all nodes");
     }
     let advice = "run 'kedgectl system backups run' and check the leader's log";
-    if let Some((at, error)) = &standing.failure {
-        tell(Level::Fail, format!("a backup failed at {at}: {error}"), advice);
+    if let Some((at, error)) = &destination.failure {
+        report(Level::Fail, format!("a backup failed at {at}: {error}"), advice);
     }
-    // One may be under way.
-    let late_ms = 2 * i64::from(standing.interval_minutes) * 60_000;
-    // One from a clock that was ahead proves nothing.
-    match standing.kept.iter().rfind(|backup| backup.at <= facts.now) {
+    // Allow two intervals, because a backup may be in progress.
+    let late_ms = 2 * i64::from(destination.interval_minutes) * 60_000;
+    // Ignore backups with a future timestamp, which come from a clock that was ahead.
+    match destination.kept.iter().rfind(|backup| backup.at <= facts.now) {
         Some(newest) if facts.now.0 - newest.at.0 > late_ms => {
-            tell(Level::Fail, format!("the newest backup is from {}", newest.at), advice);
+            report(Level::Fail, format!("the newest backup is from {}", newest.at), advice);
         }
         Some(_) => {}
-        None => tell(Level::Warn, format!("there is no backup in {} yet", standing.to), advice),
+        None => {
+            report(Level::Warn, format!("there is no backup in {} yet", destination.to), advice)
+        }
     }
 }
 
-fn tasks(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
+fn tasks(facts: &Facts, report: Report<'_>) {
     for task in facts.tasks.iter().filter(|task| task.is_here) {
         if let Some(Err(fault)) = task.last.as_ref().map(|run| &run.result) {
             let text = format!("{} failed: {}", task.name, fault.message);
-            tell(
+            report(
                 Level::Warn,
                 text,
                 "the task is retried automatically; check the log if the failure persists",
@@ -320,18 +327,16 @@ fn tasks(facts: &Facts, tell: &mut dyn FnMut(Level, String, &str)) {
     }
 }
 
-/// What is wrong, the worst first, and one line for each check that found nothing.
-///
-/// # Errors
-/// 403, or the state cannot be read.
-pub(crate) async fn diagnosis(cx: &Context, caller: &Identity) -> Result<Vec<Finding>, AppError> {
+/// Runs all checks and returns the findings, most severe first. A check that passes has one `Ok`
+/// finding.
+pub(crate) async fn diagnose(cx: &Context, caller: &Identity) -> Result<Vec<Finding>, AppError> {
     cx.allow_system(caller, Permission::GetClusterStatus)?;
     let statistics = status::statistics(cx).await?;
     let parked = statistics.jobs.iter().filter(|(_, state, _)| *state == JobState::Parked);
-    let backups = tokio::time::timeout(BACKUPS_PATIENCE, cx.system().backups().status());
+    let backups = tokio::time::timeout(BACKUP_STATUS_TIMEOUT, cx.system().backups().status());
     let backups = match backups.await {
-        Ok(standing) => standing.map_err(|fault| fault.message),
-        Err(_) => Err(format!("timed out after {} s", BACKUPS_PATIENCE.as_secs())),
+        Ok(destination) => destination.map_err(|fault| fault.message),
+        Err(_) => Err(format!("timed out after {} s", BACKUP_STATUS_TIMEOUT.as_secs())),
     };
     let facts = Facts {
         now: cx.system().now(),
@@ -346,7 +351,7 @@ pub(crate) async fn diagnosis(cx: &Context, caller: &Identity) -> Result<Vec<Fin
         parked_count: parked.map(|(_, _, count)| count).sum(),
         tasks: cx.system().tasks().status(),
         backups,
-        warnings: warnings::warnings(cx, false).await?,
+        warnings: warnings::load(cx, false).await?,
         api_certificates: early::api_certificates(cx).await,
     };
     let mut findings = run(&facts);
@@ -402,43 +407,58 @@ mod tests {
         }
     }
 
-    pub(super) fn worst(change: impl FnOnce(&mut Facts)) -> Finding {
+    pub(super) fn most_severe(change: impl FnOnce(&mut Facts)) -> Finding {
         let mut facts = healthy();
         change(&mut facts);
         run(&facts).remove(0)
     }
 
     #[test]
-    fn a_healthy_cluster_has_one_line_for_each_check() {
+    fn a_healthy_cluster_has_one_finding_per_check() {
         let findings = run(&healthy());
         assert_eq!(findings.len(), CHECKS.len());
         assert!(findings.iter().all(|finding| finding.level == Level::Ok), "{findings:?}");
     }
 
     #[test]
-    fn the_worst_comes_first_with_a_way_out() {
+    fn the_most_severe_finding_comes_first_and_has_advice() {
         let check = |found: Finding, level: Level, check: &str, text: &str| {
             assert_eq!((found.level, found.check), (level, check), "{found:?}");
             assert!(found.message.contains(text) && !found.advice.is_empty(), "{found:?}");
         };
-        let found = worst(|facts| {
+        let found = most_severe(|facts| {
             facts.cluster.voters_reachable_count = 1;
             facts.parked_count = 2;
         });
         check(found, Level::Fail, "quorum", "1 of 3 voters");
-        let found = worst(|facts| facts.cluster.voters_reachable_count = 2);
+        let found = most_severe(|facts| facts.cluster.voters_reachable_count = 2);
         check(found, Level::Warn, "quorum", "one more node failure");
-        check(worst(|facts| facts.is_disk_low = true), Level::Fail, "disk", "nearly full");
-        check(worst(|facts| facts.has_data = false), Level::Fail, "feeds", "no vulnerability data");
+        check(most_severe(|facts| facts.is_disk_low = true), Level::Fail, "disk", "nearly full");
+        check(
+            most_severe(|facts| facts.has_data = false),
+            Level::Fail,
+            "feeds",
+            "no vulnerability data",
+        );
         let (feed, scope, fetched) = ("osv".to_owned(), "npm".to_owned(), Timestamp(90 * DAY_MS));
         let stale = Ok(Some(FeedAge { feed, scope, fetched, is_stale: true }));
-        check(worst(|facts| facts.oldest_feed = stale), Level::Warn, "feeds", "npm is 10 days old");
-        check(worst(|facts| facts.parked_count = 2), Level::Warn, "jobs", "failed jobs: 2");
-        check(worst(|facts| facts.cluster.level = 7), Level::Warn, "version", "version 7");
-        check(worst(|facts| facts.now.0 += 3 * HOUR_MS), Level::Fail, "backups", "newest backup");
-        let found = worst(|facts| facts.backups = Err("403".to_owned()));
+        check(
+            most_severe(|facts| facts.oldest_feed = stale),
+            Level::Warn,
+            "feeds",
+            "npm is 10 days old",
+        );
+        check(most_severe(|facts| facts.parked_count = 2), Level::Warn, "jobs", "failed jobs: 2");
+        check(most_severe(|facts| facts.cluster.level = 7), Level::Warn, "version", "version 7");
+        check(
+            most_severe(|facts| facts.now.0 += 3 * HOUR_MS),
+            Level::Fail,
+            "backups",
+            "newest backup",
+        );
+        let found = most_severe(|facts| facts.backups = Err("403".to_owned()));
         check(found, Level::Fail, "backups", "403");
-        let found = worst(|facts| facts.backups.as_mut().unwrap().to.clear());
+        let found = most_severe(|facts| facts.backups.as_mut().unwrap().to.clear());
         check(found, Level::Warn, "backups", "backups are not configured");
     }
 }

@@ -1,4 +1,7 @@
-//! Generations of vulnerability data: which is in use, going back, moving them from place to place.
+//! Generations of vulnerability data.
+//!
+//! This module reads and imports generations, also for the feed handlers. `kedge` contains the
+//! handlers that compare, roll back and release them.
 
 pub(crate) mod kedge;
 
@@ -6,36 +9,30 @@ use crate::Context;
 use crate::error::AppError;
 use crate::identity::{Identity, Need};
 use crate::upload::Upload;
-use kedge_model::command::Command;
+use kedge_api::kedge::feeds::FeedGeneration;
 use kedge_model::feed::{DriverReport, FeedState, Generation, Hold};
 use kedge_model::feed_sync::FeedProgress;
 use kedge_model::permission::Permission;
 use kedge_state::row::StateError;
 use kedge_state::{driver, feed};
 
-pub(crate) use kedge_actors::feeds::age::FeedAge;
-pub(crate) use kedge_actors::feeds::difference::DriverDifference;
-
-/// Digits of an id that are enough to name a generation: there are three.
+/// The shortest ID prefix that selects a generation. There are at most three candidates.
 const ID_DIGITS_MIN: usize = 4;
 
-/// Which generation is in use, and which waits.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct FeedStatus {
-    /// In use, and the one before.
-    pub state: FeedState,
-    /// Why no newer one is put to use.
-    pub hold: Option<Hold>,
-    /// Whether a sync waits or runs.
-    pub is_syncing: bool,
-    /// Whether a sync or an import has finished with data.
-    pub has_synced: bool,
-    /// The progress of each feed of the running sync.
-    pub progress: Vec<FeedProgress>,
+struct GenerationState {
+    /// The active and the previous generation.
+    state: FeedState,
+    /// Set while newer generations are held back.
+    hold: Option<Hold>,
+    /// Whether a sync is queued or running.
+    is_syncing: bool,
+    has_synced: bool,
+    progress: Vec<FeedProgress>,
 }
 
-/// Returns true if a sync or an import has finished with data. A running sync activates partial generations
-/// but reports its feeds only at the end. `last_sync` is no evidence, because a failed sync sets it too.
+/// Returns true if a sync or an import has finished with data. A running sync activates partial
+/// generations but reports its feeds only at the end. `last_sync` is not sufficient, because a
+/// failed sync sets it too.
 pub(crate) fn has_synced(state: &FeedState, reports: &[DriverReport]) -> bool {
     let has_success = reports.iter().any(|report| report.last_success.is_some());
     state.active.as_ref().is_some_and(|active| active.imported || has_success)
@@ -48,9 +45,9 @@ pub(crate) fn no_generation() -> AppError {
     )
 }
 
-impl FeedStatus {
-    /// The generation that people name by a word or the first digits of its id.
-    fn named(&self, name: &str) -> Result<&Generation, AppError> {
+impl GenerationState {
+    /// Selects a generation by `active`, `previous`, `waiting` or an ID prefix.
+    fn select(&self, name: &str) -> Result<&Generation, AppError> {
         let waiting = self.hold.as_ref().map(|hold| &hold.waiting);
         let (active, previous) = (self.state.active.as_ref(), self.state.previous.as_ref());
         let found = match name {
@@ -73,27 +70,11 @@ impl FeedStatus {
     }
 }
 
-/// Returns the oldest feed that the account's images need.
-///
-/// # Errors
-/// 403 when the account is not enabled, or when the data cannot be read.
-pub(crate) async fn oldest_feed(
-    cx: &Context,
-    caller: &Identity,
-) -> Result<Option<FeedAge>, AppError> {
-    cx.authorize(caller, &Need::Any)?;
-    Ok(cx.system().estate().oldest_feed(Some(&caller.account)).await?)
-}
-
-/// Which generation is in use, and which waits.
-///
-/// # Errors
-/// 403 when the account is not enabled.
-pub(crate) fn feed_status(cx: &Context, caller: &Identity) -> Result<FeedStatus, AppError> {
+fn read_state(cx: &Context, caller: &Identity) -> Result<GenerationState, AppError> {
     cx.authorize(caller, &Need::Any)?;
     let status = cx.handle().read(|view| {
         let state = feed::state(view)?;
-        Ok::<_, StateError>(FeedStatus {
+        Ok::<_, StateError>(GenerationState {
             has_synced: has_synced(&state, &driver::reports(view)?),
             state,
             hold: feed::hold(view)?,
@@ -105,72 +86,32 @@ pub(crate) fn feed_status(cx: &Context, caller: &Identity) -> Result<FeedStatus,
 }
 
 /// Returns true if a feed sync or an import has finished with data.
-///
-/// # Errors
-/// When the store fails.
 pub(crate) fn has_synced_feeds(cx: &Context) -> Result<bool, AppError> {
     Ok(cx.handle().read(|view| {
         Ok::<_, StateError>(has_synced(&feed::state(view)?, &driver::reports(view)?))
     })?)
 }
 
-/// The generation in use and the one before.
-///
-/// # Errors
-/// 403 when the account is not enabled, 404 when there is none.
-pub(crate) fn feed_generation(
+pub(super) fn api_generation(active: &Generation, previous: Option<&Generation>) -> FeedGeneration {
+    FeedGeneration {
+        id: active.id.clone(),
+        built_at: active.built_at,
+        record_count: active.record_count,
+        size: active.bytes,
+        previous: previous.map(|previous| previous.id.clone()),
+    }
+}
+
+pub(super) fn active_generation(
     cx: &Context,
     caller: &Identity,
-) -> Result<(Generation, Option<Generation>), AppError> {
-    let state = feed_status(cx, caller)?.state;
-    Ok((state.active.ok_or_else(no_generation)?, state.previous))
+) -> Result<FeedGeneration, AppError> {
+    let state = read_state(cx, caller)?.state;
+    Ok(api_generation(&state.active.ok_or_else(no_generation)?, state.previous.as_ref()))
 }
 
-/// Goes back from a generation to the one before, on all nodes, and stays there.
-///
-/// # Errors
-/// 403, 404 when `from` is not in use or there is none before it.
-pub(crate) async fn roll_back_feeds(
-    cx: &Context,
-    caller: &Identity,
-    from: &str,
-) -> Result<FeedStatus, AppError> {
-    cx.allow_system(caller, Permission::UpdateFeeds)?;
-    let from = feed_status(cx, caller)?.named(from)?.id.clone();
-    cx.propose(caller.caller(), Command::RollBackFeeds { from }).await?;
-    feed_status(cx, caller)
-}
-
-/// Puts the newest generation to use, and every later one again.
-///
-/// # Errors
-/// 403, 404 when none waits.
-pub(crate) async fn release_feeds(cx: &Context, caller: &Identity) -> Result<FeedStatus, AppError> {
-    cx.allow_system(caller, Permission::UpdateFeeds)?;
-    cx.propose(caller.caller(), Command::ReleaseFeeds).await?;
-    feed_status(cx, caller)
-}
-
-/// What is different in two generations; answers their ids too.
-///
-/// # Errors
-/// 403 when the account is not enabled, 404 for an unknown one.
-pub(crate) async fn diff_generations(
-    cx: &Context,
-    caller: &Identity,
-    from: &str,
-    to: &str,
-) -> Result<(String, String, Vec<DriverDifference>), AppError> {
-    let status = feed_status(cx, caller)?;
-    let (older, newer) = (status.named(from)?, status.named(to)?);
-    let difference = cx.system().feeds().difference(older, newer).await?;
-    Ok((older.id.clone(), newer.id.clone(), difference))
-}
-
-/// Puts an uploaded generation to use.
-///
-/// # Errors
-/// 400 when it is damaged or older than the one in use (without `force`), 403.
+/// Activates an uploaded generation. Without `force`, it must not be older than the active
+/// generation.
 pub(crate) async fn import_feeds(
     cx: &Context,
     caller: &Identity,
@@ -184,43 +125,6 @@ pub(crate) async fn import_feeds(
     let state = cx.system().feeds().import(caller.caller(), path, force).await?;
     drop(upload);
     Ok(state)
-}
-
-/// Returns the manifest of the active generation.
-///
-/// # Errors
-/// 403 when the account is not enabled, 404 without a generation, 409 for a single file.
-pub(crate) async fn feed_manifest(cx: &Context, caller: &Identity) -> Result<Vec<u8>, AppError> {
-    cx.authorize(caller, &Need::Any)?;
-    cx.system().feeds().manifest().await?.ok_or_else(no_generation)
-}
-
-/// Reads part of a segment.
-///
-/// # Errors
-/// 400 for an invalid digest or range, 403 when the account is not enabled, 404.
-pub(crate) async fn read_feed_segment(
-    cx: &Context,
-    caller: &Identity,
-    digest: &str,
-    offset: u64,
-    length: u64,
-) -> Result<Vec<u8>, AppError> {
-    cx.authorize(caller, &Need::Any)?;
-    let digest = digest.parse().map_err(|error| AppError::invalid(format!("digest: {error}")))?;
-    Ok(cx.system().feeds().read_segment(digest, offset, length).await?)
-}
-
-/// The generation in use as one file.
-///
-/// # Errors
-/// 403 when the account is not enabled, 404 when there is none.
-pub(crate) async fn export_feeds(
-    cx: &Context,
-    caller: &Identity,
-) -> Result<std::fs::File, AppError> {
-    feed_generation(cx, caller)?;
-    cx.system().feeds().export().await?.ok_or_else(no_generation)
 }
 
 #[cfg(test)]

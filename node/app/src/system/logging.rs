@@ -1,7 +1,7 @@
-//! What the nodes write to their logs, while they run, and their newest lines.
+//! Changes the log filter at run time and provides the most recent log lines.
 //!
-//! The log belongs to the process and not to a node in it, so its control is a global that the program sets
-//! when it starts to log.
+//! The log belongs to the process, not to a node in the process. Its control is therefore a global,
+//! which the program sets when it initializes logging.
 
 use crate::Context;
 use crate::access::audit;
@@ -9,7 +9,7 @@ use crate::error::AppError;
 use crate::identity::Identity;
 use crate::system::cluster;
 use crate::system::support;
-use crate::system::support::{Answered, Question};
+use crate::system::support::{NodeQuery, NodeResponse};
 use kedge_model::permission::Permission;
 use kedge_model::tokens::NodeId;
 use serde::{Deserialize, Serialize};
@@ -17,55 +17,53 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Longest time for which another filter may be asked for; without a time it holds until the next start.
-pub(crate) const MINUTES_MAX: u32 = 7 * 24 * 60;
+/// The maximum duration of a temporary filter. A filter without a duration lasts until a restart.
+const MINUTES_MAX: u32 = 7 * 24 * 60;
 
-/// The log of this process.
+/// Controls the log of this process.
 pub trait LogControl: Send + Sync + 'static {
-    /// The filter in force.
+    /// Returns the active filter.
     fn filter(&self) -> String;
-    /// Puts another filter in force; `None` for that of the settings.
+    /// Replaces the filter. `None` restores the configured filter.
     ///
     /// # Errors
-    /// What is wrong with it, and what to do.
+    /// Returns a message with the cause and the fix if the filter is invalid.
     fn set(&self, filter: Option<&str>) -> Result<(), String>;
-    /// The newest lines, as they were written.
+    /// Returns the most recent log lines, unmodified.
     fn newest(&self) -> String;
 }
 
 static CONTROL: OnceLock<Box<dyn LogControl>> = OnceLock::new();
-/// Counts changes, so that the end of an earlier one does not undo a later one.
+/// Counts filter changes, so that the expiry of an earlier change does not undo a later change.
 static CHANGES: AtomicU64 = AtomicU64::new(0);
 
-/// Lets the log be controlled. The first call counts.
+/// Installs the log control. Only the first call has an effect.
 pub fn set_control(control: Box<dyn LogControl>) {
-    // Another one logs already, and its choice stands.
     let _ = CONTROL.set(control);
 }
 
-/// The newest lines of this process; empty when it keeps none.
+/// Returns the most recent log lines, or an empty string if the process retains none.
 pub(crate) fn newest() -> String {
     CONTROL.get().map(|control| control.newest()).unwrap_or_default()
 }
 
-/// The filter of one node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LogFilter {
-    /// In force; empty when the node does not tell.
+    /// The active filter. Empty if the node has no log control.
     pub filter: String,
 }
 
-/// Another filter.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LogChange {
-    /// A level, or directives such as `kedge_actors=debug,info`; `None` for that of the settings.
+    /// A level, or directives such as `kedge_actors=debug,info`. `None` restores the configured
+    /// filter.
     pub filter: Option<String>,
-    /// After so many minutes the one of the settings is back; 0 for the next start.
+    /// The time until the configured filter is restored. With 0, the change lasts until a restart.
     pub minutes: u32,
 }
 
 impl LogChange {
-    /// The subject of the audit record.
+    /// Returns the subject of the audit record.
     fn describe(&self, node: Option<NodeId>) -> String {
         let nodes = node.map_or("all nodes".to_owned(), |node| node.to_string());
         match (&self.filter, self.minutes) {
@@ -76,21 +74,20 @@ impl LogChange {
     }
 }
 
-/// The filter in force here.
 pub(crate) fn current() -> LogFilter {
     LogFilter { filter: CONTROL.get().map(|control| control.filter()).unwrap_or_default() }
 }
 
-/// Changes the filter here.
-pub(crate) fn change(change: &LogChange) -> Result<LogFilter, String> {
+/// Changes the filter of this process.
+pub(crate) fn apply(change: &LogChange) -> Result<LogFilter, String> {
     let control = CONTROL.get().ok_or("the log filter of this process cannot be changed")?;
     control.set(change.filter.as_deref())?;
     let number = CHANGES.fetch_add(1, Ordering::Relaxed) + 1;
     tracing::info!(filter = control.filter(), minutes = change.minutes, "log filter changed");
     if change.filter.is_some() && change.minutes > 0 {
-        let pause = Duration::from_secs(60 * u64::from(change.minutes));
+        let duration = Duration::from_secs(60 * u64::from(change.minutes));
         kedge_task::spawn(async move {
-            tokio::time::sleep(pause).await;
+            tokio::time::sleep(duration).await;
             if CHANGES.load(Ordering::Relaxed) == number && control.set(None).is_ok() {
                 tracing::info!(
                     filter = control.filter(),
@@ -102,13 +99,10 @@ pub(crate) fn change(change: &LogChange) -> Result<LogFilter, String> {
     Ok(current())
 }
 
-/// The filter that gives a service of the contract a level; `None` for the settings' own. All services are
-/// parts of one program here.
-///
-/// # Errors
-/// There is no such service or level.
-pub(crate) fn filter_of_service(service: &str, level: &str) -> Result<Option<String>, AppError> {
-    let parts: &[&str] = match service {
+/// Converts a service and a level of the Anchore API to a filter, or to `None` for the configured
+/// filter. kedge is a single process, so each service maps to a set of log targets.
+pub(crate) fn service_filter(service: &str, level: &str) -> Result<Option<String>, AppError> {
+    let targets: &[&str] = match service {
         "all" => &[],
         "api" => &["kedge_rest", "kedge_app", "kedge_web"],
         "analyzer" => &["kedge_actors::images", "kedge_registry"],
@@ -125,52 +119,38 @@ pub(crate) fn filter_of_service(service: &str, level: &str) -> Result<Option<Str
         "trace" | "debug" | "info" | "error" => level,
         _ => return Err(AppError::invalid(format!("logging_level: unknown level '{level}'"))),
     };
-    if parts.is_empty() {
+    if targets.is_empty() {
         return Ok(Some(level.to_owned()));
     }
-    let directives: Vec<String> = parts.iter().map(|part| format!("{part}={level}")).collect();
+    let directives: Vec<String> =
+        targets.iter().map(|target| format!("{target}={level}")).collect();
     Ok(Some(format!("{},info", directives.join(","))))
 }
 
-/// What each node writes to its log, by node.
-///
-/// # Errors
-/// 403.
-pub(crate) async fn log_filters(
-    cx: &Context,
-    caller: &Identity,
-) -> Result<Vec<Answered<LogFilter>>, AppError> {
-    cx.allow_system(caller, Permission::UpdateLoggingLevel)?;
-    Ok(support::ask(cx, &Question::LogFilter, None).await)
-}
-
-/// Changes what nodes write to their logs: all, or the one that is named by number or name.
-///
-/// # Errors
-/// 400 for a filter that names what does not exist, 403, 404.
+/// Changes the filter of one node, given by ID or name, or of all nodes.
 pub(crate) async fn set_log_filter(
     cx: &Context,
     caller: &Identity,
     node: Option<&str>,
-    wanted: LogChange,
-) -> Result<Vec<Answered<LogFilter>>, AppError> {
+    change: LogChange,
+) -> Result<Vec<NodeResponse<LogFilter>>, AppError> {
     cx.allow_system(caller, Permission::UpdateLoggingLevel)?;
-    if wanted.minutes > MINUTES_MAX {
+    if change.minutes > MINUTES_MAX {
         let text = format!("minutes must be at most {MINUTES_MAX}");
         return Err(AppError::invalid(text));
     }
-    let node = node.map(|name| cluster::existing_node(cx, name)).transpose()?.map(|node| node.id);
-    let subject = wanted.describe(node);
-    let answers = support::ask(cx, &Question::SetLogFilter(wanted), node).await;
-    // A filter that is wrong is wrong everywhere.
-    match answers.iter().all(|answer| answer.result.is_err()) {
+    let node = node.map(|name| cluster::find_node(cx, name)).transpose()?.map(|node| node.id);
+    let subject = change.describe(node);
+    let responses = support::query_nodes(cx, &NodeQuery::SetLogFilter(change), node).await;
+    // An invalid filter fails on every node.
+    match responses.iter().all(|response| response.result.is_err()) {
         true => {
-            let first = answers.into_iter().find_map(|answer| answer.result.err());
+            let first = responses.into_iter().find_map(|response| response.result.err());
             Err(AppError::invalid(first.unwrap_or_else(|| "no node responded".to_owned())))
         }
         false => {
             audit::record_action(cx, caller, &subject).await;
-            Ok(answers)
+            Ok(responses)
         }
     }
 }
@@ -180,8 +160,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn services_of_the_contract_are_parts_of_the_program() {
-        let filter = |service: &str, level: &str| filter_of_service(service, level).unwrap();
+    fn anchore_services_map_to_log_targets() {
+        let filter = |service: &str, level: &str| service_filter(service, level).unwrap();
         assert_eq!(filter("all", "default"), None);
         assert_eq!(filter("all", "warning").as_deref(), Some("warn"));
         assert_eq!(
@@ -189,7 +169,7 @@ mod tests {
             Some("kedge_actors::runtime=error,info")
         );
         for (service, level) in [("all", "loud"), ("nginx", "debug"), ("nginx", "default")] {
-            assert!(filter_of_service(service, level).is_err(), "{service} {level}");
+            assert!(service_filter(service, level).is_err(), "{service} {level}");
         }
     }
 }

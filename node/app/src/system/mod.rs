@@ -1,4 +1,8 @@
 //! The cluster, feeds, jobs, backups, settings and diagnostics.
+//!
+//! `status`, `warnings` and `diagnosis` evaluate the health of the node and the cluster. `support`
+//! serves the diagnosis and the log filters of `logging`, and queries the other nodes for both.
+//! `feeds` syncs vulnerability data, and `generations` controls which version is active.
 
 mod backup;
 mod cluster;
@@ -24,7 +28,7 @@ use std::sync::{Arc, OnceLock};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-/// The latest statistics and the time when they were computed.
+/// The latest statistics and the instant from which their age is measured.
 type CachedStatistics = Option<(Instant, Arc<status::Statistics>)>;
 
 #[derive(Default)]
@@ -32,29 +36,29 @@ pub(crate) struct State {
     draining: AtomicBool,
     probes: probes::Probes,
     /// Locked while the statistics are computed.
-    counted: Arc<Mutex<CachedStatistics>>,
+    statistics: Arc<Mutex<CachedStatistics>>,
     warnings: warnings::Cache,
     metrics: OnceLock<support::MetricsText>,
 }
 
 pub(crate) fn start(cx: &Context) {
-    cx.every(REPORT_INTERVAL, |cx| Box::pin(async { heartbeat::tell_cluster(cx) }));
+    cx.every(REPORT_INTERVAL, |cx| Box::pin(async { heartbeat::publish(cx) }));
     support::start(cx);
 }
 
 pub(crate) fn handlers() -> Vec<Handler> {
     let modules = [
-        backup::kedge::handlers().into_vec(),
-        cluster::kedge::handlers().into_vec(),
+        backup::handlers().into_vec(),
+        cluster::handlers().into_vec(),
         feeds::anchore::handlers().into_vec(),
         feeds::kedge::handlers().into_vec(),
         generations::kedge::handlers().into_vec(),
         jobs::kedge::handlers().into_vec(),
-        parameters::kedge::handlers().into_vec(),
-        settings::anchore::handlers().into_vec(),
-        status::anchore::handlers().into_vec(),
-        support::kedge::handlers().into_vec(),
-        usage::anchore::handlers().into_vec(),
+        parameters::handlers().into_vec(),
+        settings::handlers().into_vec(),
+        status::handlers().into_vec(),
+        support::handlers().into_vec(),
+        usage::handlers().into_vec(),
     ];
     modules.into_iter().flatten().collect()
 }

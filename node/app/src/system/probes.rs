@@ -1,40 +1,36 @@
-//! Who asks whether the node is ready: a load balancer must hear that it is not before the node
-//! closes its connections.
+//! Graceful shutdown. A load balancer must see a failed readiness probe before the node closes its
+//! connections.
 
 use crate::Context;
-use crate::limits::DRAIN_WAIT;
-use crate::limits::PROBER_REMEMBERED;
+use crate::limits::{DRAIN_WAIT, PROBER_REMEMBERED};
 use parking_lot::Mutex;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-/// Remembers the last question.
 #[derive(Debug, Default)]
 pub(crate) struct Probes {
-    last: Mutex<Option<Instant>>,
-    refused: Notify,
+    last_probe_at: Mutex<Option<Instant>>,
+    failed: Notify,
 }
 
 impl Probes {
-    /// Somebody asked and was told.
-    pub(crate) fn answered(&self, ready: bool) {
-        *self.last.lock() = Some(Instant::now());
+    pub(crate) fn record(&self, ready: bool) {
+        *self.last_probe_at.lock() = Some(Instant::now());
         if !ready {
-            self.refused.notify_one();
+            self.failed.notify_one();
         }
     }
 
-    /// Waits until somebody was told that the node is not ready, if anybody asks at all, and not
-    /// longer than `timeout`.
-    pub(crate) async fn refused(&self, timeout: Duration) {
-        let last = *self.last.lock();
+    /// Waits up to `timeout` for a failed probe. Returns immediately if there was no recent probe.
+    async fn wait_for_failure(&self, timeout: Duration) {
+        let last = *self.last_probe_at.lock();
         if last.is_none_or(|last| last.elapsed() > PROBER_REMEMBERED) {
             return;
         }
-        // Over time or told: it goes on either way.
-        let _ = tokio::time::timeout(timeout, self.refused.notified()).await;
+        // The shutdown continues after a timeout too.
+        let _ = tokio::time::timeout(timeout, self.failed.notified()).await;
     }
 }
 
@@ -46,7 +42,7 @@ pub fn drain(cx: &Context) {
 
 /// After [`drain`], waits briefly until a load balancer has seen a failed readiness probe.
 pub async fn drained(cx: &Context) {
-    cx.monitoring.probes.refused(DRAIN_WAIT).await;
+    cx.monitoring.probes.wait_for_failure(DRAIN_WAIT).await;
     cx.runtime.stop().await;
 }
 
@@ -59,30 +55,30 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn nobody_is_waited_for_who_does_not_ask() {
-        let (probes, begun) = (Probes::default(), Instant::now());
-        probes.refused(Duration::from_secs(5)).await;
-        probes.answered(true);
+    async fn does_not_wait_without_a_recent_probe() {
+        let (probes, start) = (Probes::default(), Instant::now());
+        probes.wait_for_failure(Duration::from_secs(5)).await;
+        probes.record(true);
         tokio::time::advance(PROBER_REMEMBERED * 2).await;
         let later = Instant::now();
-        probes.refused(Duration::from_secs(5)).await;
-        assert_eq!((begun.elapsed(), later.elapsed()), (PROBER_REMEMBERED * 2, Duration::ZERO));
+        probes.wait_for_failure(Duration::from_secs(5)).await;
+        assert_eq!((start.elapsed(), later.elapsed()), (PROBER_REMEMBERED * 2, Duration::ZERO));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_prober_is_told_or_given_up() {
+    async fn waits_for_a_failed_probe_or_the_timeout() {
         let probes = Probes::default();
-        probes.answered(true);
-        let begun = Instant::now();
-        let told = probes.refused(Duration::from_secs(5));
+        probes.record(true);
+        let start = Instant::now();
+        let waiter = probes.wait_for_failure(Duration::from_secs(5));
         let prober = async {
             tokio::time::sleep(Duration::from_secs(2)).await;
-            probes.answered(false);
+            probes.record(false);
         };
-        tokio::join!(told, prober);
-        assert_eq!(begun.elapsed(), Duration::from_secs(2));
-        probes.answered(true);
-        probes.refused(Duration::from_secs(5)).await;
-        assert_eq!(begun.elapsed(), Duration::from_secs(7));
+        tokio::join!(waiter, prober);
+        assert_eq!(start.elapsed(), Duration::from_secs(2));
+        probes.record(true);
+        probes.wait_for_failure(Duration::from_secs(5)).await;
+        assert_eq!(start.elapsed(), Duration::from_secs(7));
     }
 }

@@ -1,92 +1,101 @@
-//! What people need who look for a fault: questions to all nodes, and everything they answer in one file.
+//! Troubleshooting: the diagnosis, log filters, support bundles and the node queries behind them.
 //!
-//! A node writes its answer as text and takes out what looks like a secret (`redact`) before it leaves the
-//! process. Settings, logs and metrics hold none; this is for what a library may log when it is asked to.
+//! For a support bundle, `report` collects each node's files and `subject` adds the records of one
+//! scan or job. `page` renders the index page, and `bundle` writes the ZIP archive.
+//!
+//! Each node passes its files through `redact` before they leave the process. kedge's own settings,
+//! logs and metrics contain no secrets, but a library may log them at a verbose level.
 
 mod bundle;
-pub(crate) mod kedge;
 mod page;
 mod redact;
 mod report;
 mod subject;
 
-pub(crate) use subject::Subject;
-
 use crate::Context;
+use crate::blocking;
 use crate::context::WeakContext;
 use crate::error::AppError;
+use crate::handler::{Handlers, Response};
 use crate::identity::Identity;
-use crate::system::diagnosis;
-use crate::system::logging::{self, LogChange};
+use crate::system::diagnosis::{self, Finding, Level};
+use crate::system::logging::{self, LogChange, LogFilter};
 use futures::future::BoxFuture;
+use http::header::{CACHE_CONTROL, CONTENT_DISPOSITION};
+use kedge_api::kedge::support as api;
+use kedge_api::kedge::support::{
+    GetDiagnosis, GetLogFilters, GetSupportBundle, Operations, SetLogFilter,
+};
 use kedge_cluster::{NodeId, NodeQueryHandler};
 use kedge_model::permission::Permission;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use subject::Subject;
 
-/// What one node asks another for an operator. As JSON, so that programs of two versions understand each
-/// other.
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(get_diagnosis)
+        .add(get_support_bundle)
+        .add(get_log_filters)
+        .add(set_log_filter)
+}
+
+/// A request from one node to another. It is encoded as JSON for compatibility between releases.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Question {
-    /// What is its log filter?
+pub(crate) enum NodeQuery {
     LogFilter,
-    /// Use this one.
     SetLogFilter(LogChange),
-    /// Everything for a support bundle.
+    /// Requests the node's files for a support bundle.
     Report,
-    /// When does the certificate of its REST API expire?
+    /// Requests the expiry of the node's REST API certificate.
     ApiCertificate,
 }
 
-/// What one node answered, or why it did not.
+/// One node's response to a query, or the reason why the query failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Answered<T> {
-    /// The node.
+pub(crate) struct NodeResponse<T> {
     pub node: NodeId,
-    /// Its name.
     pub name: String,
-    /// The answer.
     pub result: Result<T, String>,
 }
 
-/// Files with their names.
+/// File names and contents.
 pub(crate) type Files = Vec<(String, String)>;
 
-/// Makes the metrics as text; set by whoever counts requests.
+/// Renders the metrics as text. The layer that counts requests provides this function.
 pub type MetricsText = Box<dyn Fn(Context) -> BoxFuture<'static, String> + Send + Sync>;
 
-/// Answers other nodes as long as the use cases are there.
-struct Peers(WeakContext);
+/// Serves queries from other nodes until the context is dropped.
+struct QueryHandler(WeakContext);
 
-impl NodeQueryHandler for Peers {
-    fn answer(&self, question: Vec<u8>) -> BoxFuture<'static, Result<Vec<u8>, String>> {
+impl NodeQueryHandler for QueryHandler {
+    fn answer(&self, query: Vec<u8>) -> BoxFuture<'static, Result<Vec<u8>, String>> {
         let cx = self.0.upgrade();
         Box::pin(async move {
             let cx = cx.ok_or("the node is stopping")?;
-            let question = serde_json::from_slice(&question);
-            let question =
-                question.map_err(|_| "the node's release does not support this request")?;
-            answer(&cx, &question).await
+            let query = serde_json::from_slice(&query);
+            let query = query.map_err(|_| "the node's release does not support this request")?;
+            run_query(&cx, &query).await
         })
     }
 }
 
-/// Lets other nodes ask this one.
+/// Starts serving queries from other nodes.
 pub(crate) fn start(cx: &Context) {
-    cx.system().handle().set_answers(Box::new(Peers(cx.downgrade())));
+    cx.system().handle().set_answers(Box::new(QueryHandler(cx.downgrade())));
 }
 
-fn encoded(answer: &impl Serialize) -> Result<Vec<u8>, String> {
-    serde_json::to_vec(answer).map_err(|error| error.to_string())
+fn encode(value: &impl Serialize) -> Result<Vec<u8>, String> {
+    serde_json::to_vec(value).map_err(|error| error.to_string())
 }
 
-/// Gives support bundles the metrics. The first call counts.
+/// Sets the function that renders the metrics. Only the first call has an effect.
 pub fn set_metrics(cx: &Context, metrics: MetricsText) {
     let _ = cx.monitoring.metrics.set(metrics);
 }
 
-/// Scrapes this node's metrics. The text is empty until [`Context::set_metrics`] is called.
+/// Scrapes this node's metrics. The text is empty until `set_metrics` is called.
 pub(crate) async fn metrics_text(cx: &Context) -> String {
     match cx.monitoring.metrics.get() {
         Some(metrics) => metrics(cx.clone()).await,
@@ -94,68 +103,116 @@ pub(crate) async fn metrics_text(cx: &Context) -> String {
     }
 }
 
-async fn answer(cx: &Context, question: &Question) -> Result<Vec<u8>, String> {
-    match question {
-        Question::LogFilter => encoded(&logging::current()),
-        Question::SetLogFilter(change) => encoded(&logging::change(change)?),
-        Question::ApiCertificate => encoded(&cx.options().api_certificate.expires_ms()),
-        Question::Report => encoded(&report::own_files(cx).await),
+async fn run_query(cx: &Context, query: &NodeQuery) -> Result<Vec<u8>, String> {
+    match query {
+        NodeQuery::LogFilter => encode(&logging::current()),
+        NodeQuery::SetLogFilter(change) => encode(&logging::apply(change)?),
+        NodeQuery::ApiCertificate => encode(&cx.options().api_certificate.expires_ms()),
+        NodeQuery::Report => encode(&report::node_files(cx).await),
     }
 }
 
-/// Asks every node, or one, this one with them.
-pub(crate) async fn ask<T: DeserializeOwned>(
+/// Sends a query to the node `only`, or to all nodes including this node.
+pub(crate) async fn query_nodes<T: DeserializeOwned>(
     cx: &Context,
-    question: &Question,
+    query: &NodeQuery,
     only: Option<NodeId>,
-) -> Vec<Answered<T>> {
-    let own = cx.system().node();
+) -> Vec<NodeResponse<T>> {
+    let local_id = cx.system().node();
     let nodes = cx.handle().cluster_status().nodes;
-    let wanted = nodes.into_iter().filter(|node| only.is_none_or(|only| only == node.id));
-    let asked = wanted.map(|node| async move {
-        let answer = match (node.id == own, encoded(question)) {
-            (true, _) => answer(cx, question).await,
-            (false, Ok(question)) => cx.handle().query_node(node.id, question).await,
+    let selected = nodes.into_iter().filter(|node| only.is_none_or(|only| only == node.id));
+    let queries = selected.map(|node| async move {
+        let response = match (node.id == local_id, encode(query)) {
+            (true, _) => run_query(cx, query).await,
+            (false, Ok(query)) => cx.handle().query_node(node.id, query).await,
             (false, Err(error)) => Err(error),
         };
-        let read = |bytes: Vec<u8>| {
+        let decode = |bytes: Vec<u8>| {
             serde_json::from_slice(&bytes)
                 .map_err(|_| "the node returned an unexpected response".to_owned())
         };
-        Answered { node: node.id, name: node.name, result: answer.and_then(read) }
+        NodeResponse { node: node.id, name: node.name, result: response.and_then(decode) }
     });
-    futures::future::join_all(asked).await
+    futures::future::join_all(queries).await
 }
 
-/// A ZIP archive for whoever helps: all nodes' settings, logs, metrics and states, with a page that shows
-/// them without a network. Nodes that do not answer are named in it. With a subject, it also has that
-/// one's records and lines of log.
-///
-/// # Errors
-/// 403, 404 for a job that is not there.
-pub(crate) async fn support_bundle(
+fn api_finding(finding: Finding) -> api::Finding {
+    let level = match finding.level {
+        Level::Fail => api::FindingLevel::Fail,
+        Level::Warn => api::FindingLevel::Warn,
+        Level::Ok => api::FindingLevel::Ok,
+    };
+    let Finding { check, message, advice, .. } = finding;
+    api::Finding { level, check: check.to_owned(), message, advice }
+}
+
+async fn get_diagnosis(
     cx: &Context,
     caller: &Identity,
-    subject: Option<Subject>,
-) -> Result<Vec<u8>, AppError> {
+    _: GetDiagnosis,
+) -> Result<api::Diagnosis, AppError> {
+    let findings = diagnosis::diagnose(cx, caller).await?;
+    Ok(api::Diagnosis { findings: findings.into_iter().map(api_finding).collect() })
+}
+
+async fn get_support_bundle(
+    cx: &Context,
+    caller: &Identity,
+    GetSupportBundle { query }: GetSupportBundle,
+) -> Result<Response, AppError> {
+    let api::SupportBundleQuery { scan, job } = query;
+    let subject = Subject::parse(scan.as_deref(), job.as_deref())?;
     cx.allow_system(caller, Permission::ManageCluster)?;
     let records = match subject {
-        Some(subject) => Some(subject::subject_records(cx, subject).await?),
+        Some(subject) => Some(subject::read_records(cx, subject).await?),
         None => None,
     };
-    let findings = diagnosis::diagnosis(cx, caller).await?;
+    let findings = diagnosis::diagnose(cx, caller).await?;
     let mut shared = report::shared_files(cx, &findings);
-    let mut nodes = ask::<Files>(cx, &Question::Report, None).await;
+    let mut nodes = query_nodes::<Files>(cx, &NodeQuery::Report, None).await;
     tracing::info!(user = caller.user, nodes = nodes.len(), "support bundle created");
-    let made_at = cx.system().now();
-    let written = crate::blocking(move || {
+    let created_at = cx.system().now();
+    let written = blocking(move || {
         let about = records.map(|records| {
             records.add_logs(&mut nodes);
             records.text()
         });
-        let page = page::write(made_at, about.as_deref(), &findings, &nodes);
+        let page = page::write(created_at, about.as_deref(), &findings, &nodes);
         shared.extend(about.map(|text| (subject::RECORDS_FILE.to_owned(), text)));
         bundle::write(&page, &shared, &nodes)
     });
-    written.await?
+    let bundle = written.await??;
+    Ok(Response::bytes("application/zip", bundle)
+        .with_header(CONTENT_DISPOSITION, "attachment; filename=\"kedge-support.zip\"")
+        .with_header(CACHE_CONTROL, "no-store"))
+}
+
+fn api_filters(responses: Vec<NodeResponse<LogFilter>>) -> api::LogFilterList {
+    let node_filter = |response: NodeResponse<LogFilter>| {
+        let (filter, error) = match response.result {
+            Ok(log) => (Some(log.filter), None),
+            Err(error) => (None, Some(error)),
+        };
+        api::NodeLogFilter { node: response.node.to_string(), name: response.name, filter, error }
+    };
+    api::LogFilterList { nodes: responses.into_iter().map(node_filter).collect() }
+}
+
+async fn get_log_filters(
+    cx: &Context,
+    caller: &Identity,
+    _: GetLogFilters,
+) -> Result<api::LogFilterList, AppError> {
+    cx.allow_system(caller, Permission::UpdateLoggingLevel)?;
+    Ok(api_filters(query_nodes(cx, &NodeQuery::LogFilter, None).await))
+}
+
+async fn set_log_filter(
+    cx: &Context,
+    caller: &Identity,
+    SetLogFilter { body }: SetLogFilter,
+) -> Result<api::LogFilterList, AppError> {
+    let api::LogFilterRequest { filter, minutes, node } = body;
+    let change = LogChange { filter, minutes: minutes.unwrap_or_default() };
+    logging::set_log_filter(cx, caller, node.as_deref(), change).await.map(api_filters)
 }

@@ -1,10 +1,14 @@
-//! Object counts, for one account or for all.
-
-pub(crate) mod anchore;
+//! Object counts, resource limits, deployment history and entitlements.
 
 use crate::Context;
 use crate::error::AppError;
+use crate::handler::{Handlers, Response};
 use crate::identity::{Identity, Need};
+use kedge_api::anchore::usage::{
+    AnchorectlQuery, DeploymentHistory, DeploymentHistoryList, Feature, FeatureList, GetAnchorectl,
+    GetDeploymentHistory, GetResourceLimits, GetStigEntitlement, GetSystemStatistics, Operations,
+    SystemResourceLimit, SystemResourceLimitsList, SystemStatistics, SystemStatisticsList,
+};
 use kedge_artifact::time::Timestamp;
 use kedge_model::image::AnalysisState;
 use kedge_model::permission::Permission;
@@ -12,41 +16,30 @@ use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
 use kedge_state::{account, image, inventory, policy, report, source, user, version};
 
-/// How much there is.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Usage {
-    /// Accounts.
-    pub accounts: u64,
-    /// Users.
-    pub users: u64,
-    /// Images.
-    pub images: u64,
-    /// Images with a result.
-    pub analyzed_images: u64,
-    /// Policies.
-    pub policies: u64,
-    /// Source repositories.
-    pub sources: u64,
-    /// Saved reports.
-    pub reports: u64,
-    /// Containers that run, by the reports of agents.
-    pub containers: u64,
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(get_system_statistics)
+        .add(get_resource_limits)
+        .add(get_deployment_history)
+        .add(get_stig_entitlement)
+        .add(get_anchorectl)
 }
 
-/// When a version of the cluster began to hold.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Installed {
-    /// The version.
-    pub level: u32,
-    /// Since when.
-    pub at: Timestamp,
+#[derive(Default)]
+struct Usage {
+    accounts: u64,
+    users: u64,
+    images: u64,
+    analyzed_images: u64,
+    policies: u64,
+    sources: u64,
+    reports: u64,
+    /// Running containers, as reported by agents.
+    containers: u64,
 }
 
-/// Counts all accounts for members of `admin`, and the account of the request for other callers.
-///
-/// # Errors
-/// 403 when the account is not enabled.
-pub(crate) async fn usage(cx: &Context, caller: &Identity) -> Result<Usage, AppError> {
+/// Counts all accounts' objects for members of `admin`, and otherwise the request's account only.
+async fn count_usage(cx: &Context, caller: &Identity) -> Result<Usage, AppError> {
     cx.authorize(caller, &Need::Any)?;
     let only = (!caller.reaches_all_accounts()).then(|| caller.account.clone());
     cx.read_blocking(move |handle| {
@@ -76,26 +69,92 @@ pub(crate) async fn usage(cx: &Context, caller: &Identity) -> Result<Usage, AppE
     .await
 }
 
-/// The same, for who decides about limits.
-///
-/// # Errors
-/// 403.
-pub(crate) async fn limited_usage(cx: &Context, caller: &Identity) -> Result<Usage, AppError> {
-    cx.allow_system(caller, Permission::GetSystemConfig)?;
-    usage(cx, caller).await
+async fn get_system_statistics(
+    cx: &Context,
+    caller: &Identity,
+    _: GetSystemStatistics,
+) -> Result<SystemStatisticsList, AppError> {
+    let Usage { accounts, users, images, analyzed_images, policies, sources, reports, containers } =
+        count_usage(cx, caller).await?;
+    let items = [
+        ("account_inventory", "Accounts", accounts),
+        ("user_inventory", "Users", users),
+        ("image_inventory", "Images", images),
+        ("image_analysis", "Images with a finished analysis", analyzed_images),
+        ("policy_inventory", "Policies", policies),
+        ("source_inventory", "Source repositories", sources),
+        ("report_inventory", "Saved reports", reports),
+        ("kubernetes_container_inventory", "Running containers, including ECS", containers),
+    ];
+    let statistic = |(name, description, value): (&str, &str, u64)| SystemStatistics {
+        name: name.to_owned(),
+        description: description.to_owned(),
+        value_type: "count".to_owned(),
+        value,
+    };
+    Ok(SystemStatisticsList { items: items.into_iter().map(statistic).collect() })
 }
 
-/// When the cluster was founded, and when its version was last raised; the newest first.
-///
-/// # Errors
-/// 403 when the account is not enabled.
-pub(crate) fn installations(cx: &Context, caller: &Identity) -> Result<Vec<Installed>, AppError> {
+async fn get_resource_limits(
+    cx: &Context,
+    caller: &Identity,
+    _: GetResourceLimits,
+) -> Result<SystemResourceLimitsList, AppError> {
+    cx.allow_system(caller, Permission::GetSystemConfig)?;
+    let usage = count_usage(cx, caller).await?;
+    let items = [
+        ("sbom_inventory", usage.images + usage.sources),
+        ("report_inventory", usage.reports),
+        ("account_inventory", usage.accounts),
+        ("user_inventory", usage.users),
+    ];
+    let limit = |(name, current_value): (&str, u64)| SystemResourceLimit {
+        name: name.to_owned(),
+        current_value,
+        limit_exceeded: false,
+    };
+    Ok(SystemResourceLimitsList { items: items.into_iter().map(limit).collect() })
+}
+
+/// Returns the latest change of the cluster version, followed by the creation of the cluster.
+async fn get_deployment_history(
+    cx: &Context,
+    caller: &Identity,
+    _: GetDeploymentHistory,
+) -> Result<DeploymentHistoryList, AppError> {
     cx.authorize(caller, &Need::Any)?;
-    let (version, founded) = cx.handle().read(|view| {
+    let (version, admin_account) = cx.handle().read(|view| {
         let first = account::get(view, AccountName::admin())?;
         Ok::<_, StateError>((version::version(view)?, first))
     })?;
-    let raised = version.map(|version| Installed { level: version.level, at: version.since });
-    let founded = founded.map(|account| Installed { level: 1, at: account.created_at });
-    Ok(raised.into_iter().chain(founded).collect())
+    let deployment = |level: u32, created_at: Timestamp| DeploymentHistory {
+        deployment_id: format!("level-{level}"),
+        to_database_version: level.to_string(),
+        outcome: "success".to_owned(),
+        created_at,
+    };
+    let upgrade = version.map(|version| deployment(version.level, version.since));
+    let creation = admin_account.map(|account| deployment(1, account.created_at));
+    Ok(DeploymentHistoryList { items: upgrade.into_iter().chain(creation).collect() })
+}
+
+async fn get_stig_entitlement(
+    _: &Context,
+    _: &Identity,
+    _: GetStigEntitlement,
+) -> Result<FeatureList, AppError> {
+    // kedge stores and evaluates STIG results. Other tools produce them in running containers.
+    let items = [("static_stig", true), ("runtime_stig", false)];
+    let feature = |(name, enabled): (&str, bool)| Feature { name: name.to_owned(), enabled };
+    Ok(FeatureList { items: items.into_iter().map(feature).collect() })
+}
+
+async fn get_anchorectl(
+    _: &Context,
+    _: &Identity,
+    GetAnchorectl { query }: GetAnchorectl,
+) -> Result<Response, AppError> {
+    let AnchorectlQuery { operating_system: _, architecture: _ } = query;
+    let text = "anchorectl is not distributed with kedge; use kedgectl instead";
+    Err(AppError::not_found("program_not_found", text))
 }

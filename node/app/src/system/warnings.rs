@@ -30,7 +30,7 @@ impl ServedCertificate {
         *self.0.lock() = Some(expires_ms);
     }
 
-    /// The expiry; `None` without TLS.
+    /// Returns the expiry, or `None` without TLS.
     #[must_use]
     pub fn expires_ms(&self) -> Option<i64> {
         *self.0.lock()
@@ -46,7 +46,6 @@ impl PartialEq for ServedCertificate {
 
 impl Eq for ServedCertificate {}
 
-/// What a certificate is used for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CertificateKind {
     /// TLS of a node's REST API.
@@ -60,10 +59,9 @@ pub enum CertificateKind {
 }
 
 impl CertificateKind {
-    /// All kinds.
     pub const ALL: [Self; 4] = [Self::Api, Self::ClusterCa, Self::IdentityProvider, Self::Registry];
 
-    /// The metric label.
+    /// Returns the metric label.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -78,11 +76,10 @@ impl CertificateKind {
 /// A certificate, or a bundle of certificates.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Certificate {
-    /// What it is used for.
     pub kind: CertificateKind,
-    /// Names it in a message.
+    /// The description of the certificate in messages.
     pub name: String,
-    /// When it expires; `None` if it cannot be parsed.
+    /// `None` if the certificate cannot be parsed.
     pub expires_at: Option<Timestamp>,
 }
 
@@ -99,31 +96,31 @@ pub struct Warnings {
     pub clock_ahead_ms: i64,
 }
 
-/// The last warnings and when they were collected. Held while they are collected.
+/// The latest warnings and their collection time. Locked during a collection.
 pub(crate) type Cache = tokio::sync::Mutex<Option<(Instant, Arc<Warnings>)>>;
 
 /// Returns true if `at` is in the past or at most [`EXPIRY_WARNING_DAYS`] away.
-pub(crate) fn is_near(at: Timestamp, now: Timestamp) -> bool {
+pub(crate) fn expires_soon(at: Timestamp, now: Timestamp) -> bool {
     at <= now.plus_ms(EXPIRY_WARNING_DAYS * DAY_MS)
 }
 
-/// The next expiry in a bundle. Expired certificates count only if no valid one is left, because
-/// bundles keep them after a rotation. `None` if a certificate cannot be parsed.
+/// Returns the next expiry in a bundle, or `None` if a certificate cannot be parsed. Bundles keep
+/// expired certificates after a rotation, so these count only if no valid certificate is left.
 fn next_expiry(bundle: Vec<Option<i64>>, now: Timestamp) -> Option<Timestamp> {
     let all: Vec<i64> = bundle.into_iter().collect::<Option<_>>()?;
     let next = all.iter().filter(|at| **at > now.0).min();
     next.or(all.iter().max()).copied().map(Timestamp)
 }
 
-/// The warnings, at most [`WARNINGS_REUSED`] old.
+/// Returns warnings that are at most [`WARNINGS_REUSED`] old.
 ///
 /// # Errors
-/// When the state cannot be read.
+/// Fails if the state cannot be read.
 pub async fn recent_warnings(cx: &Context) -> Result<Arc<Warnings>, AppError> {
-    warnings(cx, true).await
+    load(cx, true).await
 }
 
-pub(crate) async fn warnings(cx: &Context, may_reuse: bool) -> Result<Arc<Warnings>, AppError> {
+pub(crate) async fn load(cx: &Context, may_reuse: bool) -> Result<Arc<Warnings>, AppError> {
     let mut cache = cx.monitoring.warnings.lock().await;
     let recent = cache.as_ref().filter(|(at, _)| may_reuse && at.elapsed() < WARNINGS_REUSED);
     if let Some((_, warnings)) = recent {
@@ -163,10 +160,10 @@ fn expiring_keys(
     let mut found = Vec::new();
     for user in handle.read(|view| user::users(view, account))? {
         for (key, _) in handle.read(|view| key::of_user(view, &user.name))? {
-            // A key that was created for less than a day, such as for one build, is meant to expire.
+            // A key that is valid for less than a day, such as for one build, is meant to expire.
             let is_temporary = key.expires_at < key.created_at.plus_ms(DAY_MS);
             let is_active = !key.is_revoked && key.expires_at > now;
-            if is_active && !is_temporary && is_near(key.expires_at, now) {
+            if is_active && !is_temporary && expires_soon(key.expires_at, now) {
                 found.push((key.expires_at, format!("{} of user {}", key.name, key.user)));
             }
         }

@@ -1,31 +1,30 @@
-//! Checks of the early warnings; see [`crate::system::warnings`].
+//! Checks that turn the early warnings of [`crate::system::warnings`] into findings.
 
-use super::{DAY_MS, Facts, Level};
+use super::{DAY_MS, Facts, Level, Report};
 use crate::Context;
 use crate::limits::{DEAD_LETTER_WARNING_DAYS, EXPIRY_WARNING_DAYS};
 use crate::system::support;
-use crate::system::support::{Answered, Question};
-use crate::system::warnings::{Certificate, CertificateKind, is_near};
+use crate::system::support::{NodeQuery, NodeResponse};
+use crate::system::warnings::{Certificate, CertificateKind, expires_soon};
 use kedge_artifact::time::Timestamp;
 
-/// Keys or accounts that one finding names.
-const NAMED_MAX: usize = 5;
+/// The maximum number of keys or accounts that a finding lists.
+const LISTED_NAMES_MAX: usize = 5;
 
-type Report<'a> = &'a mut dyn FnMut(Level, String, &str);
-
-/// Queries the reachable nodes; the check `nodes` reports the others.
-pub(super) async fn api_certificates(cx: &Context) -> Vec<Answered<Option<i64>>> {
-    let (own, question) = (cx.system().node(), Question::ApiCertificate);
+/// Queries only the reachable nodes, because the `nodes` check reports the others.
+pub(super) async fn api_certificates(cx: &Context) -> Vec<NodeResponse<Option<i64>>> {
+    let (local_id, query) = (cx.system().node(), NodeQuery::ApiCertificate);
     let nodes = cx.handle().cluster_status().nodes;
-    let reachable = nodes.iter().filter(|node| node.reachable || node.id == own);
-    let asked: Vec<_> = reachable.map(|node| support::ask(cx, &question, Some(node.id))).collect();
-    futures::future::join_all(asked).await.into_iter().flatten().collect()
+    let reachable = nodes.iter().filter(|node| node.reachable || node.id == local_id);
+    let queries: Vec<_> =
+        reachable.map(|node| support::query_nodes(cx, &query, Some(node.id))).collect();
+    futures::future::join_all(queries).await.into_iter().flatten().collect()
 }
 
 /// Joins the first names and counts the rest.
-fn listed(names: impl ExactSizeIterator<Item = String>) -> String {
-    let more = names.len().saturating_sub(NAMED_MAX);
-    let first = names.take(NAMED_MAX).collect::<Vec<_>>().join(", ");
+fn join_names(names: impl ExactSizeIterator<Item = String>) -> String {
+    let more = names.len().saturating_sub(LISTED_NAMES_MAX);
+    let first = names.take(LISTED_NAMES_MAX).collect::<Vec<_>>().join(", ");
     if more > 0 { format!("{first} and {more} more") } else { first }
 }
 
@@ -44,7 +43,7 @@ pub(super) fn clock(facts: &Facts, report: Report<'_>) {
 }
 
 pub(super) fn certificates(facts: &Facts, report: Report<'_>) {
-    for Answered { name, result, .. } in &facts.api_certificates {
+    for NodeResponse { name, result, .. } in &facts.api_certificates {
         let name = format!("the TLS certificate of node {name}");
         match result {
             Ok(None) => {}
@@ -78,7 +77,7 @@ fn certificate(certificate: &Certificate, now: Timestamp, report: Report<'_>) {
     match *expires_at {
         None => report(Level::Warn, format!("{name} cannot be parsed"), advice),
         Some(at) if at <= now => report(expired, format!("{name} expired at {at}"), advice),
-        Some(at) if is_near(at, now) => {
+        Some(at) if expires_soon(at, now) => {
             let days = (at.0 - now.0) / DAY_MS;
             let unit = if days == 1 { "day" } else { "days" };
             report(Level::Warn, format!("{name} expires in {days} {unit}, at {at}"), advice);
@@ -90,7 +89,7 @@ fn certificate(certificate: &Certificate, now: Timestamp, report: Report<'_>) {
 pub(super) fn keys(facts: &Facts, report: Report<'_>) {
     let keys = &facts.warnings.expiring_keys;
     if !keys.is_empty() {
-        let names = listed(keys.iter().map(|(at, name)| format!("{name} ({at})")));
+        let names = join_names(keys.iter().map(|(at, name)| format!("{name} ({at})")));
         let text = format!("these API keys expire within {EXPIRY_WARNING_DAYS} days: {names}");
         report(Level::Warn, text, "create replacement keys, then revoke the old ones");
     }
@@ -99,7 +98,8 @@ pub(super) fn keys(facts: &Facts, report: Report<'_>) {
 pub(super) fn notifications(facts: &Facts, report: Report<'_>) {
     let dead = &facts.warnings.dead_letters;
     if !dead.is_empty() {
-        let counts = listed(dead.iter().map(|(account, count)| format!("{count} in {account}")));
+        let counts =
+            join_names(dead.iter().map(|(account, count)| format!("{count} in {account}")));
         let text = format!(
             "notifications were dead-lettered in the last {DEAD_LETTER_WARNING_DAYS} days: {counts}"
         );
@@ -111,17 +111,17 @@ pub(super) fn notifications(facts: &Facts, report: Report<'_>) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::worst;
+    use super::super::tests::most_severe;
     use super::*;
     use kedge_cluster::NodeId;
 
     #[test]
     fn a_certificate_is_reported_from_30_days_before_it_expires() {
         let with = |result: Result<i64, &str>| {
-            worst(|facts| {
+            most_severe(|facts| {
                 let result = result.map(|days| Some(facts.now.0 + days * DAY_MS));
                 let (name, result) = ("one".to_owned(), result.map_err(str::to_owned));
-                facts.api_certificates = vec![Answered { node: NodeId(1), name, result }];
+                facts.api_certificates = vec![NodeResponse { node: NodeId(1), name, result }];
             })
         };
         let levels = [31, 30, 0].map(|days| with(Ok(days)).level);

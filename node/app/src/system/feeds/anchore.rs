@@ -1,22 +1,24 @@
-//! Vulnerability data: the contract's datasets, our drivers and generations, upload and download.
+//! Feeds as datasets of the Anchore API.
 
 use crate::Context;
 use crate::error::AppError;
 use crate::handler::{Handlers, Request, unknown};
 use crate::identity::Identity;
-use crate::system::feeds;
-use crate::system::feeds::{Dataset, FeedView, Group, Missing, SyncOutcome};
+use crate::system::feeds::{Dataset, DatasetStatus, Group, list_datasets, sync_feeds};
 use crate::system::generations;
 use crate::upload;
 use crate::upload::Upload;
 use kedge_api::anchore::feeds::{
-    DATASETS, FailedDriver, FeedDataRecord, FeedGroupMetadata, FeedMetadata, FeedVersionQuery,
-    GetSystemFeed, GetSystemFeeds, Operations, PostSystemFeeds, SyncFeedsQuery, SyncFeedsResponse,
+    DATASETS, FeedDataRecord, FeedGroupMetadata, FeedMetadata, FeedVersionQuery, GetSystemFeed,
+    GetSystemFeeds, Operations, PostSystemFeeds, SyncFeedsQuery, SyncFeedsResponse,
     ToggleFeedEnabled, ToggleFeedQuery, UploadFeedQuery, UploadSystemFeed,
 };
 use kedge_artifact::time::Timestamp;
+use kedge_model::command::{Command, PutDriver};
+use kedge_model::permission::Permission;
+use kedge_state::driver;
 
-/// Version of the format of generations, as the datasets tell it.
+/// The generation format version that the datasets report.
 const DATA_VERSION: &str = "1";
 
 pub(crate) fn handlers() -> Handlers<Operations> {
@@ -28,7 +30,7 @@ pub(crate) fn handlers() -> Handlers<Operations> {
         .add_http(upload_system_feed)
 }
 
-fn group(group: Group, enabled: bool) -> FeedGroupMetadata {
+fn group_metadata(group: Group, enabled: bool) -> FeedGroupMetadata {
     let fetched = group.fetched;
     FeedGroupMetadata {
         name: group.name,
@@ -41,7 +43,7 @@ fn group(group: Group, enabled: bool) -> FeedGroupMetadata {
     }
 }
 
-fn feed(view: FeedView) -> FeedMetadata {
+fn feed_metadata(view: DatasetStatus) -> FeedMetadata {
     let built = view.generation.as_ref().map(|generation| generation.built_at);
     let synced = view.last_success.filter(|_| view.generation.is_some());
     FeedMetadata {
@@ -51,14 +53,14 @@ fn feed(view: FeedView) -> FeedMetadata {
         updated_at: view.last_attempt,
         data_service_built_at: built,
         enterprise_received_at: synced,
-        groups: view.groups.into_iter().map(|row| group(row, view.enabled)).collect(),
-        // Imported data may say nothing about its fetching; it is complete all the same.
+        groups: view.groups.into_iter().map(|group| group_metadata(group, view.enabled)).collect(),
+        // Imported data is complete even if it has no download time.
         last_full_sync: synced.or(built.filter(|_| view.has_synced)),
         enabled: view.enabled,
         dataset_name: Some(view.dataset.name().to_owned()),
         dataset_checksum: view.generation.map(|generation| generation.blob.to_string()),
-        kedge_failed: failed_drivers(view.missing.failed),
-        kedge_absent: view.missing.absent,
+        kedge_failed: view.failures.failed,
+        kedge_absent: view.failures.absent,
     }
 }
 
@@ -67,44 +69,7 @@ async fn get_system_feeds(
     caller: &Identity,
     _: GetSystemFeeds,
 ) -> Result<Vec<FeedMetadata>, AppError> {
-    Ok(feeds::list_feeds(cx, caller).await?.into_iter().map(feed).collect())
-}
-
-pub(crate) async fn sync(
-    cx: &Context,
-    caller: &Identity,
-    drivers: Vec<String>,
-    force: bool,
-) -> Result<SyncFeedsResponse, AppError> {
-    let (message, missing) = match feeds::sync_feeds(cx, caller, drivers, force).await? {
-        SyncOutcome::Done(missing) => (synced(&missing), missing),
-        SyncOutcome::Running(job) => {
-            (format!("feed sync job {} is still running", job.id), Missing::default())
-        }
-    };
-    let kedge_failed = failed_drivers(missing.failed);
-    Ok(SyncFeedsResponse { message, kedge_failed, kedge_absent: missing.absent })
-}
-
-fn failed_drivers(failed: Vec<(String, String)>) -> Vec<FailedDriver> {
-    failed.into_iter().map(|(name, reason)| FailedDriver { name, reason }).collect()
-}
-
-/// How a sync ended, for people.
-fn synced(Missing { failed, absent }: &Missing) -> String {
-    let mut message = match failed.as_slice() {
-        [] if absent.is_empty() => return "feeds are up to date".to_owned(),
-        [] => "feeds are synced".to_owned(),
-        failed => {
-            let reasons: Vec<String> =
-                failed.iter().map(|(name, reason)| format!("{name}: {reason}")).collect();
-            format!("these feeds failed and keep their previous data: {}", reasons.join("; "))
-        }
-    };
-    if !absent.is_empty() {
-        message.push_str(&format!("; the mirror has no data for {}", absent.join(", ")));
-    }
-    message
+    Ok(list_datasets(cx, caller).await?.into_iter().map(feed_metadata).collect())
 }
 
 async fn post_system_feeds(
@@ -113,18 +78,38 @@ async fn post_system_feeds(
     PostSystemFeeds { query }: PostSystemFeeds,
 ) -> Result<SyncFeedsResponse, AppError> {
     let SyncFeedsQuery { force_sync } = query;
-    sync(cx, caller, Vec::new(), force_sync.unwrap_or(false)).await
+    sync_feeds(cx, caller, Vec::new(), force_sync.unwrap_or(false)).await
 }
 
 async fn toggle_feed_enabled(
     cx: &Context,
     caller: &Identity,
-    ToggleFeedEnabled { feed: name, query }: ToggleFeedEnabled,
+    ToggleFeedEnabled { feed, query }: ToggleFeedEnabled,
 ) -> Result<FeedMetadata, AppError> {
     let ToggleFeedQuery { enabled } = query;
     let missing = || AppError::Malformed("Missing query parameter 'enabled'".to_owned());
     let enabled = enabled.ok_or_else(missing)?;
-    Ok(feed(feeds::toggle_feed(cx, caller, &name, enabled).await?))
+    cx.allow_system(caller, Permission::UpdateFeeds)?;
+    let dataset =
+        Dataset::ALL.into_iter().find(|set| [set.feed(), set.name()].contains(&feed.as_str()));
+    // The API contract declares no 404 for this operation.
+    let known = Dataset::ALL.map(Dataset::feed).join(", ");
+    let missing = || AppError::invalid(format!("unknown feed '{feed}'; expected one of {known}"));
+    let dataset = dataset.ok_or_else(missing)?;
+    for driver in cx.system().feeds().drivers()? {
+        if Dataset::from_driver(&driver.name) != dataset || driver.enabled == enabled {
+            continue;
+        }
+        let known = cx.handle().read(|view| driver::driver(view, &driver.name))?;
+        let mut settings = known.map(|known| known.settings).unwrap_or_default();
+        settings.enabled = Some(enabled);
+        let (name, expect) = (driver.name, Some(driver.version));
+        let command = PutDriver { name, settings, expect };
+        cx.propose(caller.caller(), Command::PutDriver(Box::new(command))).await?;
+    }
+    let datasets = list_datasets(cx, caller).await?;
+    let found = datasets.into_iter().find(|status| status.dataset == dataset);
+    found.map(feed_metadata).ok_or_else(|| AppError::unexpected("a feed"))
 }
 
 async fn get_system_feed(
@@ -136,7 +121,12 @@ async fn get_system_feed(
     if !DATASETS.contains(&name.as_str()) {
         return Err(unknown("feed", DATASETS));
     }
-    let view = feeds::get_feed(cx, caller, &name).await?;
+    cx.allow(caller, Permission::ListFeeds)?;
+    let datasets = list_datasets(cx, caller).await?;
+    let found = datasets.into_iter().find(|status| status.dataset.name() == name);
+    // The API contract declares no 404 for this operation.
+    let no_data = || AppError::invalid(format!("no data for '{name}'; sync the feeds first"));
+    let view = found.filter(|status| status.generation.is_some()).ok_or_else(no_data)?;
     let received = view.last_success;
     let active = view.generation.as_ref();
     let built = active.map(|generation| generation.built_at);
@@ -152,7 +142,7 @@ async fn get_system_feed(
     })
 }
 
-/// All datasets travel in one generation, so there is one upload for all of them.
+/// Imports a generation. It contains all datasets, so only one dataset accepts uploads.
 async fn upload_system_feed(
     cx: &Context,
     mut request: Request,
@@ -176,7 +166,7 @@ async fn upload_system_feed(
     Ok(())
 }
 
-/// The part `file` of a form.
+/// Receives the `file` part of a multipart form.
 async fn receive_file(
     cx: &Context,
     caller: &Identity,
@@ -188,8 +178,8 @@ async fn receive_file(
             continue;
         }
         let mut upload = upload::receive_feeds(cx, caller).await?;
-        while let Some(piece) = part.chunk().await? {
-            upload.write(&piece).await?;
+        while let Some(chunk) = part.chunk().await? {
+            upload.write(&chunk).await?;
         }
         return Ok(upload);
     }

@@ -1,17 +1,15 @@
-//! Feeds: how each works and when it ran, and the generation in use as a file.
+//! Feed drivers, and the export and import of generations.
 
 use crate::Context;
 use crate::error::AppError;
-use crate::handler::BINARY;
-use crate::handler::{Handlers, Request, Response};
-use crate::identity::Identity;
+use crate::handler::{BINARY, Handlers, Request, Response};
+use crate::identity::{Identity, Need};
 use crate::limits::FILE_CHUNK_BYTES;
-use crate::system::feeds;
-use crate::system::feeds::anchore::sync;
-use crate::system::feeds::{DriverUpdate, DriverView};
-use crate::system::generations;
+use crate::system::feeds::sync_feeds;
+use crate::system::generations::{self, api_generation, no_generation};
 use crate::upload;
 use http::header::{CONTENT_DISPOSITION, CONTENT_LENGTH};
+use kedge_actors::feeds::driver::{self, DriverUpdate};
 use kedge_api::anchore::feeds::SyncFeedsResponse;
 use kedge_api::anchore::users::Secret;
 use kedge_api::kedge::feeds::{
@@ -19,7 +17,8 @@ use kedge_api::kedge::feeds::{
     GetFeedManifest, ImportFeeds, ImportFeedsQuery, ListFeedDrivers, Operations, PutFeedDriver,
     ReadFeedSegment, ReadSegmentQuery, SetFeedDriverRequest, SyncDriversQuery, SyncFeedDrivers,
 };
-use kedge_model::feed::Generation;
+use kedge_model::command::Command;
+use kedge_model::permission::Permission;
 use tokio_util::io::ReaderStream;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
@@ -35,49 +34,58 @@ pub(crate) fn handlers() -> Handlers<Operations> {
         .add_http(import_feeds)
 }
 
-pub(crate) fn generation(active: &Generation, previous: Option<&Generation>) -> FeedGeneration {
-    FeedGeneration {
-        id: active.id.clone(),
-        built_at: active.built_at,
-        record_count: active.record_count,
-        size: active.bytes,
-        previous: previous.map(|previous| previous.id.clone()),
-    }
-}
-
 async fn sync_feed_drivers(
     cx: &Context,
     caller: &Identity,
     SyncFeedDrivers { query }: SyncFeedDrivers,
 ) -> Result<SyncFeedsResponse, AppError> {
     let SyncDriversQuery { driver: drivers, force } = query;
-    sync(cx, caller, drivers, force.unwrap_or(false)).await
+    sync_feeds(cx, caller, drivers, force.unwrap_or(false)).await
 }
 
-fn driver(view: DriverView) -> FeedDriver {
-    let DriverView { driver, report, age_ms, scopes } = view;
-    FeedDriver {
-        name: driver.name,
-        description: driver.description,
-        licence: driver.license,
-        base_url: driver.base_url,
-        enabled: driver.enabled,
-        schedule: driver.schedule,
-        proxy: driver.proxy,
-        has_ca: driver.has_ca,
-        bytes_per_second: driver.bytes_per_second,
-        has_token: driver.has_token,
-        version: driver.version,
-        last_attempt: report.last_attempt,
-        last_success: report.last_success,
-        age_s: age_ms.and_then(|age| u64::try_from(age / 1_000).ok()),
-        last_error: Some(report.error).filter(|error| !error.is_empty()),
-        failure_count: report.failure_count,
-        record_count: report.record_count,
-        record_change: report.record_change,
-        received_bytes: report.received_bytes,
-        scopes,
-    }
+async fn read_drivers(cx: &Context, caller: &Identity) -> Result<Vec<FeedDriver>, AppError> {
+    cx.authorize(caller, &Need::Any)?;
+    let reports = cx.handle().read(kedge_state::driver::reports)?;
+    let groups = cx.system().feeds().groups().await?;
+    let now = cx.system().now();
+    let api_driver = |driver: driver::FeedDriver| {
+        let driver_groups = groups.iter().filter(|group| group.driver == driver.name);
+        let mut scopes: Vec<String> = driver_groups.map(|group| group.scope.clone()).collect();
+        scopes.sort();
+        scopes.dedup();
+        let report = reports.iter().find(|report| report.name == driver.name);
+        let report = report.cloned().unwrap_or_default();
+        let age_ms = report.last_success.map(|at| (now.0 - at.0).max(0));
+        FeedDriver {
+            name: driver.name,
+            description: driver.description,
+            licence: driver.license,
+            base_url: driver.base_url,
+            enabled: driver.enabled,
+            schedule: driver.schedule,
+            proxy: driver.proxy,
+            has_ca: driver.has_ca,
+            bytes_per_second: driver.bytes_per_second,
+            has_token: driver.has_token,
+            version: driver.version,
+            last_attempt: report.last_attempt,
+            last_success: report.last_success,
+            age_s: age_ms.and_then(|age| u64::try_from(age / 1_000).ok()),
+            last_error: Some(report.error).filter(|error| !error.is_empty()),
+            failure_count: report.failure_count,
+            record_count: report.record_count,
+            record_change: report.record_change,
+            received_bytes: report.received_bytes,
+            scopes,
+        }
+    };
+    Ok(cx.system().feeds().drivers()?.into_iter().map(api_driver).collect())
+}
+
+async fn find_driver(cx: &Context, caller: &Identity, name: &str) -> Result<FeedDriver, AppError> {
+    cx.system().feeds().check_names(&[name.to_owned()])?;
+    let found = read_drivers(cx, caller).await?.into_iter().find(|driver| driver.name == name);
+    found.ok_or_else(|| AppError::unexpected("a driver"))
 }
 
 async fn list_feed_drivers(
@@ -85,8 +93,7 @@ async fn list_feed_drivers(
     caller: &Identity,
     _: ListFeedDrivers,
 ) -> Result<FeedDriverList, AppError> {
-    let drivers = feeds::list_feed_drivers(cx, caller).await?;
-    Ok(FeedDriverList { drivers: drivers.into_iter().map(driver).collect() })
+    Ok(FeedDriverList { drivers: read_drivers(cx, caller).await? })
 }
 
 async fn get_feed_driver(
@@ -94,7 +101,7 @@ async fn get_feed_driver(
     caller: &Identity,
     GetFeedDriver { driver: name }: GetFeedDriver,
 ) -> Result<FeedDriver, AppError> {
-    Ok(driver(feeds::get_feed_driver(cx, caller, &name).await?))
+    find_driver(cx, caller, &name).await
 }
 
 async fn put_feed_driver(
@@ -113,7 +120,7 @@ async fn put_feed_driver(
         token,
         version,
     } = settings;
-    let wanted = DriverUpdate {
+    let update = DriverUpdate {
         reset: reset.unwrap_or(false),
         enabled,
         schedule,
@@ -124,7 +131,10 @@ async fn put_feed_driver(
         token: token.map(Secret::into_text),
         expect: version,
     };
-    Ok(driver(feeds::put_feed_driver(cx, caller, &name, wanted).await?))
+    cx.allow_system(caller, Permission::UpdateFeeds)?;
+    let command = cx.system().feeds().driver_command(&name, update)?;
+    cx.propose(caller.caller(), Command::PutDriver(Box::new(command))).await?;
+    find_driver(cx, caller, &name).await
 }
 
 async fn get_feed_generation(
@@ -132,8 +142,7 @@ async fn get_feed_generation(
     caller: &Identity,
     _: GetFeedGeneration,
 ) -> Result<FeedGeneration, AppError> {
-    let (active, previous) = generations::feed_generation(cx, caller)?;
-    Ok(generation(&active, previous.as_ref()))
+    generations::active_generation(cx, caller)
 }
 
 async fn export_feeds(
@@ -141,7 +150,9 @@ async fn export_feeds(
     caller: &Identity,
     _: ExportFeeds,
 ) -> Result<Response, AppError> {
-    let file = tokio::fs::File::from_std(generations::export_feeds(cx, caller).await?);
+    generations::active_generation(cx, caller)?;
+    let file = cx.system().feeds().export().await?.ok_or_else(no_generation)?;
+    let file = tokio::fs::File::from_std(file);
     let size = file.metadata().await.map_err(|error| {
         AppError::internal(format!("failed to read the exported generation: {error}"))
     })?;
@@ -155,7 +166,9 @@ async fn get_feed_manifest(
     caller: &Identity,
     _: GetFeedManifest,
 ) -> Result<Response, AppError> {
-    Ok(Response::bytes(BINARY, generations::feed_manifest(cx, caller).await?))
+    cx.authorize(caller, &Need::Any)?;
+    let manifest = cx.system().feeds().manifest().await?.ok_or_else(no_generation)?;
+    Ok(Response::bytes(BINARY, manifest))
 }
 
 async fn read_feed_segment(
@@ -164,10 +177,9 @@ async fn read_feed_segment(
     ReadFeedSegment { digest, query }: ReadFeedSegment,
 ) -> Result<Response, AppError> {
     let ReadSegmentQuery { offset, length } = query;
-    Ok(Response::bytes(
-        BINARY,
-        generations::read_feed_segment(cx, caller, &digest, offset, length).await?,
-    ))
+    cx.authorize(caller, &Need::Any)?;
+    let digest = digest.parse().map_err(|error| AppError::invalid(format!("digest: {error}")))?;
+    Ok(Response::bytes(BINARY, cx.system().feeds().read_segment(digest, offset, length).await?))
 }
 
 async fn import_feeds(
@@ -178,12 +190,12 @@ async fn import_feeds(
     let ImportFeedsQuery { force } = query;
     let caller = &request.take_caller()?;
     let mut upload = upload::receive_feeds(cx, caller).await?;
-    while let Some(piece) = request.chunk().await? {
-        upload.write(&piece).await?;
+    while let Some(chunk) = request.chunk().await? {
+        upload.write(&chunk).await?;
     }
     let force = force.unwrap_or(false);
     let state = generations::import_feeds(cx, caller, upload, None, force).await?;
     let active =
         state.active.as_ref().ok_or_else(|| AppError::unexpected("an active generation"))?;
-    Ok(generation(active, state.previous.as_ref()))
+    Ok(api_generation(active, state.previous.as_ref()))
 }

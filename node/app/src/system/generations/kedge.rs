@@ -1,17 +1,19 @@
-//! Generations of vulnerability data: status, difference, going back.
+//! Handlers for the status, comparison, rollback and release of generations.
 
 use crate::Context;
 use crate::error::AppError;
 use crate::handler::Handlers;
-use crate::identity::Identity;
-use crate::system::feeds::kedge::generation;
-use crate::system::generations;
-use crate::system::generations as cx;
+use crate::identity::{Identity, Need};
+use crate::system::generations::{GenerationState, api_generation, read_state};
+use kedge_actors::feeds::{age, difference};
 use kedge_api::kedge::generations::{
     DiffGenerations, DiffGenerationsQuery, DriverDifference, FeedAge, FeedHold, FeedProgress,
     FeedStatus, GenerationDifference, GetFeedStatus, Operations, ReleaseFeeds, RollBackFeeds,
     RollBackRequest,
 };
+use kedge_model::command::Command;
+use kedge_model::feed_sync;
+use kedge_model::permission::Permission;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new()
@@ -21,7 +23,7 @@ pub(crate) fn handlers() -> Handlers<Operations> {
         .add(diff_generations)
 }
 
-fn progress(feed: kedge_model::feed_sync::FeedProgress) -> FeedProgress {
+fn api_progress(feed: feed_sync::FeedProgress) -> FeedProgress {
     FeedProgress {
         feed: feed.feed,
         stage: feed.stage,
@@ -32,29 +34,35 @@ fn progress(feed: kedge_model::feed_sync::FeedProgress) -> FeedProgress {
     }
 }
 
-fn status(status: cx::FeedStatus) -> FeedStatus {
+fn api_status(status: GenerationState) -> FeedStatus {
     let state = status.state;
     let hold = status.hold.map(|hold| FeedHold {
         refused: hold.refused,
-        waiting: generation(&hold.waiting, None),
+        waiting: api_generation(&hold.waiting, None),
         since: hold.since,
         by: hold.by,
     });
     FeedStatus {
-        active: state.active.as_ref().map(|active| generation(active, state.previous.as_ref())),
-        previous: state.previous.as_ref().map(|previous| generation(previous, None)),
+        active: state.active.as_ref().map(|active| api_generation(active, state.previous.as_ref())),
+        previous: state.previous.as_ref().map(|previous| api_generation(previous, None)),
         hold,
         last_sync: state.last_sync,
         is_syncing: status.is_syncing,
         is_first_sync: status.is_syncing && !status.has_synced,
-        progress: status.progress.into_iter().map(progress).collect(),
+        progress: status.progress.into_iter().map(api_progress).collect(),
         oldest_feed: None,
     }
 }
 
-pub(crate) fn feed_age(age: cx::FeedAge) -> FeedAge {
-    let cx::FeedAge { feed, scope, fetched, is_stale } = age;
+pub(crate) fn feed_age(age: age::FeedAge) -> FeedAge {
+    let age::FeedAge { feed, scope, fetched, is_stale } = age;
     FeedAge { feed, scope, fetched, is_stale }
+}
+
+/// Returns the oldest feed that the account's images need.
+async fn oldest_feed(cx: &Context, caller: &Identity) -> Result<Option<age::FeedAge>, AppError> {
+    cx.authorize(caller, &Need::Any)?;
+    Ok(cx.system().estate().oldest_feed(Some(&caller.account)).await?)
 }
 
 async fn get_feed_status(
@@ -62,9 +70,9 @@ async fn get_feed_status(
     caller: &Identity,
     _: GetFeedStatus,
 ) -> Result<FeedStatus, AppError> {
-    let status = status(generations::feed_status(cx, caller)?);
-    // A rollback needs the status even if the generation in use is unreadable.
-    let oldest = generations::oldest_feed(cx, caller).await.unwrap_or_else(|error| {
+    let status = api_status(read_state(cx, caller)?);
+    // A rollback needs the status even if the active generation is unreadable.
+    let oldest = oldest_feed(cx, caller).await.unwrap_or_else(|error| {
         tracing::warn!(%error, "failed to determine the age of the vulnerability data");
         None
     });
@@ -77,7 +85,10 @@ async fn roll_back_feeds(
     RollBackFeeds { body: request }: RollBackFeeds,
 ) -> Result<FeedStatus, AppError> {
     let RollBackRequest { generation } = request;
-    Ok(status(generations::roll_back_feeds(cx, caller, &generation).await?))
+    cx.allow_system(caller, Permission::UpdateFeeds)?;
+    let from = read_state(cx, caller)?.select(&generation)?.id.clone();
+    cx.propose(caller.caller(), Command::RollBackFeeds { from }).await?;
+    read_state(cx, caller).map(api_status)
 }
 
 async fn release_feeds(
@@ -85,7 +96,9 @@ async fn release_feeds(
     caller: &Identity,
     _: ReleaseFeeds,
 ) -> Result<FeedStatus, AppError> {
-    Ok(status(generations::release_feeds(cx, caller).await?))
+    cx.allow_system(caller, Permission::UpdateFeeds)?;
+    cx.propose(caller.caller(), Command::ReleaseFeeds).await?;
+    read_state(cx, caller).map(api_status)
 }
 
 async fn diff_generations(
@@ -96,8 +109,11 @@ async fn diff_generations(
     let DiffGenerationsQuery { from, to } = query;
     let from = from.as_deref().unwrap_or("previous");
     let to = to.as_deref().unwrap_or("active");
-    let (from, to, drivers) = generations::diff_generations(cx, caller, from, to).await?;
-    let driver = |driver: cx::DriverDifference| DriverDifference {
+    let state = read_state(cx, caller)?;
+    let (older, newer) = (state.select(from)?, state.select(to)?);
+    let drivers = cx.system().feeds().difference(older, newer).await?;
+    let (from, to) = (older.id.clone(), newer.id.clone());
+    let driver = |driver: difference::DriverDifference| DriverDifference {
         driver: driver.driver,
         records_before: driver.records_before,
         records_after: driver.records_after,

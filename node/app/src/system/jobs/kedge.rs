@@ -1,38 +1,32 @@
-//! Jobs.
+//! Handlers that list, retry and cancel jobs.
 
 use crate::Context;
 use crate::error::AppError;
 use crate::handler::Handlers;
 use crate::identity::Identity;
-use crate::system::jobs;
+use crate::limits::JOBS_PAGE_MAX;
 use crate::system::jobs::{JobFilter, subject};
 use kedge_api::kedge::jobs::{
-    CancelJob, GetJob, Job, JobList, JobState, ListJobs, ListJobsQuery, Operations, RetryJob,
+    CancelJob, GetJob, Job, JobList, JobState, ListJobs, Operations, RetryJob,
 };
+use kedge_model::command::{Command, Response};
 use kedge_model::job as model;
 use kedge_model::limits::JOB_ATTEMPTS_MAX;
+use kedge_model::permission::Permission;
+use kedge_model::rejection::{Rejection, RejectionCode};
+use kedge_model::tokens::JobId;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new().add(list_jobs).add(get_job).add(retry_job).add(cancel_job)
 }
 
-const fn state_word(state: model::JobState) -> JobState {
+const fn api_state(state: model::JobState) -> JobState {
     match state {
         model::JobState::Ready => JobState::Ready,
         model::JobState::Leased => JobState::Leased,
         model::JobState::Done => JobState::Done,
         model::JobState::Parked => JobState::Parked,
         model::JobState::Cancelled => JobState::Cancelled,
-    }
-}
-
-const fn wanted_state(state: JobState) -> model::JobState {
-    match state {
-        JobState::Ready => model::JobState::Ready,
-        JobState::Leased => model::JobState::Leased,
-        JobState::Done => model::JobState::Done,
-        JobState::Parked => model::JobState::Parked,
-        JobState::Cancelled => model::JobState::Cancelled,
     }
 }
 
@@ -43,7 +37,7 @@ pub(crate) fn job(row: model::Job) -> Job {
         kind: row.task.kind().as_str().to_owned(),
         subject: subject(&row),
         account_name: row.account.0,
-        state: state_word(row.state),
+        state: api_state(row.state),
         queued_before: None,
         attempts: row.attempts,
         attempts_max: JOB_ATTEMPTS_MAX,
@@ -58,14 +52,38 @@ pub(crate) fn job(row: model::Job) -> Job {
     }
 }
 
+fn job_not_found() -> AppError {
+    Rejection::new(RejectionCode::JobNotFound, "job not found").into()
+}
+
+/// Returns a job of the caller's account. Another account's job is reported as not found.
+fn find_job(cx: &Context, caller: &Identity, id: &str) -> Result<model::Job, AppError> {
+    let id = id.parse().map(JobId).map_err(|_| job_not_found())?;
+    let found = cx.handle().read(|view| kedge_state::job::get(view, id))?;
+    found.filter(|job| job.account == caller.account).ok_or_else(job_not_found)
+}
+
+async fn change_job(cx: &Context, caller: &Identity, command: Command) -> Result<Job, AppError> {
+    let Response::Job(row) = cx.propose(caller.caller(), command).await? else {
+        return Err(AppError::unexpected("a job"));
+    };
+    Ok(job(*row))
+}
+
 async fn list_jobs(
     cx: &Context,
     caller: &Identity,
     ListJobs { query }: ListJobs,
 ) -> Result<JobList, AppError> {
-    let ListJobsQuery { state, kind, subject, limit, after } = query;
-    let filter = JobFilter { state: state.map(wanted_state), kind, subject, limit, after };
-    let page = jobs::list_jobs(cx, caller, filter).await?;
+    cx.allow(caller, Permission::ListJobs)?;
+    let account = caller.account.clone();
+    let filter = JobFilter::parse(query)?;
+    let page = cx.read_blocking(move |handle| {
+        filter.page(|before| {
+            handle.read(|view| kedge_state::job::of_account(view, &account, before, JOBS_PAGE_MAX))
+        })
+    });
+    let page = page.await?;
     Ok(JobList { jobs: page.jobs.into_iter().map(job).collect(), next: page.next })
 }
 
@@ -74,7 +92,9 @@ async fn get_job(
     caller: &Identity,
     GetJob { job_id: id }: GetJob,
 ) -> Result<Job, AppError> {
-    let (row, ahead) = jobs::get_job(cx, caller, &id).await?;
+    cx.allow(caller, Permission::GetJob)?;
+    let row = find_job(cx, caller, &id)?;
+    let ahead = cx.handle().read(|view| kedge_state::job::ahead(view, &row))?;
     let queued_before = ahead.map(|ahead| u32::try_from(ahead).unwrap_or(u32::MAX));
     Ok(Job { queued_before, ..job(row) })
 }
@@ -84,7 +104,9 @@ async fn retry_job(
     caller: &Identity,
     RetryJob { job_id: id }: RetryJob,
 ) -> Result<Job, AppError> {
-    Ok(job(jobs::retry_job(cx, caller, &id).await?))
+    cx.allow(caller, Permission::UpdateJob)?;
+    let job = find_job(cx, caller, &id)?.id;
+    change_job(cx, caller, Command::RetryJob { job }).await
 }
 
 async fn cancel_job(
@@ -92,5 +114,7 @@ async fn cancel_job(
     caller: &Identity,
     CancelJob { job_id: id }: CancelJob,
 ) -> Result<Job, AppError> {
-    Ok(job(jobs::cancel_job(cx, caller, &id).await?))
+    cx.allow(caller, Permission::UpdateJob)?;
+    let job = find_job(cx, caller, &id)?.id;
+    change_job(cx, caller, Command::CancelJob { job }).await
 }

@@ -1,18 +1,18 @@
-//! The archive: one folder for each node, and what they have in common beside it.
+//! Writes the ZIP archive: the cluster-wide files, and one directory per node.
 
-use super::{Answered, Files};
+use super::{Files, NodeResponse};
 use crate::error::AppError;
 use std::io::{Cursor, Write as _};
 use zip::ZipWriter;
 use zip::write::SimpleFileOptions;
 
-/// The folder in which everything is.
+/// The top-level directory of the archive.
 const ROOT: &str = "kedge-support";
 
 pub(super) fn write(
     page: &str,
     shared: &Files,
-    nodes: &[Answered<Files>],
+    nodes: &[NodeResponse<Files>],
 ) -> Result<Vec<u8>, AppError> {
     let mut out = ZipWriter::new(Cursor::new(Vec::new()));
     let mut add = |name: &str, text: &str| -> Result<(), zip::result::ZipError> {
@@ -27,13 +27,13 @@ pub(super) fn write(
         match &node.result {
             Ok(files) => {
                 for (name, text) in files {
-                    let place = format!("{}/{}", node.node, file_name(name));
-                    written = written.and_then(|()| add(&place, text));
+                    let path = format!("{}/{}", node.node, sanitize_name(name));
+                    written = written.and_then(|()| add(&path, text));
                 }
             }
             Err(error) => {
-                let place = format!("{}/no-answer.txt", node.node);
-                written = written.and_then(|()| add(&place, error));
+                let path = format!("{}/no-answer.txt", node.node);
+                written = written.and_then(|()| add(&path, error));
             }
         }
     }
@@ -41,8 +41,8 @@ pub(super) fn write(
     done.map_err(|error| AppError::internal(format!("support bundle: {error}")))
 }
 
-/// Names come from other nodes and become paths on somebody's disk.
-fn file_name(name: &str) -> String {
+/// Sanitizes a name that comes from another node and becomes a path when the archive is extracted.
+fn sanitize_name(name: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
     let plain = name.chars().map(|c| if is_plain(c) { c } else { '_' }).collect::<String>();
     plain.trim_start_matches('.').to_owned()
@@ -54,12 +54,13 @@ mod tests {
     use kedge_cluster::NodeId;
 
     #[test]
-    fn names_of_files_stay_in_their_folder() {
-        assert_eq!(file_name("log.txt"), "log.txt");
-        assert_eq!(file_name("../../etc/passwd"), "_.._etc_passwd");
-        let answered = |node, result| Answered { node: NodeId(node), name: String::new(), result };
+    fn file_names_cannot_escape_their_directory() {
+        assert_eq!(sanitize_name("log.txt"), "log.txt");
+        assert_eq!(sanitize_name("../../etc/passwd"), "_.._etc_passwd");
+        let response =
+            |node, result| NodeResponse { node: NodeId(node), name: String::new(), result };
         let files = vec![("log.txt".to_owned(), "started".to_owned())];
-        let nodes = [answered(1, Ok(files)), answered(9, Err("not there".to_owned()))];
+        let nodes = [response(1, Ok(files)), response(9, Err("not there".to_owned()))];
         let bytes = write("<html>", &Vec::new(), &nodes).unwrap();
         let mut archive = zip::ZipArchive::new(Cursor::new(bytes)).unwrap();
         let names: Vec<String> =

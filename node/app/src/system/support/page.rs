@@ -1,12 +1,12 @@
-//! The page of a support bundle. It needs no network, no script and no other file to be read.
+//! The index page of a support bundle. It needs no network, scripts or other files.
 
 use super::subject::{LOG_FILE, RECORDS_FILE};
-use super::{Answered, Files};
+use super::{Files, NodeResponse};
 use crate::system::diagnosis::{Finding, Level};
 use kedge_artifact::time::Timestamp;
 use std::fmt::Write as _;
 
-/// Lines of each log that the page shows; the files have all.
+/// The number of trailing lines that the page shows of each file. The archive has the full files.
 const LOG_LINES: usize = 200;
 
 const STYLE: &str = "body{font:15px/1.5 system-ui,sans-serif;margin:2rem auto;max-width:70rem;padding:0 1rem}\
@@ -14,16 +14,16 @@ const STYLE: &str = "body{font:15px/1.5 system-ui,sans-serif;margin:2rem auto;ma
     td,th{text-align:left;padding:.3rem .8rem .3rem 0;vertical-align:top}\
     .fail{color:#a40000;font-weight:600}.warn{color:#8a5a00;font-weight:600}.ok{color:#1b6e1b}";
 
-fn escaped(text: &str) -> String {
+fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }
 
-/// `subject`: the records of the scan or job that the bundle is about.
+/// Renders the page. `subject` contains the records of the bundle's scan or job, if any.
 pub(super) fn write(
     at: Timestamp,
     subject: Option<&str>,
     findings: &[Finding],
-    nodes: &[Answered<Files>],
+    nodes: &[NodeResponse<Files>],
 ) -> String {
     let mut out = format!(
         "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\"><title>kedge support bundle</title>\
@@ -37,9 +37,9 @@ pub(super) fn write(
             "<tr><td class=\"{}\">{}</td><td>{}</td><td>{}<br><small>{}</small></td></tr>",
             finding.level.as_str(),
             finding.level.as_str(),
-            escaped(finding.check),
-            escaped(&finding.message),
-            escaped(&finding.advice)
+            escape(finding.check),
+            escape(&finding.message),
+            escape(&finding.advice)
         );
     }
     if findings.iter().all(|finding| finding.level == Level::Ok) {
@@ -51,30 +51,30 @@ pub(super) fn write(
          node.</p>",
     );
     if let Some(records) = subject {
-        let _ = write!(out, "<h2>{RECORDS_FILE}</h2><pre>{}</pre>", escaped(records));
+        let _ = write!(out, "<h2>{RECORDS_FILE}</h2><pre>{}</pre>", escape(records));
     }
     for node in nodes {
-        let _ = write!(out, "<h2>{} {}</h2>", node.node, escaped(&node.name));
+        let _ = write!(out, "<h2>{} {}</h2>", node.node, escape(&node.name));
         match &node.result {
-            Ok(files) => files.iter().for_each(|(name, text)| show(&mut out, name, text)),
+            Ok(files) => files.iter().for_each(|(name, text)| write_file(&mut out, name, text)),
             Err(error) => {
-                let _ = write!(out, "<p class=\"fail\">did not respond: {}</p>", escaped(error));
+                let _ = write!(out, "<p class=\"fail\">did not respond: {}</p>", escape(error));
             }
         }
     }
     out
 }
 
-fn show(out: &mut String, name: &str, text: &str) {
+fn write_file(out: &mut String, name: &str, text: &str) {
     let lines: Vec<&str> = text.lines().collect();
     let last = &lines[lines.len().saturating_sub(LOG_LINES)..];
     let open = if name == "status.txt" || name == LOG_FILE { " open" } else { "" };
     let _ = write!(
         out,
         "<details{open}><summary>{}, {} lines</summary><pre>{}</pre></details>",
-        escaped(name),
+        escape(name),
         lines.len(),
-        escaped(&last.join("\n"))
+        escape(&last.join("\n"))
     );
 }
 
@@ -84,11 +84,11 @@ mod tests {
     use kedge_cluster::NodeId;
 
     #[test]
-    fn text_stays_text() {
+    fn html_is_escaped() {
         let finding = Finding::new(Level::Warn, "feeds", "<script>alert(1)</script>", "a & b");
         let files = vec![("log.txt".to_owned(), "<img src=x>".to_owned())];
         let name = "<b>".to_owned();
-        let node = Answered { node: NodeId(1), name, result: Ok(files) };
+        let node = NodeResponse { node: NodeId(1), name, result: Ok(files) };
         let page = write(Timestamp(0), Some("<i>"), &[finding], &[node]);
         for raw in ["<script", "<img", "<b>", "<i>", "http"] {
             assert!(!page.contains(raw), "{raw} in {page}");

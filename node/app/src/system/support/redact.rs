@@ -1,10 +1,9 @@
-//! Takes what looks like a secret out of text.
+//! Replaces likely secrets in text with a placeholder.
 
-/// What stands for it.
-const GONE: &str = "[redacted]";
+const PLACEHOLDER: &str = "[redacted]";
 
-/// Names whose value is secret when a `:` or `=` follows.
-const NAMES: [&str; 13] = [
+/// Keys whose value is secret if a `:` or `=` follows.
+const SECRET_KEYS: [&str; 13] = [
     "authorization",
     "password",
     "passwd",
@@ -19,43 +18,42 @@ const NAMES: [&str; 13] = [
     "signature",
     "private_key",
 ];
-/// Words that a secret follows after a blank.
+/// Authentication schemes, which are followed by a space and a secret.
 const SCHEMES: [&str; 2] = ["basic ", "bearer "];
-/// How join tokens begin.
-const JOIN_TOKEN: &str = "kedge1.";
+const JOIN_TOKEN_PREFIX: &str = "kedge1.";
 
-/// The text without secrets.
 pub(super) fn redact(text: &str) -> String {
-    text.lines().map(line).collect::<Vec<_>>().join("\n")
+    text.lines().map(redact_line).collect::<Vec<_>>().join("\n")
 }
 
-/// Whether something that announces a secret begins with this byte. Megabytes of log are looked through.
-const BEGINS: [bool; 256] = {
-    let mut begins = [false; 256];
+/// The bytes that can start a secret's marker. This table speeds up scanning megabytes of logs.
+const IS_MARKER_START: [bool; 256] = {
+    let mut table = [false; 256];
     let mut at = 0;
-    while at < NAMES.len() {
-        begins[NAMES[at].as_bytes()[0] as usize] = true;
+    while at < SECRET_KEYS.len() {
+        table[SECRET_KEYS[at].as_bytes()[0] as usize] = true;
         at += 1;
     }
     let mut at = 0;
     while at < SCHEMES.len() {
-        begins[SCHEMES[at].as_bytes()[0] as usize] = true;
+        table[SCHEMES[at].as_bytes()[0] as usize] = true;
         at += 1;
     }
-    begins[JOIN_TOKEN.as_bytes()[0] as usize] = true;
-    begins[b':' as usize] = true;
-    begins
+    table[JOIN_TOKEN_PREFIX.as_bytes()[0] as usize] = true;
+    table[b':' as usize] = true;
+    table
 };
 
-fn line(text: &str) -> String {
+fn redact_line(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let lower = text.to_ascii_lowercase();
     let (mut at, mut copied) = (0, 0);
     while let Some(byte) = lower.as_bytes().get(at) {
-        match BEGINS[usize::from(*byte)].then(|| secret_at(text, &lower, at)).flatten() {
+        match IS_MARKER_START[usize::from(*byte)].then(|| secret_range(text, &lower, at)).flatten()
+        {
             Some((begin, end)) => {
                 out.push_str(&text[copied..begin]);
-                out.push_str(GONE);
+                out.push_str(PLACEHOLDER);
                 (at, copied) = (end, end);
             }
             None => at += 1,
@@ -65,11 +63,11 @@ fn line(text: &str) -> String {
     out
 }
 
-/// From where to where a secret goes that something at `at` announces.
-fn secret_at(text: &str, lower: &str, at: usize) -> Option<(usize, usize)> {
+/// Returns the byte range of the secret whose marker starts at `at`.
+fn secret_range(text: &str, lower: &str, at: usize) -> Option<(usize, usize)> {
     let rest = &lower[at..];
-    if rest.starts_with(JOIN_TOKEN) {
-        let begin = at + JOIN_TOKEN.len();
+    if rest.starts_with(JOIN_TOKEN_PREFIX) {
+        let begin = at + JOIN_TOKEN_PREFIX.len();
         return Some((begin, word_end(text, begin))).filter(|(begin, end)| begin < end);
     }
     if rest.starts_with("://") {
@@ -83,18 +81,19 @@ fn secret_at(text: &str, lower: &str, at: usize) -> Option<(usize, usize)> {
     let starts_word = at == 0 || !lower.as_bytes()[at - 1].is_ascii_alphanumeric();
     if let Some(scheme) = SCHEMES.iter().find(|scheme| starts_word && rest.starts_with(**scheme)) {
         let begin = at + scheme.len();
-        // "basic login" is English; what is sent is long and has no vowels to speak of.
+        // The minimum length distinguishes credentials from prose such as "basic login".
         let end = word_end(text, begin);
         return (end - begin >= 8).then_some((begin, end));
     }
-    let name = NAMES.iter().find(|name| rest.starts_with(**name))?;
-    value(text, at + name.len())
+    let name = SECRET_KEYS.iter().find(|name| rest.starts_with(**name))?;
+    value_range(text, at + name.len())
 }
 
-/// The value behind a name that ends at `at`: `="x"`, `: x`, `":"x"`.
-fn value(text: &str, at: usize) -> Option<(usize, usize)> {
+/// Returns the byte range of the value after a key that ends at `at`: `="x"`, `: x` or `":"x"`.
+fn value_range(text: &str, at: usize) -> Option<(usize, usize)> {
     let bytes = text.as_bytes();
-    let is_at = |at: usize, wanted: &[u8]| bytes.get(at).is_some_and(|byte| wanted.contains(byte));
+    let is_at =
+        |at: usize, expected: &[u8]| bytes.get(at).is_some_and(|byte| expected.contains(byte));
     let mut begin = at;
     while is_at(begin, b"\"'\\ ") {
         begin += 1;
@@ -114,12 +113,12 @@ fn value(text: &str, at: usize) -> Option<(usize, usize)> {
     }
     let end = word_end(text, begin);
     let word = text[begin..end].to_ascii_lowercase();
-    // `authorization: Basic …` has its secret behind the second word.
+    // In `authorization: Basic …`, the secret is the word after the scheme.
     let end = match SCHEMES.iter().any(|scheme| scheme.trim_end() == word) {
         true => word_end(text, (end + 1).min(text.len())),
         false => end,
     };
-    // Nothing is hidden by hiding these.
+    // These values are never secret.
     let is_plain = matches!(word.as_str(), "" | "true" | "false" | "null" | "none");
     (!is_plain).then_some((begin, end))
 }
@@ -134,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn secrets_go_and_the_rest_stays() {
+    fn only_secrets_are_redacted() {
         let check = |text: &str, expect: &str| assert_eq!(redact(text), expect, "{text}");
         check(
             "GET /v2 authorization: Basic YWRtaW46eA== ok",

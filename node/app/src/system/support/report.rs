@@ -1,23 +1,22 @@
-//! What one node tells of itself, and what the cluster has in common.
+//! Collects the per-node and cluster-wide files of a support bundle.
 
 use super::Files;
 use super::redact::redact;
-use crate::Context;
 use crate::system::diagnosis::Finding;
-use crate::system::status;
-use crate::system::support;
+use crate::system::{logging, status, support};
+use crate::{Context, blocking};
 use kedge_cluster::status::NodeStatus;
 use serde_json::{Value, json};
 use std::fmt::Write as _;
 
-/// Failed jobs that are told, newest first.
-const JOBS_TOLD: usize = 200;
+/// The number of most recent failed jobs in a bundle.
+const FAILED_JOBS_MAX: usize = 200;
 
 fn pretty(value: &Value) -> String {
     serde_json::to_string_pretty(value).unwrap_or_default()
 }
 
-fn node(node: &NodeStatus) -> Value {
+fn node_json(node: &NodeStatus) -> Value {
     json!({
         "id": node.id.to_string(), "name": node.name, "address": node.address, "api_url": node.api_url,
         "role": node.role.as_str(), "state": format!("{:?}", node.state), "reachable": node.reachable,
@@ -28,8 +27,8 @@ fn node(node: &NodeStatus) -> Value {
     })
 }
 
-/// What the system says of the machine; empty where it says nothing.
-fn machine() -> String {
+/// Describes the host. Values that the operating system does not provide are empty.
+fn describe_host() -> String {
     let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default();
     let lines =
         |path: &str, count: usize| read(path).lines().take(count).collect::<Vec<_>>().join("\n");
@@ -43,8 +42,7 @@ fn machine() -> String {
     )
 }
 
-/// What this node tells of itself.
-pub(super) async fn own_files(cx: &Context) -> Files {
+pub(super) async fn node_files(cx: &Context) -> Files {
     let mut status = String::new();
     let _ = writeln!(status, "node {}, kedge {}", cx.system().node(), env!("CARGO_PKG_VERSION"));
     for check in status::write_readiness(cx) {
@@ -55,21 +53,21 @@ pub(super) async fn own_files(cx: &Context) -> Files {
     for task in cx.system().tasks().status().into_iter().filter(|task| task.is_here) {
         let _ = writeln!(status, "task {}: {:?}", task.name, task.last);
     }
-    let _ = writeln!(status, "\n{}", machine());
+    let _ = writeln!(status, "\n{}", describe_host());
     let metrics = support::metrics_text(cx).await;
     let files = [
         ("status.txt", status),
         ("settings.toml", cx.options().settings.clone()),
         ("metrics.txt", metrics),
-        ("log.txt", crate::system::logging::newest()),
+        ("log.txt", logging::newest()),
     ];
-    let redacted = crate::blocking(move || {
+    let redacted = blocking(move || {
         files.into_iter().map(|(name, text)| (name.to_owned(), redact(&text))).collect()
     });
     redacted.await.unwrap_or_default()
 }
 
-/// What is the same everywhere, as this node has it. What cannot be read says so.
+/// Returns this node's view of the cluster-wide state. A failed read puts its error in the file.
 pub(super) fn shared_files(cx: &Context, findings: &[Finding]) -> Files {
     let status = cx.handle().cluster_status();
     let cluster = json!({
@@ -78,7 +76,7 @@ pub(super) fn shared_files(cx: &Context, findings: &[Finding]) -> Files {
         "level": status.level, "level_available": status.level_available,
         "voters": status.voters_count, "quorum": status.quorum,
         "voters_reachable": status.voters_reachable_count, "problems": status.problems,
-        "nodes": status.nodes.iter().map(node).collect::<Vec<_>>(),
+        "nodes": status.nodes.iter().map(node_json).collect::<Vec<_>>(),
     });
     let feeds = match cx.handle().read(kedge_state::driver::reports) {
         Ok(reports) => json!(reports.iter().map(|report| json!({
@@ -90,7 +88,7 @@ pub(super) fn shared_files(cx: &Context, findings: &[Finding]) -> Files {
     let jobs = match cx.handle().read(kedge_state::job::list) {
         Ok(mut jobs) => {
             jobs.retain(|job| job.failure.is_some());
-            let newest = jobs.iter().rev().take(JOBS_TOLD);
+            let newest = jobs.iter().rev().take(FAILED_JOBS_MAX);
             json!(newest.map(|job| json!({
                 "job": job.id.to_string(), "kind": job.task.kind().as_str(), "state": job.state.as_str(),
                 "attempts": job.attempts, "failure": job.failure.as_ref().map(|it| format!("{it:?}")),

@@ -1,12 +1,14 @@
-//! A bundle about one scan or job: its records, and the lines of each log that name it.
+//! Adds the records and log lines of one scan or job to a support bundle.
 //!
-//! The node that was asked picks the lines out, so that nodes with an older program need not know of it.
+//! The node that receives the request filters the logs, so peers on an older release need no
+//! support for subjects.
 
 use super::redact::redact;
-use super::{Answered, Files};
+use super::{Files, NodeResponse};
 use crate::Context;
 use crate::error::AppError;
 use crate::runtime::harbor::ScanId;
+use crate::system::jobs;
 use kedge_artifact::digest::Digest;
 use kedge_cluster::Handle;
 use kedge_model::image::{Failure, Image, ImageTag};
@@ -16,15 +18,15 @@ use kedge_state::row::StateError;
 use kedge_state::{account, image, job};
 use serde_json::{Value, json};
 
-/// The records, beside the page.
+/// The file with the records, next to the index page.
 pub(super) const RECORDS_FILE: &str = "subject.json";
-/// The lines, in the folder of each node.
+/// The file with the matching log lines, in each node's directory.
 pub(super) const LOG_FILE: &str = "subject-log.txt";
 
-/// What stands before the id of a job in a log: as text, as JSON, in the path of a request.
-const BEFORE_JOB: [&str; 3] = ["job=", "\"job\":", "/jobs/"];
+/// The text before a job ID in a text log, in a JSON log and in a request path.
+const JOB_ID_PREFIXES: [&str; 3] = ["job=", "\"job\":", "/jobs/"];
 
-/// What a bundle is about, of whichever account.
+/// The scan or job that a bundle covers. It can belong to any account.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Subject {
     /// The image or index with this digest, and its jobs.
@@ -34,11 +36,8 @@ pub(crate) enum Subject {
 }
 
 impl Subject {
-    /// Reads what was asked for; `None` when nothing was.
-    ///
-    /// # Errors
-    /// 400 for both, and for what is no id.
-    pub(crate) fn read(scan: Option<&str>, job: Option<&str>) -> Result<Option<Self>, AppError> {
+    /// Parses the mutually exclusive query parameters. Returns `None` if both are absent.
+    pub(crate) fn parse(scan: Option<&str>, job: Option<&str>) -> Result<Option<Self>, AppError> {
         match (scan, job) {
             (None, None) => Ok(None),
             (Some(_), Some(_)) => {
@@ -47,8 +46,8 @@ impl Subject {
             (Some(scan), None) => {
                 let digest = ScanId::parse(scan).map(|id| id.digest);
                 let digest = digest.or_else(|| scan.parse::<Digest>().ok());
-                let wrong = "scan must be a scan ID or an image digest";
-                Ok(Some(Self::Scan(digest.ok_or_else(|| AppError::invalid(wrong))?)))
+                let message = "scan must be a scan ID or an image digest";
+                Ok(Some(Self::Scan(digest.ok_or_else(|| AppError::invalid(message))?)))
             }
             (None, Some(job)) => match job.parse::<u64>() {
                 Ok(id) => Ok(Some(Self::Job(JobId(id)))),
@@ -58,21 +57,20 @@ impl Subject {
     }
 }
 
-/// What the state has of a subject.
 pub(super) struct Records {
     subject: Subject,
     images: Vec<Image>,
     jobs: Vec<Job>,
 }
 
-fn image_of(job: &Job) -> Option<Digest> {
+fn image_digest(job: &Job) -> Option<Digest> {
     match &job.task {
         Task::Analyze { digest, .. } | Task::Evaluate { digest } => Some(*digest),
         Task::SyncFeeds { .. } | Task::SyncDrivers { .. } | Task::Refresh { .. } => None,
     }
 }
 
-/// The images with this digest; without any, those of the index.
+/// Returns the images with this digest or, if there are none, the images of this image index.
 fn images(handle: &Handle, digest: Digest) -> Result<Vec<Image>, StateError> {
     let accounts = handle.read(account::list)?;
     let mut found = Vec::new();
@@ -107,7 +105,7 @@ fn image_json(image: &Image) -> Value {
 fn job_json(job: &Job) -> Value {
     json!({
         "job": job.id.to_string(), "account": job.account.to_string(),
-        "kind": job.task.kind().as_str(), "subject": crate::system::jobs::subject(job),
+    "kind": job.task.kind().as_str(), "subject": jobs::subject(job),
         "state": job.state.as_str(), "priority": job.priority.as_str(), "attempts": job.attempts,
         "node": job.lease.as_ref().map(|lease| lease.node.to_string()),
         "created_at": job.created_at.to_string(), "updated_at": job.last_updated.to_string(),
@@ -116,18 +114,18 @@ fn job_json(job: &Job) -> Value {
     })
 }
 
-/// Whether a line names one of the jobs, which are in order.
-fn names_job(line: &str, jobs: &[u64]) -> bool {
-    BEFORE_JOB.iter().flat_map(|before| line.split(*before).skip(1)).any(|rest| {
+/// Returns true if the line mentions one of `jobs`, which must be sorted.
+fn mentions_job(line: &str, jobs: &[u64]) -> bool {
+    JOB_ID_PREFIXES.iter().flat_map(|prefix| line.split(*prefix).skip(1)).any(|rest| {
         let digits = rest.split(|c: char| !c.is_ascii_digit()).next().unwrap_or_default();
         digits.parse::<u64>().is_ok_and(|id| jobs.binary_search(&id).is_ok())
     })
 }
 
-/// The lines that name one of the jobs, which are in order, or the digits of one of the digests.
-fn lines_about(log: &str, jobs: &[u64], digests: &[String]) -> String {
-    let names_image = |line: &str| digests.iter().any(|hex| line.contains(hex.as_str()));
-    let lines = log.lines().filter(|line| names_job(line, jobs) || names_image(line));
+/// Returns the lines that mention one of `jobs`, which must be sorted, or one of the hex `digests`.
+fn matching_lines(log: &str, jobs: &[u64], digests: &[String]) -> String {
+    let mentions_image = |line: &str| digests.iter().any(|hex| line.contains(hex.as_str()));
+    let lines = log.lines().filter(|line| mentions_job(line, jobs) || mentions_image(line));
     lines.collect::<Vec<_>>().join("\n")
 }
 
@@ -145,7 +143,7 @@ impl Records {
             Subject::Job(id) => {
                 found.jobs.extend(handle.read(|view| job::get(view, id))?);
                 for job in &found.jobs {
-                    let Some(digest) = image_of(job) else { continue };
+                    let Some(digest) = image_digest(job) else { continue };
                     let image = handle.read(|view| image::brief(view, &job.account, &digest));
                     found.images.extend(image?);
                 }
@@ -155,7 +153,7 @@ impl Records {
         Ok(found)
     }
 
-    /// The text of [`RECORDS_FILE`].
+    /// Returns the contents of [`RECORDS_FILE`].
     pub(super) fn text(&self) -> String {
         let about = match self.subject {
             Subject::Scan(digest) => format!("scan of {digest}"),
@@ -167,8 +165,8 @@ impl Records {
         redact(&serde_json::to_string_pretty(&all).unwrap_or_default())
     }
 
-    /// Gives each node that answered its [`LOG_FILE`].
-    pub(super) fn add_logs(&self, nodes: &mut [Answered<Files>]) {
+    /// Adds [`LOG_FILE`] to the files of each node that responded.
+    pub(super) fn add_logs(&self, nodes: &mut [NodeResponse<Files>]) {
         let jobs: Vec<u64> = self.jobs.iter().map(|job| job.id.0).collect();
         let mut digests: Vec<String> = self.images.iter().map(|image| image.digest.hex()).collect();
         if let Subject::Scan(digest) = self.subject {
@@ -176,14 +174,16 @@ impl Records {
         }
         for files in nodes.iter_mut().filter_map(|node| node.result.as_mut().ok()) {
             let log = files.iter().find(|(name, _)| name == "log.txt");
-            let lines = log.map(|(_, log)| lines_about(log, &jobs, &digests)).unwrap_or_default();
+            let lines =
+                log.map(|(_, log)| matching_lines(log, &jobs, &digests)).unwrap_or_default();
             files.insert(0, (LOG_FILE.to_owned(), lines));
         }
     }
 }
 
-/// A scan without an image is no error: one that never reached its registry is in the logs alone.
-pub(super) async fn subject_records(cx: &Context, subject: Subject) -> Result<Records, AppError> {
+/// Reads the subject's records. A scan without an image is not an error, because a scan that never
+/// reached its registry appears only in the logs.
+pub(super) async fn read_records(cx: &Context, subject: Subject) -> Result<Records, AppError> {
     let found = cx.read_blocking(move |handle| Records::read(handle, subject)).await?;
     if let Subject::Job(id) = subject
         && found.jobs.is_empty()
@@ -203,19 +203,19 @@ mod tests {
         let (registry, repository) = ("harbor.example.com".to_owned(), "team/app".to_owned());
         let id = ScanId { digest, registry, repository, tag: "1".to_owned() };
         for scan in [id.write(), digest.to_string()] {
-            let read = Subject::read(Some(scan.as_str()), None).unwrap();
-            assert_eq!(read, Some(Subject::Scan(digest)), "{scan}");
+            let parsed = Subject::parse(Some(scan.as_str()), None).unwrap();
+            assert_eq!(parsed, Some(Subject::Scan(digest)), "{scan}");
         }
-        assert_eq!(Subject::read(None, Some("12")).unwrap(), Some(Subject::Job(JobId(12))));
-        assert_eq!(Subject::read(None, None).unwrap(), None);
+        assert_eq!(Subject::parse(None, Some("12")).unwrap(), Some(Subject::Job(JobId(12))));
+        assert_eq!(Subject::parse(None, None).unwrap(), None);
         for (scan, job) in [(Some("app:1"), None), (None, Some("-1")), (Some("x"), Some("1"))] {
-            assert_eq!(Subject::read(scan, job).unwrap_err().status(), 400, "{scan:?} {job:?}");
+            assert_eq!(Subject::parse(scan, job).unwrap_err().status(), 400, "{scan:?} {job:?}");
         }
     }
 
     #[test]
     fn lines_of_other_jobs_and_images_are_left_out() {
-        let wanted = [
+        let expected = [
             "INFO job ended job=12 kind=\"analyze\"",
             "WARN job{job=12}: registry mirror failed",
             "{\"message\":\"job failed\",\"job\":12}",
@@ -224,7 +224,7 @@ mod tests {
         ];
         let others =
             "job ended job=120\njob ended job=1 epoch=12\npath=/v2/images/sha256:def\njob=";
-        let log = format!("{others}\n{}\n{others}", wanted.join("\n"));
-        assert_eq!(lines_about(&log, &[7, 12], &["abc123".to_owned()]), wanted.join("\n"));
+        let log = format!("{others}\n{}\n{others}", expected.join("\n"));
+        assert_eq!(matching_lines(&log, &[7, 12], &["abc123".to_owned()]), expected.join("\n"));
     }
 }
