@@ -1,21 +1,25 @@
-//! Scans that Harbor asks for: it names an image, brings a login for it, and comes back for the report.
+//! The scanner adapter for Harbor. Harbor sends an image's digest and registry credentials, and
+//! then polls for the report.
 //!
-//! A scan needs no record of its own. Its id says what it is about, so any node answers for it, as often
-//! as it is asked. Only the login is kept, sealed, until the image is analysed; and while nobody knows
-//! yet what the digest means, whoever asks for the report goes on where the node before was stopped.
+//! A scan's ID encodes its target, so any node can serve the report any number of times. Only the
+//! encrypted credentials are stored, until the image is analyzed. While the digest is unresolved,
+//! each poll resumes the submission, even on another node.
 //!
-//! Only the registry knows the children of an index: an image row names one parent, the newest. So the
-//! login of an index stays until it is pruned, and each node asks the registry once before it reports.
+//! Only the registry lists all images of an index, because an image row stores only its newest
+//! parent. An index's credentials therefore remain until they are pruned, and each node queries the
+//! registry once before it reports.
+//!
+//! `adapter` contains the handlers. `target` parses a request, `lookups` resolves its digest, and
+//! this module submits the images. `rating` assigns the severities that `report` formats.
 
 pub mod adapter;
 mod lookups;
-mod place;
 mod rating;
-pub(crate) mod report;
+mod report;
+mod target;
 
-pub(crate) use lookups::Lookups;
-pub(crate) use place::{ScanId, ScanRequest};
-pub(crate) use rating::{Rating, Stop};
+pub(super) use lookups::Lookups;
+pub(crate) use target::ScanId;
 
 use crate::Context;
 use crate::assets::images::is_single_manifest;
@@ -25,167 +29,105 @@ use crate::findings::checks;
 use crate::findings::checks::{CheckInput, MemoryBudget};
 use crate::findings::vulnerabilities;
 use crate::identity::Identity;
-use crate::limits::{SCAN_ASKED_AGAIN_S, SCAN_LIFE_MS, SCAN_REPORT_WAIT, SCAN_WAIT};
+use crate::limits::{SCAN_ASKED_AGAIN_S, SCAN_LIFE_MS, SCAN_REPORT_WAIT};
 use kedge_actors::registries::lookup::ResolvedImage;
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::Matches;
 use kedge_artifact::not_checked::{NotChecked, not_checked};
 use kedge_artifact::time::Timestamp;
-use kedge_model::command::{AddImage, Command, Response, entities};
+use kedge_model::command::{AddImage, Command, Response};
 use kedge_model::image::{AnalysisState, Image};
-use kedge_model::permission::Permission;
 use kedge_model::scan::{Change, Scan};
 use kedge_model::tokens::AccountName;
-use kedge_state::{feed, image, tag};
+use kedge_state::{image, tag};
+use rating::Rating;
 use std::sync::Arc;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::{Instant, timeout_at};
 
-/// What decides the severities that Harbor is told.
+/// The source of the severities that are reported to Harbor.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Severities {
-    /// The advisories.
+    /// Use the advisories' severities.
     #[default]
     Advisories,
-    /// The policy: what it stops or cannot judge is critical, and nothing else is.
+    /// Report as critical exactly the findings that the policy stops, and incomplete evaluations.
     Policy,
 }
 
-/// How the images of a scan stand.
-#[derive(Debug)]
-pub(crate) enum Scanned {
-    /// Not analysed yet: ask again after so many seconds.
-    Waiting(u32),
-    /// Analysed: one image, or those of an index.
-    Ready(Vec<Image>),
+/// The results for one image of a scan.
+struct ImageReport {
+    matches: Arc<Matches>,
+    not_checked: Vec<NotChecked>,
+    rating: Rating,
 }
 
-/// What is told of one image.
-pub(crate) struct ScanReport {
-    /// The image.
-    pub image: Image,
-    /// Everything the matcher said.
-    pub matches: Arc<Matches>,
-    /// What was not looked at.
-    pub not_checked: Vec<NotChecked>,
-    /// The severities to tell.
-    pub rating: Rating,
-}
-
-fn change(change: Change) -> Command {
-    Command::Entity(Box::new(entities::Change::Scan(change)))
-}
-
-/// A scan gets its time when it is stored, so the one built from Harbor's request has none.
+/// Returns whether the scan was built from the current request. Only a stored scan has a timestamp.
 fn is_new(scan: &Scan) -> bool {
     scan.created_at == Timestamp(0)
 }
 
-fn unknown() -> AppError {
-    AppError::not_found("scan_not_found", "scan not found")
-}
-
-/// When the vulnerability data in use was built.
-///
-/// # Errors
-/// When the state cannot be read.
-pub(crate) fn data_built_at(cx: &Context) -> Result<Option<Timestamp>, AppError> {
-    Ok(cx.handle().read(feed::state)?.active.map(|active| active.built_at))
-}
-
-/// Takes a scan on. An image that is analysed already is not pulled again.
-///
-/// # Errors
-/// 400 for a malformed request, 403, and what the registry says within [`SCAN_WAIT`].
-pub(crate) async fn begin_scan(
-    cx: &Context,
-    caller: &Identity,
-    request: &ScanRequest,
-) -> Result<ScanId, AppError> {
-    // Waiting for a leader counts, too.
-    let until = Instant::now() + SCAN_WAIT;
-    cx.allow(caller, Permission::CreateImage)?;
-    // It brings a login for a registry, and says where that is.
-    cx.allow(caller, Permission::CreateRegistry)?;
-    let asked = place::read(&cx.options().harbor, request)?;
-    let id = ScanId::of(&asked);
-    // Which images an index has, only the registry can say.
-    let known = single_image(cx, &caller.account, &asked.digest)?;
-    if let Some(image) = known.filter(|image| image.result.is_some()) {
-        record_scanned(cx, caller, &id, &image).await?;
-        return Ok(id);
-    }
-    let mut scan = Scan { account: caller.account.clone(), ..asked };
-    let login = place::login(&request.authorization)?;
-    scan.sealed_login = cx.system().registries().seal_login(&scan, &login)?;
-    cx.propose(caller.caller(), change(Change::Begin(scan.clone()))).await?;
-    cx.runtime.scan_lookups.forget(&scan);
-    cx.runtime.scan_lookups.members.remove(&(cx.account_key(&scan.account)?, scan.digest));
-    go_on(cx, caller, &scan, until).await?;
-    Ok(id)
-}
-
-/// Finds out what a scan is about and submits it, as far as that is done in time; the next question
-/// goes on.
-async fn go_on(
+/// Resolves and submits a scan's images until the deadline. The next poll resumes the work, also
+/// after a transient error within `SCAN_LIFE_MS`. Any other error ends the scan.
+async fn advance_scan(
     cx: &Context,
     caller: &Identity,
     scan: &Scan,
-    until: Instant,
+    deadline: Instant,
 ) -> Result<(), AppError> {
-    let submitted = timeout_at(until, submit_scan(cx, caller, scan)).await;
+    let submitted = timeout_at(deadline, submit_scan(cx, caller, scan)).await;
     let Ok(Err(error)) = submitted else { return Ok(()) };
-    let may_pass = error.status() >= 500 && error.status() != 501;
-    let is_young = is_new(scan) || cx.now() < scan.created_at.plus_ms(SCAN_LIFE_MS);
-    if may_pass && is_young {
+    let is_transient = error.status() >= 500 && error.status() != 501;
+    let can_retry = is_new(scan) || cx.now() < scan.created_at.plus_ms(SCAN_LIFE_MS);
+    if is_transient && can_retry {
         tracing::warn!(%error, image = %scan.digest, "failed to submit the scanned image, retrying");
         return Ok(());
     }
     let (account, digest) = (scan.account.clone(), scan.digest);
-    cx.propose(caller.caller(), change(Change::End { account, digest })).await?;
+    cx.propose(caller.caller(), Change::End { account, digest }.into()).await?;
     Err(error)
 }
 
 async fn submit_scan(cx: &Context, caller: &Identity, scan: &Scan) -> Result<(), AppError> {
-    let found = lookups::look_up_scan(cx, scan).await?;
+    let found = lookups::resolve_images(cx, scan).await?;
     let is_index = found.iter().all(|image| image.digest != scan.digest);
     if found.is_empty() {
         return Err(AppError::invalid("the index has no images"));
     }
-    let id = ScanId::of(scan);
+    let id = ScanId::from_scan(scan);
     let members: Arc<[Digest]> = found.iter().map(|image| image.digest).collect();
     for image in found {
         submission::check_size(cx, &image)?;
-        // A report must not move the tag back from an index that was scanned since.
+        // Polling for a report must not move the tag back from an index that was scanned later.
         if !is_new(scan) && is_scanned_as(cx, &scan.account, &image.digest, &id)? {
             continue;
         }
         if is_index {
-            let of_image = Scan { digest: image.digest, ..scan.clone() };
-            cx.propose(caller.caller(), change(Change::Begin(of_image))).await?;
+            let member_scan = Scan { digest: image.digest, ..scan.clone() };
+            cx.propose(caller.caller(), Change::Begin(member_scan).into()).await?;
         }
-        add_scanned(cx, caller, &id, image).await?;
+        add_image(cx, caller, &id, image).await?;
     }
     let key = (cx.account_key(&scan.account)?, scan.digest);
     cx.runtime.scan_lookups.members.insert(key, members);
     Ok(())
 }
 
-/// Returns true if the image has the scan's tag and is analyzed or queued.
+/// Returns whether the image has the scan's tag and is analyzed or queued.
 fn is_scanned_as(
     cx: &Context,
     account: &AccountName,
     digest: &Digest,
     id: &ScanId,
 ) -> Result<bool, AppError> {
-    let known = cx.handle().read(|view| image::get(view, account, digest))?;
+    let stored = cx.handle().read(|view| image::get(view, account, digest))?;
     let has_tag = |image: &Image| image.tags.iter().any(|tag| tag.full_tag() == id.full_tag());
-    Ok(known.is_some_and(|image| failure(&image).is_none() && has_tag(&image)))
+    Ok(stored.is_some_and(|image| failure_message(&image).is_none() && has_tag(&image)))
 }
 
-async fn add_scanned(
+async fn add_image(
     cx: &Context,
     caller: &Identity,
     id: &ScanId,
@@ -205,21 +147,22 @@ async fn add_scanned(
         force: false,
         created_at: None,
     };
-    let answer = cx.propose(caller.caller(), Command::AddImage(Box::new(command))).await?;
-    // No job needs the login of an analyzed image. Other nodes need it to verify an import.
-    if let Response::Image(image) = answer
+    let response = cx.propose(caller.caller(), Command::AddImage(Box::new(command))).await?;
+    // No job needs the credentials of an analyzed image, but other nodes need them to verify an
+    // import.
+    if let Response::Image(image) = response
         && image.result.is_some()
         && image.analysis == AnalysisState::Analyzed
         && (image.digest != id.digest || is_single_manifest(&image))
     {
         let (account, digest) = (image.account, image.digest);
-        cx.propose(caller.caller(), change(Change::End { account, digest })).await?;
+        cx.propose(caller.caller(), Change::End { account, digest }.into()).await?;
     }
     Ok(())
 }
 
-/// Makes sure that a known image has the name under which it is scanned: policies go by it.
-async fn record_scanned(
+/// Adds the scan's tag to a stored image, because policy mappings select images by name.
+async fn ensure_tag(
     cx: &Context,
     caller: &Identity,
     id: &ScanId,
@@ -237,20 +180,21 @@ async fn record_scanned(
         size_bytes: 0,
         platform: image.platform.clone(),
     };
-    add_scanned(cx, caller, id, resolved).await
+    add_image(cx, caller, id, resolved).await
 }
 
-/// The stored image with this digest, unless the digest may be that of an index.
+/// Returns the stored image with this digest, unless the digest may be that of an index.
 fn single_image(
     cx: &Context,
     account: &AccountName,
     digest: &Digest,
 ) -> Result<Option<Image>, AppError> {
-    let known = cx.handle().read(|view| image::get(view, account, digest))?;
-    Ok(known.filter(is_single_manifest))
+    let stored = cx.handle().read(|view| image::get(view, account, digest))?;
+    Ok(stored.filter(is_single_manifest))
 }
 
-/// The image with this digest, or all children of the index. `None` if any is unknown or missing.
+/// Returns the image with this digest, or all images of the index. Returns `None` if the digest is
+/// unresolved or an image is missing.
 fn scanned_images(
     cx: &Context,
     account: &AccountName,
@@ -271,72 +215,46 @@ fn scanned_images(
     Ok(Some(images))
 }
 
-/// Waits a moment for an analysis that is under way: Harbor asks in whole seconds, and one of its few
-/// workers does nothing else meanwhile.
+/// Waits briefly for an analysis in progress. Harbor polls in whole seconds, and the scan occupies
+/// one of its few workers in the meantime.
 async fn await_analysis(
     cx: &Context,
     account: &AccountName,
     digest: &Digest,
 ) -> Result<(), AppError> {
-    let until = Instant::now() + SCAN_REPORT_WAIT;
+    let deadline = Instant::now() + SCAN_REPORT_WAIT;
     let mut events = cx.handle().events();
     loop {
         let image = cx.handle().read(|view| image::get(view, account, digest))?;
-        let is_under_way = image
+        let is_in_progress = image
             .is_some_and(|image| image.result.is_none() && image.analysis != AnalysisState::Failed);
-        if !is_under_way {
+        if !is_in_progress {
             return Ok(());
         }
-        // Events are hints; who missed some looks again.
-        match timeout_at(until, events.recv()).await {
+        // Events only trigger another read, so missed events are harmless.
+        match timeout_at(deadline, events.recv()).await {
             Ok(Ok(_) | Err(RecvError::Lagged(_))) => {}
             Ok(Err(RecvError::Closed)) | Err(_) => return Ok(()),
         }
     }
 }
 
-/// How a scan stands.
-///
-/// # Errors
-/// 403, 404 for one that never was, 500 when its image cannot be analysed.
-pub(crate) async fn scanned(
-    cx: &Context,
-    caller: &Identity,
-    id: &ScanId,
-) -> Result<Scanned, AppError> {
-    cx.allow(caller, Permission::GetImage)?;
-    let account = &caller.account;
-    await_analysis(cx, account, &id.digest).await?;
-    let open = cx.handle().read(|view| kedge_state::scan::get(view, account, &id.digest))?;
-    let Some(images) = scanned_images(cx, account, &id.digest)? else {
-        // Another node accepted the scan, or the lookup did not finish within the request.
-        go_on(cx, caller, &open.ok_or_else(unknown)?, Instant::now() + SCAN_WAIT).await?;
-        return Ok(Scanned::Waiting(*SCAN_ASKED_AGAIN_S.start()));
-    };
-    if let Some(failure) = images.iter().find_map(failure) {
-        return Err(AppError::refused(500, "analysis_failed", failure));
-    }
-    if images.iter().all(|image| image.result.is_some()) {
-        return Ok(Scanned::Ready(images));
-    }
-    // The longer it has taken, the less a moment matters.
+/// Returns the number of seconds until Harbor's next poll, which grows with the analysis time.
+fn poll_interval_s(cx: &Context, images: &[Image]) -> u32 {
     let since = images.iter().map(|image| image.created_at.0).min().unwrap_or_default();
-    let waited_s = cx.now().0.saturating_sub(since).max(0) / 5_000;
-    let (least, most) = (*SCAN_ASKED_AGAIN_S.start(), *SCAN_ASKED_AGAIN_S.end());
-    Ok(Scanned::Waiting(u32::try_from(waited_s).unwrap_or(most).clamp(least, most)))
+    let interval_s = cx.now().0.saturating_sub(since).max(0) / 5_000;
+    let (min, max) = (*SCAN_ASKED_AGAIN_S.start(), *SCAN_ASKED_AGAIN_S.end());
+    u32::try_from(interval_s).unwrap_or(max).clamp(min, max)
 }
 
-/// What an analysed image is reported with: by the data in use, whenever it is asked for.
-///
-/// # Errors
-/// 403, or when the data cannot be read.
-pub(crate) async fn scan_report(
+/// Matches and rates an analyzed image with the current vulnerability data.
+async fn build_image_report(
     cx: &Context,
     caller: &Identity,
     id: &ScanId,
     image: &Image,
     memory: &MemoryBudget,
-) -> Result<ScanReport, AppError> {
+) -> Result<ImageReport, AppError> {
     let digest = image.digest.to_string();
     let (inventory, matches) = vulnerabilities::findings(cx, caller, &digest).await?;
     let harbor = &cx.options().harbor;
@@ -356,14 +274,15 @@ pub(crate) async fn scan_report(
         rating::hide_wont_fix(&mut rating, &matches.findings, stopped);
     }
     let gaps = not_checked(matches.problems.iter().chain(&inventory.sbom.problems));
-    Ok(ScanReport { image: inventory.image, matches, not_checked: gaps, rating })
+    Ok(ImageReport { matches, not_checked: gaps, rating })
 }
 
-/// Why an image has no result and will get none.
-fn failure(image: &Image) -> Option<String> {
+/// Returns the error message if the analysis failed and the image has no earlier result.
+fn failure_message(image: &Image) -> Option<String> {
     if image.analysis != AnalysisState::Failed || image.result.is_some() {
         return None;
     }
-    let told = image.failure.as_ref().map_or("no reason was recorded", |failure| &failure.message);
-    Some(format!("image analysis failed: {told}"))
+    let reason =
+        image.failure.as_ref().map_or("no reason was recorded", |failure| &failure.message);
+    Some(format!("image analysis failed: {reason}"))
 }

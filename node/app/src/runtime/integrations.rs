@@ -1,30 +1,40 @@
-//! Agents that run elsewhere: they register, and report how they are.
-
-pub(crate) mod anchore;
+//! Registration and health reports of agents.
 
 use crate::Context;
 use crate::error::AppError;
+use crate::findings::alerts::anchore::one_of;
+use crate::handler::{Handlers, Response};
 use crate::identity::Identity;
-use kedge_model::command::{Command, Response, entities};
-use kedge_model::integration::{Answer, Change};
+use kedge_api::anchore::integrations::{
+    DeleteIntegration, DeleteIntegrationQuery, GetIntegrationById, HandleHealthReport, HealthData,
+    HealthReport, INTEGRATION_TYPES, Integration, IntegrationList, IntegrationRegister,
+    IntegrationState, IntegrationsQuery, ListIntegrations, Operations, RegisterIntegration,
+    SentBatch, SentInventory,
+};
+use kedge_artifact::time::Timestamp;
+use kedge_model::integration::{
+    AgentRegistration, Answer, Change, Health, Integration as StoredIntegration,
+};
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_sha256::Sha256;
 use kedge_state::integration as state;
 use serde_json::{Map, Value};
 
-pub(crate) use kedge_model::integration::{AgentRegistration, Health, Integration};
-pub(crate) use kedge_state::integration::is_late;
+/// A setting is a secret if its name contains one of these words.
+const SECRET_WORDS: [&str; 5] = ["password", "passwd", "secret", "token", "credential"];
 
-/// Words in the names of settings that hold secrets.
-const SECRETS: [&str; 5] = ["password", "passwd", "secret", "token", "credential"];
-
-fn change(change: Change) -> Command {
-    Command::Entity(Box::new(entities::Change::Integration(change)))
+pub(super) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(register_integration)
+        .add(handle_health_report)
+        .add(list_integrations)
+        .add(get_integration_by_id)
+        .add(delete_integration)
 }
 
-/// The id of a registration: the same on every node, however often an agent registers.
-fn uuid(registration: &str, instance: &str) -> String {
+/// Derives a registration's UUID, so that it is the same on every node and for every retry.
+fn derive_uuid(registration: &str, instance: &str) -> String {
     let mut hash = Sha256::new();
     hash.update(registration.as_bytes());
     hash.update([0]);
@@ -32,7 +42,7 @@ fn uuid(registration: &str, instance: &str) -> String {
     let hash = hash.finalize();
     let mut bytes = [0_u8; 16];
     bytes.copy_from_slice(&hash[..16]);
-    // RFC 9562, 5.8: version 8 is for ids made in one's own way.
+    // Version 8 is for custom UUID formats (RFC 9562, section 5.8).
     bytes[6] = (bytes[6] & 0x0f) | 0x80;
     bytes[8] = (bytes[8] & 0x3f) | 0x80;
     let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
@@ -40,14 +50,14 @@ fn uuid(registration: &str, instance: &str) -> String {
     parts.join("-")
 }
 
-/// Settings without what must not be stored in clear.
-pub(crate) fn without_secrets(settings: Map<String, Value>) -> Map<String, Value> {
+/// Masks the secrets in an agent's settings, which must not be stored in plaintext.
+fn mask_secrets(settings: Map<String, Value>) -> Map<String, Value> {
     let is_secret = |name: &str| {
         let name = name.to_ascii_lowercase();
-        SECRETS.iter().any(|word| name.contains(word))
+        SECRET_WORDS.iter().any(|word| name.contains(word))
     };
     let clean = |(name, value): (String, Value)| match value {
-        Value::Object(inner) => (name, Value::Object(without_secrets(inner))),
+        Value::Object(inner) => (name, Value::Object(mask_secrets(inner))),
         Value::String(text) if !text.is_empty() && is_secret(&name) => (name, "******".into()),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) | Value::Array(_) => {
             (name, value)
@@ -56,91 +66,191 @@ pub(crate) fn without_secrets(settings: Map<String, Value>) -> Map<String, Value
     settings.into_iter().map(clean).collect()
 }
 
-/// Registers an agent. Answers it, and whether it is a new one.
-///
-/// # Errors
-/// 400 for a malformed registration, 403, 409 when another user has registered it.
-pub(crate) async fn register_integration(
+fn reported_status(stored: &StoredIntegration) -> Option<IntegrationState> {
+    let health = stored.health.as_ref()?;
+    let state = if health.errors.is_empty() { "healthy" } else { "unhealthy" };
+    let reason = health.errors.join("; ");
+    Some(IntegrationState { state: state.to_owned(), reason, updated_at: None })
+}
+
+fn to_api_integration(stored: StoredIntegration, now: Timestamp) -> Integration {
+    let (state, reason) = match (&stored.health, state::is_late(&stored, now)) {
+        (_, true) => ("inactive", "the agent stopped reporting"),
+        (None, false) => ("registered", ""),
+        (Some(_), false) => ("active", ""),
+    };
+    let last_seen = stored.last_seen;
+    let integration_status = IntegrationState {
+        state: state.to_owned(),
+        reason: reason.to_owned(),
+        updated_at: Some(last_seen),
+    };
+    let reported_status = reported_status(&stored);
+    let (uptime_ms, accounts) =
+        stored.health.map_or_else(Default::default, |health| (health.uptime_ms, health.accounts));
+    let about = stored.about;
+    Integration {
+        uuid: stored.uuid,
+        kind: about.kind,
+        name: about.name,
+        description: about.description,
+        version: about.version,
+        reported_status,
+        integration_status,
+        started_at: about.started_at,
+        last_seen,
+        uptime: uptime_ms as f64 / 1_000.0,
+        account_name: stored.account.0,
+        username: if about.username.is_empty() { stored.user } else { about.username },
+        explicitly_account_bound: about.accounts,
+        accounts,
+        namespaces: about.namespaces,
+        configuration: serde_json::from_str(&about.configuration)
+            .unwrap_or_else(|_| Value::Object(serde_json::Map::new())),
+        cluster_name: about.cluster,
+        namespace: about.namespace,
+        health_report_interval: about.interval_s,
+        registration_id: about.registration_id,
+        registration_instance_id: about.instance_id,
+    }
+}
+
+/// Converts seconds to milliseconds. The cast saturates, and maps NaN and negative values to 0.
+fn to_milliseconds(seconds: f64) -> u64 {
+    (seconds * 1_000.0) as u64
+}
+
+async fn register_integration(
     cx: &Context,
     caller: &Identity,
-    about: AgentRegistration,
-) -> Result<(Integration, bool), AppError> {
+    RegisterIntegration { body }: RegisterIntegration,
+) -> Result<Response, AppError> {
+    let IntegrationRegister {
+        registration_id,
+        registration_instance_id,
+        kind,
+        name,
+        description,
+        version,
+        started_at,
+        uptime: _,
+        username,
+        explicitly_account_bound,
+        namespaces,
+        configuration,
+        cluster_name,
+        namespace,
+        health_report_interval,
+    } = body;
+    if !INTEGRATION_TYPES.contains(&kind.as_str()) {
+        return Err(one_of("type", INTEGRATION_TYPES));
+    }
+    let configuration = mask_secrets(configuration.unwrap_or_default());
+    let about = AgentRegistration {
+        registration_id,
+        instance_id: registration_instance_id,
+        kind,
+        name,
+        description,
+        version,
+        started_at: started_at.and_then(|text| text.parse().ok()),
+        username,
+        accounts: explicitly_account_bound.unwrap_or_default(),
+        namespaces: namespaces.unwrap_or_default(),
+        configuration: Value::Object(configuration).to_string(),
+        cluster: cluster_name,
+        namespace,
+        interval_s: health_report_interval,
+    };
     cx.allow(caller, Permission::RegisterIntegration)?;
     if about.registration_id.is_empty() {
         return Err(AppError::invalid("'registration_id' must not be empty"));
     }
     let register = Change::Register {
         account: caller.account.clone(),
-        uuid: uuid(&about.registration_id, &about.instance_id),
+        uuid: derive_uuid(&about.registration_id, &about.instance_id),
         about: Box::new(about),
     };
-    let answer = cx.propose(caller.caller(), change(register)).await?;
-    let Response::Entity(answer) = answer else {
+    let Answer::Registered(stored, is_new) = cx.change(caller.caller(), register).await? else {
         return Err(AppError::unexpected("an integration"));
     };
-    let entities::Answer::Integration(Answer::Registered(known, is_new)) = *answer else {
-        return Err(AppError::unexpected("an integration"));
-    };
-    Ok((*known, is_new))
+    let status = if is_new { 201 } else { 200 };
+    Ok(Response::json(&to_api_integration(*stored, cx.system().now()))?.with_status(status))
 }
 
-/// Keeps the report of an agent.
-///
-/// # Errors
-/// 400, 403, 404 when it is not registered.
-pub(crate) async fn report_health(
+async fn handle_health_report(
     cx: &Context,
     caller: &Identity,
-    uuid: &str,
-    interval_s: u32,
-    health: Health,
+    HandleHealthReport { integration_uuid: uuid, body }: HandleHealthReport,
 ) -> Result<(), AppError> {
+    let HealthReport {
+        uuid: _,
+        protocol_version: _,
+        timestamp: _,
+        uptime,
+        health_report_interval,
+        health_data,
+    } = body;
+    let HealthData { kind: _, version: _, errors, account_k8s_inventory_reports } = health_data;
+    let sent = account_k8s_inventory_reports.unwrap_or_default();
+    let mut errors = errors.unwrap_or_default();
+    for (account, SentInventory { has_errors: _, batches }) in &sent {
+        let batches = batches.iter().flatten().map(|SentBatch { error }| error);
+        let failed = batches.filter(|error| !error.is_empty());
+        errors.extend(failed.map(|error| format!("account {account}: {error}")));
+    }
+    let accounts = sent.into_keys().collect();
+    let health = Health { uptime_ms: to_milliseconds(uptime), errors, accounts };
     cx.allow(caller, Permission::ReportHealth)?;
-    let (account, uuid) = (caller.account.clone(), uuid.to_owned());
-    let report = Change::Report { account, uuid, interval_s, health };
-    cx.propose(caller.caller(), change(report)).await.map(drop)
+    let account = caller.account.clone();
+    let report = Change::Report { account, uuid, interval_s: health_report_interval, health };
+    cx.propose(caller.caller(), report.into()).await?;
+    Ok(())
 }
 
-/// The account's agents.
-///
-/// # Errors
-/// 403.
-pub(crate) fn list_integrations(
+async fn list_integrations(
     cx: &Context,
     caller: &Identity,
-) -> Result<Vec<Integration>, AppError> {
+    ListIntegrations { query }: ListIntegrations,
+) -> Result<IntegrationList, AppError> {
+    let IntegrationsQuery { only_degraded } = query;
+    let now = cx.system().now();
     cx.allow(caller, Permission::ListIntegrations)?;
-    Ok(cx.handle().read(|view| state::list(view, &caller.account))?)
+    let stored = cx.handle().read(|view| state::list(view, &caller.account))?.into_iter();
+    let mut items: Vec<_> = stored.map(|stored| to_api_integration(stored, now)).collect();
+    if only_degraded.unwrap_or_default() {
+        items.retain(|it| {
+            let is_unhealthy =
+                it.reported_status.as_ref().is_some_and(|status| status.state == "unhealthy");
+            is_unhealthy || it.integration_status.state == "inactive"
+        });
+    }
+    Ok(IntegrationList { items })
 }
 
-/// One agent.
-///
-/// # Errors
-/// 403, 404.
-pub(crate) fn get_integration(
+async fn get_integration_by_id(
     cx: &Context,
     caller: &Identity,
-    uuid: &str,
+    GetIntegrationById { integration_uuid: uuid }: GetIntegrationById,
 ) -> Result<Integration, AppError> {
     cx.allow(caller, Permission::GetIntegration)?;
-    let found = cx.handle().read(|view| state::get(view, &caller.account, uuid))?;
+    let stored = cx.handle().read(|view| state::get(view, &caller.account, &uuid))?;
     let code = RejectionCode::IntegrationNotFound;
-    found.ok_or_else(|| Rejection::new(code, "integration not found").into())
+    let stored = stored.ok_or_else(|| Rejection::new(code, "integration not found"))?;
+    Ok(to_api_integration(stored, cx.system().now()))
 }
 
-/// Forgets an agent; one that reports only with `force`.
-///
-/// # Errors
-/// 400, 403, 404.
-pub(crate) async fn delete_integration(
+/// Deletes an integration. An agent that still reports requires `force`.
+async fn delete_integration(
     cx: &Context,
     caller: &Identity,
-    uuid: &str,
-    force: bool,
+    DeleteIntegration { integration_uuid: uuid, query }: DeleteIntegration,
 ) -> Result<(), AppError> {
-    let (account, uuid) = (caller.account.clone(), uuid.to_owned());
-    let delete = Change::Delete { account, uuid, force };
-    cx.propose(caller.caller(), change(delete)).await.map(drop)
+    let DeleteIntegrationQuery { force } = query;
+    let force = force.unwrap_or_default();
+    let delete = Change::Delete { account: caller.account.clone(), uuid, force };
+    cx.propose(caller.caller(), delete.into()).await?;
+    Ok(())
 }
 
 #[cfg(test)]
@@ -149,21 +259,21 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn ids_follow_from_the_registration() {
-        let one = uuid("a", "b");
-        assert_eq!((one.as_str(), one.len()), (uuid("a", "b").as_str(), 36));
-        assert_ne!(one, uuid("ab", ""));
+    fn uuids_are_derived_from_the_registration() {
+        let one = derive_uuid("a", "b");
+        assert_eq!((one.as_str(), one.len()), (derive_uuid("a", "b").as_str(), 36));
+        assert_ne!(one, derive_uuid("ab", ""));
         assert_eq!(&one[14..15], "8");
     }
 
     #[test]
-    fn secrets_in_settings_are_not_kept() {
+    fn secrets_in_settings_are_masked() {
         let settings = json!({
             "anchore": {"user": "a", "password": "hunter2", "http": {"insecure": true}},
             "apiToken": "x", "token": "",
         });
         let Value::Object(settings) = settings else { panic!("it is an object") };
-        let clean = Value::Object(without_secrets(settings));
+        let clean = Value::Object(mask_secrets(settings));
         assert_eq!(clean["anchore"]["password"], "******");
         assert_eq!((&clean["apiToken"], &clean["token"]), (&json!("******"), &json!("")));
         assert_eq!(clean["anchore"]["http"]["insecure"], true);

@@ -10,15 +10,15 @@ use crate::handler::Handler;
 
 #[derive(Default)]
 pub(crate) struct State {
-    admission: admission::Memory,
+    admission: admission::State,
     scan_lookups: harbor::Lookups,
-    inventories: inventory::Documents,
+    inventories: inventory::Caches,
 }
 
 impl State {
     /// Cancels the background work for Harbor scans.
     pub(crate) async fn stop(&self) {
-        self.scan_lookups.end().await;
+        self.scan_lookups.cancel_all().await;
     }
 }
 
@@ -28,9 +28,9 @@ pub(crate) fn start(cx: &Context) {
 
 pub(crate) fn handlers() -> Vec<Handler> {
     let modules = [
-        admission::kedge::handlers().into_vec(),
+        admission::handlers().into_vec(),
         harbor::adapter::handlers().into_vec(),
-        integrations::anchore::handlers().into_vec(),
+        integrations::handlers().into_vec(),
         inventory::anchore::handlers().into_vec(),
         inventory::kedge::handlers().into_vec(),
     ];

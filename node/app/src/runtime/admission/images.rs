@@ -1,13 +1,14 @@
-//! The images behind a name. Nobody knows yet on which machine a pod will run, so all of an index count.
+//! Resolves a reference to its images and submits them for analysis.
+//!
+//! A pod is not yet scheduled at admission, so every platform of an image index is evaluated.
 
-use super::change;
 use crate::Context;
 use crate::assets::images;
 use crate::assets::images::is_single_manifest;
 use crate::assets::images::submission;
 use crate::error::AppError;
 use crate::limits::{ADMISSION_NAMES_MAX, ADMISSION_WAIT, JOB_LOOK_INTERVAL};
-use crate::runtime::admission::judge;
+use crate::runtime::admission::evaluate::resolve_digest;
 use crate::text::untagged;
 use kedge_actors::registries::lookup::ResolvedImage;
 use kedge_artifact::digest::Digest;
@@ -22,23 +23,23 @@ use quick_cache::sync::Cache;
 use std::sync::Arc;
 use tokio::time::timeout;
 
-/// The images of a digest, as their registry said: that never changes.
-pub(super) struct Indexes(Cache<(AccountKey, Digest), Arc<Vec<ResolvedImage>>>);
+/// The images that each digest resolves to. Entries never expire, because digests are immutable.
+pub(super) struct IndexCache(Cache<(AccountKey, Digest), Arc<Vec<ResolvedImage>>>);
 
-impl Default for Indexes {
+impl Default for IndexCache {
     fn default() -> Self {
         Self(Cache::new(ADMISSION_NAMES_MAX))
     }
 }
 
-/// The images that a name means.
+/// The images that a reference resolves to.
 #[derive(Default)]
 pub(super) struct Members {
-    /// Those that are analysed, or will be; that of the node's platform first.
+    /// The images that are analyzed or queued. The image for this node's platform is first.
     pub(super) digests: Vec<Digest>,
-    /// Why there may be others.
+    /// The reason why `digests` may be incomplete.
     pub(super) missing: Option<String>,
-    /// Whether the name is that of an index with several.
+    /// Whether the reference resolves to an index with more than one image.
     pub(super) is_index: bool,
 }
 
@@ -52,42 +53,44 @@ fn is_submitted(image: &Image) -> bool {
     image.result.is_some() || image.analysis != AnalysisState::Failed
 }
 
-/// The images of `written`, whose digest is `now`. Those that nobody has added are submitted, except
-/// in a dry run.
-pub(super) async fn members_of_name(
+/// Returns the images of `written`, whose current digest is `current`. Submits those that have not
+/// been added, except in a dry run.
+pub(super) async fn resolve_members(
     cx: &Context,
     account: &AccountName,
     written: &Reference,
-    now: Digest,
+    current: Digest,
     is_dry_run: bool,
 ) -> Result<Members, AppError> {
-    let known = cx.handle().read(|view| image::brief(view, account, &now))?;
-    if known.as_ref().is_some_and(|image| is_submitted(image) && is_single_manifest(image)) {
-        return Ok(Members::one(now));
+    let stored = cx.handle().read(|view| image::brief(view, account, &current))?;
+    if stored.as_ref().is_some_and(|image| is_submitted(image) && is_single_manifest(image)) {
+        return Ok(Members::one(current));
     }
-    let reference = Reference { digest: Some(now), ..written.clone() };
-    let images = match resolved(cx, account, reference, now).await {
+    let reference = Reference { digest: Some(current), ..written.clone() };
+    let images = match resolve_cached(cx, account, reference, current).await {
         Ok(images) => images,
-        Err(error) => return members_without_registry(cx, account, now, error).await,
+        Err(error) => return members_without_registry(cx, account, current, error).await,
     };
     let digests: Vec<Digest> = images.iter().map(|image| image.digest).collect();
     let mut members = Members { digests, missing: None, is_index: images.len() > 1 };
     if is_dry_run {
         return Ok(members);
     }
-    // The first comes last, also when it is known: it is the one that people mean by the tag.
+    // The tag must end up on the first image, so that image is submitted last, even if it is known.
     let mut tag: Option<String> = None;
     for (index, image) in images.iter().enumerate().rev() {
-        let is_repeated = index == 0 && tag.is_some();
-        if !is_repeated && is_digest_submitted(cx, account, &image.digest)? {
+        let must_resubmit = index == 0 && tag.is_some();
+        if !must_resubmit && is_digest_submitted(cx, account, &image.digest)? {
             continue;
         }
         let name = match tag.take() {
             Some(name) => name,
-            None => tag_of(cx, account, written, now).await.unwrap_or_else(|| untagged(&now)),
+            None => current_tag(cx, account, written, current)
+                .await
+                .unwrap_or_else(|| untagged(&current)),
         };
         tag = Some(name.clone());
-        if let Err(error) = submit_admitted(cx, account, written, name, image).await {
+        if let Err(error) = submit_image(cx, account, written, name, image).await {
             members.missing = Some(error.to_string());
             members.digests.retain(|digest| *digest != image.digest);
         }
@@ -95,7 +98,8 @@ pub(super) async fn members_of_name(
     Ok(members)
 }
 
-/// What is known of an index whose registry does not answer: enough to stop it, not to let it pass.
+/// Falls back to the stored image if the registry lookup fails. The result is marked as incomplete,
+/// so it can fail a review but cannot pass it.
 async fn members_without_registry(
     cx: &Context,
     account: &AccountName,
@@ -109,24 +113,25 @@ async fn members_without_registry(
         ));
         return Ok(Members { missing, ..Members::one(index) });
     }
-    let known = images::image_of_index(cx, account, index).await.ok();
-    let Some(known) = known.filter(|known| known.result.is_some()) else { return Err(error) };
+    let stored = images::image_of_index(cx, account, index).await.ok();
+    let Some(stored) = stored.filter(|stored| stored.result.is_some()) else { return Err(error) };
     let missing = Some(format!("failed to look up the image's other platforms: {error}"));
-    Ok(Members { missing, ..Members::one(known.digest) })
+    Ok(Members { missing, ..Members::one(stored.digest) })
 }
 
-/// Whether an image is analysed, or will be.
+/// Returns whether the image is analyzed or queued.
 fn is_digest_submitted(
     cx: &Context,
     account: &AccountName,
     digest: &Digest,
 ) -> Result<bool, AppError> {
-    let known = cx.handle().read(|view| image::brief(view, account, digest))?;
-    Ok(known.as_ref().is_some_and(is_submitted))
+    let stored = cx.handle().read(|view| image::brief(view, account, digest))?;
+    Ok(stored.as_ref().is_some_and(is_submitted))
 }
 
-/// The tag that is written, if it means this digest now: `app:1@sha256:OLD` must not move it back.
-async fn tag_of(
+/// Returns the reference's tag if it currently points to `digest`. A reference such as
+/// `app:1@sha256:OLD` must not move the tag back.
+async fn current_tag(
     cx: &Context,
     account: &AccountName,
     written: &Reference,
@@ -137,28 +142,28 @@ async fn tag_of(
         return Some(tag);
     }
     let by_tag = Reference { digest: None, ..written.clone() };
-    (judge::digest_now(cx, account, &by_tag).await.ok()? == digest).then_some(tag)
+    (resolve_digest(cx, account, &by_tag).await.ok()? == digest).then_some(tag)
 }
 
-/// Asks the registry once for all replicas. That goes on when a question has no more time: with many
-/// platforms the next one would not get further.
-async fn resolved(
+/// Queries the registry once for all replicas. The lookup continues after the review's deadline.
+/// Otherwise, every review of an index with many platforms would time out at the same point.
+async fn resolve_cached(
     cx: &Context,
     account: &AccountName,
     reference: Reference,
     digest: Digest,
 ) -> Result<Arc<Vec<ResolvedImage>>, AppError> {
     let key = (cx.account_key(account)?, digest);
-    if let Some(known) = cx.runtime.admission.indexes.0.get(&key) {
-        return Ok(known);
+    if let Some(stored) = cx.runtime.admission.indexes.0.get(&key) {
+        return Ok(stored);
     }
     let cx = cx.clone();
-    let asking = kedge_task::spawn(async move {
-        let asking = resolve_all(&cx, &key.0.name, &reference);
-        let asking = cx.runtime.admission.indexes.0.get_or_insert_async(&key, asking);
-        timeout(ADMISSION_WAIT, asking).await
+    let lookup = kedge_task::spawn(async move {
+        let lookup = resolve_all(&cx, &key.0.name, &reference);
+        let lookup = cx.runtime.admission.indexes.0.get_or_insert_async(&key, lookup);
+        timeout(ADMISSION_WAIT, lookup).await
     });
-    match asking.await {
+    match lookup.await {
         Ok(Ok(found)) => found,
         Ok(Err(_)) => {
             Err(AppError::refused(504, "registry_unreachable", "the registry request timed out"))
@@ -180,7 +185,7 @@ async fn resolve_all(
     Ok(Arc::new(found))
 }
 
-async fn submit_admitted(
+async fn submit_image(
     cx: &Context,
     account: &AccountName,
     reference: &Reference,
@@ -203,12 +208,12 @@ async fn submit_admitted(
         created_at: None,
     };
     let caller = Caller::Node(cx.system().node());
-    cx.propose(caller, change(Change::Analyze(Box::new(command)))).await?;
+    cx.propose(caller, Change::Analyze(Box::new(command)).into()).await?;
     Ok(())
 }
 
-/// Waits until an image is analysed. The inner error says why it cannot be.
-pub(super) async fn analysed(
+/// Waits until an image is analyzed. The inner error is the reason why it has no analysis.
+pub(super) async fn wait_for_analysis(
     cx: &Context,
     account: &AccountName,
     digest: Digest,
@@ -223,10 +228,10 @@ pub(super) async fn analysed(
             return Ok(Ok(image));
         }
         if image.analysis == AnalysisState::Failed {
-            let told = image.failure.map_or_else(String::new, |failure| failure.message);
-            return Ok(Err(format!("image analysis failed: {told}")));
+            let reason = image.failure.map_or_else(String::new, |failure| failure.message);
+            return Ok(Err(format!("image analysis failed: {reason}")));
         }
-        // Events are hints: a look from time to time finds what one missed.
+        // Events can be missed, so also poll.
         let _ = timeout(JOB_LOOK_INTERVAL, events.recv()).await;
     }
 }

@@ -1,4 +1,4 @@
-//! Memory for the reviews that are in progress, per account: one tenant cannot use up another's.
+//! Memory budgets for reviews in progress. Each account has its own, to isolate tenants.
 
 use crate::limits::{ADMISSION_ACCOUNT_BYTES_MAX, ADMISSION_NAMES_MAX};
 use kedge_model::tokens::AccountName;
@@ -7,13 +7,12 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-/// The memory budget of one account's reviews.
 #[derive(Debug, Clone)]
-pub(crate) struct ReviewBudget(Arc<Semaphore>);
+pub(super) struct ReviewBudget(Arc<Semaphore>);
 
 impl ReviewBudget {
-    /// Reserves memory until the permit is dropped. Returns `None` if the budget is used up.
-    pub(crate) fn reserve(&self, bytes: usize) -> Option<SemaphorePermit<'_>> {
+    /// Reserves memory until the permit is dropped. Returns `None` if the budget is exhausted.
+    pub(super) fn reserve(&self, bytes: usize) -> Option<SemaphorePermit<'_>> {
         self.0.try_acquire_many(u32::try_from(bytes).ok()?).ok()
     }
 }
@@ -27,7 +26,7 @@ impl Default for ReviewBudgets {
 }
 
 impl ReviewBudgets {
-    pub(super) fn of(&self, account: &AccountName) -> ReviewBudget {
+    pub(super) fn for_account(&self, account: &AccountName) -> ReviewBudget {
         let full = || ReviewBudget(Arc::new(Semaphore::new(ADMISSION_ACCOUNT_BYTES_MAX)));
         let Ok(budget) = self.0.get_or_insert_with(account, || Ok::<_, Infallible>(full()));
         budget

@@ -1,14 +1,15 @@
-//! One question of Kubernetes, and its answer.
+//! Evaluates the images of one admission review and combines the results.
 
 use crate::Context;
 use crate::error::AppError;
 use crate::limits::{
     ADMISSION_MARGIN, ADMISSION_WAIT, IMAGES_JUDGED_AT_ONCE, IMAGES_REVIEWED_MAX, OBJECT_DEPTH_MAX,
 };
-use crate::runtime::admission;
-use crate::runtime::admission::judge;
-use crate::runtime::admission::judge::{Asked, Judged, is_one_of};
-use crate::runtime::admission::workload::{Workload, renamed};
+use crate::runtime::admission::authenticate_webhook;
+use crate::runtime::admission::evaluate::{
+    ImageResult, ReviewContext, evaluate_image, matches_any,
+};
+use crate::runtime::admission::workload::{Workload, find_replacements};
 use futures::{FutureExt as _, StreamExt as _, stream};
 use kedge_model::admission::{Decision, Mode, Outcome, Pin, Webhook};
 use serde_json::Value;
@@ -16,89 +17,86 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// What Kubernetes asks about.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Review {
-    /// An object that is made or changed.
+pub(super) enum Review {
+    /// An `AdmissionReview`.
     Object {
-        /// As it shall be; null when it is deleted.
+        /// The requested state. Null for a deletion.
         object: Value,
-        /// As it was; null when it is new.
+        /// The previous state. Null for a new object.
         old: Value,
-        /// The namespace that the request names.
+        /// The request's namespace, which applies if the object has none.
         namespace: String,
         /// The Kubernetes user who made the request.
         user: String,
-        /// Whether nothing may change by it.
+        /// Whether the review must have no side effects.
         is_dry_run: bool,
-        /// Whether a mutating webhook asks: names of images may be changed. A validating one asks next,
-        /// and tells what there is to tell.
+        /// Whether the request is for the mutating webhook, which may rewrite image references. The
+        /// validating webhook is called afterward and reports the warnings.
         is_pinning: bool,
     },
-    /// Images by themselves.
+    /// An `ImageReview`.
     Images {
-        /// As they are written in the pod.
+        /// The image references as written in the pod.
         images: Vec<String>,
-        /// Annotations of the pod that are meant for this.
+        /// The pod annotations that Kubernetes forwards, as `key=value`.
         annotations: Vec<String>,
-        /// Its namespace.
         namespace: String,
     },
 }
 
-/// The answer.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Reviewed {
-    /// The worst answer for an image.
+pub(super) struct ReviewResult {
+    /// The worst outcome of any image.
     pub outcome: Outcome,
-    /// Why, for each image that is blocked; in one line.
+    /// The reasons for all blocked images, on one line.
     pub reason: String,
-    /// One line for each image that may run with a warning.
+    /// One line for each image that is admitted with a warning.
     pub warnings: Vec<String>,
-    /// The digests that were judged: image, digest.
+    /// Each image reference with the digest that was evaluated.
     pub digests: Vec<(String, String)>,
-    /// Where the object names an image by a tag that is pinned (a JSON pointer), and its name from now on.
-    pub renamed: Vec<(String, String)>,
-    /// What tags would be pinned to by rules that only try it.
+    /// The JSON pointer of each tag to pin, with the pinned reference.
+    pub replacements: Vec<(String, String)>,
+    /// The pinned references from rules that pin only as a dry run.
     pub would_pin: Vec<String>,
 }
 
-impl Reviewed {
+impl ReviewResult {
     fn passed() -> Self {
         Self {
             outcome: Outcome::Allow,
             reason: String::new(),
             warnings: Vec::new(),
             digests: Vec::new(),
-            renamed: Vec::new(),
+            replacements: Vec::new(),
             would_pin: Vec::new(),
         }
     }
 }
 
-/// What is to be judged of a review.
-fn read(review: &Review) -> (Workload, bool) {
+/// Returns the workload to evaluate, and whether the review is a dry run.
+fn read_workload(review: &Review) -> (Workload, bool) {
     match review {
         Review::Object { object, old, namespace, is_dry_run, .. } => {
             let mut workload = Workload::read(object);
             if workload.namespace.is_empty() {
                 workload.namespace.clone_from(namespace);
             }
-            // What is there already was judged when it came. To stop it now would keep the object from
-            // being changed at all, and even from being deleted: that changes it, too.
-            let known = Workload::read(old).images;
-            workload.images.retain(|image| !known.contains(image));
+            // Existing images were evaluated when they were added. Blocking them now would prevent
+            // every update of the object, including the updates that its deletion requires.
+            let existing = Workload::read(old).images;
+            workload.images.retain(|image| !existing.contains(image));
             (workload, *is_dry_run)
         }
         Review::Images { images, annotations, namespace } => {
             let images: BTreeSet<String> = images.iter().cloned().collect();
-            let is_cut = images.len() > IMAGES_REVIEWED_MAX;
+            let is_truncated = images.len() > IMAGES_REVIEWED_MAX;
             let workload = Workload {
                 namespace: namespace.clone(),
                 kind: "Pod".to_owned(),
                 labels: annotations.iter().cloned().collect(),
                 images: images.into_iter().take(IMAGES_REVIEWED_MAX).collect(),
-                is_cut,
+                is_truncated,
                 ..Workload::default()
             };
             (workload, false)
@@ -106,89 +104,95 @@ fn read(review: &Review) -> (Workload, bool) {
     }
 }
 
-/// The names of pinned images with their digests.
-fn pinned(judged: &[Judged], wanted: Pin) -> BTreeMap<String, String> {
-    let pinned = judged.iter().filter_map(|judged| {
-        let (_, digest) = judged.pin.filter(|(pin, _)| *pin == wanted)?;
-        Some((judged.image.clone(), format!("{}@{digest}", judged.image)))
+/// Maps each image with the pin mode `mode` to its pinned reference.
+fn pinned_references(results: &[ImageResult], mode: Pin) -> BTreeMap<String, String> {
+    let pinned = results.iter().filter_map(|image| {
+        let (_, digest) = image.pin.filter(|(pin, _)| *pin == mode)?;
+        Some((image.image.clone(), format!("{}@{digest}", image.image)))
     });
     pinned.collect()
 }
 
-fn sum_up(judged: &[Judged], review: &Review) -> Reviewed {
-    let outcome = judged.iter().map(|judged| judged.outcome).max().unwrap_or(Outcome::Allow);
-    let renamed = match review {
+fn combine(results: &[ImageResult], review: &Review) -> ReviewResult {
+    let outcome = results.iter().map(|result| result.outcome).max().unwrap_or(Outcome::Allow);
+    let replacements = match review {
         Review::Object { object, is_pinning: true, .. } if outcome < Outcome::Block => {
-            let names = pinned(judged, Pin::On);
-            if names.is_empty() { Vec::new() } else { renamed(object, &names) }
+            let names = pinned_references(results, Pin::On);
+            if names.is_empty() { Vec::new() } else { find_replacements(object, &names) }
         }
         Review::Object { .. } | Review::Images { .. } => Vec::new(),
     };
-    // The line reaches terminals, and the image name can be any text.
-    let line = |judged: &Judged| {
-        format!("{}: {}", judged.image, judged.reason).replace(char::is_control, " ")
+    // The line is printed in terminals, and the image name is untrusted.
+    let line = |result: &ImageResult| {
+        format!("{}: {}", result.image, result.reason).replace(char::is_control, " ")
     };
-    let of = |outcome: Outcome| judged.iter().filter(move |judged| judged.outcome == outcome);
-    Reviewed {
+    let with_outcome =
+        |outcome: Outcome| results.iter().filter(move |result| result.outcome == outcome);
+    ReviewResult {
         outcome,
-        reason: of(Outcome::Block).map(line).collect::<Vec<_>>().join("; "),
-        warnings: of(Outcome::Warn).map(line).collect(),
-        digests: judged
+        reason: with_outcome(Outcome::Block).map(line).collect::<Vec<_>>().join("; "),
+        warnings: with_outcome(Outcome::Warn).map(line).collect(),
+        digests: results
             .iter()
-            .filter_map(|judged| Some((judged.image.clone(), judged.digest?.to_string())))
+            .filter_map(|result| Some((result.image.clone(), result.digest?.to_string())))
             .collect(),
-        renamed,
-        would_pin: pinned(judged, Pin::DryRun).into_values().collect(),
+        replacements,
+        would_pin: pinned_references(results, Pin::DryRun).into_values().collect(),
     }
 }
 
-/// Answers a question at the address of a webhook. `patience` is how long Kubernetes waits.
-///
-/// # Errors
-/// 404 when there is no webhook with this key.
-pub(crate) async fn review_admission(
+/// Evaluates a review with the rules of a webhook. `timeout` is how long Kubernetes waits.
+pub(super) async fn evaluate_review(
     cx: &Context,
-    (account, name, key): (&str, &str, &str),
+    account: &str,
+    name: &str,
+    key: &str,
     review: Review,
-    patience: Option<Duration>,
-) -> Result<Reviewed, AppError> {
-    let webhook = admission::webhook_at(cx, account, name, key)?;
-    let patience = patience.unwrap_or(ADMISSION_WAIT).min(ADMISSION_WAIT);
-    let until = Instant::now() + patience.saturating_sub(ADMISSION_MARGIN);
-    let (workload, is_dry_run) = read(&review);
-    if workload.is_cut {
-        // Not judged is not good.
+    timeout: Option<Duration>,
+) -> Result<ReviewResult, AppError> {
+    let webhook = authenticate_webhook(cx, account, name, key)?;
+    let timeout = timeout.unwrap_or(ADMISSION_WAIT).min(ADMISSION_WAIT);
+    let deadline = Instant::now() + timeout.saturating_sub(ADMISSION_MARGIN);
+    let (workload, is_dry_run) = read_workload(&review);
+    if workload.is_truncated {
+        // Fail closed, because some images would not be evaluated.
         let text = format!(
             "the object has more than {IMAGES_REVIEWED_MAX} images or is nested more than \
              {OBJECT_DEPTH_MAX} levels deep"
         );
-        return Ok(Reviewed { outcome: Outcome::Block, reason: text, ..Reviewed::passed() });
+        return Ok(ReviewResult {
+            outcome: Outcome::Block,
+            reason: text,
+            ..ReviewResult::passed()
+        });
     }
     if workload.images.is_empty() {
-        return Ok(Reviewed::passed());
+        return Ok(ReviewResult::passed());
     }
-    let asked = Asked { webhook: &webhook, workload: &workload, until, is_dry_run };
-    // Boxed one by one: the compiler cannot tell that a closure's futures may change threads.
-    let mut judging = Vec::with_capacity(workload.images.len());
+    let context = ReviewContext { webhook: &webhook, workload: &workload, deadline, is_dry_run };
+    // Box each future in a loop, because the compiler cannot prove that a closure's futures are
+    // `Send`.
+    let mut futures = Vec::with_capacity(workload.images.len());
     for image in &workload.images {
-        judging.push(judge::judge_image(cx, &asked, image).boxed());
+        futures.push(evaluate_image(cx, &context, image).boxed());
     }
-    let judged: Vec<Judged> = stream::iter(judging).buffered(IMAGES_JUDGED_AT_ONCE).collect().await;
-    let mut reviewed = sum_up(&judged, &review);
+    let results: Vec<ImageResult> =
+        stream::iter(futures).buffered(IMAGES_JUDGED_AT_ONCE).collect().await;
+    let mut combined = combine(&results, &review);
     let is_pinning = matches!(review, Review::Object { is_pinning: true, .. });
     if is_pinning {
-        reviewed.warnings.clear();
+        combined.warnings.clear();
     }
-    if !is_dry_run && (!is_pinning || reviewed.outcome == Outcome::Block) {
-        let mut decision = decision(&webhook, &workload, &judged, &reviewed);
+    if !is_dry_run && (!is_pinning || combined.outcome == Outcome::Block) {
+        let mut decision = build_decision(&webhook, &workload, &results, &combined);
         if let Review::Object { user, .. } = review
             && !user.is_empty()
         {
             decision.details.push(("user".to_owned(), user));
         }
-        cx.runtime.admission.decisions.note(decision, webhook.created_at);
+        cx.runtime.admission.decisions.push(decision, webhook.created_at);
     }
-    Ok(reviewed)
+    Ok(combined)
 }
 
 /// Returns the labels that selected a breakglass rule, such as `incident=4711`.
@@ -198,23 +202,23 @@ fn breakglass_labels<'a>(webhook: &Webhook, workload: &'a Workload, used: &[&str
             rule.mode == Mode::Breakglass
                 && used.contains(&rule.name.as_str())
                 && !rule.labels.is_empty()
-                && is_one_of(&rule.labels, [*label])
+                && matches_any(&rule.labels, [*label])
         })
     };
     workload.labels.iter().map(String::as_str).filter(selects).collect()
 }
 
-fn decision(
+fn build_decision(
     webhook: &Webhook,
     workload: &Workload,
-    judged: &[Judged],
-    reviewed: &Reviewed,
+    results: &[ImageResult],
+    combined: &ReviewResult,
 ) -> Decision {
     let mut details = vec![
         ("images".to_owned(), workload.images.iter().cloned().collect::<Vec<_>>().join(" ")),
         ("namespace".to_owned(), workload.namespace.clone()),
     ];
-    let rules: BTreeSet<&str> = judged.iter().map(|judged| judged.rule.as_str()).collect();
+    let rules: BTreeSet<&str> = results.iter().map(|result| result.rule.as_str()).collect();
     let rules: Vec<&str> = rules.into_iter().filter(|rule| !rule.is_empty()).collect();
     if !rules.is_empty() {
         details.push(("rule".to_owned(), rules.join(" ")));
@@ -223,19 +227,19 @@ fn decision(
     if !labels.is_empty() {
         details.push(("labels".to_owned(), labels.join(" ")));
     }
-    let digests: Vec<&str> = reviewed.digests.iter().map(|(_, digest)| digest.as_str()).collect();
+    let digests: Vec<&str> = combined.digests.iter().map(|(_, digest)| digest.as_str()).collect();
     if !digests.is_empty() {
         details.push(("digests".to_owned(), digests.join(" ")));
     }
-    if !reviewed.would_pin.is_empty() {
-        details.push(("would_pin".to_owned(), reviewed.would_pin.join(" ")));
+    if !combined.would_pin.is_empty() {
+        details.push(("would_pin".to_owned(), combined.would_pin.join(" ")));
     }
-    let reason = match reviewed.outcome {
-        Outcome::Block => reviewed.reason.clone(),
-        Outcome::Warn => reviewed.warnings.join("; "),
+    let reason = match combined.outcome {
+        Outcome::Block => combined.reason.clone(),
+        Outcome::Warn => combined.warnings.join("; "),
         Outcome::Allow => {
             let mut reasons: Vec<&str> =
-                judged.iter().map(|judged| judged.reason.as_str()).collect();
+                results.iter().map(|result| result.reason.as_str()).collect();
             reasons.dedup();
             reasons.join("; ")
         }
@@ -243,7 +247,7 @@ fn decision(
     Decision {
         account: webhook.account.clone(),
         webhook: webhook.name.clone(),
-        answer: reviewed.outcome,
+        answer: combined.outcome,
         subject: workload.subject(),
         reason,
         details,
@@ -256,33 +260,33 @@ mod tests {
     use kedge_artifact::digest::Digest;
     use serde_json::json;
 
-    fn asked(object: Value, old: Value, namespace: String) -> Review {
+    fn object_review(object: Value, old: Value, namespace: String) -> Review {
         let user = String::new();
         Review::Object { object, old, namespace, user, is_dry_run: false, is_pinning: true }
     }
 
     fn object(object: Value, old: Value) -> BTreeSet<String> {
         let namespace = "shop".to_owned();
-        let (workload, _) = read(&asked(object, old, namespace));
+        let (workload, _) = read_workload(&object_review(object, old, namespace));
         assert_eq!(workload.namespace, "shop");
         workload.images
     }
 
     #[test]
-    fn a_change_is_judged_by_what_it_brings() {
+    fn an_update_evaluates_only_new_images() {
         let pod = |images: &[&str]| {
             let containers: Vec<Value> = images.iter().map(|it| json!({ "image": it })).collect();
             json!({"kind": "Pod", "spec": {"containers": containers}})
         };
         assert_eq!(object(pod(&["a:1"]), Value::Null), ["a:1".to_owned()].into());
         assert_eq!(object(pod(&["a:1", "b:1"]), pod(&["a:1"])), ["b:1".to_owned()].into());
-        assert!(object(pod(&["a:1"]), pod(&["a:1"])).is_empty(), "a finalizer is taken away");
-        assert!(object(Value::Null, pod(&["a:1"])).is_empty(), "it is deleted");
+        assert!(object(pod(&["a:1"]), pod(&["a:1"])).is_empty(), "removing a finalizer");
+        assert!(object(Value::Null, pod(&["a:1"])).is_empty(), "deleting the object");
     }
 
     #[test]
-    fn the_worst_answer_counts() {
-        let judged = |image: &str, outcome| Judged {
+    fn the_worst_outcome_wins() {
+        let image_result = |image: &str, outcome| ImageResult {
             image: image.to_owned(),
             outcome,
             reason: "because".to_owned(),
@@ -290,25 +294,31 @@ mod tests {
             pin: None,
             rule: String::new(),
         };
-        let sum_up = |judged: &[Judged]| sum_up(judged, &of_pod("a"));
-        let all =
-            [judged("a", Outcome::Allow), judged("b", Outcome::Block), judged("c", Outcome::Warn)];
-        let reviewed = sum_up(&all);
-        assert_eq!((reviewed.outcome, reviewed.reason.as_str()), (Outcome::Block, "b: because"));
-        assert_eq!(reviewed.warnings, ["c: because"]);
-        assert_eq!(sum_up(&all[..1]).outcome, Outcome::Allow);
-        assert_eq!(sum_up(&[judged("a\u{1b}[0m\n", Outcome::Block)]).reason, "a [0m : because");
+        let combine = |results: &[ImageResult]| combine(results, &pod_review("a"));
+        let all = [
+            image_result("a", Outcome::Allow),
+            image_result("b", Outcome::Block),
+            image_result("c", Outcome::Warn),
+        ];
+        let combined = combine(&all);
+        assert_eq!((combined.outcome, combined.reason.as_str()), (Outcome::Block, "b: because"));
+        assert_eq!(combined.warnings, ["c: because"]);
+        assert_eq!(combine(&all[..1]).outcome, Outcome::Allow);
+        assert_eq!(
+            combine(&[image_result("a\u{1b}[0m\n", Outcome::Block)]).reason,
+            "a [0m : because"
+        );
     }
 
-    fn of_pod(image: &str) -> Review {
+    fn pod_review(image: &str) -> Review {
         let object = json!({"spec": {"containers": [{"image": image}]}});
-        asked(object, Value::Null, String::new())
+        object_review(object, Value::Null, String::new())
     }
 
     #[test]
-    fn tags_are_pinned_when_everything_may_run() {
+    fn tags_are_pinned_only_if_no_image_is_blocked() {
         let digest = Digest::of(b"index");
-        let judged = |pin, outcome| Judged {
+        let image_result = |pin, outcome| ImageResult {
             image: "a:1".to_owned(),
             outcome,
             reason: String::new(),
@@ -317,13 +327,14 @@ mod tests {
             rule: "all".to_owned(),
         };
         let pinned = format!("a:1@{digest}");
-        let on = sum_up(&[judged(Pin::On, Outcome::Warn)], &of_pod("a:1"));
-        let place = "/spec/containers/0/image".to_owned();
-        assert_eq!(on.renamed, [(place, pinned.clone())]);
-        let dry = sum_up(&[judged(Pin::DryRun, Outcome::Allow)], &of_pod("a:1"));
-        assert_eq!((dry.renamed, dry.would_pin), (Vec::new(), vec![pinned]));
-        let blocked = Judged { image: "b".to_owned(), ..judged(Pin::Off, Outcome::Block) };
-        let all = [judged(Pin::On, Outcome::Allow), blocked];
-        assert!(sum_up(&all, &of_pod("a:1")).renamed.is_empty(), "it does not run");
+        let on = combine(&[image_result(Pin::On, Outcome::Warn)], &pod_review("a:1"));
+        let pointer = "/spec/containers/0/image".to_owned();
+        assert_eq!(on.replacements, [(pointer, pinned.clone())]);
+        let dry = combine(&[image_result(Pin::DryRun, Outcome::Allow)], &pod_review("a:1"));
+        assert_eq!((dry.replacements, dry.would_pin), (Vec::new(), vec![pinned]));
+        let blocked =
+            ImageResult { image: "b".to_owned(), ..image_result(Pin::Off, Outcome::Block) };
+        let all = [image_result(Pin::On, Outcome::Allow), blocked];
+        assert!(combine(&all, &pod_review("a:1")).replacements.is_empty(), "the pod is blocked");
     }
 }

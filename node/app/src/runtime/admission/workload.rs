@@ -1,34 +1,32 @@
-//! What Kubernetes is about to run: the images in an object of any kind.
+//! Extracts the images from a Kubernetes object of any kind.
 
 use crate::limits::{IMAGES_REVIEWED_MAX, OBJECT_DEPTH_MAX};
 use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Lists of containers in a pod's specification.
+/// The fields of a pod spec that list containers.
 const CONTAINERS: [&str; 3] = ["containers", "initContainers", "ephemeralContainers"];
 
-/// An object that holds pods, or their template.
+/// An object that contains pods or pod templates.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Workload {
-    /// Its namespace; may be empty.
+    /// May be empty.
     pub(super) namespace: String,
-    /// Its kind.
     pub(super) kind: String,
-    /// Its name, or what its name will begin with.
+    /// `metadata.name`, or else `metadata.generateName`.
     pub(super) name: String,
-    /// Labels and annotations of it and of its pods: `key=value`.
+    /// The labels and annotations of the object and its pods, as `key=value`.
     pub(super) labels: BTreeSet<String>,
-    /// Service accounts of its pods.
     pub(super) service_accounts: BTreeSet<String>,
-    /// Images as they are written there.
+    /// The image references as written in the object.
     pub(super) images: BTreeSet<String>,
-    /// Whether there are more images than are looked at.
-    pub(super) is_cut: bool,
+    /// Whether the object exceeds the limit on images or on nesting depth.
+    pub(super) is_truncated: bool,
 }
 
 impl Workload {
-    /// Reads an object. Pods may be anywhere in it: a kind that nobody here has heard of has its pod
-    /// template somewhere, too.
+    /// Searches the whole object for pod specs, because a custom resource may have them at any
+    /// path.
     pub(super) fn read(object: &Value) -> Self {
         let mut workload = Self::default();
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
@@ -39,39 +37,38 @@ impl Workload {
             Some(name) if !name.is_empty() => name.to_owned(),
             _ => text(&metadata["generateName"]),
         };
-        workload.look(object, 0);
+        workload.visit(object, 0);
         workload
     }
 
-    /// `namespace/Kind/name`.
+    /// Returns `namespace/Kind/name`.
     pub(super) fn subject(&self) -> String {
         format!("{}/{}/{}", self.namespace, self.kind, self.name)
     }
 
-    fn look(&mut self, value: &Value, depth: usize) {
+    fn visit(&mut self, value: &Value, depth: usize) {
         if depth > OBJECT_DEPTH_MAX {
-            // Whatever is below was not looked at.
-            self.is_cut = true;
+            self.is_truncated = true;
             return;
         }
         match value {
             Value::Object(map) => {
-                self.look_at_pod(map);
+                self.collect_images(map);
                 for (key, inner) in map {
                     match key.as_str() {
-                        "metadata" => self.label(inner),
-                        // What was, not what is to be.
+                        "metadata" => self.collect_labels(inner),
+                        // The status describes the past state, not the requested state.
                         "status" => {}
-                        _ => self.look(inner, depth + 1),
+                        _ => self.visit(inner, depth + 1),
                     }
                 }
             }
-            Value::Array(values) => values.iter().for_each(|value| self.look(value, depth + 1)),
+            Value::Array(values) => values.iter().for_each(|value| self.visit(value, depth + 1)),
             Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
         }
     }
 
-    fn label(&mut self, metadata: &Value) {
+    fn collect_labels(&mut self, metadata: &Value) {
         for kind in ["labels", "annotations"] {
             let pairs = metadata[kind].as_object().into_iter().flatten();
             let pairs = pairs.filter_map(|(key, value)| Some(format!("{key}={}", value.as_str()?)));
@@ -79,13 +76,13 @@ impl Workload {
         }
     }
 
-    fn look_at_pod(&mut self, spec: &Map<String, Value>) {
-        let images = images_of(spec).into_iter().map(|(_, image)| image);
+    fn collect_images(&mut self, spec: &Map<String, Value>) {
+        let images = pod_images(spec).into_iter().map(|(_, image)| image);
         let mut is_pod = false;
         for image in images {
             is_pod = true;
             if self.images.len() == IMAGES_REVIEWED_MAX && !self.images.contains(image) {
-                self.is_cut = true;
+                self.is_truncated = true;
                 return;
             }
             self.images.insert(image.to_owned());
@@ -97,8 +94,8 @@ impl Workload {
     }
 }
 
-/// The images of a pod's specification, and where each is in it; none when it is something else.
-fn images_of(spec: &Map<String, Value>) -> Vec<(String, &str)> {
+/// Returns each image of a pod spec with its relative JSON pointer. Other objects have no images.
+fn pod_images(spec: &Map<String, Value>) -> Vec<(String, &str)> {
     let list = |name: &str| spec.get(name).and_then(Value::as_array).into_iter().flatten();
     let mut found = Vec::new();
     for name in CONTAINERS {
@@ -118,35 +115,38 @@ fn images_of(spec: &Map<String, Value>) -> Vec<(String, &str)> {
     found
 }
 
-/// Where an object names an image that has another name now, and that name: JSON pointers (RFC 6901).
-pub(super) fn renamed(object: &Value, names: &BTreeMap<String, String>) -> Vec<(String, String)> {
+/// Returns the JSON pointer (RFC 6901) and new name of each image that is a key of `names`.
+pub(super) fn find_replacements(
+    object: &Value,
+    names: &BTreeMap<String, String>,
+) -> Vec<(String, String)> {
     let mut found = Vec::new();
-    rename(object, names, String::new(), &mut found);
+    collect_replacements(object, names, String::new(), &mut found);
     found
 }
 
-fn rename(
+fn collect_replacements(
     value: &Value,
     names: &BTreeMap<String, String>,
-    at: String,
+    path: String,
     found: &mut Vec<(String, String)>,
 ) {
     match value {
         Value::Object(map) => {
-            let images = images_of(map).into_iter();
-            found.extend(images.filter_map(|(place, image)| {
-                Some((format!("{at}{place}"), names.get(image)?.clone()))
+            let images = pod_images(map).into_iter();
+            found.extend(images.filter_map(|(pointer, image)| {
+                Some((format!("{path}{pointer}"), names.get(image)?.clone()))
             }));
             for (key, inner) in
                 map.iter().filter(|(key, _)| !["metadata", "status"].contains(&key.as_str()))
             {
                 let key = key.replace('~', "~0").replace('/', "~1");
-                rename(inner, names, format!("{at}/{key}"), found);
+                collect_replacements(inner, names, format!("{path}/{key}"), found);
             }
         }
         Value::Array(values) => {
             for (index, inner) in values.iter().enumerate() {
-                rename(inner, names, format!("{at}/{index}"), found);
+                collect_replacements(inner, names, format!("{path}/{index}"), found);
             }
         }
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn what_holds_no_pods_has_no_images() {
+    fn objects_without_pods_have_no_images() {
         for object in [
             json!({"kind": "ConfigMap", "data": {"image": "a:1"}}),
             json!({"kind": "Scale", "spec": {"replicas": 3}}),
@@ -209,20 +209,20 @@ mod tests {
     }
 
     #[test]
-    fn what_is_left_out_shows() {
+    fn exceeding_a_limit_marks_the_workload_as_truncated() {
         let containers: Vec<Value> =
             (0..=IMAGES_REVIEWED_MAX).map(|n| json!({"image": format!("a:{n}")})).collect();
         let found = Workload::read(&json!({"spec": {"containers": containers}}));
-        assert!(found.is_cut && found.images.len() == IMAGES_REVIEWED_MAX);
+        assert!(found.is_truncated && found.images.len() == IMAGES_REVIEWED_MAX);
         let mut deep = json!({"spec": pod_spec()});
         for _ in 0..=OBJECT_DEPTH_MAX {
             deep = json!({ "a": deep });
         }
-        assert!(Workload::read(&deep).is_cut);
+        assert!(Workload::read(&deep).is_truncated);
     }
 
     #[test]
-    fn an_image_is_renamed_wherever_it_is() {
+    fn replaces_every_occurrence_of_an_image() {
         let template = json!({"metadata": {"image": "a:1"}, "spec": pod_spec()});
         let object = json!({"spec": {"a/b~": template, "other": {"image": "a:1"}}});
         let names = [("a:1", "a:1@x"), ("volume:1", "volume:1@y")];
@@ -232,9 +232,9 @@ mod tests {
             ("/spec/a~1b~0/spec/containers/1/image", "a:1@x"),
             ("/spec/a~1b~0/spec/volumes/0/image/reference", "volume:1@y"),
         ];
-        let expected = expected.map(|(place, name)| (place.to_owned(), name.to_owned()));
-        assert_eq!(renamed(&object, &names), expected);
-        let pointed = expected.iter().filter_map(|(place, _)| object.pointer(place)?.as_str());
+        let expected = expected.map(|(pointer, name)| (pointer.to_owned(), name.to_owned()));
+        assert_eq!(find_replacements(&object, &names), expected);
+        let pointed = expected.iter().filter_map(|(pointer, _)| object.pointer(pointer)?.as_str());
         assert_eq!(pointed.collect::<Vec<_>>(), ["a:1", "a:1", "volume:1"]);
     }
 }

@@ -1,4 +1,4 @@
-//! Scans that Harbor asks for.
+//! The handlers of Harbor's scanner adapter API.
 
 use crate::Context;
 use crate::assets::sboms;
@@ -6,22 +6,27 @@ use crate::assets::sboms::SbomFormat;
 use crate::error::AppError;
 use crate::findings::checks;
 use crate::handler::{Handlers, Request, Response, large, parse_json};
-use crate::limits::JSON_BODY_BYTES_MAX;
-use crate::runtime::harbor;
-use crate::runtime::harbor::report::{Made, sbom_report, vulnerability_report};
-use crate::runtime::harbor::{ScanId, ScanRequest as Asked, Scanned};
+use crate::identity::Identity;
+use crate::limits::{JSON_BODY_BYTES_MAX, SCAN_ASKED_AGAIN_S, SCAN_WAIT};
+use crate::runtime::harbor::report::{sbom_report, vulnerability_report};
+use crate::runtime::harbor::{self, ScanId, target};
 use http::HeaderMap;
 use http::HeaderName;
 use http::header::{ACCEPT, CONTENT_TYPE};
 use kedge_api::harbor::scans::{
     AcceptScanRequest, GetScanReport, GetScannerMetadata, IMAGES, METADATA, Operations, SBOM,
-    SBOM_DOCUMENTS, SCAN_RESPONSE, SbomMediaTypes, ScanArtifact, ScanRegistry, ScanReportQuery,
-    ScanRequest, ScanResponse, Scanner, ScannerCapability, ScannerMetadata, VULNERABILITIES,
+    SBOM_DOCUMENTS, SCAN_RESPONSE, SbomMediaTypes, ScanRegistry, ScanReportQuery, ScanRequest,
+    ScanResponse, Scanner, ScannerCapability, ScannerMetadata, VULNERABILITIES,
     VULNERABILITIES_HARBOR,
 };
 use kedge_api::harbor::scans::{ERROR, ScannerError, ScannerErrorMessage};
 use kedge_artifact::time::Timestamp;
+use kedge_model::image::Image;
+use kedge_model::permission::Permission;
+use kedge_model::scan::{Change, Scan};
+use kedge_state::{feed, scan};
 use std::collections::BTreeMap;
+use tokio::time::Instant;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new()
@@ -30,14 +35,13 @@ pub(crate) fn handlers() -> Handlers<Operations> {
         .add_http(get_scan_report)
 }
 
-/// What this scanner calls itself.
-/// Tells Harbor that the report is not ready, and when to poll again.
+/// Returns the response for a report that is not ready. Harbor polls again after `seconds`.
 #[must_use]
 pub fn later(seconds: u32) -> Response {
     Response::empty(302).with_header(HeaderName::from_static("refresh-after"), seconds)
 }
 
-/// An error in Harbor's format, which Harbor shows in the scan log.
+/// Returns an error in Harbor's format, which Harbor shows in the scan log.
 #[must_use]
 pub fn refusal(status: u16, message: String) -> Response {
     let body = ScannerError { error: ScannerErrorMessage { message } };
@@ -45,7 +49,7 @@ pub fn refusal(status: u16, message: String) -> Response {
     response.with_status(status).with_header(CONTENT_TYPE, ERROR)
 }
 
-pub(crate) fn scanner() -> Scanner {
+pub(super) fn scanner() -> Scanner {
     Scanner {
         name: "kedge".to_owned(),
         vendor: "kedge".to_owned(),
@@ -53,9 +57,9 @@ pub(crate) fn scanner() -> Scanner {
     }
 }
 
-fn accepted(headers: &HeaderMap) -> String {
+fn normalized_accept(headers: &HeaderMap) -> String {
     let accept = headers.get(ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    // Blanks are as one likes: `version=1.1` and `; version = 1.1` mean the same.
+    // Whitespace is not significant: `;version=1.1` and `; version = 1.1` are equivalent.
     accept.chars().filter(|c| !c.is_whitespace()).collect::<String>().to_ascii_lowercase()
 }
 
@@ -65,12 +69,13 @@ async fn get_scanner_metadata(
     _: GetScannerMetadata,
 ) -> Result<Response, AppError> {
     let headers = &request.headers;
-    let version = if accepted(headers).contains("version=1.0") { "1.0" } else { "1.1" };
-    let metadata = Response::json(&metadata(harbor::data_built_at(cx)?))?;
+    let version = if normalized_accept(headers).contains("version=1.0") { "1.0" } else { "1.1" };
+    let built_at = cx.handle().read(feed::state)?.active.map(|active| active.built_at);
+    let metadata = Response::json(&metadata(built_at))?;
     Ok(metadata.with_header(CONTENT_TYPE, format!("{METADATA}; version={version}")))
 }
 
-/// What this scanner can do, with data that was built at this time.
+/// Returns the scanner's capabilities. `built_at` is the build time of the vulnerability data.
 pub fn metadata(built_at: Option<Timestamp>) -> ScannerMetadata {
     let list = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>();
     let capability = |kind: &str, produces: &[&str]| ScannerCapability {
@@ -92,8 +97,8 @@ pub fn metadata(built_at: Option<Timestamp>) -> ScannerMetadata {
     ScannerMetadata {
         scanner: scanner(),
         capabilities: vec![
-            // Harbor asks for every type that is listed, and keeps a report of each: all since 2.2 know this
-            // one. The older is answered to whoever asks for it.
+            // Harbor requests and stores a report for every listed type, so list only the type that
+            // all versions since 2.2 support. The older type is still served on request.
             capability("vulnerability", &[VULNERABILITIES]),
             ScannerCapability { additional_attributes: documents, ..capability("sbom", &[SBOM]) },
         ],
@@ -109,45 +114,67 @@ async fn accept_scan_request(
     let caller = &request.take_caller()?;
     let bytes = request.read_body(JSON_BODY_BYTES_MAX, "JSON requests").await?;
     let ScanRequest { registry, artifact } = match parse_json(&bytes) {
-        Ok(read) => read,
-        Err(AppError::Malformed(what)) => return Ok(refusal(400, what)),
+        Ok(body) => body,
+        Err(AppError::Malformed(message)) => return Ok(refusal(400, message)),
         Err(other) => return Err(other),
     };
     let ScanRegistry { url, authorization } = registry;
-    let ScanArtifact { repository, digest, tag, mime_type: _ } = artifact;
-    let asked = Asked { registry_url: url, authorization, repository, digest, tag };
-    let id = harbor::begin_scan(cx, caller, &asked).await?.write();
-    Ok(Response::json(&ScanResponse { id })?
+    // The deadline includes any wait for a leader.
+    let deadline = Instant::now() + SCAN_WAIT;
+    cx.allow(caller, Permission::CreateImage)?;
+    // The request supplies a registry's address and credentials.
+    cx.allow(caller, Permission::CreateRegistry)?;
+    let requested = target::parse_scan(&cx.options().harbor, &url, &artifact)?;
+    let id = ScanId::from_scan(&requested);
+    // An analyzed image is not pulled again. An index always needs a registry lookup.
+    let stored = harbor::single_image(cx, &caller.account, &requested.digest)?;
+    if let Some(image) = stored.filter(|image| image.result.is_some()) {
+        harbor::ensure_tag(cx, caller, &id, &image).await?;
+    } else {
+        let mut scan = Scan { account: caller.account.clone(), ..requested };
+        let credentials = target::parse_credentials(&authorization)?;
+        scan.sealed_login = cx.system().registries().seal_login(&scan, &credentials)?;
+        cx.propose(caller.caller(), Change::Begin(scan.clone()).into()).await?;
+        cx.runtime.scan_lookups.remove(&scan);
+        cx.runtime.scan_lookups.members.remove(&(cx.account_key(&scan.account)?, scan.digest));
+        harbor::advance_scan(cx, caller, &scan, deadline).await?;
+    }
+    Ok(Response::json(&ScanResponse { id: id.write() })?
         .with_status(202)
         .with_header(CONTENT_TYPE, SCAN_RESPONSE))
 }
 
-/// Which report is wanted.
-enum Wanted {
+/// The requested kind of report, with its media type.
+enum ReportKind {
     Vulnerabilities(&'static str),
     Sbom(&'static str, SbomFormat),
 }
 
-fn wanted(headers: &HeaderMap, query: &ScanReportQuery) -> Result<Wanted, Box<Response>> {
+fn negotiate_report(
+    headers: &HeaderMap,
+    query: &ScanReportQuery,
+) -> Result<ReportKind, Box<Response>> {
     let ScanReportQuery { sbom_media_type } = query;
-    let accepted = accepted(headers);
-    let is = |media: &str| accepted.contains(media.split(';').next().unwrap_or(media));
-    if is(SBOM) {
+    let accepted = normalized_accept(headers);
+    let accepts = |media: &str| accepted.contains(media.split(';').next().unwrap_or(media));
+    if accepts(SBOM) {
         let [spdx, cyclonedx] = SBOM_DOCUMENTS;
         return match sbom_media_type.as_deref() {
-            Some(media) if media == spdx => Ok(Wanted::Sbom(spdx, SbomFormat::Spdx)),
-            Some(media) if media == cyclonedx => Ok(Wanted::Sbom(cyclonedx, SbomFormat::CycloneDx)),
+            Some(media) if media == spdx => Ok(ReportKind::Sbom(spdx, SbomFormat::Spdx)),
+            Some(media) if media == cyclonedx => {
+                Ok(ReportKind::Sbom(cyclonedx, SbomFormat::CycloneDx))
+            }
             Some(_) | None => {
                 let text = format!("sbom_media_type must be {spdx} or {cyclonedx}");
                 Err(Box::new(refusal(400, text)))
             }
         };
     }
-    if is(VULNERABILITIES_HARBOR) {
-        return Ok(Wanted::Vulnerabilities(VULNERABILITIES_HARBOR));
+    if accepts(VULNERABILITIES_HARBOR) {
+        return Ok(ReportKind::Vulnerabilities(VULNERABILITIES_HARBOR));
     }
-    if accepted.is_empty() || accepted.contains("*/*") || is(VULNERABILITIES) {
-        return Ok(Wanted::Vulnerabilities(VULNERABILITIES));
+    if accepted.is_empty() || accepted.contains("*/*") || accepts(VULNERABILITIES) {
+        return Ok(ReportKind::Vulnerabilities(VULNERABILITIES));
     }
     Err(Box::new(refusal(501, "the report type in the Accept header is not supported".to_owned())))
 }
@@ -158,37 +185,59 @@ async fn get_scan_report(
     GetScanReport { scan_request_id: id, query }: GetScanReport,
 ) -> Result<Response, AppError> {
     let caller = &request.take_caller()?;
-    let headers = &request.headers;
-    let wanted = match wanted(headers, &query) {
-        Ok(wanted) => wanted,
-        Err(refused) => return Ok(*refused),
+    let kind = match negotiate_report(&request.headers, &query) {
+        Ok(kind) => kind,
+        Err(response) => return Ok(*response),
     };
     let Some(id) = ScanId::parse(&id) else {
         return Ok(refusal(404, "scan not found".to_owned()));
     };
-    let images = match harbor::scanned(cx, caller, &id).await? {
-        Scanned::Ready(images) => images,
-        Scanned::Waiting(seconds) => return Ok(later(seconds)),
+    cx.allow(caller, Permission::GetImage)?;
+    let account = &caller.account;
+    harbor::await_analysis(cx, account, &id.digest).await?;
+    let pending = cx.handle().read(|view| scan::get(view, account, &id.digest))?;
+    let Some(images) = harbor::scanned_images(cx, account, &id.digest)? else {
+        // Another node accepted the scan, or the lookup did not finish within the request.
+        let scan =
+            pending.ok_or_else(|| AppError::not_found("scan_not_found", "scan not found"))?;
+        harbor::advance_scan(cx, caller, &scan, Instant::now() + SCAN_WAIT).await?;
+        return Ok(later(*SCAN_ASKED_AGAIN_S.start()));
     };
-    let made = Made { at: cx.system().now(), id };
-    match wanted {
-        Wanted::Vulnerabilities(media) => {
+    if let Some(message) = images.iter().find_map(harbor::failure_message) {
+        return Err(AppError::refused(500, "analysis_failed", message));
+    }
+    if images.iter().any(|image| image.result.is_none()) {
+        return Ok(later(harbor::poll_interval_s(cx, &images)));
+    }
+    report_response(cx, caller, id, &images, kind).await
+}
+
+async fn report_response(
+    cx: &Context,
+    caller: &Identity,
+    id: ScanId,
+    images: &[Image],
+    kind: ReportKind,
+) -> Result<Response, AppError> {
+    let now = cx.system().now();
+    match kind {
+        ReportKind::Vulnerabilities(media) => {
             let memory = checks::verdict_memory(cx);
             let mut reports = Vec::with_capacity(images.len());
-            for image in &images {
-                reports.push(harbor::scan_report(cx, caller, &made.id, image, &memory).await?);
+            for image in images {
+                reports.push(harbor::build_image_report(cx, caller, &id, image, &memory).await?);
             }
-            let report = large(move || Ok(vulnerability_report(&made, &reports))).await?;
+            let report = large(move || Ok(vulnerability_report(&id, now, &reports))).await?;
             Ok(Response::from(report).with_header(CONTENT_TYPE, media))
         }
-        Wanted::Sbom(media, format) => {
-            let [image] = images.as_slice() else {
+        ReportKind::Sbom(media, format) => {
+            let [image] = images else {
                 let text = "an image index has no SBOM; scan its images instead".to_owned();
                 return Ok(refusal(400, text));
             };
             let digest = image.digest.to_string();
             let document = sboms::sbom_document(cx, caller, &digest, format).await?;
-            let report = large(move || sbom_report(&made, media, &document)).await?;
+            let report = large(move || sbom_report(&id, now, media, &document)).await?;
             Ok(Response::from(report).with_header(CONTENT_TYPE, SBOM))
         }
     }

@@ -1,5 +1,5 @@
-//! Questions to the registry about a scan. They go on when Harbor's request has no more time: begun anew
-//! with each request, they would never get an answer from a slow registry, and make it slower.
+//! Registry lookups for scans. A lookup outlives Harbor's request. If each request restarted it, a
+//! lookup in a slow registry would never finish and would add to the registry's load.
 
 use crate::Context;
 use crate::error::AppError;
@@ -16,14 +16,14 @@ use tokio::sync::{Mutex, watch};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-/// Who asks for what, where, and with which sealed login.
+/// The account, digest, `host/repository` and encrypted credentials.
 type Key = (AccountName, Digest, String, Vec<u8>);
-type Found = Result<Vec<ResolvedImage>, AppError>;
-/// Held by the request that waits for the answer.
+type LookupResult = Result<Vec<ResolvedImage>, AppError>;
+/// Locked by the request that waits for the result.
 type Lookup = Arc<Mutex<Option<Task>>>;
 
-/// It ends when it is neither kept nor waited for, so [`SCAN_LOOKUPS_MAX`] bounds the work, too.
-struct Task(JoinHandle<Found>);
+/// Aborted once it is neither cached nor awaited, so [`SCAN_LOOKUPS_MAX`] also limits the work.
+struct Task(JoinHandle<LookupResult>);
 
 impl Drop for Task {
     fn drop(&mut self) {
@@ -31,26 +31,25 @@ impl Drop for Task {
     }
 }
 
-/// What a task holds.
-struct Asking {
-    /// Dropped before `stop`: [`Lookups::end`] promises that nothing holds the data folder any more.
+struct TaskContext {
+    /// Dropped before `stop`, so that no task holds the data directory after `cancel_all` returns.
     cx: Context,
     stop: watch::Receiver<bool>,
 }
 
-/// The lookups of this node whose answer no request has taken yet.
+/// This node's lookups whose result no request has consumed.
 pub(crate) struct Lookups {
-    open: Cache<Key, Lookup>,
-    /// The images behind a scanned digest, once all of them are submitted.
+    pending: Cache<Key, Lookup>,
+    /// The images of each scanned digest. Inserted after all of them are submitted.
     pub(super) members: Cache<(AccountKey, Digest), Arc<[Digest]>>,
-    /// Each task has a receiver.
+    /// Each task holds a receiver.
     stop: watch::Sender<bool>,
 }
 
 impl Default for Lookups {
     fn default() -> Self {
         Self {
-            open: Cache::new(SCAN_LOOKUPS_MAX),
+            pending: Cache::new(SCAN_LOOKUPS_MAX),
             members: Cache::new(SCAN_LOOKUPS_MAX),
             stop: watch::Sender::new(false),
         }
@@ -58,59 +57,59 @@ impl Default for Lookups {
 }
 
 impl Lookups {
-    /// A scan that begins must not get the answer that an earlier one left behind.
-    pub(super) fn forget(&self, scan: &Scan) {
-        self.open.remove(&key(scan));
+    /// Discards a scan's lookup. A new scan must not receive the result of an earlier scan.
+    pub(super) fn remove(&self, scan: &Scan) {
+        self.pending.remove(&key(scan));
     }
 
-    /// Ends all lookups, and waits for that. The next node that is asked for the report goes on.
-    pub(crate) async fn end(&self) {
+    /// Cancels all lookups and waits for them. The next node that Harbor polls resumes the scan.
+    pub(crate) async fn cancel_all(&self) {
         self.stop.send_replace(true);
         self.stop.closed().await;
     }
 
-    fn of(&self, scan: &Scan) -> Lookup {
+    fn get_or_insert(&self, scan: &Scan) -> Lookup {
         let Ok(lookup) =
-            self.open.get_or_insert_with(&key(scan), || Ok::<_, Infallible>(Lookup::default()));
+            self.pending.get_or_insert_with(&key(scan), || Ok::<_, Infallible>(Lookup::default()));
         lookup
     }
 }
 
 fn key(scan: &Scan) -> Key {
-    let place = format!("{}/{}", scan.host, scan.repository);
-    (scan.account.clone(), scan.digest, place, scan.sealed_login.clone())
+    let repository = format!("{}/{}", scan.host, scan.repository);
+    (scan.account.clone(), scan.digest, repository, scan.sealed_login.clone())
 }
 
-/// Every image that a scan is about. When a call is dropped, the next one waits for the same lookup.
-pub(super) async fn look_up_scan(cx: &Context, scan: &Scan) -> Found {
+/// Returns all images of a scan. If a call is canceled, the next call waits for the same lookup.
+pub(super) async fn resolve_images(cx: &Context, scan: &Scan) -> LookupResult {
     let lookups = &cx.runtime.scan_lookups;
-    let lookup = lookups.of(scan);
-    let mut held = lookup.lock().await;
-    let task = held.get_or_insert_with(|| {
-        let asking = Asking { cx: cx.clone(), stop: lookups.stop.subscribe() };
-        Task(kedge_task::spawn(ask(asking, scan.clone())))
+    let lookup = lookups.get_or_insert(scan);
+    let mut slot = lookup.lock().await;
+    let task = slot.get_or_insert_with(|| {
+        let context = TaskContext { cx: cx.clone(), stop: lookups.stop.subscribe() };
+        Task(kedge_task::spawn(run_lookup(context, scan.clone())))
     });
-    let found = (&mut task.0).await;
-    *held = None;
-    lookups.forget(scan);
-    found.map_err(|error| AppError::internal(error.to_string()))?
+    let result = (&mut task.0).await;
+    *slot = None;
+    lookups.remove(scan);
+    result.map_err(|error| AppError::internal(error.to_string()))?
 }
 
-async fn ask(mut held: Asking, scan: Scan) -> Found {
-    let Asking { cx, stop } = &mut held;
+async fn run_lookup(mut context: TaskContext, scan: Scan) -> LookupResult {
+    let TaskContext { cx, stop } = &mut context;
     let stopped = async {
         let _ = stop.wait_for(|is_stopped| *is_stopped).await;
     };
-    let asking = timeout(SCAN_LOOKUP_WAIT, cx.system().registries().resolve_scan(&scan));
-    let found = tokio::select! {
-        found = asking => found.ok(),
+    let request = timeout(SCAN_LOOKUP_WAIT, cx.system().registries().resolve_scan(&scan));
+    let result = tokio::select! {
+        result = request => result.ok(),
         () = stopped => None,
     };
-    let Some(found) = found else {
+    let Some(result) = result else {
         let text = format!("the request to registry {} timed out", scan.host);
         return Err(AppError::refused(504, "registry_unreachable", text));
     };
-    Ok(found?)
+    Ok(result?)
 }
 
 #[cfg(test)]
@@ -118,37 +117,37 @@ mod tests {
     use super::*;
     use tokio::sync::Semaphore;
 
-    /// Keeps a lookup that gets no answer, and has a permit while it runs.
-    fn begin(lookups: &Lookups, number: usize, running: &Arc<Semaphore>) -> Key {
+    /// Inserts a lookup that never finishes and holds a permit until it is aborted.
+    fn insert_stalled(lookups: &Lookups, number: usize, running: &Arc<Semaphore>) -> Key {
         let permit = Arc::clone(running).try_acquire_owned().unwrap();
         let task = Task(tokio::spawn(async move {
             let _permit = permit;
-            std::future::pending::<Found>().await
+            std::future::pending::<LookupResult>().await
         }));
         let key = (AccountName::from("acme"), Digest::of(b"index"), number.to_string(), Vec::new());
-        lookups.open.insert(key.clone(), Arc::new(Mutex::new(Some(task))));
+        lookups.pending.insert(key.clone(), Arc::new(Mutex::new(Some(task))));
         key
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_forgotten_lookup_ends_when_nobody_waits_for_it() {
+    async fn a_removed_lookup_is_aborted_after_its_last_waiter() {
         let (lookups, running) = (Lookups::default(), Arc::new(Semaphore::new(1)));
-        let key = begin(&lookups, 0, &running);
-        let waiting = lookups.open.get(&key).unwrap();
-        lookups.open.remove(&key);
+        let key = insert_stalled(&lookups, 0, &running);
+        let waiting = lookups.pending.get(&key).unwrap();
+        lookups.pending.remove(&key);
         assert!(timeout(SCAN_LOOKUP_WAIT, running.acquire()).await.is_err());
         drop(waiting);
         assert!(timeout(SCAN_LOOKUP_WAIT, running.acquire()).await.is_ok());
     }
 
     #[tokio::test(start_paused = true)]
-    async fn lookups_that_have_no_room_end() {
+    async fn evicted_lookups_are_aborted() {
         let count = 3 * SCAN_LOOKUPS_MAX;
         let (lookups, running) = (Lookups::default(), Arc::new(Semaphore::new(count)));
         for number in 0..count {
-            begin(&lookups, number, &running);
+            insert_stalled(&lookups, number, &running);
         }
-        let ended = u32::try_from(count - lookups.open.len()).unwrap();
+        let ended = u32::try_from(count - lookups.pending.len()).unwrap();
         assert!(ended > 0);
         assert!(timeout(SCAN_LOOKUP_WAIT, running.acquire_many(ended)).await.is_ok());
     }

@@ -1,4 +1,4 @@
-//! Severities as Harbor is to see them: it lets an image pass or not by nothing else.
+//! Assigns the severities for a report. Harbor allows or blocks an image by severity alone.
 
 use kedge_artifact::advisory::{FixState, SeverityRank};
 use kedge_artifact::finding::Finding;
@@ -7,33 +7,28 @@ use kedge_policy::evaluation::{Evaluation, PolicyFinding};
 use kedge_policy::gates::vulnerabilities::trigger_id;
 use std::collections::HashSet;
 
-/// The severities of an image's findings, and what else is to be told.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Rating {
-    /// One for each finding of the matcher, in its order; none for what is left out.
+pub(super) struct Rating {
+    /// One entry for each finding, in the same order. `None` omits the finding from the report.
     pub severities: Vec<Option<SeverityRank>>,
-    /// For what the policy stops the image beside these. Each is critical.
+    /// The other reasons why the policy stops the image. Each is reported as critical.
     pub stops: Vec<Stop>,
 }
 
-/// Something for which a policy stops an image and which is no finding of the matcher.
+/// A reason to stop an image that does not correspond to a vulnerability finding.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Stop {
-    /// Gate.
+pub(super) struct Stop {
     pub gate: String,
-    /// Trigger.
     pub trigger: String,
-    /// For people.
     pub message: String,
 }
 
-/// By the advisories alone.
 pub(super) fn by_advisories(findings: &[Finding]) -> Rating {
     let severities = findings.iter().map(|finding| Some(finding.severity)).collect();
     Rating { severities, stops: Vec::new() }
 }
 
-/// Leaves out what its vendor will not fix. What is rated `kept` stays.
+/// Omits the findings that the vendor will not fix, except those with the severity `kept`.
 pub(super) fn hide_wont_fix(rating: &mut Rating, findings: &[Finding], kept: Option<SeverityRank>) {
     for (severity, finding) in rating.severities.iter_mut().zip(findings) {
         if finding.fix.state == FixState::WontFix && (kept.is_none() || *severity != kept) {
@@ -42,24 +37,24 @@ pub(super) fn hide_wont_fix(rating: &mut Rating, findings: &[Finding], kept: Opt
     }
 }
 
-/// By a verdict: what it stops or cannot judge is critical, and nothing else is. A threshold of
-/// "critical" in Harbor then blocks what the policy blocks.
+/// Rates as critical exactly the findings that the policy stops, and incomplete evaluations. A
+/// threshold of "critical" in Harbor then blocks the same images as the policy.
 pub(super) fn by_verdict(findings: &[Finding], verdict: &Evaluation) -> Rating {
     let is_stopped = verdict.final_action == Action::Stop;
     let stopping = |it: &&PolicyFinding| is_stopped && it.action == Action::Stop && !it.allowlisted;
     let stops: Vec<&PolicyFinding> = verdict.findings.iter().filter(stopping).collect();
     let triggers: HashSet<&str> = stops.iter().map(|stop| stop.trigger_id.as_str()).collect();
-    let mut told = HashSet::new();
+    let mut reported = HashSet::new();
     let rate = |finding: &Finding| {
         let id = trigger_id(finding);
         if triggers.contains(id.as_str()) {
-            told.insert(id);
+            reported.insert(id);
             return Some(SeverityRank::Critical);
         }
         Some(finding.severity.min(SeverityRank::High))
     };
     let severities = findings.iter().map(rate).collect();
-    let others = stops.iter().filter(|stop| !told.contains(&stop.trigger_id));
+    let others = stops.iter().filter(|stop| !reported.contains(&stop.trigger_id));
     let mut others: Vec<Stop> = others
         .map(|stop| Stop {
             gate: stop.gate.clone(),
@@ -68,14 +63,14 @@ pub(super) fn by_verdict(findings: &[Finding], verdict: &Evaluation) -> Rating {
         })
         .collect();
     if is_stopped && stops.is_empty() {
-        // A denied image has no finding for it.
+        // The denylist stops an image without a policy finding.
         others.push(Stop {
             gate: "policy".to_owned(),
             trigger: "denied".to_owned(),
             message: "the policy does not allow this image".to_owned(),
         });
     }
-    // Harbor lets what is unknown pass, and the policy has not said that it may.
+    // Harbor allows unknown severities, but an incomplete evaluation must not pass.
     if !is_stopped && let Some(first) = verdict.not_checked().first() {
         others.push(Stop {
             gate: "policy".to_owned(),

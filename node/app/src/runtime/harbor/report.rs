@@ -1,10 +1,11 @@
-//! Reports in Harbor's words.
+//! Builds reports in Harbor's format.
 
 use crate::error::AppError;
 use crate::findings::vulnerabilities::{cvss2_scores, cvss3_scores};
 use crate::limits::{HARBOR_FINDINGS_MAX, HARBOR_TEXT_CHARS_MAX, HARBOR_WORD_CHARS_MAX};
 use crate::runtime::harbor::adapter::scanner;
-use crate::runtime::harbor::{ScanId, ScanReport, Stop};
+use crate::runtime::harbor::rating::Stop;
+use crate::runtime::harbor::{ImageReport, ScanId};
 use kedge_api::anchore::vulnerabilities::NOT_CHECKED;
 use kedge_api::harbor::scans::{
     IMAGES, SbomReport, ScanArtifact, ScannerCvss, VulnerabilityItem, VulnerabilityReport,
@@ -15,12 +16,6 @@ use kedge_artifact::not_checked::NotChecked;
 use kedge_artifact::time::Timestamp;
 use std::collections::{BTreeMap, HashMap};
 
-/// When a report is made, and of which scan.
-pub(crate) struct Made {
-    pub(crate) at: Timestamp,
-    pub(crate) id: ScanId,
-}
-
 fn artifact(id: &ScanId) -> ScanArtifact {
     ScanArtifact {
         repository: id.repository.clone(),
@@ -30,111 +25,117 @@ fn artifact(id: &ScanId) -> ScanArtifact {
     }
 }
 
-/// Text as Harbor's database takes it: without NUL, and not longer than it has room for.
-fn text(text: &str, chars_max: usize) -> String {
+/// Removes NUL characters and truncates the text, as Harbor's database requires.
+fn sanitize(text: &str, chars_max: usize) -> String {
     text.chars().filter(|c| *c != '\0').take(chars_max).collect()
 }
 
-/// The report on a scan: of one image, or of all images of an index.
-pub(crate) fn vulnerability_report(made: &Made, reports: &[ScanReport]) -> VulnerabilityReport {
-    let mut found: Vec<(SeverityRank, VulnerabilityItem)> = Vec::new();
+/// Builds one report for an image, or for all images of an index.
+pub(super) fn vulnerability_report(
+    id: &ScanId,
+    generated_at: Timestamp,
+    reports: &[ImageReport],
+) -> VulnerabilityReport {
+    let mut items: Vec<(SeverityRank, VulnerabilityItem)> = Vec::new();
     let mut positions = HashMap::new();
-    for (rank, item) in reports.iter().flat_map(items) {
-        // Harbor keeps one of these. Images of an index may rate it differently: the worst counts.
+    for (rank, item) in reports.iter().flat_map(image_items) {
+        // Harbor stores one item per key. If the images of an index differ, use the highest
+        // severity.
         let key = (item.id.clone(), item.package.clone(), item.version.clone());
-        let position = *positions.entry(key).or_insert(found.len());
-        match found.get_mut(position) {
-            Some(known) if known.0 < rank => *known = (rank, item),
+        let position = *positions.entry(key).or_insert(items.len());
+        match items.get_mut(position) {
+            Some(existing) if existing.0 < rank => *existing = (rank, item),
             Some(_) => {}
-            None => found.push((rank, item)),
+            None => items.push((rank, item)),
         }
     }
-    found.sort_by_key(|(rank, _)| std::cmp::Reverse(*rank));
-    let left_out = found.len().saturating_sub(HARBOR_FINDINGS_MAX);
-    found.truncate(HARBOR_FINDINGS_MAX);
-    if left_out > 0 {
-        let subject = if left_out == 1 { "finding was" } else { "findings were" };
-        let what = format!(
-            "{left_out} less severe {subject} omitted to fit Harbor's report limit of \
+    items.sort_by_key(|(rank, _)| std::cmp::Reverse(*rank));
+    let omitted = items.len().saturating_sub(HARBOR_FINDINGS_MAX);
+    items.truncate(HARBOR_FINDINGS_MAX);
+    if omitted > 0 {
+        let subject = if omitted == 1 { "finding was" } else { "findings were" };
+        let description = format!(
+            "{omitted} less severe {subject} omitted to fit Harbor's report limit of \
              {HARBOR_FINDINGS_MAX} findings"
         );
-        found.push((SeverityRank::Unknown, notice("KEDGE-LEFT-OUT", "report", &what)));
+        items.push((SeverityRank::Unknown, notice("KEDGE-LEFT-OUT", "report", &description)));
     }
-    let worst = found.first().map_or(SeverityRank::Unknown, |(rank, _)| *rank);
+    let worst = items.first().map_or(SeverityRank::Unknown, |(rank, _)| *rank);
     VulnerabilityReport {
-        generated_at: made.at,
-        artifact: artifact(&made.id),
+        generated_at,
+        artifact: artifact(id),
         scanner: scanner(),
         severity: worst.title().to_owned(),
-        vulnerabilities: found.into_iter().map(|(_, item)| item).collect(),
+        vulnerabilities: items.into_iter().map(|(_, item)| item).collect(),
     }
 }
 
-fn items(report: &ScanReport) -> Vec<(SeverityRank, VulnerabilityItem)> {
+fn image_items(report: &ImageReport) -> Vec<(SeverityRank, VulnerabilityItem)> {
     let rated = report.matches.findings.iter().zip(&report.rating.severities);
-    let told = rated.filter_map(|(finding, rank)| Some((finding, (*rank)?)));
-    let mut items: Vec<_> = told.map(|(finding, rank)| (rank, item(finding, rank))).collect();
-    // What the policy stops for other reasons must be seen, too, or Harbor would let it pass.
+    let visible = rated.filter_map(|(finding, rank)| Some((finding, (*rank)?)));
+    let mut items: Vec<_> =
+        visible.map(|(finding, rank)| (rank, finding_item(finding, rank))).collect();
+    // Report the policy's other reasons to stop the image, or Harbor would allow it.
     for Stop { gate, trigger, message } in &report.rating.stops {
-        let told = notice(&format!("POLICY-{trigger}"), gate, message);
+        let item = notice(&format!("POLICY-{trigger}"), gate, message);
         let severity = SeverityRank::Critical.title().to_owned();
-        items.push((SeverityRank::Critical, VulnerabilityItem { severity, ..told }));
+        items.push((SeverityRank::Critical, VulnerabilityItem { severity, ..item }));
     }
     if !report.not_checked.is_empty() {
         let lines: Vec<String> = report.not_checked.iter().map(NotChecked::to_string).collect();
-        let place = report.not_checked[0].code.as_str();
-        let what = format!("Not checked: {}", lines.join("; "));
-        items.push((SeverityRank::Unknown, notice(NOT_CHECKED, place, &what)));
+        let package = report.not_checked[0].code.as_str();
+        let description = format!("Not checked: {}", lines.join("; "));
+        items.push((SeverityRank::Unknown, notice(NOT_CHECKED, package, &description)));
     }
     items
 }
 
-/// Something to be told that is no vulnerability.
-fn notice(id: &str, place: &str, what: &str) -> VulnerabilityItem {
+/// Returns an item that carries a message instead of a vulnerability.
+fn notice(id: &str, package: &str, description: &str) -> VulnerabilityItem {
     VulnerabilityItem {
-        id: text(id, HARBOR_WORD_CHARS_MAX),
-        package: text(place, HARBOR_WORD_CHARS_MAX),
+        id: sanitize(id, HARBOR_WORD_CHARS_MAX),
+        package: sanitize(package, HARBOR_WORD_CHARS_MAX),
         severity: SeverityRank::Unknown.title().to_owned(),
         status: "affected".to_owned(),
-        description: text(what, HARBOR_TEXT_CHARS_MAX),
+        description: sanitize(description, HARBOR_TEXT_CHARS_MAX),
         ..VulnerabilityItem::default()
     }
 }
 
-fn item(finding: &Finding, rank: SeverityRank) -> VulnerabilityItem {
-    let described = if finding.details.is_empty() { &finding.summary } else { &finding.details };
-    let word = |value: &str| text(value, HARBOR_WORD_CHARS_MAX);
-    let mut more = BTreeMap::new();
+fn finding_item(finding: &Finding, rank: SeverityRank) -> VulnerabilityItem {
+    let description = if finding.details.is_empty() { &finding.summary } else { &finding.details };
+    let field = |value: &str| sanitize(value, HARBOR_WORD_CHARS_MAX);
+    let mut attributes = BTreeMap::new();
     if let Some(epss) = finding.epss {
-        more.insert("epss".to_owned(), epss.score.into());
+        attributes.insert("epss".to_owned(), epss.score.into());
     }
     if finding.kev.is_some() {
-        more.insert("known_exploited".to_owned(), true.into());
+        attributes.insert("known_exploited".to_owned(), true.into());
     }
     if rank != finding.severity {
-        more.insert("advisory_severity".to_owned(), finding.severity.title().into());
+        attributes.insert("advisory_severity".to_owned(), finding.severity.title().into());
     }
-    more.insert("path".to_owned(), word(&finding.path).into());
-    more.insert("purl".to_owned(), word(&finding.purl).into());
+    attributes.insert("path".to_owned(), field(&finding.path).into());
+    attributes.insert("purl".to_owned(), field(&finding.purl).into());
     VulnerabilityItem {
-        id: word(&finding.vulnerability),
-        package: word(&finding.package_name),
-        version: word(&finding.package_version),
-        fix_version: word(&finding.fix.versions.join(", ")),
+        id: field(&finding.vulnerability),
+        package: field(&finding.package_name),
+        version: field(&finding.package_version),
+        fix_version: field(&finding.fix.versions.join(", ")),
         severity: rank.title().to_owned(),
         status: status(finding.fix.state).to_owned(),
-        description: text(described, HARBOR_TEXT_CHARS_MAX),
-        links: finding.references.iter().map(|link| word(&link.url)).take(LINKS_MAX).collect(),
+        description: sanitize(description, HARBOR_TEXT_CHARS_MAX),
+        links: finding.references.iter().map(|link| field(&link.url)).take(LINKS_MAX).collect(),
         preferred_cvss: cvss(finding),
         cwe_ids: Vec::new(),
-        vendor_attributes: more,
+        vendor_attributes: attributes,
     }
 }
 
-/// Links of a finding that Harbor is told: it shows them in one cell.
+/// The maximum number of links per finding. Harbor shows them in one table cell.
 const LINKS_MAX: usize = 10;
 
-/// The words that Harbor shows. A fix that appears later is stored there only when this changes.
+/// Returns Harbor's name for a fix state. Harbor stores a later fix only if this value changes.
 const fn status(state: FixState) -> &'static str {
     match state {
         FixState::Fixed => "fixed",
@@ -145,22 +146,22 @@ const fn status(state: FixState) -> &'static str {
 }
 
 fn cvss(finding: &Finding) -> ScannerCvss {
-    let third = finding.severities.iter().find_map(|s| Some((cvss3_scores(s)?, &s.value)));
-    let second = finding.severities.iter().find_map(|s| Some((cvss2_scores(s)?, &s.value)));
+    let v3 = finding.severities.iter().find_map(|s| Some((cvss3_scores(s)?, &s.value)));
+    let v2 = finding.severities.iter().find_map(|s| Some((cvss2_scores(s)?, &s.value)));
     let vector = |value: Option<&String>| {
-        value.map_or_else(String::new, |value| text(value, HARBOR_WORD_CHARS_MAX))
+        value.map_or_else(String::new, |value| sanitize(value, HARBOR_WORD_CHARS_MAX))
     };
     ScannerCvss {
-        score_v3: third.as_ref().map(|(scores, _)| scores.base),
-        score_v2: second.as_ref().map(|(scores, _)| scores.base),
-        vector_v3: vector(third.map(|(_, value)| value)),
-        vector_v2: vector(second.map(|(_, value)| value)),
+        score_v3: v3.as_ref().map(|(scores, _)| scores.base),
+        score_v2: v2.as_ref().map(|(scores, _)| scores.base),
+        vector_v3: vector(v3.map(|(_, value)| value)),
+        vector_v2: vector(v2.map(|(_, value)| value)),
     }
 }
 
-/// The report with an SBOM.
-pub(crate) fn sbom_report(
-    made: &Made,
+pub(super) fn sbom_report(
+    id: &ScanId,
+    generated_at: Timestamp,
     media: &str,
     document: &[u8],
 ) -> Result<SbomReport, AppError> {
@@ -168,8 +169,8 @@ pub(crate) fn sbom_report(
         AppError::internal(format!("failed to parse an SBOM document as JSON: {error}"))
     })?;
     Ok(SbomReport {
-        generated_at: made.at,
-        artifact: artifact(&made.id),
+        generated_at,
+        artifact: artifact(id),
         scanner: scanner(),
         vendor_attributes: BTreeMap::new(),
         media_type: media.to_owned(),

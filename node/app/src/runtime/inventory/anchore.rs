@@ -1,15 +1,18 @@
-//! What runs in Kubernetes and ECS.
+//! The Anchore API's inventory operations for Kubernetes and ECS.
 
 use crate::Context;
 use crate::error::AppError;
 use crate::handler::{Handlers, Request, Serialized, check_length, large, parse_json};
 use crate::identity::Identity;
-use crate::limits::{INVENTORY_PAGE_DEFAULT, INVENTORY_UPLOAD_BYTES_MAX};
-use crate::runtime::inventory;
-use crate::runtime::inventory::{
-    Container, ContextReport, Document, Namespace, Node, Pod, Runtime, Service, Task,
+use crate::limits::{INVENTORY_PAGE_DEFAULT, INVENTORY_UPLOAD_BYTES_MAX, NODE_FORGOTTEN_H};
+use crate::runtime::inventory::document::{
+    Container, Document, Namespace, Node, Pod, Service, Task, split_by_namespace,
 };
-use crate::upload::document;
+use crate::runtime::inventory::ended::carry_over;
+use crate::runtime::inventory::{
+    ContextReport, context_name, list_inventories, load_contexts, load_document, store_report,
+};
+use crate::upload::document::receive_inventory;
 use kedge_api::anchore::inventory::{
     DeleteInventory, DeleteInventoryQuery, DeleteKubernetesNamespaces, DeleteNamespacesQuery,
     EcsContainer, EcsContainers, EcsInventory, EcsInventoryContainer, EcsInventoryService,
@@ -22,9 +25,13 @@ use kedge_api::anchore::inventory::{
     KubernetesNamespace, KubernetesNamespaces, KubernetesNode, KubernetesNodes, KubernetesPod,
     KubernetesPods, Operations, PostEcsInventory, PostKubernetesInventory,
 };
+use kedge_model::inventory::{Change, Inventory, Runtime};
 use kedge_model::permission::Permission;
+use kedge_state::inventory as state;
 use serde::de::DeserializeOwned;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+
+const HOUR_MS: i64 = 3_600_000;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new()
@@ -45,20 +52,16 @@ pub(crate) fn handlers() -> Handlers<Operations> {
         .add(get_ecs_tasks)
 }
 
-/// A report, read one at a time when it is large: a cluster of 100,000 pods has some 60 MB.
-async fn report<T: DeserializeOwned + Send + 'static>(
+/// Receives a report. Large reports are parsed one at a time: 100,000 pods take about 60 MB.
+async fn receive_report<T: DeserializeOwned + Send + 'static>(
     cx: &Context,
     mut request: Request,
 ) -> Result<T, AppError> {
     let name = "inventory reports";
     check_length(&request.headers, INVENTORY_UPLOAD_BYTES_MAX as usize, name)?;
-    let mut upload = document::receive_inventory(cx);
+    let mut upload = receive_inventory(cx);
     request.receive_body(&mut upload).await?;
     upload.parse(parse_json).await?
-}
-
-fn container(id: String, name: String, of: String, tag: String, digest: String) -> Container {
-    Container { id, name, of, image_tag: tag, image_digest: digest }
 }
 
 async fn post_kubernetes_inventory(
@@ -68,7 +71,7 @@ async fn post_kubernetes_inventory(
 ) -> Result<(), AppError> {
     let caller = &request.take_caller()?;
     let KubernetesInventory { cluster_name, timestamp: _, namespaces, nodes, pods, containers } =
-        report(cx, request).await?;
+        receive_report(cx, request).await?;
     let namespaces = namespaces.into_iter().map(|it| {
         let KubernetesInventoryNamespace { uid, name, labels, annotations } = it;
         Namespace { uid, name, labels, annotations }
@@ -94,7 +97,7 @@ async fn post_kubernetes_inventory(
     });
     let containers = containers.into_iter().map(|it| {
         let KubernetesInventoryContainer { id, name, image_tag, image_digest, pod_uid } = it;
-        container(id, name, pod_uid, image_tag, image_digest)
+        Container { id, name, of: pod_uid, image_tag, image_digest }
     });
     let document = Document {
         nodes: nodes.collect(),
@@ -102,8 +105,20 @@ async fn post_kubernetes_inventory(
         containers: containers.collect(),
         ..Document::default()
     };
-    inventory::report_kubernetes(cx, caller, &cluster_name, document, namespaces.collect()).await?;
-    Ok(())
+    cx.allow(caller, Permission::SyncInventory)?;
+    let hour = cx.now().0 / HOUR_MS;
+    let mut parts = split_by_namespace(document, namespaces.collect());
+    // Nodes belong to no namespace, and a report lists only the nodes that are relevant to it.
+    if let Some(shared) = parts.get_mut("") {
+        let key = (Runtime::Kubernetes, cluster_name.as_str(), "");
+        let previous = match cx.handle().read(|view| state::get(view, &caller.account, key))? {
+            Some(inventory) => Some(load_document(cx, inventory.document).await?),
+            None => None,
+        };
+        shared.merge_nodes(previous.as_deref(), hour, NODE_FORGOTTEN_H);
+    }
+    carry_over(cx, &caller.account, Runtime::Kubernetes, &cluster_name, &mut parts).await?;
+    store_report(cx, caller, Runtime::Kubernetes, &cluster_name, parts).await
 }
 
 async fn post_ecs_inventory(
@@ -113,7 +128,7 @@ async fn post_ecs_inventory(
 ) -> Result<(), AppError> {
     let caller = &request.take_caller()?;
     let EcsInventory { cluster_arn, timestamp: _, tasks, containers, services } =
-        report(cx, request).await?;
+        receive_report(cx, request).await?;
     let services = services.unwrap_or_default().into_iter().map(|it| {
         let EcsInventoryService { arn, tags } = it;
         Service { arn, tags: tags.unwrap_or_default() }
@@ -124,7 +139,7 @@ async fn post_ecs_inventory(
     });
     let containers = containers.into_iter().map(|it| {
         let EcsInventoryContainer { arn, task_arn, image_tag, image_digest } = it;
-        container(arn, String::new(), task_arn, image_tag, image_digest)
+        Container { id: arn, name: String::new(), of: task_arn, image_tag, image_digest }
     });
     let document = Document {
         services: services.collect(),
@@ -132,12 +147,14 @@ async fn post_ecs_inventory(
         containers: containers.collect(),
         ..Document::default()
     };
-    inventory::report_ecs(cx, caller, &cluster_arn, document).await?;
-    Ok(())
+    cx.allow(caller, Permission::SyncInventory)?;
+    let mut parts = BTreeMap::from([(String::new(), document)]);
+    carry_over(cx, &caller.account, Runtime::Ecs, &cluster_arn, &mut parts).await?;
+    store_report(cx, caller, Runtime::Ecs, &cluster_arn, parts).await
 }
 
-fn runtime(word: &str) -> Result<Runtime, AppError> {
-    let found = Runtime::ALL.into_iter().find(|runtime| runtime.as_str() == word);
+fn parse_runtime(name: &str) -> Result<Runtime, AppError> {
+    let found = Runtime::ALL.into_iter().find(|runtime| runtime.as_str() == name);
     let text = "query parameter inventory_type must be ecs or kubernetes";
     found.ok_or_else(|| AppError::Malformed(text.to_owned()))
 }
@@ -148,16 +165,15 @@ async fn get_image_inventory(
     GetImageInventory { query }: GetImageInventory,
 ) -> Result<Serialized<InventoryItems>, AppError> {
     let InventoriesQuery { inventory_type, image_digest, context } = query;
-    let wanted = inventory_type.as_deref().map(runtime).transpose()?;
-    let permission = Permission::ListRuntimeInventories;
-    let is_wanted =
-        |it: &kedge_model::inventory::Inventory| wanted.is_none_or(|runtime| it.runtime == runtime);
-    let contexts = inventory::contexts(cx, caller, permission, is_wanted).await?;
-    let items = move || items(&contexts, context.as_deref(), image_digest.as_deref());
+    let runtime = inventory_type.as_deref().map(parse_runtime).transpose()?;
+    cx.allow(caller, Permission::ListRuntimeInventories)?;
+    let filter = |it: &Inventory| runtime.is_none_or(|runtime| it.runtime == runtime);
+    let contexts = load_contexts(cx, &caller.account, filter).await?;
+    let items = move || inventory_items(&contexts, context.as_deref(), image_digest.as_deref());
     large(move || Ok(InventoryItems { items: items() })).await
 }
 
-fn items(
+fn inventory_items(
     contexts: &[ContextReport],
     context_name: Option<&str>,
     image_digest: Option<&str>,
@@ -165,18 +181,15 @@ fn items(
     let mut items = Vec::new();
     for context in contexts {
         let name = context.name();
-        if context_name.is_some_and(|wanted| wanted != name) {
+        if context_name.is_some_and(|filter| filter != name) {
             continue;
         }
-        let images: BTreeMap<(&str, &str), ()> = context
-            .document
-            .containers
-            .iter()
-            .map(|it| ((it.image_tag.as_str(), it.image_digest.as_str()), ()))
-            .collect();
+        let containers = context.document.containers.iter();
+        let images: BTreeSet<_> =
+            containers.map(|it| (it.image_tag.as_str(), it.image_digest.as_str())).collect();
         let last_seen = context.inventory.last_seen;
-        for (tag, digest) in images.into_keys() {
-            if image_digest.is_none_or(|wanted| wanted == digest) {
+        for (tag, digest) in images {
+            if image_digest.is_none_or(|filter| filter == digest) {
                 items.push(InventoryItem {
                     inventory_type: context.inventory.runtime.as_str().to_owned(),
                     context: name.clone(),
@@ -198,10 +211,21 @@ async fn delete_inventory(
     DeleteInventory { query }: DeleteInventory,
 ) -> Result<(), AppError> {
     let DeleteInventoryQuery { inventory_type, context, image_digest } = query;
-    let runtime = runtime(&inventory_type)?;
-    let image = image_digest.as_deref();
-    inventory::delete_context(cx, caller, runtime, &context, image).await?;
-    Ok(())
+    let runtime = parse_runtime(&inventory_type)?;
+    cx.allow(caller, Permission::DeleteInventory)?;
+    let mut inventories = list_inventories(cx, &caller.account).await?.into_iter();
+    let found = inventories.find(|it| it.runtime == runtime && context_name(it) == context);
+    let Some(Inventory { account, cluster, namespace, document, .. }) = found else {
+        return Err(AppError::not_found("inventory_not_found", "inventory context not found"));
+    };
+    let Some(image) = image_digest else {
+        let delete = Change::Delete { account, runtime, cluster, namespace: Some(namespace) };
+        return cx.propose(caller.caller(), delete.into()).await.map(drop);
+    };
+    let mut document = (*load_document(cx, document).await?).clone();
+    document.containers.retain(|container| container.image_digest != image);
+    document.ended.retain(|ended| ended.image_digest != image);
+    store_report(cx, caller, runtime, &cluster, BTreeMap::from([(namespace, document)])).await
 }
 
 async fn delete_kubernetes_namespaces(
@@ -210,21 +234,30 @@ async fn delete_kubernetes_namespaces(
     DeleteKubernetesNamespaces { query }: DeleteKubernetesNamespaces,
 ) -> Result<(), AppError> {
     let DeleteNamespacesQuery { cluster_name } = query;
-    inventory::delete_namespaces(cx, caller, cluster_name.as_deref()).await?;
+    cx.allow(caller, Permission::DeleteKubernetesNamespaces)?;
+    let cluster = cluster_name.as_deref();
+    let filter = |it: &Inventory| {
+        it.runtime == Runtime::Kubernetes && cluster.is_none_or(|name| it.cluster == name)
+    };
+    for inventory in list_inventories(cx, &caller.account).await?.into_iter().filter(filter) {
+        let Inventory { account, runtime, cluster, namespace, .. } = inventory;
+        let delete = Change::Delete { account, runtime, cluster, namespace: Some(namespace) };
+        cx.propose(caller.caller(), delete.into()).await?;
+    }
     Ok(())
 }
 
-async fn of_runtime(
+async fn read_contexts(
     cx: &Context,
     caller: &Identity,
     permission: Permission,
     runtime: Runtime,
 ) -> Result<Vec<ContextReport>, AppError> {
-    let is_wanted = move |it: &kedge_model::inventory::Inventory| it.runtime == runtime;
-    inventory::contexts(cx, caller, permission, is_wanted).await
+    cx.allow(caller, permission)?;
+    load_contexts(cx, &caller.account, move |it| it.runtime == runtime).await
 }
 
-/// One page of everything that `list` finds in the contexts.
+/// Returns one page of the items that `list` extracts from the contexts.
 fn page<T>(
     contexts: &[ContextReport],
     query: &InventoryPageQuery,
@@ -275,17 +308,16 @@ fn pods(context: &ContextReport) -> Vec<KubernetesPod> {
     found.collect()
 }
 
-/// The one of these ids, or 404.
-fn one<T>(
+fn find_item<T>(
     contexts: &[ContextReport],
     list: impl Fn(&ContextReport) -> Vec<T>,
-    is_it: impl Fn(&T) -> bool,
+    is_match: impl Fn(&T) -> bool,
 ) -> Result<T, AppError> {
-    let missing = || {
+    let not_found = || {
         let text = "no inventory item with this ID was found";
         AppError::not_found("inventory_not_found", text)
     };
-    contexts.iter().flat_map(list).find(|it| is_it(it)).ok_or_else(missing)
+    contexts.iter().flat_map(list).find(|it| is_match(it)).ok_or_else(not_found)
 }
 
 async fn get_kubernetes_namespaces(
@@ -294,7 +326,7 @@ async fn get_kubernetes_namespaces(
     GetKubernetesNamespaces { query }: GetKubernetesNamespaces,
 ) -> Result<Serialized<KubernetesNamespaces>, AppError> {
     let permission = Permission::GetKubernetesNamespaces;
-    let contexts = of_runtime(cx, caller, permission, Runtime::Kubernetes).await?;
+    let contexts = read_contexts(cx, caller, permission, Runtime::Kubernetes).await?;
     large(move || Ok(KubernetesNamespaces { namespaces: page(&contexts, &query, namespaces) }))
         .await
 }
@@ -305,8 +337,8 @@ async fn get_kubernetes_namespace(
     GetKubernetesNamespace { namespace_id: id }: GetKubernetesNamespace,
 ) -> Result<KubernetesNamespace, AppError> {
     let permission = Permission::GetKubernetesNamespaces;
-    let contexts = of_runtime(cx, caller, permission, Runtime::Kubernetes).await?;
-    one(&contexts, namespaces, |it| it.uid == id)
+    let contexts = read_contexts(cx, caller, permission, Runtime::Kubernetes).await?;
+    find_item(&contexts, namespaces, |it| it.uid == id)
 }
 
 async fn get_kubernetes_nodes(
@@ -315,7 +347,7 @@ async fn get_kubernetes_nodes(
     GetKubernetesNodes { query }: GetKubernetesNodes,
 ) -> Result<Serialized<KubernetesNodes>, AppError> {
     let permission = Permission::GetKubernetesNodes;
-    let contexts = of_runtime(cx, caller, permission, Runtime::Kubernetes).await?;
+    let contexts = read_contexts(cx, caller, permission, Runtime::Kubernetes).await?;
     large(move || {
         let nodes = page(&contexts, &query, nodes);
         Ok(KubernetesNodes { namespaces: nodes.clone(), nodes })
@@ -329,8 +361,8 @@ async fn get_kubernetes_node(
     GetKubernetesNode { node_id: id }: GetKubernetesNode,
 ) -> Result<KubernetesNode, AppError> {
     let permission = Permission::GetKubernetesNodes;
-    let contexts = of_runtime(cx, caller, permission, Runtime::Kubernetes).await?;
-    one(&contexts, nodes, |it| it.uid == id)
+    let contexts = read_contexts(cx, caller, permission, Runtime::Kubernetes).await?;
+    find_item(&contexts, nodes, |it| it.uid == id)
 }
 
 async fn get_kubernetes_pods(
@@ -339,7 +371,7 @@ async fn get_kubernetes_pods(
     GetKubernetesPods { query }: GetKubernetesPods,
 ) -> Result<Serialized<KubernetesPods>, AppError> {
     let permission = Permission::GetKubernetesPods;
-    let contexts = of_runtime(cx, caller, permission, Runtime::Kubernetes).await?;
+    let contexts = read_contexts(cx, caller, permission, Runtime::Kubernetes).await?;
     large(move || {
         let pods = page(&contexts, &query, pods);
         Ok(KubernetesPods { namespaces: pods.clone(), pods })
@@ -353,8 +385,8 @@ async fn get_kubernetes_pod(
     GetKubernetesPod { pod_id: id }: GetKubernetesPod,
 ) -> Result<KubernetesPod, AppError> {
     let permission = Permission::GetKubernetesPods;
-    let contexts = of_runtime(cx, caller, permission, Runtime::Kubernetes).await?;
-    one(&contexts, pods, |it| it.id == id)
+    let contexts = read_contexts(cx, caller, permission, Runtime::Kubernetes).await?;
+    find_item(&contexts, pods, |it| it.id == id)
 }
 
 async fn get_kubernetes_containers(
@@ -363,7 +395,7 @@ async fn get_kubernetes_containers(
     GetKubernetesContainers { query }: GetKubernetesContainers,
 ) -> Result<Serialized<KubernetesContainers>, AppError> {
     let permission = Permission::GetKubernetesContainers;
-    let contexts = of_runtime(cx, caller, permission, Runtime::Kubernetes).await?;
+    let contexts = read_contexts(cx, caller, permission, Runtime::Kubernetes).await?;
     large(move || {
         let containers = page(&contexts, &query, |context| {
             let found = context.document.containers.iter().map(|it| KubernetesContainer {
@@ -388,7 +420,7 @@ async fn get_ecs_containers(
     GetEcsContainers { query }: GetEcsContainers,
 ) -> Result<Serialized<EcsContainers>, AppError> {
     let permission = Permission::GetEcsContainers;
-    let contexts = of_runtime(cx, caller, permission, Runtime::Ecs).await?;
+    let contexts = read_contexts(cx, caller, permission, Runtime::Ecs).await?;
     large(move || {
         let containers = page(&contexts, &query, |context| {
             let found = context.document.containers.iter().map(|it| EcsContainer {
@@ -412,7 +444,7 @@ async fn get_ecs_services(
     GetEcsServices { query }: GetEcsServices,
 ) -> Result<Serialized<EcsServices>, AppError> {
     let permission = Permission::GetEcsServices;
-    let contexts = of_runtime(cx, caller, permission, Runtime::Ecs).await?;
+    let contexts = read_contexts(cx, caller, permission, Runtime::Ecs).await?;
     large(move || {
         let services = page(&contexts, &query, |context| {
             let found = context.document.services.iter().map(|it| EcsService {
@@ -433,7 +465,7 @@ async fn get_ecs_tasks(
     caller: &Identity,
     GetEcsTasks { query }: GetEcsTasks,
 ) -> Result<Serialized<EcsTasks>, AppError> {
-    let contexts = of_runtime(cx, caller, Permission::GetEcsTasks, Runtime::Ecs).await?;
+    let contexts = read_contexts(cx, caller, Permission::GetEcsTasks, Runtime::Ecs).await?;
     large(move || {
         let tasks = page(&contexts, &query, |context| {
             let found = context.document.tasks.iter().map(|it| EcsTask {

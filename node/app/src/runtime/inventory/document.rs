@@ -1,119 +1,93 @@
-//! What was reported of one part of a cluster, as it is stored.
+//! The stored format of one context's inventory.
 
-use super::Ended;
+use super::ended::EndedImage;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 /// Labels, annotations or tags.
 pub(crate) type Labels = BTreeMap<String, String>;
 
-/// A report about a namespace of Kubernetes, an ECS cluster, or what belongs to no namespace.
+/// The inventory of a Kubernetes namespace, of an ECS cluster, or of the objects in a Kubernetes
+/// cluster that belong to no namespace.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Document {
-    /// The namespace.
     pub namespace: Option<Namespace>,
-    /// Nodes of the cluster.
     pub nodes: Vec<Node>,
-    /// Pods.
     pub pods: Vec<Pod>,
-    /// Containers.
     pub containers: Vec<Container>,
-    /// Services of ECS.
     pub services: Vec<Service>,
-    /// Tasks of ECS.
     pub tasks: Vec<Task>,
-    /// Images of earlier reports that are not in this one, the newest first.
+    /// The images of earlier reports that are absent from this report, newest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub ended: Vec<Ended>,
+    pub ended: Vec<EndedImage>,
 }
 
-/// A namespace.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Namespace {
-    /// Its UID.
     pub uid: String,
-    /// Its name.
     pub name: String,
-    /// Its labels.
     pub labels: Labels,
-    /// Its annotations.
     pub annotations: Labels,
 }
 
-/// A node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Node {
-    /// Its UID.
     pub uid: String,
-    /// Its name.
     pub name: String,
-    /// Its labels.
     pub labels: Labels,
-    /// Its annotations.
     pub annotations: Labels,
-    /// In which hour since 1970 it was last reported.
+    /// The time of the node's last report, in hours since the Unix epoch.
     pub seen_hour: i64,
 }
 
-/// A pod.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Pod {
-    /// Its UID.
     pub uid: String,
-    /// Its name.
     pub name: String,
-    /// UID of its namespace.
     pub namespace_uid: String,
-    /// UID of its node; may be empty.
+    /// May be empty.
     pub node_uid: String,
-    /// Its labels.
     pub labels: Labels,
-    /// Its annotations.
     pub annotations: Labels,
 }
 
-/// A container of a pod or task.
+/// A container in a Kubernetes pod or an ECS task.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Container {
-    /// Its id or ARN.
+    /// The container ID in Kubernetes, or the ARN in ECS.
     pub id: String,
-    /// Its name; may be empty.
+    /// May be empty.
     pub name: String,
-    /// UID of its pod, or ARN of its task.
+    /// The UID of the pod, or the ARN of the task.
     pub of: String,
-    /// The image as it is named there.
+    /// The image reference as reported.
     pub image_tag: String,
-    /// Its digest; empty when it is not pulled yet.
+    /// Empty until the image is pulled.
     pub image_digest: String,
 }
 
-/// A service of ECS.
+/// An ECS service.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Service {
-    /// Its ARN.
     pub arn: String,
-    /// Its tags.
     pub tags: Labels,
 }
 
-/// A task of ECS.
+/// An ECS task.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Task {
-    /// Its ARN.
     pub arn: String,
-    /// ARN of its service; may be empty.
+    /// May be empty.
     pub service_arn: String,
-    /// ARN of its definition.
     pub task_definition_arn: String,
-    /// Its tags.
     pub tags: Labels,
 }
 
 impl Document {
-    pub(super) fn write(mut self) -> Result<Vec<u8>, serde_json::Error> {
-        // The same report is the same document, whatever its order.
+    pub(super) fn encode(mut self) -> Result<Vec<u8>, serde_json::Error> {
+        // Sort, so that the document's digest does not depend on the order of the report.
         self.nodes.sort_by(|a, b| a.uid.cmp(&b.uid));
         self.pods.sort_by(|a, b| a.uid.cmp(&b.uid));
         self.containers.sort_by(|a, b| (&a.of, &a.id, &a.name).cmp(&(&b.of, &b.id, &b.name)));
@@ -122,28 +96,27 @@ impl Document {
         serde_json::to_vec(&self)
     }
 
-    pub(super) fn read(bytes: &[u8]) -> Result<Self, serde_json::Error> {
+    pub(super) fn decode(bytes: &[u8]) -> Result<Self, serde_json::Error> {
         serde_json::from_slice(bytes)
     }
 
-    /// Adds the nodes that were reported before and lately.
-    pub(super) fn merge_nodes(&mut self, known: Option<&Self>, hour: i64, hours_max: i64) {
+    /// Timestamps the reported nodes, and adds the previous nodes seen within the last `hours_max`.
+    pub(super) fn merge_nodes(&mut self, previous: Option<&Self>, hour: i64, hours_max: i64) {
         for node in &mut self.nodes {
             node.seen_hour = hour;
         }
-        let reported: HashMap<String, ()> =
-            self.nodes.iter().map(|node| (node.uid.clone(), ())).collect();
-        let known = known.into_iter().flat_map(|known| &known.nodes);
-        let lately = known
-            .filter(|node| hour - node.seen_hour <= hours_max && !reported.contains_key(&node.uid));
-        let lately: Vec<Node> = lately.cloned().collect();
-        self.nodes.extend(lately);
+        let reported: HashSet<String> = self.nodes.iter().map(|node| node.uid.clone()).collect();
+        let previous = previous.into_iter().flat_map(|previous| &previous.nodes);
+        let recent = previous
+            .filter(|node| hour - node.seen_hour <= hours_max && !reported.contains(&node.uid));
+        let recent: Vec<Node> = recent.cloned().collect();
+        self.nodes.extend(recent);
     }
 }
 
-/// A report by the names of its namespaces. What belongs to none of them is under an empty name, with
-/// the nodes.
-pub(super) fn by_namespace(
+/// Splits a report by namespace name. Nodes, and objects without a known namespace, are stored
+/// under the empty name.
+pub(super) fn split_by_namespace(
     reported: Document,
     namespaces: Vec<Namespace>,
 ) -> BTreeMap<String, Document> {
@@ -154,14 +127,14 @@ pub(super) fn by_namespace(
         let name = namespace.name.clone();
         parts.entry(name).or_default().namespace = Some(namespace);
     }
-    let mut places: HashMap<String, String> = HashMap::new();
+    let mut pod_namespaces: HashMap<String, String> = HashMap::new();
     for pod in reported.pods {
         let name = names.get(&pod.namespace_uid).cloned().unwrap_or_default();
-        places.insert(pod.uid.clone(), name.clone());
+        pod_namespaces.insert(pod.uid.clone(), name.clone());
         parts.entry(name).or_default().pods.push(pod);
     }
     for container in reported.containers {
-        let name = places.get(&container.of).cloned().unwrap_or_default();
+        let name = pod_namespaces.get(&container.of).cloned().unwrap_or_default();
         parts.entry(name).or_default().containers.push(container);
     }
     if !reported.nodes.is_empty() {
@@ -187,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_report_is_taken_apart_by_namespace() {
+    fn a_report_is_split_by_namespace() {
         let reported = Document {
             nodes: vec![node("n", 0)],
             pods: vec![pod("p1", "u1"), pod("p2", "u2"), pod("p3", "unknown")],
@@ -200,7 +173,7 @@ mod tests {
             ..Namespace::default()
         };
         let namespaces = vec![named("u1", "shop"), named("u2", "web"), named("u3", "empty")];
-        let parts = by_namespace(reported, namespaces);
+        let parts = split_by_namespace(reported, namespaces);
         let sizes: Vec<_> = parts
             .iter()
             .map(|(name, it)| (name.as_str(), it.pods.len(), it.containers.len(), it.nodes.len()))
@@ -210,21 +183,21 @@ mod tests {
     }
 
     #[test]
-    fn nodes_of_other_reports_stay_for_a_while() {
-        let known = Document {
+    fn nodes_of_earlier_reports_are_retained_until_they_expire() {
+        let previous = Document {
             nodes: vec![node("a", 90), node("b", 99), node("c", 99)],
             ..Document::default()
         };
         let mut fresh = Document { nodes: vec![node("c", 0)], ..Document::default() };
-        fresh.merge_nodes(Some(&known), 100, 5);
+        fresh.merge_nodes(Some(&previous), 100, 5);
         let nodes: Vec<_> = fresh.nodes.iter().map(|it| (it.uid.as_str(), it.seen_hour)).collect();
         assert_eq!(nodes, [("c", 100), ("b", 99)]);
     }
 
     #[test]
-    fn the_same_report_in_another_order_is_the_same_document() {
+    fn encoding_does_not_depend_on_order() {
         let one = Document { pods: vec![pod("a", ""), pod("b", "")], ..Document::default() };
         let other = Document { pods: vec![pod("b", ""), pod("a", "")], ..Document::default() };
-        assert_eq!(one.write().unwrap(), other.write().unwrap());
+        assert_eq!(one.encode().unwrap(), other.encode().unwrap());
     }
 }

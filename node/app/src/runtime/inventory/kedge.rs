@@ -1,42 +1,43 @@
-//! Images in use.
+//! The kedge API's operations for running images and their automatic analysis.
 
 use crate::Context;
 use crate::error::AppError;
 use crate::handler::{Handlers, Serialized, large};
 use crate::identity::Identity;
-use crate::runtime::inventory::analysis;
-use crate::runtime::inventory::running;
-use crate::runtime::inventory::{self as cx, Place, Running, RunningFilter};
+use crate::runtime::inventory::running::{ImageUsage, Location, RunningFilter, list_running};
+use crate::runtime::inventory::trigger_analysis;
 use kedge_api::kedge::running::{
     GetRunningAnalysis, ListRunningImages, Operations, RunningAnalysis, RunningImage,
     RunningImageList, RunningPlace, RunningQuery, SetRunningAnalysis,
 };
+use kedge_model::inventory::Change;
+use kedge_model::permission::Permission;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new().add(list_running_images).add(get_running_analysis).add(set_running_analysis)
 }
 
-fn place(place: Place) -> RunningPlace {
+fn to_api_place(location: Location) -> RunningPlace {
     RunningPlace {
-        inventory_type: place.runtime.as_str().to_owned(),
-        cluster: place.cluster,
-        namespace: place.namespace,
-        container_count: place.container_count,
-        last_seen: place.last_seen,
+        inventory_type: location.runtime.as_str().to_owned(),
+        cluster: location.cluster,
+        namespace: location.namespace,
+        container_count: location.container_count,
+        last_seen: location.last_seen,
     }
 }
 
-fn image(running: Running) -> RunningImage {
-    let image = running.image.as_deref();
+fn to_api_image(usage: ImageUsage) -> RunningImage {
+    let image = usage.image.as_deref();
     RunningImage {
-        image_tag: running.tag,
-        reported_digest: Some(running.digest).filter(|digest| !digest.is_empty()),
+        image_tag: usage.tag,
+        reported_digest: Some(usage.digest).filter(|digest| !digest.is_empty()),
         image_digest: image.map(|image| image.digest),
         analysis_status: image.map(|image| image.analysis.as_str().to_owned()),
-        container_count: running.container_count,
-        is_running: running.is_current,
-        last_seen: running.last_seen,
-        places: running.places.into_iter().map(place).collect(),
+        container_count: usage.container_count,
+        is_running: usage.is_current,
+        last_seen: usage.last_seen,
+        places: usage.locations.into_iter().map(to_api_place).collect(),
     }
 }
 
@@ -46,15 +47,17 @@ async fn list_running_images(
     ListRunningImages { query }: ListRunningImages,
 ) -> Result<Serialized<RunningImageList>, AppError> {
     let RunningQuery { cluster, namespace, image_digest, history } = query;
-    let bad = |error| AppError::Malformed(format!("query parameter image_digest: {error}"));
+    let malformed = |error| AppError::Malformed(format!("query parameter image_digest: {error}"));
     let filter = RunningFilter {
         cluster,
         namespace,
-        digest: image_digest.map(|text| text.parse()).transpose().map_err(bad)?,
+        digest: image_digest.map(|text| text.parse()).transpose().map_err(malformed)?,
         history: history.unwrap_or_default(),
     };
-    let found = running::running(cx, caller, &filter).await?;
-    large(move || Ok(RunningImageList { images: found.into_iter().map(image).collect() })).await
+    cx.allow(caller, Permission::ListRuntimeInventories)?;
+    let usages = list_running(cx, &caller.account, &filter).await?;
+    large(move || Ok(RunningImageList { images: usages.into_iter().map(to_api_image).collect() }))
+        .await
 }
 
 async fn get_running_analysis(
@@ -62,8 +65,9 @@ async fn get_running_analysis(
     caller: &Identity,
     _: GetRunningAnalysis,
 ) -> Result<RunningAnalysis, AppError> {
-    let cx::RunningAnalysis { is_on, images_an_hour } = analysis::running_analysis(cx, caller)?;
-    Ok(RunningAnalysis { enabled: is_on, images_an_hour })
+    cx.allow(caller, Permission::ListRuntimeInventories)?;
+    let settings = cx.system().watches().running_analysis(&caller.account)?;
+    Ok(RunningAnalysis { enabled: settings.is_on, images_an_hour: settings.images_an_hour })
 }
 
 async fn set_running_analysis(
@@ -72,7 +76,9 @@ async fn set_running_analysis(
     SetRunningAnalysis { body }: SetRunningAnalysis,
 ) -> Result<RunningAnalysis, AppError> {
     let RunningAnalysis { enabled: is_on, images_an_hour } = body;
-    let wanted = cx::RunningAnalysis { is_on, images_an_hour };
-    analysis::set_running_analysis(cx, caller, wanted).await?;
+    cx.allow(caller, Permission::UpdateSubscription)?;
+    let change = Change::SetAnalysis { account: caller.account.clone(), is_on, images_an_hour };
+    cx.propose(caller.caller(), change.into()).await?;
+    trigger_analysis(cx);
     Ok(body)
 }

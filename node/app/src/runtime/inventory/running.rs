@@ -1,4 +1,4 @@
-//! Images that run, with what is known of them.
+//! Aggregates the inventory by image, and links each reported image to the account's stored image.
 
 use super::ContextReport;
 use crate::Context;
@@ -23,97 +23,77 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// An image in use.
+/// A reported image and the contexts that run it.
 #[derive(Debug, Clone)]
-pub(crate) struct Running {
-    /// Its digest as it was reported: that of the image or of its index. Empty when it is not pulled
-    /// yet.
+pub(super) struct ImageUsage {
+    /// The reported digest, of either the image or its index. Empty until the image is pulled.
     pub digest: String,
-    /// The first name under which it was reported.
+    /// The first name under which the image was reported.
     pub tag: String,
-    /// Where, by runtime and context.
-    pub places: Vec<Place>,
-    /// Containers of it, everywhere.
+    /// Ordered by runtime and context.
+    pub locations: Vec<Location>,
+    /// The total of all locations.
     pub container_count: u64,
-    /// Whether a part of a cluster with it was reported lately.
+    /// Whether a recent report has a container with this image.
     pub is_current: bool,
-    /// When it was last reported.
     pub last_seen: Timestamp,
-    /// The image, when the account has it.
+    /// The stored image, if it has been added to the account.
     pub image: Option<Box<Image>>,
 }
 
-/// A part of a cluster that runs an image.
+/// A context that runs an image.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Place {
-    /// What runs it.
+pub(super) struct Location {
     pub runtime: Runtime,
-    /// The cluster.
     pub cluster: String,
-    /// The namespace; empty for ECS.
+    /// Empty for ECS.
     pub namespace: String,
-    /// Containers of it there; none when it has ended.
+    /// Zero if the image no longer runs in this context.
     pub container_count: u64,
-    /// When that was last reported.
     pub last_seen: Timestamp,
 }
 
-/// Which of them are wanted.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct RunningFilter {
-    /// Only in this cluster.
+pub(super) struct RunningFilter {
     pub cluster: Option<String>,
-    /// Only in this namespace.
     pub namespace: Option<String>,
-    /// Only this image.
     pub digest: Option<Digest>,
-    /// Also what ran earlier and is not reported any more.
+    /// Whether to include images that are no longer reported.
     pub history: bool,
 }
 
-/// Images in use, those with the most containers first.
-///
-/// # Errors
-/// 403, or when an inventory cannot be read.
-pub(crate) async fn running(
-    cx: &Context,
-    caller: &Identity,
-    filter: &RunningFilter,
-) -> Result<Vec<Running>, AppError> {
-    cx.allow(caller, Permission::ListRuntimeInventories)?;
-    running_of(cx, &caller.account, filter).await
-}
-
-async fn running_of(
+/// Returns the matching images, in descending order of container count.
+pub(super) async fn list_running(
     cx: &Context,
     account: &AccountName,
     filter: &RunningFilter,
-) -> Result<Vec<Running>, AppError> {
+) -> Result<Vec<ImageUsage>, AppError> {
     let since = cx.now().plus_ms(-INVENTORY_CURRENT_MS);
-    let is_wanted = |it: &Inventory| {
+    let is_match = |it: &Inventory| {
         (filter.history || it.last_seen >= since)
             && filter.cluster.as_ref().is_none_or(|cluster| it.cluster == *cluster)
             && filter.namespace.as_ref().is_none_or(|name| it.namespace == *name)
     };
-    let contexts = inventory::contexts_of(cx, account, is_wanted).await?;
-    let machines = machines_of(cx, account, &contexts).await?;
-    let mut found = gather(&contexts, &machines, filter.history, cx.now());
+    let contexts = inventory::load_contexts(cx, account, is_match).await?;
+    let machines = load_node_platforms(cx, account, &contexts).await?;
+    let mut found = group_by_image(&contexts, &machines, filter.history, cx.now());
     if let Some(digest) = filter.digest {
         let image = cx.handle().read(|view| image::brief(view, account, &digest))?;
-        let (own, names) = (digest.to_string(), names_of(image.as_ref()));
+        let (digest_text, names) = (digest.to_string(), aliases(image.as_ref()));
         found.retain(|(platform, it)| {
-            let both = platform.as_ref().zip(image.as_ref());
-            let fits = both.is_none_or(|(one, of)| state::is_same_machine(one, &of.platform));
-            it.digest == own || (fits && is_among(&it.digest, &names))
+            let platforms = platform.as_ref().zip(image.as_ref());
+            let is_same_platform =
+                platforms.is_none_or(|(node, image)| state::is_same_machine(node, &image.platform));
+            it.digest == digest_text || (is_same_platform && matches_alias(&it.digest, &names))
         });
     }
     let account = account.clone();
     let look_up = move |handle: &Handle| {
         handle.read(|view| {
-            for (platform, running) in &mut found {
-                let reported = (running.digest.as_str(), running.tag.as_str());
+            for (platform, usage) in &mut found {
+                let reported = (usage.digest.as_str(), usage.tag.as_str());
                 let image = state::image_on(view, &account, reported, platform.as_ref())?;
-                running.image = image.map(Box::new);
+                usage.image = image.map(Box::new);
             }
             Ok::<_, StateError>(merge(found))
         })
@@ -121,8 +101,8 @@ async fn running_of(
     cx.read_blocking(look_up).await
 }
 
-/// The platforms of the nodes of the Kubernetes clusters that these parts belong to.
-async fn machines_of(
+/// Returns the node platforms of each Kubernetes cluster in `contexts`.
+async fn load_node_platforms(
     cx: &Context,
     account: &AccountName,
     contexts: &[ContextReport],
@@ -132,10 +112,10 @@ async fn machines_of(
         if inventory.runtime != Runtime::Kubernetes || found.contains_key(&inventory.cluster) {
             continue;
         }
-        let place = (Runtime::Kubernetes, inventory.cluster.as_str(), "");
-        let known = cx.handle().read(|view| state::get(view, account, place))?;
-        let document = match known {
-            Some(known) => inventory::inventory_document(cx, known.document).await?,
+        let key = (Runtime::Kubernetes, inventory.cluster.as_str(), "");
+        let stored = cx.handle().read(|view| state::get(view, account, key))?;
+        let document = match stored {
+            Some(stored) => inventory::load_document(cx, stored.document).await?,
             None => Arc::default(),
         };
         let nodes = document.nodes.iter().map(|it| (it.uid.as_str(), &it.labels));
@@ -144,10 +124,8 @@ async fn machines_of(
     Ok(found)
 }
 
-/// How many containers run of each image of the account; nothing for who may not see that.
-///
-/// # Errors
-/// When an inventory cannot be read.
+/// Returns the cached number of running containers for each of the account's images. The result is
+/// empty if the caller lacks permission to list the inventory.
 pub(crate) async fn running_counts(
     cx: &Context,
     caller: &Identity,
@@ -156,64 +134,64 @@ pub(crate) async fn running_counts(
         return Ok(Arc::default());
     }
     let account = &caller.account;
-    let known = &cx.runtime.inventories.counts;
+    let cache = &cx.runtime.inventories.counts;
     let key = cx.account_key(account)?;
-    if let Some((at, counts)) = known.get(&key)
+    if let Some((at, counts)) = cache.get(&key)
         && at.elapsed() < RUNNING_REUSED
     {
         return Ok(counts);
     }
     let counts = Arc::new(running_counts_of(cx, account).await?.0);
-    known.insert(key, (Instant::now(), Arc::clone(&counts)));
+    cache.insert(key, (Instant::now(), Arc::clone(&counts)));
     Ok(counts)
 }
 
-/// The same as it is now, for who needs no permission; and what runs that the account does not have.
+/// Returns the current container counts, and the running images that have not been added to the
+/// account. Does not check permissions.
 pub(crate) async fn running_counts_of(
     cx: &Context,
     account: &AccountName,
 ) -> Result<(Counts, Vec<NotAdded>), AppError> {
-    let running = running_of(cx, account, &RunningFilter::default()).await?;
-    let (mut counts, mut others) = (Counts::new(), Vec::new());
-    for Running { image, container_count, tag, digest, .. } in running {
+    let usages = list_running(cx, account, &RunningFilter::default()).await?;
+    let (mut counts, mut not_added) = (Counts::new(), Vec::new());
+    for ImageUsage { image, container_count, tag, digest, .. } in usages {
         match image {
             Some(image) => *counts.entry(image.digest).or_default() += container_count,
-            None => others.push(NotAdded { name: tag, digest, container_count }),
+            None => not_added.push(NotAdded { name: tag, digest, container_count }),
         }
     }
-    Ok((counts, others))
+    Ok((counts, not_added))
 }
 
-/// The names by which an image can be reported beside its digest: that of its index, and its tags,
-/// which may stand for earlier indexes.
-fn names_of(image: Option<&Image>) -> Vec<String> {
+/// Returns the other names under which an image can be reported: its index's digest, and its tags,
+/// which may represent earlier indexes.
+fn aliases(image: Option<&Image>) -> Vec<String> {
     let Some(image) = image else { return Vec::new() };
     let tags = image.tags.iter().map(|seen| seen.tag.clone());
     tags.chain([image.parent_digest.to_string()]).collect()
 }
 
-/// Whether a digest that was reported is one of the names of an image.
-fn is_among(reported: &str, names: &[String]) -> bool {
+fn matches_alias(reported: &str, names: &[String]) -> bool {
     reported.parse::<Digest>().is_ok_and(|digest| {
         names.contains(&digest.to_string()) || names.contains(&state::untagged(&digest))
     })
 }
 
-/// Containers by image.
+/// The number of running containers by image digest.
 pub(crate) type Counts = HashMap<Digest, u64>;
 
-/// An image in use on the nodes of one platform, when that is known.
-type OnPlatform = (Option<Platform>, Running);
+/// An image's usage on the nodes of one platform, if the platform is known.
+type PlatformUsage = (Option<Platform>, ImageUsage);
 
-/// The images in these parts of clusters; with `history` also those that have ended there.
-fn gather(
+/// Groups the containers by image and platform. `history` includes the images that have ended.
+fn group_by_image(
     contexts: &[ContextReport],
     clusters: &HashMap<String, Machines>,
     history: bool,
     now: Timestamp,
-) -> Vec<OnPlatform> {
+) -> Vec<PlatformUsage> {
     let since = now.plus_ms(-INVENTORY_CURRENT_MS);
-    let mut found: BTreeMap<(&str, &str, Option<&Platform>), Running> = BTreeMap::new();
+    let mut found: BTreeMap<(&str, &str, Option<&Platform>), ImageUsage> = BTreeMap::new();
     for ContextReport { inventory, document } in contexts {
         let machines =
             clusters.get(&inventory.cluster).filter(|_| inventory.runtime == Runtime::Kubernetes);
@@ -225,38 +203,38 @@ fn gather(
             let node = nodes.get(it.of.as_str()).copied().unwrap_or_default();
             (&it.image_digest, &it.image_tag, node, 1, inventory.last_seen)
         });
-        let ended = document.ended.iter().filter(|it| history && it.is_kept(now));
+        let ended = document.ended.iter().filter(|it| history && it.is_retained(now));
         let ended = ended.map(|it| (&it.image_digest, &it.image_tag, "", 0, it.last_seen));
         for (digest, tag, node, container_count, last_seen) in containers.chain(ended) {
             let platform = machines.and_then(|machines| machines.of(node));
-            let key = (digest.as_str(), name(digest, tag), platform);
-            let running = found.entry(key).or_insert_with(|| Running {
+            let key = (digest.as_str(), fallback_name(digest, tag), platform);
+            let usage = found.entry(key).or_insert_with(|| ImageUsage {
                 digest: digest.clone(),
                 tag: tag.clone(),
-                places: Vec::new(),
+                locations: Vec::new(),
                 container_count: 0,
                 is_current: false,
                 last_seen: Timestamp(0),
                 image: None,
             });
-            running.is_current |= container_count > 0 && last_seen >= since;
-            count(running, inventory, container_count, last_seen);
+            usage.is_current |= container_count > 0 && last_seen >= since;
+            add_containers(usage, inventory, container_count, last_seen);
         }
     }
-    found.into_iter().map(|((_, _, platform), running)| (platform.cloned(), running)).collect()
+    found.into_iter().map(|((_, _, platform), usage)| (platform.cloned(), usage)).collect()
 }
 
-/// What tells images apart beside their digest: without one the name is all there is.
-fn name<'a>(digest: &str, tag: &'a str) -> &'a str {
+/// Returns the tag if there is no digest, because only the tag then identifies the image.
+fn fallback_name<'a>(digest: &str, tag: &'a str) -> &'a str {
     if digest.is_empty() { tag } else { "" }
 }
 
-/// Makes one of what is the same image on several platforms; those with the most containers first.
-fn merge(found: Vec<OnPlatform>) -> Vec<Running> {
-    let mut merged: BTreeMap<(String, String, Option<Digest>), Running> = BTreeMap::new();
+/// Merges the entries that resolve to the same image, and sorts by descending container count.
+fn merge(found: Vec<PlatformUsage>) -> Vec<ImageUsage> {
+    let mut merged: BTreeMap<(String, String, Option<Digest>), ImageUsage> = BTreeMap::new();
     for (_, it) in found {
         let image = it.image.as_ref().map(|image| image.digest);
-        let key = (it.digest.clone(), name(&it.digest, &it.tag).to_owned(), image);
+        let key = (it.digest.clone(), fallback_name(&it.digest, &it.tag).to_owned(), image);
         match merged.entry(key) {
             Entry::Vacant(entry) => {
                 entry.insert(it);
@@ -264,19 +242,19 @@ fn merge(found: Vec<OnPlatform>) -> Vec<Running> {
             Entry::Occupied(entry) => entry.into_mut().absorb(it),
         }
     }
-    let mut merged: Vec<Running> = merged.into_values().collect();
+    let mut merged: Vec<ImageUsage> = merged.into_values().collect();
     merged.sort_by_key(|it| (std::cmp::Reverse(it.container_count), it.tag.clone()));
     merged
 }
 
-impl Running {
+impl ImageUsage {
     fn absorb(&mut self, other: Self) {
         self.container_count += other.container_count;
         self.is_current |= other.is_current;
         self.last_seen = self.last_seen.max(other.last_seen);
-        self.places.extend(other.places);
-        self.places.sort_by(|a, b| a.key().cmp(&b.key()));
-        self.places.dedup_by(|next, kept| {
+        self.locations.extend(other.locations);
+        self.locations.sort_by(|a, b| a.key().cmp(&b.key()));
+        self.locations.dedup_by(|next, kept| {
             let is_same = next.key() == kept.key();
             if is_same {
                 kept.container_count += next.container_count;
@@ -287,20 +265,26 @@ impl Running {
     }
 }
 
-fn count(running: &mut Running, inventory: &Inventory, container_count: u64, last_seen: Timestamp) {
-    running.container_count += container_count;
-    running.last_seen = running.last_seen.max(last_seen);
-    let is_here = |place: &Place| {
-        place.runtime == inventory.runtime
-            && place.cluster == inventory.cluster
-            && place.namespace == inventory.namespace
+fn add_containers(
+    usage: &mut ImageUsage,
+    inventory: &Inventory,
+    container_count: u64,
+    last_seen: Timestamp,
+) {
+    usage.container_count += container_count;
+    usage.last_seen = usage.last_seen.max(last_seen);
+    let is_same_context = |location: &Location| {
+        location.runtime == inventory.runtime
+            && location.cluster == inventory.cluster
+            && location.namespace == inventory.namespace
     };
-    // Contexts come one after the other.
-    if let Some(place) = running.places.last_mut().filter(|place| is_here(place)) {
-        place.container_count += container_count;
+    // Contexts are processed in order, so only the last location can match.
+    if let Some(location) = usage.locations.last_mut().filter(|location| is_same_context(location))
+    {
+        location.container_count += container_count;
         return;
     }
-    running.places.push(Place {
+    usage.locations.push(Location {
         runtime: inventory.runtime,
         cluster: inventory.cluster.clone(),
         namespace: inventory.namespace.clone(),
@@ -309,16 +293,8 @@ fn count(running: &mut Running, inventory: &Inventory, container_count: u64, las
     });
 }
 
-impl Place {
+impl Location {
     fn key(&self) -> (Runtime, &str, &str) {
         (self.runtime, self.cluster.as_str(), self.namespace.as_str())
-    }
-
-    /// Its name in the contract.
-    pub(crate) fn context(&self) -> String {
-        match self.namespace.as_str() {
-            "" => self.cluster.clone(),
-            namespace => format!("{}/{namespace}", self.cluster),
-        }
     }
 }

@@ -1,24 +1,23 @@
-//! What a verdict says, in the few words that Kubernetes shows.
+//! Summarizes a policy verdict in a message that is short enough for Kubernetes to display.
 
 use crate::limits::{REASON_CHARS_MAX, REASONS_TOLD_MAX};
 use kedge_policy::{Action, Evaluation};
 
-/// What a policy says of an image, in short.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Told {
-    /// `None`: something was not looked at, so nobody can tell.
+pub(super) struct VerdictSummary {
+    /// `None` if a gap makes the verdict inconclusive.
     pub(super) action: Option<Action>,
     pub(super) reason: String,
 }
 
-/// The verdict in short: what decided it, the first reasons by name.
-pub(super) fn tell(verdict: &Evaluation) -> Told {
+/// Returns the verdict's action, and the first findings that caused it as the reason.
+pub(super) fn summarize(verdict: &Evaluation) -> VerdictSummary {
     let action = verdict.final_action;
     let gaps = verdict.not_checked();
     if action != Action::Stop
         && let Some(first) = gaps.first()
     {
-        return Told { action: None, reason: cut(&format!("not checked: {first}")) };
+        return VerdictSummary { action: None, reason: truncate(&format!("not checked: {first}")) };
     }
     let deciding = || {
         verdict.findings.iter().filter(|finding| finding.action == action && !finding.allowlisted)
@@ -26,7 +25,7 @@ pub(super) fn tell(verdict: &Evaluation) -> Told {
     let count = deciding().count() as u64 + verdict.unlisted_finding_count;
     let first: Vec<String> = deciding()
         .take(REASONS_TOLD_MAX)
-        .map(|finding| summary(&finding.message, &finding.trigger_id))
+        .map(|finding| shorten_message(&finding.message, &finding.trigger_id))
         .collect();
     let reason = match (action, count) {
         (Action::Go, _) => String::new(),
@@ -39,21 +38,21 @@ pub(super) fn tell(verdict: &Evaluation) -> Told {
             format!("{}{more}", first.join("; "))
         }
     };
-    Told { action: Some(action), reason }
+    VerdictSummary { action: Some(action), reason }
 }
 
-/// A long message names its vulnerability last, so the trigger ID (`CVE-…+package`) goes first.
-fn summary(message: &str, trigger_id: &str) -> String {
+/// Shortens a finding's message. Truncation would remove the vulnerability ID at the end, so a long
+/// message is prefixed with the ID from the trigger ID (`CVE-…+package`).
+fn shorten_message(message: &str, trigger_id: &str) -> String {
     match trigger_id.split_once('+') {
         Some((id, _)) if message.chars().count() > REASON_CHARS_MAX => {
-            cut(&format!("{id}: {message}"))
+            truncate(&format!("{id}: {message}"))
         }
-        _ => cut(message),
+        _ => truncate(message),
     }
 }
 
-/// Warnings of Kubernetes should be short.
-fn cut(text: &str) -> String {
+fn truncate(text: &str) -> String {
     let mut short: String = text.chars().take(REASON_CHARS_MAX).collect();
     if short.len() < text.len() {
         short.push('…');
@@ -67,15 +66,15 @@ mod tests {
 
     #[test]
     fn a_truncated_reason_names_its_vulnerability() {
-        assert_eq!(summary("short", "CVE-2030-1+zlib"), "short");
+        assert_eq!(shorten_message("short", "CVE-2030-1+zlib"), "short");
         let long = format!("{} (CVE-2030-1)", "/path".repeat(REASON_CHARS_MAX));
-        assert!(summary(&long, "CVE-2030-1+zlib").starts_with("CVE-2030-1: /path"));
+        assert!(shorten_message(&long, "CVE-2030-1+zlib").starts_with("CVE-2030-1: /path"));
     }
 
     #[test]
-    fn long_reasons_are_cut_at_characters() {
-        assert_eq!(cut("short"), "short");
-        let cut = cut(&"ä".repeat(REASON_CHARS_MAX + 1));
-        assert!(cut.ends_with('…') && cut.chars().count() == REASON_CHARS_MAX + 1);
+    fn long_reasons_are_truncated_at_character_boundaries() {
+        assert_eq!(truncate("short"), "short");
+        let short = truncate(&"ä".repeat(REASON_CHARS_MAX + 1));
+        assert!(short.ends_with('…') && short.chars().count() == REASON_CHARS_MAX + 1);
     }
 }

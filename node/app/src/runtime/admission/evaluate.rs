@@ -1,0 +1,441 @@
+//! Evaluates one image: selects the rule, resolves the current digest and applies the rule.
+
+use crate::Context;
+use crate::error::AppError;
+use crate::findings::checks;
+use crate::findings::checks::name_to_judge;
+use crate::limits::{ADMISSION_NAMES_MAX, ADMISSION_TURNS, TAG_TRUSTED};
+use crate::runtime::admission::images;
+use kedge_artifact::digest::Digest;
+use kedge_artifact::reference::Reference;
+use kedge_artifact::text::wildcard;
+use kedge_model::admission::{Mode, Outcome, Pin, Rule, Webhook};
+use kedge_model::evaluation::Evaluation;
+use kedge_model::image::Image;
+use kedge_model::tokens::AccountName;
+use kedge_policy::Action;
+use kedge_state::account::AccountKey;
+use kedge_state::{image, policy};
+use quick_cache::sync::Cache;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::sync::Arc;
+use tokio::sync::Mutex;
+use tokio::time::{Instant, timeout_at};
+
+use super::images::Members;
+use super::summary::{VerdictSummary, summarize};
+use super::workload::Workload;
+
+/// The inputs that all images of one review share.
+pub(super) struct ReviewContext<'a> {
+    pub(super) webhook: &'a Webhook,
+    pub(super) workload: &'a Workload,
+    /// The time by which the response must be sent.
+    pub(super) deadline: Instant,
+    pub(super) is_dry_run: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct ImageResult {
+    /// The image reference as written in the object.
+    pub(super) image: String,
+    pub(super) outcome: Outcome,
+    /// A human-readable explanation.
+    pub(super) reason: String,
+    /// The digest that was evaluated.
+    pub(super) digest: Option<Digest>,
+    /// The tag's current digest, if the rule pins the tag.
+    pub(super) pin: Option<(Pin, Digest)>,
+    /// The name of the matching rule, or empty if no rule matched.
+    pub(super) rule: String,
+}
+
+/// The partial results for an image, which remain available after a timeout.
+#[derive(Default)]
+struct Progress {
+    /// The reference's current digest, which may be that of an image index.
+    resolved: Option<Digest>,
+    evaluated: Option<Digest>,
+    /// The results for the platforms that have been evaluated.
+    results: Vec<PlatformResult>,
+}
+
+pub(super) struct Caches {
+    /// The digest of each tag, and the time when it was resolved.
+    tags: Cache<(AccountKey, String), (Digest, Instant)>,
+    /// Keyed by the digest of the verdict's document.
+    summaries: Cache<Digest, Arc<VerdictSummary>>,
+    /// Held during a policy evaluation, because the reviews of all replicas arrive at once.
+    locks: Vec<Mutex<()>>,
+}
+
+impl Caches {
+    fn lock_for(&self, image: &Digest, tag: &str, policy: &str) -> &Mutex<()> {
+        let mut hasher = DefaultHasher::new();
+        (image.as_bytes(), tag, policy).hash(&mut hasher);
+        &self.locks[hasher.finish() as usize % self.locks.len()]
+    }
+}
+
+impl Default for Caches {
+    fn default() -> Self {
+        Self {
+            tags: Cache::new(ADMISSION_NAMES_MAX),
+            summaries: Cache::new(ADMISSION_NAMES_MAX),
+            locks: (0..ADMISSION_TURNS).map(|_| Mutex::default()).collect(),
+        }
+    }
+}
+
+enum PlatformResult {
+    /// The image passed, possibly with a warning.
+    Passed(Option<String>),
+    Failed(String),
+    /// The result cannot be determined at this time.
+    Unknown(String),
+}
+
+impl PlatformResult {
+    /// Prefixes the reason with the image's platform.
+    fn with_platform(self, image: &Image) -> Self {
+        let prefix = |reason: String| format!("{}: {reason}", image.platform);
+        match self {
+            Self::Passed(reason) => Self::Passed(reason.map(prefix)),
+            Self::Failed(reason) => Self::Failed(prefix(reason)),
+            Self::Unknown(reason) => Self::Unknown(prefix(reason)),
+        }
+    }
+}
+
+/// Returns the worst outcome of any platform under this rule, and its reason.
+fn worst_outcome(rule: &Rule, results: Vec<PlatformResult>) -> (Outcome, String) {
+    // Among equal outcomes, the weight selects the most informative reason.
+    let outcomes = results.into_iter().map(|result| match result {
+        PlatformResult::Passed(None) => (Outcome::Allow, 0, "the image passed".to_owned()),
+        PlatformResult::Passed(Some(reason)) => (Outcome::Warn, 1, reason),
+        PlatformResult::Unknown(reason) => (rule.unknown, 2, reason),
+        PlatformResult::Failed(reason) => (rule.failed, 3, reason),
+    });
+    let worst = outcomes.max_by_key(|(outcome, weight, _)| (*outcome, *weight));
+    let (outcome, _, reason) =
+        worst.unwrap_or_else(|| (rule.unknown, 0, "the reference resolves to no image".to_owned()));
+    if rule.mode == Mode::Audit && outcome != Outcome::Allow {
+        return (Outcome::Allow, format!("audit, would {}: {reason}", outcome.as_str()));
+    }
+    (outcome, reason)
+}
+
+/// Returns whether any text matches any pattern. An empty list of patterns matches everything.
+pub(super) fn matches_any<'t>(
+    patterns: &[String],
+    texts: impl IntoIterator<Item = &'t str>,
+) -> bool {
+    let is_match = |text: &str| patterns.iter().any(|pattern| wildcard(pattern, text));
+    patterns.is_empty() || texts.into_iter().any(is_match)
+}
+
+/// Returns the first rule whose selectors all match.
+fn find_rule<'a>(webhook: &'a Webhook, workload: &Workload, image: &str) -> Option<&'a Rule> {
+    let names = selector_names(image);
+    webhook.rules.iter().find(|rule| {
+        matches_any(&rule.namespaces, [workload.namespace.as_str()])
+            && matches_any(&rule.labels, workload.labels.iter().map(String::as_str))
+            && matches_any(
+                &rule.service_accounts,
+                workload.service_accounts.iter().map(String::as_str),
+            )
+            && matches_any(&rule.images, names.iter().map(String::as_str))
+    })
+}
+
+/// Returns the names that image selectors are matched against: the full reference, and also the tag
+/// alone if the reference has both a tag and a digest. An invalid reference is matched as written.
+fn selector_names(text: &str) -> Vec<String> {
+    let Ok(reference) = text.parse::<Reference>() else { return vec![text.to_owned()] };
+    let tagged = reference.full_tag().filter(|_| reference.digest.is_some());
+    tagged.into_iter().chain([reference.to_string()]).collect()
+}
+
+pub(super) async fn evaluate_image(
+    cx: &Context,
+    review: &ReviewContext<'_>,
+    image: &str,
+) -> ImageResult {
+    let result = |outcome, reason: String, rule: &str| ImageResult {
+        image: image.to_owned(),
+        outcome,
+        reason,
+        digest: None,
+        pin: None,
+        rule: rule.to_owned(),
+    };
+    let Some(rule) = find_rule(review.webhook, review.workload, image) else {
+        return result(review.webhook.unmatched, "no rule matches".to_owned(), "");
+    };
+    if rule.mode == Mode::Breakglass {
+        let reason = format!("rule {} lets everything pass", rule.name);
+        return result(Outcome::Allow, reason, &rule.name);
+    }
+    let mut progress = Progress::default();
+    let evaluation = evaluate_platforms(cx, review, rule, image, &mut progress);
+    let unknown = match timeout_at(review.deadline, evaluation).await {
+        Ok(Ok(())) => None,
+        Ok(Err(error)) => Some(error.to_string()),
+        Err(_) => Some("the image is being analyzed; try again later".to_owned()),
+    };
+    progress.results.extend(unknown.map(PlatformResult::Unknown));
+    let (outcome, reason) = worst_outcome(rule, std::mem::take(&mut progress.results));
+    let is_pinned = rule.pin != Pin::Off && outcome < Outcome::Block && !image.contains('@');
+    let pin = progress.resolved.filter(|_| is_pinned).map(|digest| (rule.pin, digest));
+    ImageResult { digest: progress.evaluated, pin, ..result(outcome, reason, &rule.name) }
+}
+
+/// Records each result in `progress`, because the deadline may pass before the last platform.
+async fn evaluate_platforms(
+    cx: &Context,
+    review: &ReviewContext<'_>,
+    rule: &Rule,
+    image: &str,
+    progress: &mut Progress,
+) -> Result<(), AppError> {
+    let account = &review.webhook.account;
+    let (members, reference) = resolve_image(cx, review, image, progress).await?;
+    progress.results.extend(members.missing.map(PlatformResult::Unknown));
+    let mut name: Option<String> = None;
+    for digest in members.digests {
+        if !members.is_index {
+            progress.evaluated = Some(digest);
+        }
+        let stored = cx.handle().read(|view| image::get(view, account, &digest))?;
+        let analyzed = match stored.filter(|stored| stored.result.is_some()) {
+            Some(stored) => Ok(stored),
+            None if review.is_dry_run => {
+                let reason = "the image is not analyzed, and a dry run does not add images";
+                progress.results.push(PlatformResult::Unknown(reason.to_owned()));
+                continue;
+            }
+            None => images::wait_for_analysis(cx, account, digest).await?,
+        };
+        let result = match analyzed {
+            Ok(image) => {
+                // All platforms are evaluated under the same name.
+                name = name.or_else(|| name_to_judge(&image.tags, &digest, reference.as_ref()));
+                let result = apply_rule(cx, review, rule, &image, name.as_deref()).await?;
+                if members.is_index { result.with_platform(&image) } else { result }
+            }
+            Err(failure) => PlatformResult::Failed(failure),
+        };
+        let is_decided = matches!(result, PlatformResult::Failed(_))
+            && rule.failed >= rule.unknown.max(Outcome::Warn);
+        progress.results.push(result);
+        if is_decided {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the images that `image` refers to, and the parsed reference unless it is an image ID.
+async fn resolve_image(
+    cx: &Context,
+    review: &ReviewContext<'_>,
+    image: &str,
+    progress: &mut Progress,
+) -> Result<(Members, Option<Reference>), AppError> {
+    let account = &review.webhook.account;
+    // An image ID exists only on the machine that runs the image, so no registry can resolve it.
+    if let Ok(id) = image.parse::<Digest>() {
+        let found = cx.handle().read(|view| image::by_id(view, account, &id))?;
+        let members = match found.first() {
+            Some(stored) => Members::one(stored.digest),
+            None => {
+                let missing = Some("no image with this ID was found".to_owned());
+                Members { missing, ..Members::default() }
+            }
+        };
+        return Ok((members, None));
+    }
+    let reference: Reference =
+        image.parse().map_err(|error| AppError::invalid(format!("{error}")))?;
+    let digest = resolve_digest(cx, account, &reference).await?;
+    (progress.resolved, progress.evaluated) = (Some(digest), Some(digest));
+    let members =
+        images::resolve_members(cx, account, &reference, digest, review.is_dry_run).await?;
+    Ok((members, Some(reference)))
+}
+
+async fn apply_rule(
+    cx: &Context,
+    review: &ReviewContext<'_>,
+    rule: &Rule,
+    image: &Image,
+    name: Option<&str>,
+) -> Result<PlatformResult, AppError> {
+    match (rule.mode, name) {
+        (Mode::Analysis | Mode::Breakglass, _) => Ok(PlatformResult::Passed(None)),
+        (Mode::Policy | Mode::Audit, Some(name)) => {
+            apply_policy(cx, image, name, &rule.policy, review.is_dry_run).await
+        }
+        (Mode::Policy | Mode::Audit, None) => Ok(PlatformResult::Unknown(
+            "the image has no name to evaluate the policy against".to_owned(),
+        )),
+    }
+}
+
+/// Resolves a reference to its current digest in the registry, because tags are mutable.
+pub(super) async fn resolve_digest(
+    cx: &Context,
+    account: &AccountName,
+    reference: &Reference,
+) -> Result<Digest, AppError> {
+    if let Some(digest) = reference.digest {
+        return Ok(digest);
+    }
+    let tags = &cx.runtime.admission.caches.tags;
+    let key = (cx.account_key(account)?, reference.to_string());
+    if let Some((digest, at)) = tags.get(&key)
+        && at.elapsed() < TAG_TRUSTED
+    {
+        return Ok(digest);
+    }
+    let digest = cx.system().registries().digest(account, reference).await?;
+    tags.insert(key, (digest, Instant::now()));
+    Ok(digest)
+}
+
+/// Applies the policy with this ID, or the active policy if `policy` is empty.
+async fn apply_policy(
+    cx: &Context,
+    image: &Image,
+    tag: &str,
+    policy: &str,
+    is_dry_run: bool,
+) -> Result<PlatformResult, AppError> {
+    let account = &image.account;
+    let found = cx.handle().read(|view| match policy {
+        "" => policy::active(view, account),
+        id => policy::get(view, account, id),
+    })?;
+    let Some(policy) = found else {
+        return Ok(PlatformResult::Unknown(match policy {
+            "" => format!("account {account} has no active policy"),
+            id => format!("the admission rule uses policy {id}, which does not exist"),
+        }));
+    };
+    let summary = verdict_summary(cx, image, tag, &policy.id, is_dry_run).await?;
+    let reason = format!("policy {}: {}", policy.name, summary.reason);
+    Ok(match summary.action {
+        Some(Action::Go) => PlatformResult::Passed(None),
+        Some(Action::Warn) => PlatformResult::Passed(Some(reason)),
+        Some(Action::Stop) => PlatformResult::Failed(reason),
+        None => PlatformResult::Unknown(reason),
+    })
+}
+
+/// Summarizes the stored verdict if it is current, and otherwise evaluates the policy.
+async fn verdict_summary(
+    cx: &Context,
+    image: &Image,
+    tag: &str,
+    policy: &str,
+    is_dry_run: bool,
+) -> Result<Arc<VerdictSummary>, AppError> {
+    let (evaluator, caches) = (cx.system().evaluator(), &cx.runtime.admission.caches);
+    let mut guard = None;
+    loop {
+        let stored = checks::stored_evaluations(cx, image, tag, policy).await?;
+        let newest = match stored.first() {
+            Some(newest) if evaluator.is_current(image, newest).await? => Some(newest),
+            Some(_) | None => None,
+        };
+        let cached = newest.and_then(|newest| caches.summaries.get(&newest.details));
+        match (cached, newest, &guard) {
+            (Some(cached), _, _) => return Ok(cached),
+            (None, Some(newest), Some(_)) => return load_summary(cx, newest).await,
+            (None, None, Some(_)) => {
+                let memory = evaluator.memory_budget();
+                let verdict =
+                    evaluator.evaluate(image, tag, Some(policy), !is_dry_run, &memory).await?;
+                return Ok(Arc::new(summarize(&verdict.detail)));
+            }
+            // Check again after locking, because the previous holder may have stored a verdict.
+            (None, _, None) => {
+                guard = Some(caches.lock_for(&image.digest, tag, policy).lock().await);
+            }
+        }
+    }
+}
+
+async fn load_summary(
+    cx: &Context,
+    evaluation: &Evaluation,
+) -> Result<Arc<VerdictSummary>, AppError> {
+    let summaries = &cx.runtime.admission.caches.summaries;
+    if let Some(cached) = summaries.get(&evaluation.details) {
+        return Ok(cached);
+    }
+    let evaluator = cx.system().evaluator();
+    let verdict = evaluator.load_verdict(evaluation, &evaluator.memory_budget()).await?;
+    let summary = Arc::new(summarize(&verdict.detail));
+    summaries.insert(evaluation.details, Arc::clone(&summary));
+    Ok(summary)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kedge_artifact::time::Timestamp;
+
+    fn rule(name: &str) -> Rule {
+        Rule {
+            name: name.into(),
+            namespaces: Vec::new(),
+            labels: Vec::new(),
+            service_accounts: Vec::new(),
+            images: Vec::new(),
+            mode: Mode::Policy,
+            policy: String::new(),
+            failed: Outcome::Block,
+            unknown: Outcome::Block,
+            pin: Pin::Off,
+        }
+    }
+
+    #[test]
+    fn selects_the_first_rule_whose_selectors_all_match() {
+        let list = |text: &str| vec![text.to_owned()];
+        let webhook = Webhook {
+            account: "a".into(),
+            name: "w".into(),
+            key_hash: [0; 32],
+            rules: vec![
+                Rule { namespaces: list("kube-*"), ..rule("system") },
+                Rule { labels: list("tier=*"), service_accounts: list("ci"), ..rule("ci") },
+                Rule { images: list("docker.io/library/*"), ..rule("hub") },
+            ],
+            unmatched: Outcome::Allow,
+            created_at: Timestamp(0),
+            last_updated: Timestamp(0),
+        };
+        let matching_rule = |namespace: &str, label: &str, account: &str, image: &str| {
+            let workload = Workload {
+                namespace: namespace.into(),
+                labels: [label.to_owned()].into(),
+                service_accounts: [account.to_owned()].into(),
+                ..Workload::default()
+            };
+            find_rule(&webhook, &workload, image).map(|rule| rule.name.clone())
+        };
+        assert_eq!(matching_rule("kube-system", "a=b", "x", "q.io/a").as_deref(), Some("system"));
+        assert_eq!(matching_rule("shop", "tier=web", "ci", "alpine").as_deref(), Some("ci"));
+        assert_eq!(matching_rule("shop", "tier=web", "x", "alpine").as_deref(), Some("hub"));
+        assert_eq!(matching_rule("shop", "a=b", "ci", "q.io/a:1"), None);
+        let webhook =
+            Webhook { rules: vec![Rule { images: list("q.io/a:1"), ..rule("one") }], ..webhook };
+        let pinned = format!("q.io/a:1@{}", Digest::of(b"image"));
+        assert!(
+            find_rule(&webhook, &Workload::default(), &pinned).is_some(),
+            "a pinned tag matches"
+        );
+    }
+}
