@@ -1,17 +1,17 @@
-//! Action plans: what somebody decided to do about an image that a policy stops.
-
-pub(crate) mod anchore;
+//! Action plans, which record the planned remediation of an image that a policy stops.
 
 use crate::Context;
 use crate::activity::notifications;
 use crate::error::AppError;
+use crate::handler::Handlers;
 use crate::identity::Identity;
 use crate::text::time;
+use kedge_api::anchore::actions::{
+    ActionPlan, ActionPlanResolution, ActionPlansQuery, AddActionPlan, GetActionPlans, Operations,
+};
 use kedge_artifact::time::Timestamp;
 use kedge_cluster::Handle;
-use kedge_model::action_plan::{self, ActionPlan, Draft};
-use kedge_model::command::entities::{Answer, Change};
-use kedge_model::command::{Command, Response};
+use kedge_model::action_plan::{self, Answer, Change, Draft, Resolution};
 use kedge_model::event::EventLevel;
 use kedge_model::notification::{
     Delivery, DeliveryState, EndpointKind, Resource, SendResult, Topic,
@@ -19,51 +19,38 @@ use kedge_model::notification::{
 use kedge_model::permission::Permission;
 use kedge_notify::message::Message;
 
-/// Which plans; every given field must fit.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct PlanFilter {
-    /// For this tag.
-    pub image_tag: Option<String>,
-    /// For this image.
-    pub image_digest: Option<String>,
-    /// Made after this RFC 3339 time.
-    pub after: Option<String>,
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new().add(get_action_plans).add(add_action_plan)
 }
 
-/// Action plans of the account, the newest first.
-///
-/// # Errors
-/// 400 for a malformed filter, 403.
-pub(crate) async fn list_action_plans(
+async fn get_action_plans(
     cx: &Context,
     caller: &Identity,
-    filter: PlanFilter,
+    GetActionPlans { query }: GetActionPlans,
 ) -> Result<Vec<ActionPlan>, AppError> {
+    let ActionPlansQuery { image_tag, image_digest, created_after } = query;
     cx.allow(caller, Permission::GetActions)?;
-    let after = filter.after.as_deref().map(|text| time("created_after", text)).transpose()?;
+    let after = created_after.as_deref().map(|text| time("created_after", text)).transpose()?;
     let account = caller.account.clone();
     let read =
         move |handle: &Handle| handle.read(|view| kedge_state::action_plan::list(view, &account));
     let mut plans = cx.read_blocking(read).await?;
-    let is = |wanted: &Option<String>, text: &str| wanted.as_ref().is_none_or(|it| it == text);
+    let matches = |filter: &Option<String>, text: &str| filter.as_ref().is_none_or(|it| it == text);
     plans.retain(|plan| {
-        is(&filter.image_tag, &plan.draft.image_tag)
-            && is(&filter.image_digest, &plan.draft.image_digest)
+        matches(&image_tag, &plan.draft.image_tag)
+            && matches(&image_digest, &plan.draft.image_digest)
             && after.is_none_or(|after| plan.created_at > after)
     });
-    Ok(plans)
+    Ok(plans.into_iter().map(to_api).collect())
 }
 
-/// Keeps an action plan, once its endpoint has taken it, if it names one.
-///
-/// # Errors
-/// 400 for an empty plan, over a limit, and when the endpoint does not take it; 403, 404 when there is
-/// no such endpoint.
-pub(crate) async fn add_action_plan(
+/// Stores an action plan. A plan that names an endpoint is stored only after a successful delivery.
+async fn add_action_plan(
     cx: &Context,
     caller: &Identity,
-    draft: Draft,
+    AddActionPlan { body }: AddActionPlan,
 ) -> Result<ActionPlan, AppError> {
+    let draft = to_draft(body);
     cx.allow(caller, Permission::AddAction)?;
     let has_content = draft.resolutions.iter().any(|it| !it.content.trim().is_empty());
     if draft.message.trim().is_empty() && !has_content {
@@ -73,18 +60,11 @@ pub(crate) async fn add_action_plan(
     if !draft.endpoint.is_empty() || !draft.configuration_id.is_empty() {
         send_plan(cx, caller, &draft).await?;
     }
-    let change = action_plan::Change::Add { account: caller.account.clone(), draft };
-    let command = Command::Entity(Box::new(Change::ActionPlan(change)));
-    let response = cx.propose(caller.caller(), command).await?;
-    if let Response::Entity(answer) = response
-        && let Answer::ActionPlan(action_plan::Answer::Plan(plan)) = *answer
-    {
-        return Ok(*plan);
-    }
-    Err(AppError::unexpected("an action plan"))
+    let change = Change::Add { account: caller.account.clone(), draft };
+    let Answer::Plan(plan) = cx.change(caller.caller(), change).await?;
+    Ok(to_api(*plan))
 }
 
-/// Tells an endpoint of a plan.
 async fn send_plan(cx: &Context, caller: &Identity, draft: &Draft) -> Result<(), AppError> {
     let kind = EndpointKind::parse(&draft.endpoint).ok_or_else(|| {
         let kinds = EndpointKind::ALL.map(EndpointKind::as_str).join(", ");
@@ -94,24 +74,24 @@ async fn send_plan(cx: &Context, caller: &Identity, draft: &Draft) -> Result<(),
         notifications::get_endpoint(cx, caller, Some(kind), &draft.configuration_id)?.endpoint;
     let notifications = cx.system().notifications();
     let secrets = notifications.open(&endpoint)?;
-    let message = Message::of(&delivery(caller, draft, cx.now()), &endpoint.console_url);
-    let answer = notifications.send(&endpoint, &secrets, &message).await?;
-    if answer.result == SendResult::Delivered {
+    let message = Message::of(&to_delivery(caller, draft, cx.now()), &endpoint.console_url);
+    let response = notifications.send(&endpoint, &secrets, &message).await?;
+    if response.result == SendResult::Delivered {
         return Ok(());
     }
-    let text = format!("failed to deliver the action plan to the endpoint: {}", answer.text);
+    let text = format!("failed to deliver the action plan to the endpoint: {}", response.text);
     Err(AppError::refused(400, "endpoint_refused", text))
 }
 
-/// A plan as endpoints are told of events.
-fn delivery(caller: &Identity, draft: &Draft, now: Timestamp) -> Delivery {
+/// Wraps a plan in an event delivery, the format that endpoints receive.
+fn to_delivery(caller: &Identity, draft: &Draft, now: Timestamp) -> Delivery {
     let resolutions = draft.resolutions.iter().map(|it| {
-        let about = it.trigger_ids.join(", ");
-        (if about.is_empty() { "resolution".to_owned() } else { about }, it.content.clone())
+        let triggers = it.trigger_ids.join(", ");
+        (if triggers.is_empty() { "resolution".to_owned() } else { triggers }, it.content.clone())
     });
     let texts = [draft.subject.trim(), draft.message.trim()];
     let texts: Vec<&str> = texts.into_iter().filter(|text| !text.is_empty()).collect();
-    let about = Resource {
+    let resource = Resource {
         account: caller.account.clone(),
         id: draft.image_tag.clone(),
         note: draft.image_digest.clone(),
@@ -122,12 +102,12 @@ fn delivery(caller: &Identity, draft: &Draft, now: Timestamp) -> Delivery {
         message: texts.join(": "),
         resource_kind: "image_tag".to_owned(),
         count: 1,
-        resources: vec![about],
+        resources: vec![resource],
         details: resolutions.collect(),
         vulnerabilities: Vec::new(),
         has_more: false,
     };
-    // It is sent once: the time tells it from others.
+    // A plan is sent only once, so the time is enough to identify the delivery.
     let number = now.0.cast_unsigned();
     Delivery {
         account: caller.account.clone(),
@@ -141,5 +121,66 @@ fn delivery(caller: &Identity, draft: &Draft, now: Timestamp) -> Delivery {
         attempt_count: 1,
         tried_at: Some(now),
         last: None,
+    }
+}
+
+fn to_api(plan: action_plan::ActionPlan) -> ActionPlan {
+    let (uuid, created_at) = (plan.id(), plan.created_at.to_string());
+    let Draft {
+        kind,
+        image_tag,
+        image_digest,
+        policy_id,
+        resolutions,
+        endpoint,
+        configuration_id,
+        subject,
+        message,
+    } = plan.draft;
+    let resolution =
+        |Resolution { trigger_ids, content }| ActionPlanResolution { trigger_ids, content };
+    ActionPlan {
+        kind,
+        image_tag,
+        image_digest,
+        policy_id,
+        resolutions: resolutions.into_iter().map(resolution).collect(),
+        endpoint,
+        configuration_id,
+        subject,
+        message,
+        uuid,
+        last_updated: created_at.clone(),
+        created_at,
+    }
+}
+
+fn to_draft(plan: ActionPlan) -> Draft {
+    let ActionPlan {
+        kind,
+        image_tag,
+        image_digest,
+        policy_id,
+        resolutions,
+        endpoint,
+        configuration_id,
+        subject,
+        message,
+        uuid: _,
+        created_at: _,
+        last_updated: _,
+    } = plan;
+    let resolution =
+        |ActionPlanResolution { trigger_ids, content }| Resolution { trigger_ids, content };
+    Draft {
+        kind,
+        image_tag,
+        image_digest,
+        policy_id,
+        resolutions: resolutions.into_iter().map(resolution).collect(),
+        endpoint,
+        configuration_id,
+        subject,
+        message,
     }
 }

@@ -1,4 +1,7 @@
-//! Alerts: tags that the active policy stops, and what people do about them.
+//! Alerts for tags that the active policy stops.
+//!
+//! This module lists, reads and updates alerts for both APIs. The handlers in `anchore` only open
+//! and close alerts; the handlers in `kedge` also assign and snooze them.
 
 pub(crate) mod anchore;
 pub(crate) mod kedge;
@@ -11,38 +14,32 @@ use futures::StreamExt as _;
 use kedge_actors::checks::alerts::Reasons;
 use kedge_artifact::time::Timestamp;
 use kedge_cluster::Handle;
-use kedge_model::alert::{self, Alert, Edit};
-use kedge_model::command::entities::{Answer, Change};
-use kedge_model::command::{Command, Response};
+use kedge_model::alert::{Alert, Answer, Change, Edit};
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_state::alert as state;
 use kedge_state::row::StateError;
 use std::sync::Arc;
 
-/// Alerts on a page when the request does not say, and the most it may say.
+/// The default and maximum page size.
 const ALERTS_PAGE_MAX: usize = 100;
-/// Verdicts whose reasons are read at a time for one list.
-const REASONS_READ_AT_A_TIME: usize = 8;
+/// The number of verdicts whose reasons one list request reads concurrently.
+const CONCURRENT_REASON_READS: usize = 8;
 
-/// Where an alert stands.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum AlertState {
-    /// Every alert.
     All,
     /// Open, snoozed or not.
     #[default]
     Open,
-    /// Open, and nobody said that it can wait.
+    /// Open and not snoozed.
     Due,
-    /// Open, and put off.
+    /// Open and snoozed.
     Snoozed,
-    /// Closed.
     Closed,
 }
 
 impl AlertState {
-    /// The state of this name.
     pub(crate) fn parse(word: &str) -> Option<Self> {
         match word {
             "all" => Some(Self::All),
@@ -54,7 +51,7 @@ impl AlertState {
         }
     }
 
-    fn has(self, alert: &Alert, now: Timestamp) -> bool {
+    fn includes(self, alert: &Alert, now: Timestamp) -> bool {
         match self {
             Self::All => true,
             Self::Open => alert.closed.is_none(),
@@ -64,8 +61,9 @@ impl AlertState {
         }
     }
 
-    /// Which of the two lists in the state it needs.
-    const fn lists(self) -> &'static [bool] {
+    /// Returns the `is_closed` flag of each list to read. The state keeps open and closed alerts in
+    /// separate lists.
+    const fn closed_flags(self) -> &'static [bool] {
         match self {
             Self::All => &[false, true],
             Self::Open | Self::Due | Self::Snoozed => &[false],
@@ -74,44 +72,37 @@ impl AlertState {
     }
 }
 
-/// Which alerts; every given field must fit.
+/// An alert must match every field that is set.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct AlertFilter {
-    /// Where they stand.
     pub state: AlertState,
     /// Opened after this RFC 3339 time.
     pub after: Option<String>,
     /// Opened before this RFC 3339 time.
     pub before: Option<String>,
-    /// Names and values, see [`labels`].
+    /// Label names and values; see [`labels`].
     pub labels: Vec<(String, String)>,
-    /// With this text in the tag, in any case.
+    /// A case-insensitive substring of the tag.
     pub text: Option<String>,
-    /// Of this person or team; empty for nobody.
+    /// A person or team. An empty string selects unassigned alerts.
     pub assignee: Option<String>,
 }
 
-/// An alert with what its verdict says.
 #[derive(Debug, Clone)]
 pub(crate) struct AlertView {
-    /// The row.
     pub alert: Alert,
-    /// Whether it is open and put off.
+    /// True if the alert is open and currently snoozed.
     pub is_snoozed: bool,
-    /// Why the verdict fails; `None` when that was not asked for or cannot be read now.
+    /// The reasons for the failing verdict. `None` if they were not requested or are unreadable.
     pub reasons: Option<Arc<Reasons>>,
 }
 
-/// Alerts, the newest first.
 #[derive(Debug, Clone)]
 pub(crate) struct AlertPage {
-    /// Those on this page.
     pub alerts: Vec<AlertView>,
-    /// Whether there are more.
     pub has_more: bool,
 }
 
-/// What an alert is about, as names and values.
 pub(crate) fn labels(alert: &Alert) -> Vec<(&'static str, String)> {
     let (registry, rest) = alert.tag.split_once('/').unwrap_or(("", &alert.tag));
     let repository = rest.rsplit_once(':').map_or(rest, |(repository, _)| repository);
@@ -124,33 +115,33 @@ pub(crate) fn labels(alert: &Alert) -> Vec<(&'static str, String)> {
     ]
 }
 
-/// A filter whose values were read.
-struct Wanted {
+/// A filter with parsed times and lowercase text.
+struct AlertMatcher {
     filter: AlertFilter,
     after: Option<Timestamp>,
     before: Option<Timestamp>,
     now: Timestamp,
 }
 
-impl Wanted {
-    fn read(mut filter: AlertFilter, now: Timestamp) -> Result<Self, AppError> {
-        let read = |name, text: &Option<String>| text.as_deref().map(|it| time(name, it));
-        let after = read("created_after", &filter.after).transpose()?;
-        let before = read("created_before", &filter.before).transpose()?;
+impl AlertMatcher {
+    fn new(mut filter: AlertFilter, now: Timestamp) -> Result<Self, AppError> {
+        let parse = |name, text: &Option<String>| text.as_deref().map(|it| time(name, it));
+        let after = parse("created_after", &filter.after).transpose()?;
+        let before = parse("created_before", &filter.before).transpose()?;
         filter.text = filter.text.map(|text| text.to_lowercase());
         Ok(Self { filter, after, before, now })
     }
 
-    fn takes(&self, alert: &Alert) -> bool {
+    fn matches(&self, alert: &Alert) -> bool {
         let filter = &self.filter;
         let has_labels = || {
-            let own = labels(alert);
+            let alert_labels = labels(alert);
             let has = |(name, value): &(String, String)| {
-                own.iter().any(|(known, text)| known == name && text == value)
+                alert_labels.iter().any(|(known, text)| known == name && text == value)
             };
             filter.labels.iter().all(has)
         };
-        filter.state.has(alert, self.now)
+        filter.state.includes(alert, self.now)
             && self.after.is_none_or(|after| alert.created_at > after)
             && self.before.is_none_or(|before| alert.created_at < before)
             && filter.assignee.as_ref().is_none_or(|name| *name == alert.assignee)
@@ -159,28 +150,26 @@ impl Wanted {
     }
 }
 
-/// Alerts of the account, the newest first. With `reasons` their verdicts are read.
-///
-/// # Errors
-/// 400 for a malformed filter, 403.
+/// Returns a page of the account's alerts, newest first. Pages are numbered from 1.
 pub(crate) async fn list_alerts(
     cx: &Context,
     caller: &Identity,
     filter: AlertFilter,
-    (page, limit): (Option<u32>, Option<u32>),
-    reasons: bool,
+    page: Option<u32>,
+    limit: Option<u32>,
+    with_reasons: bool,
 ) -> Result<AlertPage, AppError> {
     cx.allow(caller, Permission::ListAlerts)?;
-    let wanted = Wanted::read(filter, cx.now())?;
+    let matcher = AlertMatcher::new(filter, cx.now())?;
     let limit = limit.map_or(ALERTS_PAGE_MAX, |it| it as usize).clamp(1, ALERTS_PAGE_MAX);
     let start = (page.unwrap_or(1).max(1) as usize - 1).saturating_mul(limit);
-    let (account, most) = (caller.account.clone(), start.saturating_add(limit + 1));
+    let (account, count_max) = (caller.account.clone(), start.saturating_add(limit + 1));
     let read = move |handle: &Handle| {
         let mut alerts = Vec::new();
-        for is_closed in wanted.filter.state.lists() {
-            let accept = |alert: &Alert| wanted.takes(alert);
+        for is_closed in matcher.filter.state.closed_flags() {
+            let accept = |alert: &Alert| matcher.matches(alert);
             alerts.extend(
-                handle.read(|view| state::list(view, &account, *is_closed, &accept, most))?,
+                handle.read(|view| state::list(view, &account, *is_closed, &accept, count_max))?,
             );
         }
         alerts.sort_by_key(|alert| std::cmp::Reverse(alert.number));
@@ -190,13 +179,13 @@ pub(crate) async fn list_alerts(
     let has_more = found.len() > start + limit;
     let alerts = found.into_iter().skip(start).take(limit);
     let alerts = futures::stream::iter(alerts)
-        .map(|alert| alert_view(cx, alert, reasons))
-        .buffered(REASONS_READ_AT_A_TIME);
+        .map(|alert| alert_view(cx, alert, with_reasons))
+        .buffered(CONCURRENT_REASON_READS);
     Ok(AlertPage { alerts: alerts.collect().await, has_more })
 }
 
-async fn alert_view(cx: &Context, alert: Alert, reasons: bool) -> AlertView {
-    let reasons = match reasons {
+async fn alert_view(cx: &Context, alert: Alert, with_reasons: bool) -> AlertView {
+    let reasons = match with_reasons {
         true => cx.system().evaluator().reasons(alert.details).await.map_err(|error| {
             tracing::warn!(%error, "failed to read alert reasons");
         }),
@@ -205,10 +194,6 @@ async fn alert_view(cx: &Context, alert: Alert, reasons: bool) -> AlertView {
     AlertView { is_snoozed: alert.is_snoozed_at(cx.now()), alert, reasons: reasons.ok() }
 }
 
-/// One alert.
-///
-/// # Errors
-/// 403, 404.
 pub(crate) async fn get_alert(
     cx: &Context,
     caller: &Identity,
@@ -220,10 +205,8 @@ pub(crate) async fn get_alert(
     Ok(alert_view(cx, found.ok_or_else(missing)?, true).await)
 }
 
-/// Closes, opens, assigns or snoozes an alert.
-///
-/// # Errors
-/// 400, 403, 404, 409 when it cannot be opened because the tag has a newer one.
+/// Closes, reopens, assigns or snoozes an alert. Reopening fails with 409 if the tag has a newer
+/// alert.
 pub(crate) async fn update_alert(
     cx: &Context,
     caller: &Identity,
@@ -232,14 +215,10 @@ pub(crate) async fn update_alert(
 ) -> Result<AlertView, AppError> {
     cx.allow(caller, Permission::UpdateAlert)?;
     let (account, id) = (caller.account.clone(), id.to_owned());
-    let change = Change::Alert(alert::Change::Update { account, id, edits });
-    let response = cx.propose(caller.caller(), Command::Entity(Box::new(change))).await?;
-    if let Response::Entity(answer) = response
-        && let Answer::Alert(alert::Answer::Alert(alert)) = *answer
-    {
-        return Ok(alert_view(cx, *alert, true).await);
+    match cx.change(caller.caller(), Change::Update { account, id, edits }).await? {
+        Answer::Alert(alert) => Ok(alert_view(cx, *alert, true).await),
+        Answer::Done => Err(AppError::unexpected("an alert")),
     }
-    Err(AppError::unexpected("an alert"))
 }
 
 #[cfg(test)]
@@ -266,32 +245,38 @@ mod tests {
 
     #[test]
     fn filters() {
-        let takes = |filter| Wanted::read(filter, Timestamp(2_000)).unwrap().takes(&alert());
+        let matches =
+            |filter| AlertMatcher::new(filter, Timestamp(2_000)).unwrap().matches(&alert());
         let label = |name: &str, value: &str| AlertFilter {
             labels: vec![(name.into(), value.into())],
             ..AlertFilter::default()
         };
-        assert!(takes(AlertFilter::default()));
+        assert!(matches(AlertFilter::default()));
         for (name, value) in
             [("registry", "q.io:5000"), ("repository", "Team/app"), ("tag", "q.io:5000/Team/app:1")]
         {
-            assert!(takes(label(name, value)) && !takes(label(name, "other")), "{name}");
+            assert!(matches(label(name, value)) && !matches(label(name, "other")), "{name}");
         }
-        assert!(!takes(label("unknown", "")));
+        assert!(!matches(label("unknown", "")));
         for (state, expect) in [
             (AlertState::All, true),
             (AlertState::Due, false),
             (AlertState::Snoozed, true),
             (AlertState::Closed, false),
         ] {
-            assert_eq!(takes(AlertFilter { state, ..AlertFilter::default() }), expect, "{state:?}");
+            assert_eq!(
+                matches(AlertFilter { state, ..AlertFilter::default() }),
+                expect,
+                "{state:?}"
+            );
         }
         let text = |text: &str| AlertFilter { text: Some(text.into()), ..AlertFilter::default() };
-        assert!(takes(text("TEAM/")) && !takes(text("x")));
+        assert!(matches(text("TEAM/")) && !matches(text("x")));
         let after = |time: &str| AlertFilter { after: Some(time.into()), ..AlertFilter::default() };
-        assert!(takes(after("1970-01-01T00:00:00Z")) && !takes(after("1970-01-01T00:00:01Z")));
-        assert_eq!(Wanted::read(after("soon"), Timestamp(0)).err().unwrap().status(), 400);
-        let of = |name: &str| AlertFilter { assignee: Some(name.into()), ..Default::default() };
-        assert!(takes(of("web team")) && !takes(of("")));
+        assert!(matches(after("1970-01-01T00:00:00Z")) && !matches(after("1970-01-01T00:00:01Z")));
+        assert_eq!(AlertMatcher::new(after("soon"), Timestamp(0)).err().unwrap().status(), 400);
+        let assignee =
+            |name: &str| AlertFilter { assignee: Some(name.into()), ..Default::default() };
+        assert!(matches(assignee("web team")) && !matches(assignee("")));
     }
 }

@@ -1,4 +1,7 @@
 //! Policy evaluations of an image.
+//!
+//! This module selects the tag and the policy, and reuses or computes evaluations. `anchore`
+//! contains the handler and the response conversions, which scans and sources share.
 
 pub(crate) mod anchore;
 
@@ -6,6 +9,7 @@ use crate::Context;
 use crate::assets::images;
 use crate::assets::images::ancestors;
 use crate::error::AppError;
+use crate::findings::policies::policy_not_found;
 use crate::identity::Identity;
 use crate::text::untagged;
 use kedge_actors::checks::history::changed_inputs;
@@ -16,25 +20,23 @@ use kedge_model::image::{Image, ImageTag};
 use kedge_model::permission::Permission;
 use kedge_state::{evaluation, policy};
 
-/// One evaluation with its reasons and the document it applied.
+/// An evaluation with its reasons and the policy document that was applied.
 pub(crate) type Verdict = kedge_actors::checks::evaluator::Verdict;
 
-/// A finding of a rule.
 pub(crate) type PolicyFinding = kedge_policy::evaluation::PolicyFinding;
 
-/// Memory for the verdicts of one request, held until its answer is written.
+/// Memory reserved for the verdicts of one request. Hold it until the response is serialized.
 pub(crate) type MemoryBudget = kedge_actors::checks::memory::MemoryBudget;
 
-/// What to check.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct CheckInput {
-    /// The active policy when absent.
+    /// Defaults to the active policy.
     pub policy_id: Option<String>,
-    /// The name to judge the image under.
+    /// The tag to evaluate the image under.
     pub tag: String,
-    /// Also earlier evaluations.
+    /// Also return earlier evaluations.
     pub history: bool,
-    /// Evaluate now and store nothing. The image may then be judged under any name.
+    /// Evaluate now without storing the result. The image does not need to have `tag`.
     pub interactive: bool,
     /// Digest of a base image to compare with, or `auto`.
     pub base: Option<String>,
@@ -42,21 +44,20 @@ pub(crate) struct CheckInput {
 
 /// Evaluations of an image, newest first.
 pub(crate) struct Checked {
-    /// The image.
     pub image: Image,
-    /// The name it was judged under: `registry/repository:tag`.
+    /// The evaluated tag: `registry/repository:tag`.
     pub tag: String,
-    /// The policy.
     pub policy_id: String,
-    /// At least one.
+    /// Never empty.
     pub evaluations: Vec<Verdict>,
-    /// The base image's evaluation by the same policy, when one was asked for.
+    /// The base image's evaluation under the same policy, if a comparison was requested.
     pub base: Option<Verdict>,
 }
 
 impl Checked {
-    /// For each evaluation, the inputs in which it differs from the one before; `None` for the oldest.
-    pub(crate) fn changes(&self) -> Vec<Option<Vec<String>>> {
+    /// Returns, for each evaluation, the inputs that changed since the previous evaluation. The
+    /// oldest evaluation has `None`.
+    fn changes(&self) -> Vec<Option<Vec<String>>> {
         let changed = |(index, after): (usize, &Verdict)| -> Option<Vec<String>> {
             let before = self.evaluations.get(index + 1)?;
             let inputs = changed_inputs(&before.evaluation, &after.evaluation);
@@ -67,59 +68,59 @@ impl Checked {
 }
 
 pub(crate) fn full_tag(text: &str) -> Result<String, AppError> {
-    let reference = read_tag(text)?;
-    reference.full_tag().filter(|_| reference.digest.is_none()).ok_or_else(no_tag)
+    let reference = parse_tag(text)?;
+    reference.full_tag().filter(|_| reference.digest.is_none()).ok_or_else(invalid_tag)
 }
 
-fn read_tag(text: &str) -> Result<Reference, AppError> {
+fn parse_tag(text: &str) -> Result<Reference, AppError> {
     text.parse().map_err(|error| AppError::invalid(format!("tag: {error}")))
 }
 
-fn no_tag() -> AppError {
+fn invalid_tag() -> AppError {
     AppError::invalid("tag must be of the form registry/repository:tag")
 }
 
-/// The name by which a policy judges an image: as it is written. Mappings and lists go by names, and
-/// an image may have others that are judged less strictly.
+/// Returns the tag under which a policy evaluates an image, preferring the reference as written.
+/// Mappings and lists match on names, and another tag of the image may have less strict rules.
 pub(crate) fn name_to_judge(
     tags: &[ImageTag],
     digest: &Digest,
-    written: Option<&Reference>,
+    reference: Option<&Reference>,
 ) -> Option<String> {
-    let Some(written) = written else { return tags.first().map(ImageTag::full_tag) };
-    written.full_tag().or_else(|| {
-        let is_there =
-            |it: &&ImageTag| it.registry == written.registry && it.repository == written.repository;
-        let known = tags.iter().find(is_there).map(ImageTag::full_tag);
-        known.or_else(|| Some(format!("{}:{}", written.name(), untagged(digest))))
+    let Some(reference) = reference else { return tags.first().map(ImageTag::full_tag) };
+    reference.full_tag().or_else(|| {
+        let is_same_repository = |it: &&ImageTag| {
+            it.registry == reference.registry && it.repository == reference.repository
+        };
+        let known = tags.iter().find(is_same_repository).map(ImageTag::full_tag);
+        known.or_else(|| Some(format!("{}:{}", reference.name(), untagged(digest))))
     })
 }
 
-/// Anchore's admission controller sends what a pod has: that may hold the image's digest, or its index's.
-fn tag_to_check(image: &Image, written: &Reference) -> Result<String, AppError> {
+/// Anchore's admission controller sends the pod's image reference, which may contain the digest of
+/// the image or of its image index.
+fn tag_to_check(image: &Image, reference: &Reference) -> Result<String, AppError> {
     let is_other = |digest: Digest| digest != image.digest && digest != image.parent_digest;
-    if written.digest.is_some_and(is_other) {
+    if reference.digest.is_some_and(is_other) {
         return Err(AppError::invalid("tag contains the digest of a different image"));
     }
-    name_to_judge(&image.tags, &image.digest, Some(written)).ok_or_else(no_tag)
+    name_to_judge(&image.tags, &image.digest, Some(reference)).ok_or_else(invalid_tag)
 }
 
-fn no_evaluation() -> AppError {
+fn evaluation_not_found() -> AppError {
     // The contract fixes this text.
     AppError::not_found("evaluation_not_found", "could not find any evaluations for input images")
 }
 
-/// Memory for [`Context::check_image`].
 pub(crate) fn verdict_memory(cx: &Context) -> MemoryBudget {
     cx.system().evaluator().memory_budget()
 }
 
-/// Judges an analysed image: by what is stored when that was made of the SBOM, the policy, the
-/// advisory data and the engine of today, otherwise anew.
+/// Evaluates an analyzed image. Reuses the newest stored evaluation if its SBOM, policy, advisory
+/// data and engine are still current.
 ///
 /// # Errors
-/// 400 for a malformed tag, 403, 404 when the image is not there, not analysed or never had
-/// that tag, or there is no such policy.
+/// Fails with 404 if the image never had the tag, unless the check is interactive.
 pub(crate) async fn check_image(
     cx: &Context,
     caller: &Identity,
@@ -127,9 +128,9 @@ pub(crate) async fn check_image(
     input: &CheckInput,
     memory: &MemoryBudget,
 ) -> Result<Checked, AppError> {
-    let written = read_tag(&input.tag)?;
+    let reference = parse_tag(&input.tag)?;
     let image = images::analyzed_image(cx, caller, digest, Permission::GetImageEvaluation).await?;
-    let tag = tag_to_check(&image, &written)?;
+    let tag = tag_to_check(&image, &reference)?;
     let policy_id = policy_to_use(cx, caller, input.policy_id.as_deref()).await?;
     let base = match ancestors::base_to_compare(cx, &image, input.base.as_deref()).await? {
         Some(base) => Some(evaluate_base(cx, caller, &base, &tag, &policy_id, memory).await?),
@@ -139,12 +140,12 @@ pub(crate) async fn check_image(
         Ok(Checked { image, tag: tag.clone(), policy_id: policy_id.clone(), evaluations, base })
     };
     if input.interactive {
-        let judged =
+        let verdict =
             cx.system().evaluator().evaluate(&image, &tag, Some(&policy_id), false, memory).await?;
-        return checked(image, vec![judged]);
+        return checked(image, vec![verdict]);
     }
     if !image.tags.iter().any(|seen| seen.full_tag() == tag) {
-        return Err(no_evaluation());
+        return Err(evaluation_not_found());
     }
     let stored = stored_evaluations(cx, &image, &tag, &policy_id).await?;
     let current = match stored.first() {
@@ -153,12 +154,12 @@ pub(crate) async fn check_image(
     };
     let mut evaluations = Vec::new();
     if !current {
-        let judged =
+        let verdict =
             cx.system().evaluator().evaluate(&image, &tag, Some(&policy_id), true, memory).await?;
-        evaluations.push(judged);
+        evaluations.push(verdict);
     }
-    let wanted = if input.history { stored.len() } else { usize::from(current) };
-    for evaluation in stored.iter().take(wanted) {
+    let count = if input.history { stored.len() } else { usize::from(current) };
+    for evaluation in stored.iter().take(count) {
         evaluations.push(cx.system().evaluator().load_verdict(evaluation, memory).await?);
     }
     checked(image, evaluations)
@@ -176,6 +177,7 @@ async fn evaluate_base(
     Ok(cx.system().evaluator().evaluate(&image, tag, Some(policy_id), false, memory).await?)
 }
 
+/// Returns the ID of the requested policy, or of the active policy if `id` is `None`.
 pub(crate) async fn policy_to_use(
     cx: &Context,
     caller: &Identity,
@@ -188,10 +190,11 @@ pub(crate) async fn policy_to_use(
     });
     match found? {
         Some(policy) => Ok(policy.id),
-        None => Err(crate::findings::policies::policy_not_found("policy not found")),
+        None => Err(policy_not_found("policy not found")),
     }
 }
 
+/// Returns the stored evaluations of an image for a tag and a policy, newest first.
 pub(crate) async fn stored_evaluations(
     cx: &Context,
     image: &Image,
@@ -209,7 +212,7 @@ mod tests {
     use kedge_artifact::time::Timestamp;
 
     #[test]
-    fn an_image_is_judged_by_the_name_that_runs() {
+    fn evaluates_an_image_under_the_requested_name() {
         let seen = |registry: &str, tag: &str| ImageTag {
             registry: registry.to_owned(),
             repository: "app".to_owned(),
@@ -218,9 +221,9 @@ mod tests {
         };
         let tags = [seen("sandbox.io", "1"), seen("prod.io", "2")];
         let digest = Digest::of(b"image");
-        let name = |written: &str| {
-            let written: Reference = written.parse().unwrap();
-            name_to_judge(&tags, &digest, Some(&written)).unwrap()
+        let name = |reference: &str| {
+            let reference: Reference = reference.parse().unwrap();
+            name_to_judge(&tags, &digest, Some(&reference)).unwrap()
         };
         assert_eq!(name("prod.io/app:1"), "prod.io/app:1");
         assert_eq!(name(&format!("prod.io/app@{digest}")), "prod.io/app:2");

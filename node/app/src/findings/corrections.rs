@@ -1,139 +1,183 @@
-//! Corrections: what packages are called for the search of vulnerabilities.
-
-pub(crate) mod anchore;
+//! Corrections, which change a package's name, version or CPE before matching.
+//!
+//! Every change reevaluates the images that the old or new rule may apply to.
 
 use crate::Context;
 use crate::error::AppError;
-use crate::findings::exceptions;
+use crate::findings::alerts::anchore::one_of;
+use crate::findings::exceptions::queue_remaining_evaluations;
+use crate::handler::Handlers;
 use crate::identity::Identity;
-use kedge_actors::checks::corrections::rule as as_applied;
+use kedge_actors::checks::corrections::rule as to_matcher_rule;
 use kedge_actors::estate::OutdatedImages;
+use kedge_api::anchore::corrections::{
+    AddCorrection, CORRECTION_TYPE, Correction, CorrectionFieldMatch, CorrectionMatch,
+    CorrectionsQuery, DeleteCorrectionByUuid, GetCorrectionByUuid, GetCorrections, Operations,
+    UpdateCorrectionByUuid,
+};
 use kedge_artifact::digest::Digest;
-use kedge_model::command::entities::{Answer, Change};
-use kedge_model::command::{Command, Response};
-use kedge_model::correction::{self, Correction, Rule};
+use kedge_model::correction::{self, Answer, Change, Rule};
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_state::correction as state;
 use std::collections::BTreeSet;
 
-/// Corrections of the account, in the order in which they are applied.
-///
-/// # Errors
-/// 403.
-pub(crate) fn list_corrections(
-    cx: &Context,
-    caller: &Identity,
-) -> Result<Vec<Correction>, AppError> {
-    cx.allow(caller, Permission::GetCorrection)?;
-    Ok(cx.handle().read(|view| state::list(view, &caller.account))?)
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(get_corrections)
+        .add(add_correction)
+        .add(get_correction_by_uuid)
+        .add(update_correction_by_uuid)
+        .add(delete_correction_by_uuid)
 }
 
-/// One correction.
-///
-/// # Errors
-/// 403, 404.
-pub(crate) fn get_correction(
+async fn get_corrections(
+    cx: &Context,
+    caller: &Identity,
+    GetCorrections { query }: GetCorrections,
+) -> Result<Vec<Correction>, AppError> {
+    let CorrectionsQuery { correction_type } = query;
+    correction_type.as_deref().map_or(Ok(()), check_type)?;
+    cx.allow(caller, Permission::GetCorrection)?;
+    let corrections = cx.handle().read(|view| state::list(view, &caller.account))?;
+    Ok(corrections.into_iter().map(to_api).collect())
+}
+
+async fn get_correction_by_uuid(
+    cx: &Context,
+    caller: &Identity,
+    GetCorrectionByUuid { uuid }: GetCorrectionByUuid,
+) -> Result<Correction, AppError> {
+    cx.allow(caller, Permission::GetCorrection)?;
+    existing_correction(cx, caller, &uuid).map(to_api)
+}
+
+fn existing_correction(
     cx: &Context,
     caller: &Identity,
     id: &str,
-) -> Result<Correction, AppError> {
-    cx.allow(caller, Permission::GetCorrection)?;
-    existing_correction(cx, caller, id)
-}
-
-fn existing_correction(cx: &Context, caller: &Identity, id: &str) -> Result<Correction, AppError> {
+) -> Result<correction::Correction, AppError> {
     let found = cx.handle().read(|view| state::get(view, &caller.account, id))?;
     let missing = || Rejection::new(RejectionCode::CorrectionNotFound, "correction not found");
     Ok(found.ok_or_else(missing)?)
 }
 
-/// Corrects packages from now on. Images that have them are judged anew.
-///
-/// # Errors
-/// 400 for a correction that could never do anything and over a limit, 403.
-pub(crate) async fn add_correction(
+async fn add_correction(
     cx: &Context,
     caller: &Identity,
-    rule: Rule,
+    AddCorrection { body }: AddCorrection,
 ) -> Result<Correction, AppError> {
+    let rule = parse_rule(body)?;
     cx.allow(caller, Permission::AddCorrection)?;
-    as_applied(&rule).check().map_err(AppError::invalid)?;
-    let OutdatedImages { first: images, rest } = corrected(cx, caller, &[&rule]).await?;
+    to_matcher_rule(&rule).check().map_err(AppError::invalid)?;
+    let OutdatedImages { first: images, rest } = affected_images(cx, caller, &[&rule]).await?;
     let account = caller.account.clone();
-    let change = correction::Change::Add { account, rule, images };
-    let made = correct(cx, caller, change).await?;
-    exceptions::judge_rest(cx, caller, &rest).await;
-    Ok(made)
+    let change = Change::Add { account, rule, images };
+    let saved = save_correction(cx, caller, change).await?;
+    queue_remaining_evaluations(cx, caller, &rest).await;
+    Ok(saved)
 }
 
-/// Changes a correction.
-///
-/// # Errors
-/// As [`Context::add_correction`], and 404.
-pub(crate) async fn update_correction(
+async fn update_correction_by_uuid(
     cx: &Context,
     caller: &Identity,
-    id: &str,
-    rule: Rule,
+    UpdateCorrectionByUuid { uuid, body }: UpdateCorrectionByUuid,
 ) -> Result<Correction, AppError> {
+    let rule = parse_rule(body)?;
     cx.allow(caller, Permission::UpdateCorrection)?;
-    let known = existing_correction(cx, caller, id)?;
-    as_applied(&rule).check().map_err(AppError::invalid)?;
+    let stored = existing_correction(cx, caller, &uuid)?;
+    to_matcher_rule(&rule).check().map_err(AppError::invalid)?;
     let OutdatedImages { first: images, rest } =
-        corrected(cx, caller, &[&known.rule, &rule]).await?;
-    let (account, id) = (caller.account.clone(), id.to_owned());
-    let change = correction::Change::Update { account, id, rule, images };
-    let made = correct(cx, caller, change).await?;
-    exceptions::judge_rest(cx, caller, &rest).await;
-    Ok(made)
+        affected_images(cx, caller, &[&stored.rule, &rule]).await?;
+    let change = Change::Update { account: caller.account.clone(), id: uuid, rule, images };
+    let saved = save_correction(cx, caller, change).await?;
+    queue_remaining_evaluations(cx, caller, &rest).await;
+    Ok(saved)
 }
 
-/// Deletes a correction.
-///
-/// # Errors
-/// 403, 404.
-pub(crate) async fn delete_correction(
+async fn delete_correction_by_uuid(
     cx: &Context,
     caller: &Identity,
-    id: &str,
+    DeleteCorrectionByUuid { uuid }: DeleteCorrectionByUuid,
 ) -> Result<(), AppError> {
     cx.allow(caller, Permission::DeleteCorrection)?;
-    let known = existing_correction(cx, caller, id)?;
-    let OutdatedImages { first: images, rest } = corrected(cx, caller, &[&known.rule]).await?;
-    let (account, id) = (caller.account.clone(), id.to_owned());
-    let change = Change::Correction(correction::Change::Delete { account, id, images });
-    cx.propose(caller.caller(), Command::Entity(Box::new(change))).await?;
-    exceptions::judge_rest(cx, caller, &rest).await;
+    let stored = existing_correction(cx, caller, &uuid)?;
+    let OutdatedImages { first: images, rest } =
+        affected_images(cx, caller, &[&stored.rule]).await?;
+    let change = Change::Delete { account: caller.account.clone(), id: uuid, images };
+    cx.propose(caller.caller(), change.into()).await?;
+    queue_remaining_evaluations(cx, caller, &rest).await;
     Ok(())
 }
 
-/// Images with packages that rules may be about.
-async fn corrected(
+/// Returns the images with a package that one of the rules may match.
+async fn affected_images(
     cx: &Context,
     caller: &Identity,
     rules: &[&Rule],
 ) -> Result<OutdatedImages, AppError> {
     let mut images = BTreeSet::new();
     for rule in rules {
-        let correction = as_applied(rule);
+        let correction = to_matcher_rule(rule);
         let found = cx.system().estate().corrected_by(&caller.account, &correction).await?;
         images.extend(found.into_iter().map(|image| image.digest));
     }
     Ok(OutdatedImages::from(images.into_iter().collect::<Vec<Digest>>()))
 }
 
-async fn correct(
+async fn save_correction(
     cx: &Context,
     caller: &Identity,
-    change: correction::Change,
+    change: Change,
 ) -> Result<Correction, AppError> {
-    let command = Command::Entity(Box::new(Change::Correction(change)));
-    let response = cx.propose(caller.caller(), command).await?;
-    if let Response::Entity(answer) = response
-        && let Answer::Correction(correction::Answer::Correction(correction)) = *answer
-    {
-        return Ok(*correction);
+    match cx.change(caller.caller(), change).await? {
+        Answer::Correction(correction) => Ok(to_api(*correction)),
+        Answer::Done => Err(AppError::unexpected("a correction")),
     }
-    Err(AppError::unexpected("a correction"))
+}
+
+fn check_type(kind: &str) -> Result<(), AppError> {
+    if kind == CORRECTION_TYPE { Ok(()) } else { Err(one_of("type", &[CORRECTION_TYPE])) }
+}
+
+fn to_api(correction: correction::Correction) -> Correction {
+    let uuid = correction.id();
+    let Rule { description, kind, fields, replace } = correction.rule;
+    let to_matches = |fields: Vec<(String, String)>| {
+        let field = |(field_name, field_value)| CorrectionFieldMatch { field_name, field_value };
+        fields.into_iter().map(field).collect()
+    };
+    Correction {
+        uuid: Some(uuid),
+        kind: CORRECTION_TYPE.to_owned(),
+        description: Some(description),
+        matches: CorrectionMatch { kind, field_matches: to_matches(fields) },
+        replace: to_matches(replace),
+        created_at: Some(correction.created_at.to_string()),
+        last_updated: Some(correction.last_updated.to_string()),
+    }
+}
+
+fn parse_rule(body: Correction) -> Result<Rule, AppError> {
+    let Correction {
+        uuid: _,
+        kind: correction_type,
+        description,
+        matches,
+        replace,
+        created_at: _,
+        last_updated: _,
+    } = body;
+    check_type(&correction_type)?;
+    let CorrectionMatch { kind, field_matches } = matches;
+    let fields = |fields: Vec<CorrectionFieldMatch>| {
+        let field = |CorrectionFieldMatch { field_name, field_value }| (field_name, field_value);
+        fields.into_iter().map(field).collect()
+    };
+    Ok(Rule {
+        description: description.unwrap_or_default(),
+        kind,
+        fields: fields(field_matches),
+        replace: fields(replace),
+    })
 }

@@ -1,4 +1,9 @@
 //! Vulnerabilities, policies, evaluations, exceptions and alerts.
+//!
+//! `vulnerabilities` reports the findings of one image, and `search` and `summary` cover a whole
+//! account. `corrections` change packages before matching, and `annotations`, `exceptions` and
+//! `vex` can suppress the resulting findings. `checks` evaluates images against `policies`.
+//! `alerts` and `actions` track the response to a `stop` verdict.
 
 mod actions;
 pub(crate) mod alerts;
@@ -16,19 +21,19 @@ use crate::handler::Handler;
 
 pub(crate) fn handlers() -> Vec<Handler> {
     let modules = [
-        actions::anchore::handlers().into_vec(),
+        actions::handlers().into_vec(),
         alerts::anchore::handlers().into_vec(),
         alerts::kedge::handlers().into_vec(),
-        annotations::anchore::handlers().into_vec(),
+        annotations::handlers().into_vec(),
         checks::anchore::handlers().into_vec(),
-        corrections::anchore::handlers().into_vec(),
-        exceptions::kedge::handlers().into_vec(),
+        corrections::handlers().into_vec(),
+        exceptions::handlers().into_vec(),
         policies::anchore::handlers().into_vec(),
         policies::kedge::handlers().into_vec(),
         search::anchore::handlers().into_vec(),
         search::kedge::handlers().into_vec(),
-        summary::kedge::handlers().into_vec(),
-        vex::kedge::handlers().into_vec(),
+        summary::handlers().into_vec(),
+        vex::handlers().into_vec(),
         vulnerabilities::anchore::handlers().into_vec(),
         vulnerabilities::kedge::handlers().into_vec(),
     ];

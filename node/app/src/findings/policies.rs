@@ -1,61 +1,62 @@
-//! Policies: the record is a row, the document a blob. Documents are stored as the engine reads
-//! them back, so that one document has one digest however it was written.
+//! Policies. A policy's record is a row in the state, and its document is a blob.
+//!
+//! A document is parsed and serialized again before it is stored, so its digest does not depend on
+//! the formatting of the request.
+//!
+//! This module validates and stores documents. `anchore` contains the handlers that create, read,
+//! update and delete policies. `kedge` lists the policy packs and registers the handlers of
+//! `preview` and `versions`.
 
 pub(crate) mod anchore;
 pub(crate) mod kedge;
-pub(crate) mod preview;
-pub(crate) mod versions;
+mod preview;
+mod versions;
 
 use crate::Context;
 use crate::error::AppError;
 use crate::identity::Identity;
 use crate::limits::POLICY_LIST_BYTES_MAX;
-use kedge_cluster::Handle;
 use kedge_model::command::{Command, PolicySeed, PutPolicy, Response};
 use kedge_model::limits::POLICY_ID_BYTES_MAX;
-use kedge_model::permission::Permission;
 use kedge_model::policy::Policy;
 use kedge_model::rejection::{Rejection, RejectionCode};
-use kedge_policy::packs::Pack;
 use kedge_policy::validate::ValidationProblem;
 use kedge_policy::{PolicyDocument, earlier};
 use kedge_state::{policy, version};
 use serde_json::Value;
 
-/// A policy, with its document when that was asked for.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct PolicyView {
-    /// The record.
-    pub policy: Policy,
-    /// JSON bytes of the document.
-    pub document: Option<Vec<u8>>,
+struct PolicyView {
+    policy: Policy,
+    /// The document as JSON, if it was requested.
+    document: Option<Vec<u8>>,
 }
 
-pub(crate) fn policy_not_found(text: &str) -> AppError {
+pub(super) fn policy_not_found(text: &str) -> AppError {
     Rejection::new(RejectionCode::PolicyNotFound, text).into()
 }
 
-/// The stored form of a document.
+/// Serializes a document in the form in which it is stored.
 pub(crate) fn document_bytes(document: &PolicyDocument) -> Result<Vec<u8>, AppError> {
     serde_json::to_vec(document)
         .map_err(|error| AppError::internal(format!("policy document: {error}")))
 }
 
-/// Reads and checks a document.
+/// Parses and validates a document.
 ///
 /// # Errors
-/// 400 with every mistake in `validation_details`.
-pub(crate) fn read_document(json: &[u8]) -> Result<PolicyDocument, AppError> {
+/// Fails with 400 and lists every problem in `validation_details`.
+fn read_document(json: &[u8]) -> Result<PolicyDocument, AppError> {
     read_with_warnings(json).map(|(document, _)| document)
 }
 
-/// The same with the mistakes that do not keep the document from being used.
+/// Parses and validates a document, and also returns the problems that do not prevent its use.
 fn read_with_warnings(json: &[u8]) -> Result<(PolicyDocument, Vec<String>), AppError> {
     match kedge_policy::parse(json) {
         Ok((mut document, warnings)) => {
             if document.id.len() > POLICY_ID_BYTES_MAX {
                 let text = format!("id exceeds the limit of {POLICY_ID_BYTES_MAX} bytes");
-                return Err(not_valid(vec![Value::String(text)]));
+                return Err(validation_error(vec![Value::String(text)]));
             }
             for rule in document.rule_sets.iter_mut().flat_map(|set| &mut set.rules) {
                 rule.action.make_ascii_uppercase();
@@ -63,33 +64,34 @@ fn read_with_warnings(json: &[u8]) -> Result<(PolicyDocument, Vec<String>), AppE
             Ok((document, warnings.iter().map(ToString::to_string).collect()))
         }
         Err(problems) => {
-            // Older clients print texts, so each is one; newer ones find the place at its start.
+            // Each problem is a string, because older clients print it as is. Newer clients parse
+            // the location at the start of the string.
             let detail = |problem: &ValidationProblem| Value::String(problem.to_string());
-            Err(not_valid(problems.iter().map(detail).collect()))
+            Err(validation_error(problems.iter().map(detail).collect()))
         }
     }
 }
 
-/// Refuses a document that nodes of earlier releases cannot use, while the cluster may have some.
-fn check_level(document: &PolicyDocument, level: u32) -> Result<(), AppError> {
-    let Some((needed, what)) = earlier::required_version(document, level) else { return Ok(()) };
+/// Rejects a document that needs a newer cluster version, because older nodes cannot use it.
+fn check_cluster_version(document: &PolicyDocument, level: u32) -> Result<(), AppError> {
+    let Some((needed, feature)) = earlier::required_version(document, level) else { return Ok(()) };
     let text = format!(
-        "this policy requires cluster version {needed} ({what}), but the cluster has version \
+        "this policy requires cluster version {needed} ({feature}), but the cluster has version \
          {level}; finalize the upgrade first"
     );
     Err(Rejection::new(RejectionCode::ClusterVersion, text).into())
 }
 
-fn not_valid(details: Vec<Value>) -> AppError {
+fn validation_error(details: Vec<Value>) -> AppError {
     AppError::refused(400, "policy_invalid", "Policy failed validation")
         .with_detail("validation_details", Value::Array(details))
 }
 
-/// Counts the bytes of documents that are answered together.
+/// The total size in bytes of the documents in one response.
 #[derive(Default)]
-struct Budget(usize);
+struct ResponseBudget(usize);
 
-impl Budget {
+impl ResponseBudget {
     fn spend(&mut self, document: &[u8]) -> Result<(), AppError> {
         self.0 = self.0.saturating_add(document.len());
         if self.0 <= POLICY_LIST_BYTES_MAX {
@@ -103,8 +105,9 @@ impl Budget {
     }
 }
 
-async fn seed(cx: &Context, document: PolicyDocument) -> Result<PolicySeed, AppError> {
-    check_level(&document, cx.handle().read(version::level)?)?;
+/// Stores a document as a blob and returns the policy's fields for a `PutPolicy` command.
+async fn store_document(cx: &Context, document: PolicyDocument) -> Result<PolicySeed, AppError> {
+    check_cluster_version(&document, cx.handle().read(version::level)?)?;
     let bytes = document_bytes(&document)?;
     Ok(PolicySeed {
         id: document.id,
@@ -112,43 +115,6 @@ async fn seed(cx: &Context, document: PolicyDocument) -> Result<PolicySeed, AppE
         description: document.description.unwrap_or_default(),
         document: cx.system().put_blob(bytes).await?,
     })
-}
-
-fn policy_of(response: Response) -> Result<Policy, AppError> {
-    let Response::Policy(policy) = response else { return Err(AppError::unexpected("a policy")) };
-    Ok(*policy)
-}
-
-/// A change of a policy.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct PolicyChange {
-    /// The id in the body.
-    pub policy_id: String,
-    /// The new document; the old one stays when absent.
-    pub document: Option<Vec<u8>>,
-    /// Make it the active one. False is refused for the active one.
-    pub active: bool,
-}
-
-/// Policies of the account, by id.
-///
-/// # Errors
-/// 403 without the permission, 413 when the documents are too large together.
-pub(crate) async fn list_policies(
-    cx: &Context,
-    caller: &Identity,
-    with_documents: bool,
-) -> Result<Vec<PolicyView>, AppError> {
-    cx.allow(caller, Permission::ListPolicies)?;
-    let account = caller.account.clone();
-    let list = move |handle: &Handle| handle.read(|view| policy::list(view, &account));
-    let (mut views, mut budget) = (Vec::new(), Budget::default());
-    for policy in cx.read_blocking(list).await? {
-        let view = policy_view(cx, policy, with_documents).await?;
-        budget.spend(view.document.as_deref().unwrap_or_default())?;
-        views.push(view);
-    }
-    Ok(views)
 }
 
 async fn policy_view(
@@ -163,67 +129,12 @@ async fn policy_view(
     Ok(PolicyView { policy, document })
 }
 
-pub(crate) async fn stored_policy(
-    cx: &Context,
-    caller: &Identity,
-    id: &str,
-) -> Result<Option<Policy>, AppError> {
-    let found = cx.handle().read(|view| policy::get(view, &caller.account, id));
-    Ok(found?)
+fn stored_policy(cx: &Context, caller: &Identity, id: &str) -> Result<Option<Policy>, AppError> {
+    Ok(cx.handle().read(|view| policy::get(view, &caller.account, id))?)
 }
 
-/// Ready policies with their documents.
-///
-/// # Errors
-/// 403.
-pub(crate) fn policy_packs(
-    cx: &Context,
-    caller: &Identity,
-) -> Result<Vec<(&'static Pack, Value)>, AppError> {
-    cx.allow(caller, Permission::ListPolicies)?;
-    let read = |pack: &'static Pack| {
-        let document = serde_json::to_value(pack.document());
-        let failed = |error| AppError::internal(format!("policy document: {error}"));
-        Ok((pack, document.map_err(failed)?))
-    };
-    kedge_policy::packs::PACKS.iter().map(read).collect()
-}
-
-/// One policy.
-///
-/// # Errors
-/// 403, 404.
-pub(crate) async fn get_policy(
-    cx: &Context,
-    caller: &Identity,
-    id: &str,
-    with_document: bool,
-) -> Result<PolicyView, AppError> {
-    cx.allow(caller, Permission::GetPolicy)?;
-    let found = stored_policy(cx, caller, id).await?;
-    let policy = found.ok_or_else(|| policy_not_found("policy not found"))?;
-    policy_view(cx, policy, with_document).await
-}
-
-/// Adds a policy, inactive.
-///
-/// # Errors
-/// 400 with every mistake of the document, 403, 409 when the id is taken or the cluster's version
-/// is too old for the document.
-pub(crate) async fn add_policy(
-    cx: &Context,
-    caller: &Identity,
-    json: &[u8],
-) -> Result<PolicyView, AppError> {
-    cx.allow(caller, Permission::CreatePolicy)?;
-    let document = read_document(json)?;
-    let command = PutPolicy {
-        account: caller.account.clone(),
-        policy: seed(cx, document).await?,
-        create: true,
-        active: None,
-    };
-    put_policy(cx, caller, command).await
+fn existing_policy(cx: &Context, caller: &Identity, id: &str) -> Result<Policy, AppError> {
+    stored_policy(cx, caller, id)?.ok_or_else(|| policy_not_found("policy not found"))
 }
 
 async fn put_policy(
@@ -231,72 +142,9 @@ async fn put_policy(
     caller: &Identity,
     put: PutPolicy,
 ) -> Result<PolicyView, AppError> {
-    let answer = cx.propose(caller.caller(), Command::PutPolicy(Box::new(put))).await?;
-    policy_view(cx, policy_of(answer)?, true).await
-}
-
-/// Changes or activates a policy.
-///
-/// # Errors
-/// 400 with every mistake of the document, 403, 404, and 500 with the contract's texts for
-/// another id than the path's and for deactivating the active policy.
-pub(crate) async fn update_policy(
-    cx: &Context,
-    caller: &Identity,
-    id: &str,
-    change: PolicyChange,
-) -> Result<PolicyView, AppError> {
-    cx.allow(caller, Permission::UpdatePolicy)?;
-    if change.policy_id != id {
-        return Err(other_id(id, &change.policy_id));
-    }
-    let Some(stored) = stored_policy(cx, caller, id).await? else {
-        // The contract fixes this text.
-        return Err(policy_not_found("Existing policyId not found to update"));
-    };
-    let policy = match &change.document {
-        Some(json) => {
-            let document = read_document(json)?;
-            if document.id != id {
-                return Err(other_id(id, &document.id));
-            }
-            seed(cx, document).await?
-        }
-        None => PolicySeed {
-            id: stored.id,
-            name: stored.name,
-            description: stored.description,
-            document: stored.document,
-        },
-    };
-    let (account, active) = (caller.account.clone(), Some(change.active));
-    put_policy(cx, caller, PutPolicy { account, policy, create: false, active }).await
-}
-
-/// Removes a policy.
-///
-/// # Errors
-/// 403, 404, 500 with the contract's text for the active one.
-pub(crate) async fn delete_policy(
-    cx: &Context,
-    caller: &Identity,
-    id: &str,
-) -> Result<(), AppError> {
-    cx.allow(caller, Permission::DeletePolicy)?;
-    let (account, id) = (caller.account.clone(), id.to_owned());
-    cx.propose(caller.caller(), Command::DeletePolicy { account, id }).await?;
-    Ok(())
-}
-
-fn other_id(route: &str, payload: &str) -> AppError {
-    let cut = |text: &str| text.chars().take(100).collect::<String>();
-    // The contract fixes the text.
-    let text = format!(
-        "policyId in route is different from policyId in payload: {} != {}",
-        cut(route),
-        cut(payload)
-    );
-    AppError::refused(400, "policy_id_mismatch", text)
+    let response = cx.propose(caller.caller(), Command::PutPolicy(Box::new(put))).await?;
+    let Response::Policy(policy) = response else { return Err(AppError::unexpected("a policy")) };
+    policy_view(cx, *policy, true).await
 }
 
 #[cfg(test)]
@@ -304,14 +152,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_default_policy_is_read_back_as_it_is_stored() {
+    fn default_policy_round_trips() {
         let bytes = document_bytes(&kedge_policy::default::default_policy()).unwrap();
         let again = document_bytes(&read_document(&bytes).unwrap()).unwrap();
         assert_eq!(bytes, again);
     }
 
     #[test]
-    fn every_mistake_is_told() {
+    fn reports_validation_details() {
         let error = read_document(br#"{"id":"a"}"#).unwrap_err();
         assert_eq!((error.status(), error.code()), (400, "policy_invalid"));
         assert_eq!(error.to_string(), "Policy failed validation");
@@ -334,9 +182,9 @@ mod tests {
     }
 
     #[test]
-    fn documents_answered_together_are_bounded() {
+    fn limits_the_total_size_of_listed_documents() {
         let document = vec![0; POLICY_LIST_BYTES_MAX / 4];
-        let mut budget = Budget::default();
+        let mut budget = ResponseBudget::default();
         for _ in 0..4 {
             budget.spend(&document).unwrap();
         }
@@ -355,18 +203,18 @@ mod tests {
     }
 
     #[test]
-    fn what_older_nodes_refuse_waits_for_the_end_of_the_upgrade() {
+    fn rejects_documents_that_need_a_newer_cluster_version() {
         let mut document = kedge_policy::default::default_policy();
-        assert!(check_level(&document, 7).is_ok());
+        assert!(check_cluster_version(&document, 7).is_ok());
         document.sbom_mappings.push(Value::Null);
-        let error = check_level(&document, 7).unwrap_err();
+        let error = check_cluster_version(&document, 7).unwrap_err();
         assert_eq!((error.status(), error.code()), (409, "cluster_version"));
         assert!(error.to_string().contains("finalize the upgrade first"), "{error}");
-        assert!(check_level(&document, 8).is_ok());
+        assert!(check_cluster_version(&document, 8).is_ok());
         document.mappings.clear();
         document.source_mappings.clear();
-        let error = check_level(&document, 8).unwrap_err();
+        let error = check_cluster_version(&document, 8).unwrap_err();
         assert!(error.to_string().contains("requires cluster version 9 (sbom_mappings"), "{error}");
-        assert!(check_level(&document, kedge_model::cluster::LEVEL).is_ok());
+        assert!(check_cluster_version(&document, kedge_model::cluster::LEVEL).is_ok());
     }
 }

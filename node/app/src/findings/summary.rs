@@ -1,34 +1,93 @@
 //! Counts of an account's images and findings.
 
-pub(crate) mod kedge;
-
 use crate::Context;
 use crate::error::AppError;
+use crate::findings::search::anchore::looked_at;
+use crate::handler::Handlers;
 use crate::identity::Identity;
+use kedge_actors::estate::Tally;
+use kedge_api::kedge::summary::{
+    AnalysisCounts, DayList, DaySummary, FindingCounts, GetSummary, ListDays, Operations, Summary,
+    VerdictCounts,
+};
+use kedge_artifact::advisory::SeverityRank;
+use kedge_artifact::time::Timestamp;
 use kedge_model::day::Day;
+use kedge_model::evaluation::Action;
+use kedge_model::image::AnalysisState;
 use kedge_model::permission::Permission;
-
-pub(crate) use kedge_actors::estate::{Summary as Counts, Tally};
 
 const DAY_MS: i64 = 86_400_000;
 
-/// Images by state and verdict, findings by severity.
-///
-/// # Errors
-/// 403, or when the data cannot be read.
-pub(crate) async fn summary(cx: &Context, caller: &Identity) -> Result<Counts, AppError> {
-    cx.allow(caller, Permission::ListImages)?;
-    Ok(cx.system().estate().summary(&caller.account).await?)
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new().add(get_summary).add(list_days)
 }
 
-/// The counts of the days before, the last one first.
-///
-/// # Errors
-/// 403.
-pub(crate) fn days(cx: &Context, caller: &Identity) -> Result<Vec<Day>, AppError> {
+async fn get_summary(cx: &Context, caller: &Identity, _: GetSummary) -> Result<Summary, AppError> {
+    cx.allow(caller, Permission::ListImages)?;
+    let summary = cx.system().estate().summary(&caller.account).await?;
+    let state = |state: AnalysisState| count_of(&summary.by_state, &state);
+    let verdict = |action: Action| count_of(&summary.by_verdict, &action);
+    Ok(Summary {
+        analysis: AnalysisCounts {
+            not_analyzed: state(AnalysisState::NotAnalyzed),
+            analyzing: state(AnalysisState::Analyzing),
+            analyzed: state(AnalysisState::Analyzed),
+            analysis_failed: state(AnalysisState::Failed),
+        },
+        verdicts: VerdictCounts {
+            go: verdict(Action::Go),
+            warn: verdict(Action::Warn),
+            stop: verdict(Action::Stop),
+            none: summary.unevaluated,
+        },
+        findings: to_finding_counts(&summary.findings, summary.has_kev_data),
+        known_exploited_images: summary.has_kev_data.then_some(summary.exploited_images),
+        generation: summary.generation,
+        looked_at: looked_at(summary.indexed),
+    })
+}
+
+async fn list_days(cx: &Context, caller: &Identity, _: ListDays) -> Result<DayList, AppError> {
     cx.allow(caller, Permission::ListImages)?;
     let mut days = cx.handle().read(|view| kedge_state::day::list(view, &caller.account))?;
-    // Later days were recorded by a clock that was ahead.
+    // Days in the future were recorded by a clock that was ahead.
     days.retain(|day| i64::from(day.day) <= cx.now().0 / DAY_MS);
-    Ok(days)
+    Ok(DayList { days: days.iter().map(to_day_summary).collect() })
+}
+
+fn to_finding_counts(tally: &Tally, has_kev_data: bool) -> FindingCounts {
+    let count = |severity: SeverityRank| tally.of_severity(severity);
+    FindingCounts {
+        critical: count(SeverityRank::Critical),
+        high: count(SeverityRank::High),
+        medium: count(SeverityRank::Medium),
+        low: count(SeverityRank::Low),
+        negligible: count(SeverityRank::Negligible),
+        unknown: count(SeverityRank::Unknown),
+        fixable: tally.fixable,
+        known_exploited: has_kev_data.then_some(tally.exploited),
+    }
+}
+
+fn count_of<K: PartialEq>(counts: &[(K, u64)], key: &K) -> u64 {
+    counts.iter().find(|(kind, _)| kind == key).map_or(0, |(_, count)| *count)
+}
+
+fn to_day_summary(day: &Day) -> DaySummary {
+    let [critical, high, medium, low, negligible, unknown] = day.findings;
+    let at = Timestamp(i64::from(day.day) * DAY_MS).to_string();
+    DaySummary {
+        date: at.split('T').next().unwrap_or_default().to_owned(),
+        images: day.images,
+        stopped: day.stopped,
+        known_exploited_images: day.exploited(),
+        critical,
+        high,
+        medium,
+        low,
+        negligible,
+        unknown,
+        fixable: day.fixable,
+    }
 }

@@ -1,101 +1,86 @@
-//! VEX documents of an account: statements about vulnerabilities that count for all its images.
-
-pub(crate) mod kedge;
+//! VEX documents, whose statements apply to all images of an account.
 
 use crate::Context;
 use crate::error::AppError;
+use crate::handler::{Handlers, JSON, Request, Response, check_length};
 use crate::identity::Identity;
-use crate::upload::document;
-use crate::upload::{DocumentUpload, Kind, Turn};
-use kedge_actors::checks::vex::{AddError, Summary};
-use kedge_model::command::{Command, PutVex, Response};
+use crate::upload::{Kind, Turn, document};
+use kedge_actors::checks::vex::{AddError, Summary, UnusableStatementGroup};
+use kedge_api::kedge::vex::{
+    AddVexDocument, AddVexQuery, DeleteVexDocument, GetVexDocument, ListVexDocuments, Operations,
+    UnusableStatements, VEX_BODY_BYTES_MAX, VexDocument, VexDocumentList,
+};
+use kedge_model::command::{self, Command, PutVex};
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
-use kedge_model::vex::VexDocument;
 use kedge_state::vex;
 use std::sync::Arc;
 
-pub(crate) use kedge_actors::checks::vex::UnusableStatementGroup;
-
-/// A document and what can be used of it.
-#[derive(Debug, Clone)]
-pub(crate) struct VexView {
-    /// The row.
-    pub document: VexDocument,
-    /// `None` when the document cannot be read.
-    pub summary: Option<Summary>,
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_vex_documents)
+        .add_http(add_vex_document)
+        .add(get_vex_document)
+        .add(delete_vex_document)
 }
 
-/// Documents of the account, by name.
-///
-/// # Errors
-/// 403.
-pub(crate) async fn list_vex_documents(
+async fn list_vex_documents(
     cx: &Context,
     caller: &Identity,
-) -> Result<Vec<VexView>, AppError> {
+    _: ListVexDocuments,
+) -> Result<VexDocumentList, AppError> {
     cx.allow(caller, Permission::ListVulnAnnotations)?;
     let rows = cx.handle().read(|view| vex::list(view, &caller.account))?;
-    // A damaged document must not hide the list in which it can be found.
-    let read = cx.system().matcher().vex(&caller.account).await.unwrap_or_else(|error| {
+    // A corrupt document must not fail the list, which users need in order to find that document.
+    let loaded = cx.system().matcher().vex(&caller.account).await.unwrap_or_else(|error| {
         tracing::warn!(%error, "failed to summarize VEX documents");
         Arc::default()
     });
-    let view = |document: VexDocument| {
-        let summary = read.summary(&document.document).cloned();
-        VexView { document, summary }
-    };
-    Ok(rows.into_iter().map(view).collect())
+    let documents = rows.into_iter().map(|document| {
+        let summary = loaded.summary(&document.document).cloned();
+        to_api(document, summary)
+    });
+    Ok(VexDocumentList { documents: documents.collect() })
 }
 
-/// A document as it was given.
-///
-/// # Errors
-/// 403, 404.
-pub(crate) async fn get_vex_document(
+async fn get_vex_document(
     cx: &Context,
     caller: &Identity,
-    name: &str,
-) -> Result<Vec<u8>, AppError> {
+    GetVexDocument { name }: GetVexDocument,
+) -> Result<Response, AppError> {
     cx.allow(caller, Permission::GetVulnAnnotation)?;
-    let found = cx.handle().read(|view| vex::get(view, &caller.account, name))?;
+    let found = cx.handle().read(|view| vex::get(view, &caller.account, &name))?;
     let missing = || Rejection::new(RejectionCode::VexNotFound, "VEX document not found");
-    Ok(cx.system().get_blob(found.ok_or_else(missing)?.document).await?)
+    let bytes = cx.system().get_blob(found.ok_or_else(missing)?.document).await?;
+    Ok(Response::bytes(JSON, bytes))
 }
 
-/// Begins to receive a document. The permission is checked before the first byte is taken.
-///
-/// # Errors
-/// 403.
-pub(crate) fn receive_vex_document(
+async fn add_vex_document(
     cx: &Context,
-    caller: &Identity,
-) -> Result<DocumentUpload, AppError> {
+    mut request: Request,
+    AddVexDocument { query }: AddVexDocument,
+) -> Result<VexDocument, AppError> {
+    let AddVexQuery { name } = query;
+    let caller = &request.take_caller()?;
+    // Check the permission before reading any of the body.
     cx.allow(caller, Permission::CreateVulnAnnotation)?;
-    Ok(document::document_upload(cx, Kind::Vex))
-}
-
-/// Adds or replaces a document. Findings and verdicts heed it from now on.
-///
-/// # Errors
-/// 400 when it cannot be read or says nothing that can apply, 403.
-pub(crate) async fn add_vex_document(
-    cx: &Context,
-    caller: &Identity,
-    name: &str,
-    upload: DocumentUpload,
-) -> Result<VexView, AppError> {
+    let mut upload = document::document_upload(cx, Kind::Vex);
+    check_length(&request.headers, VEX_BODY_BYTES_MAX, "VEX documents")?;
+    request.receive_body(&mut upload).await?;
     let received = upload.finish().await?;
-    let (command, summary) = read_vex(cx, caller, name, &received.turn, received.bytes).await?;
+    let (command, summary) = read_vex(cx, caller, &name, &received.turn, received.bytes).await?;
     drop(received.turn);
-    let answer = cx.propose(caller.caller(), Command::PutVex(Box::new(command))).await?;
-    let Response::Vex(document) = answer else {
+    let response = cx.propose(caller.caller(), Command::PutVex(Box::new(command))).await?;
+    let command::Response::Vex(document) = response else {
         return Err(AppError::unexpected("a VEX document"));
     };
-    Ok(VexView { document: *document, summary: Some(summary) })
+    Ok(to_api(*document, Some(summary)))
 }
 
-/// Reads and stores a document, for the command that makes it count.
+/// Parses a document, stores it as a blob, and returns the command that adds it to the account.
+///
+/// # Errors
+/// Fails with 400 if the document is invalid, exceeds a limit or has no usable statement.
 pub(crate) async fn read_vex(
     cx: &Context,
     caller: &Identity,
@@ -124,16 +109,32 @@ pub(crate) async fn read_vex(
     Ok((command, summary))
 }
 
-/// Removes a document: what it said does not count any more.
-///
-/// # Errors
-/// 403, 404.
-pub(crate) async fn delete_vex_document(
+async fn delete_vex_document(
     cx: &Context,
     caller: &Identity,
-    name: &str,
+    DeleteVexDocument { name }: DeleteVexDocument,
 ) -> Result<(), AppError> {
-    let command = Command::DeleteVex { account: caller.account.clone(), name: name.to_owned() };
+    let command = Command::DeleteVex { account: caller.account.clone(), name };
     cx.propose(caller.caller(), command).await?;
     Ok(())
+}
+
+/// Converts a stored document. `summary` is `None` if the document is unreadable.
+fn to_api(document: kedge_model::vex::VexDocument, summary: Option<Summary>) -> VexDocument {
+    let unusable = |unusable: UnusableStatementGroup| UnusableStatements {
+        reason: unusable.reason.as_str().to_owned(),
+        count: unusable.count,
+        example: unusable.example,
+    };
+    VexDocument {
+        name: document.name,
+        author: document.author,
+        statement_count: document.statement_count,
+        usable_statement_count: summary.as_ref().map(|summary| summary.usable_count),
+        unusable_statements: summary
+            .map(|summary| summary.unusable.into_iter().map(unusable).collect()),
+        digest: document.document,
+        last_updated: document.last_updated,
+        added_by: document.added_by,
+    }
 }

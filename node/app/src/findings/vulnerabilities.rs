@@ -1,4 +1,8 @@
-//! Vulnerabilities of an image: what the matcher found, chosen as the contract chooses.
+//! The vulnerabilities of an image.
+//!
+//! This module runs the matcher, selects findings and computes CVSS scores. `anchore` reports the
+//! selected findings in the contract's format. `kedge` also reports match reasons, suppressed
+//! findings and coverage.
 
 pub(crate) mod anchore;
 pub(crate) mod kedge;
@@ -13,7 +17,7 @@ use crate::identity::Identity;
 use kedge_actors::feeds::age::{self, FeedAge};
 use kedge_actors::images::results::gap_count;
 use kedge_artifact::advisory::{FixState, Severity, SeverityScheme};
-use kedge_artifact::finding::{Finding, Matches, Reason, Suppressed};
+use kedge_artifact::finding::{Finding, Matches};
 use kedge_artifact::not_checked::{NotChecked, not_checked};
 use kedge_artifact::time::Timestamp;
 use kedge_model::image::Image;
@@ -21,19 +25,17 @@ use kedge_model::permission::Permission;
 use std::collections::HashSet;
 use std::sync::Arc;
 
-/// Which packages a report is about.
+/// The class of packages that a report covers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Class {
-    /// Of the distribution.
+    /// Packages of the distribution.
     Os,
-    /// Everything else.
     NonOs,
-    /// All.
     All,
 }
 
 impl Class {
-    /// The contract's word.
+    /// Parses the contract's vulnerability type.
     pub(crate) fn parse(word: &str) -> Option<Self> {
         match word {
             "os" => Some(Self::Os),
@@ -52,61 +54,53 @@ impl Class {
     }
 }
 
-/// What to report.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Selection {
-    /// Which packages.
     pub class: Class,
-    /// Leave out what the vendor will not fix.
+    /// Exclude findings that the vendor will not fix.
     pub vendor_only: bool,
     /// Digest of a base image to compare with, or `auto`.
     pub base: Option<String>,
 }
 
-/// The chosen findings of an image.
+/// The selected findings of an image.
 pub(crate) struct Report {
-    /// The image.
     pub image: Image,
-    /// Everything the matcher said.
+    /// The matcher's unfiltered result.
     pub matches: Arc<Matches>,
-    /// The chosen ones, in the matcher's order.
+    /// The selected findings, in the matcher's order.
     pub chosen: Vec<Chosen>,
-    /// The base image that was compared with.
+    /// The base image of the comparison.
     pub base_digest: Option<String>,
-    /// Why the base image could not be compared with.
+    /// The reason why the comparison with the base image failed.
     pub base_problem: Option<String>,
-    /// What was not looked at.
     pub not_checked: Vec<NotChecked>,
     /// The oldest feed that the image needs.
     pub oldest_feed: Option<FeedAge>,
-    /// Findings of the chosen packages that an exception suppresses.
+    /// The number of findings in the selected class that an exception suppresses.
     pub accepted_count: usize,
 }
 
-/// One chosen finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Chosen {
-    /// Where it is in [`Matches::findings`].
+    /// The position in [`Matches::findings`].
     pub index: usize,
-    /// Found in the base image too.
+    /// True if the base image has the same finding.
     pub inherited: bool,
-    /// When it can first have been found here: when the image was analysed or the vulnerability
-    /// published, whichever came later.
+    /// The earliest possible detection: the later of the image's analysis and the vulnerability's
+    /// publication.
     pub detected_at: Timestamp,
 }
 
-/// Scores of one CVSS vector, rounded to one decimal as they are published.
+/// The scores of a CVSS vector, rounded to one decimal place like published scores.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Scores {
-    /// Base score.
     pub base: f64,
-    /// Exploitability sub-score.
     pub exploitability: f64,
-    /// Impact sub-score.
     pub impact: f64,
 }
 
-/// The CVSS 2 scores that a statement carries.
+/// Returns `None` unless the severity is a valid CVSS 2 vector.
 pub(crate) fn cvss2_scores(severity: &Severity) -> Option<Scores> {
     if severity.scheme != SeverityScheme::Cvss2 {
         return None;
@@ -117,25 +111,27 @@ pub(crate) fn cvss2_scores(severity: &Severity) -> Option<Scores> {
     Some(rounded(base, exploitability, impact))
 }
 
-/// The CVSS 3 scores that a statement carries.
+/// Returns `None` unless the severity is a valid CVSS 3 vector.
 pub(crate) fn cvss3_scores(severity: &Severity) -> Option<Scores> {
     match severity.scheme {
         SeverityScheme::Cvss30 | SeverityScheme::Cvss31 => {}
         SeverityScheme::Word | SeverityScheme::Cvss2 | SeverityScheme::Cvss40 => return None,
     }
     let vector: cvss::v3::Vector = severity.value.parse().ok()?;
-    // The library reads a vector without its base metrics and scores it 0.
-    let given = |metric: &&str| severity.value.split('/').any(|part| part.starts_with(*metric));
-    if !["AV:", "AC:", "PR:", "UI:", "S:", "C:", "I:", "A:"].iter().all(given) {
+    // The `cvss` crate accepts a vector that lacks base metrics and gives it a score of 0.
+    let has_metric =
+        |metric: &&str| severity.value.split('/').any(|part| part.starts_with(*metric));
+    if !["AV:", "AC:", "PR:", "UI:", "S:", "C:", "I:", "A:"].iter().all(has_metric) {
         return None;
     }
     let base = severity.score.unwrap_or_else(|| vector.base_score().value());
-    // What NVD publishes as impact is made of the library's (CVSS 3.1 specification, section 7.1).
-    let loss = vector.impact().value();
+    // The crate returns the impact sub-score (ISS), from which NVD's impact score is derived
+    // (CVSS 3.1 specification, section 7.1).
+    let iss = vector.impact().value();
     let impact = if severity.value.contains("/S:C") {
-        7.52 * (loss - 0.029) - 3.25 * (loss - 0.02).powi(15)
+        7.52 * (iss - 0.029) - 3.25 * (iss - 0.02).powi(15)
     } else {
-        6.42 * loss
+        6.42 * iss
     };
     Some(rounded(base, vector.exploitability().value(), impact))
 }
@@ -145,14 +141,14 @@ fn rounded(base: f64, exploitability: f64, impact: f64) -> Scores {
     Scores { base: round(base), exploitability: round(exploitability), impact: round(impact) }
 }
 
-/// Whether a statement comes from NVD.
 pub(crate) fn is_nvd(severity: &Severity) -> bool {
     severity.source.eq_ignore_ascii_case("nvd")
 }
 
-type Mark<'a> = (&'a str, &'a str, &'a str);
+/// The vulnerability, package name and version, which identify the same finding in the base image.
+type FindingKey<'a> = (&'a str, &'a str, &'a str);
 
-fn mark(finding: &Finding) -> Mark<'_> {
+fn finding_key(finding: &Finding) -> FindingKey<'_> {
     (&finding.vulnerability, &finding.package_name, &finding.package_version)
 }
 
@@ -162,7 +158,7 @@ pub(crate) fn choose(
     base: &Matches,
     selection: &Selection,
 ) -> Vec<Chosen> {
-    let inherited: HashSet<Mark<'_>> = base.findings.iter().map(mark).collect();
+    let inherited: HashSet<FindingKey<'_>> = base.findings.iter().map(finding_key).collect();
     let analyzed = image.analyzed_at.unwrap_or(image.created_at);
     let findings = matches.findings.iter().enumerate();
     findings
@@ -170,16 +166,13 @@ pub(crate) fn choose(
         .filter(|(_, finding)| !(selection.vendor_only && finding.fix.state == FixState::WontFix))
         .map(|(index, finding)| Chosen {
             index,
-            inherited: inherited.contains(&mark(finding)),
+            inherited: inherited.contains(&finding_key(finding)),
             detected_at: finding.published.map_or(analyzed, |published| published.max(analyzed)),
         })
         .collect()
 }
 
-/// The vulnerabilities of an image against the advisory data in use.
-///
-/// # Errors
-/// 403, 404 when the image does not exist or is not analysed.
+/// Matches an analyzed image against the current advisory data and selects findings.
 pub(crate) async fn vulnerabilities(
     cx: &Context,
     caller: &Identity,
@@ -190,8 +183,8 @@ pub(crate) async fn vulnerabilities(
     let base_digest = ancestors::base_to_compare(cx, &image, selection.base.as_deref()).await?;
     let (base, base_problem) = match &base_digest {
         None if selection.base.is_some() => {
-            let what = "no base image was found in the account";
-            (Arc::default(), Some(what.to_owned()))
+            let text = "no base image was found in the account";
+            (Arc::default(), Some(text.to_owned()))
         }
         None => (Arc::default(), None),
         Some(base) => match base_matches(cx, caller, base).await {
@@ -234,10 +227,7 @@ async fn base_matches(
     Ok(cx.system().matcher().of_image(&image, sbom).await?)
 }
 
-/// Everything the matcher says about an image, with reasons, and the problems of the SBOM.
-///
-/// # Errors
-/// 403, 404 when the image does not exist or is not analysed.
+/// Returns the inventory of an analyzed image and the matcher's unfiltered result.
 pub(crate) async fn findings(
     cx: &Context,
     caller: &Identity,
@@ -249,35 +239,18 @@ pub(crate) async fn findings(
     Ok((inventory, matches))
 }
 
-/// What the analysis of an image did not look at; nothing before it.
-///
-/// # Errors
-/// When the SBOM cannot be read.
+/// Returns the gaps in an image's analysis, or an empty list if the image is not analyzed yet.
 pub(crate) async fn analysis_gaps(
     cx: &Context,
     image: &Image,
 ) -> Result<Vec<NotChecked>, AppError> {
-    // Most images have none, and their documents need not be opened.
+    // Most images have no gaps, so avoid loading their SBOM.
     match &image.result {
         Some(result) if gap_count(result) > 0 => {
             Ok(not_checked(&cx.system().results().sbom(image).await?.problems))
         }
         Some(_) | None => Ok(Vec::new()),
     }
-}
-
-/// Why a vulnerability is not reported for an image that [`Context::findings`] gave, and its suppressed
-/// matches in kernel headers.
-///
-/// # Errors
-/// When the data cannot be read.
-pub(crate) async fn explain_absence(
-    cx: &Context,
-    image: &Image,
-    id: &str,
-) -> Result<(Vec<Reason>, Vec<Suppressed>), AppError> {
-    let sbom = cx.system().results().sbom(image).await?;
-    Ok(cx.system().matcher().explain_absence(image, sbom, id.to_owned()).await?)
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Alerts in the contract's shape.
+//! Alert handlers of the Anchore API.
 
 use crate::Context;
 use crate::error::AppError;
@@ -22,18 +22,18 @@ pub(crate) fn handlers() -> Handlers<Operations> {
         .add(get_alert_summaries)
 }
 
-/// Stands for the cluster itself where the contract names who closed an alert.
+/// The value of `closed_by` for an alert that the cluster closed automatically.
 const SYSTEM: &str = "system";
-/// The states that the contract knows.
+/// The state filters that the contract defines.
 const STATES: [&str; 3] = ["all", "open", "closed"];
 
-/// A value of the query or the body that is none of those that there are.
+/// Returns the error for a query or body value that is not in `known`.
 pub(crate) fn one_of(name: &str, known: &[&str]) -> AppError {
     AppError::Malformed(format!("'{name}' must be one of {}", known.join(", ")))
 }
 
-/// Who closed an alert, and why.
-pub(crate) fn closed(alert: &Alert) -> (Option<String>, Option<String>) {
+/// Returns the user who closed an alert and the reason.
+pub(super) fn closed_by_and_reason(alert: &Alert) -> (Option<String>, Option<String>) {
     let Some(closed) = &alert.closed else { return (None, None) };
     let by = if closed.by.is_empty() { SYSTEM } else { &closed.by };
     (Some(by.to_owned()), Some(closed.reason.clone()))
@@ -43,19 +43,19 @@ const fn state(alert: &Alert) -> &'static str {
     if alert.closed.is_some() { "closed" } else { "open" }
 }
 
-fn wanted(word: Option<&str>) -> Result<AlertState, AppError> {
+fn parse_state(word: Option<&str>) -> Result<AlertState, AppError> {
     let Some(word) = word else { return Ok(AlertState::Open) };
     let known = STATES.contains(&word).then(|| AlertState::parse(word)).flatten();
     known.ok_or_else(|| one_of("state", &STATES))
 }
 
-fn violation(view: AlertView) -> ComplianceViolationAlert {
+fn to_violation(view: AlertView) -> ComplianceViolationAlert {
     let AlertView { alert, reasons, .. } = view;
     let value = |name: &str| {
         let found = labels(&alert).into_iter().find(|(known, _)| *known == name);
         found.map(|(_, value)| value).unwrap_or_default()
     };
-    let (closed_by, closed_reason) = closed(&alert);
+    let (closed_by, closed_reason) = closed_by_and_reason(&alert);
     ComplianceViolationAlert {
         uuid: alert.id(),
         kind: ALERT_TYPE.to_owned(),
@@ -78,8 +78,8 @@ fn violation(view: AlertView) -> ComplianceViolationAlert {
     }
 }
 
-fn summary(alert: &Alert) -> AlertSummary {
-    let (closed_by, closed_reason) = closed(alert);
+fn to_summary(alert: &Alert) -> AlertSummary {
+    let (closed_by, closed_reason) = closed_by_and_reason(alert);
     let label = |(key, value): (&str, String)| ResourceLabel { key: key.to_owned(), value };
     AlertSummary {
         uuid: alert.id(),
@@ -117,14 +117,14 @@ async fn get_compliance_violation_alerts(
     ];
     let labels = labels.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
     let filter = AlertFilter {
-        state: wanted(state.as_deref())?,
+        state: parse_state(state.as_deref())?,
         after: created_after,
         before: created_before,
         labels: labels.collect(),
         ..AlertFilter::default()
     };
-    let page = alerts::list_alerts(cx, caller, filter, (page, limit), true).await?;
-    Ok(page.alerts.into_iter().map(violation).collect())
+    let page = alerts::list_alerts(cx, caller, filter, page, limit, true).await?;
+    Ok(page.alerts.into_iter().map(to_violation).collect())
 }
 
 async fn get_compliance_violation_alert(
@@ -132,7 +132,7 @@ async fn get_compliance_violation_alert(
     caller: &Identity,
     GetComplianceViolationAlert { uuid }: GetComplianceViolationAlert,
 ) -> Result<ComplianceViolationAlert, AppError> {
-    Ok(violation(alerts::get_alert(cx, caller, &uuid).await?))
+    Ok(to_violation(alerts::get_alert(cx, caller, &uuid).await?))
 }
 
 async fn update_compliance_violation_alert_state(
@@ -146,7 +146,7 @@ async fn update_compliance_violation_alert_state(
         "closed" => Edit::Close("closed manually".to_owned()),
         _ => return Err(one_of("state", &STATES[1..])),
     };
-    Ok(violation(alerts::update_alert(cx, caller, &uuid, vec![edit]).await?))
+    Ok(to_violation(alerts::update_alert(cx, caller, &uuid, vec![edit]).await?))
 }
 
 async fn get_alert_summaries(
@@ -174,12 +174,12 @@ async fn get_alert_summaries(
     };
     let labels: Result<Vec<_>, AppError> = resource_label.iter().map(label).collect();
     let filter = AlertFilter {
-        state: wanted(state.as_deref())?,
+        state: parse_state(state.as_deref())?,
         after: created_after,
         before: created_before,
         labels: labels?,
         ..AlertFilter::default()
     };
-    let page = alerts::list_alerts(cx, caller, filter, (page, limit), false).await?;
-    Ok(page.alerts.iter().map(|view| summary(&view.alert)).collect())
+    let page = alerts::list_alerts(cx, caller, filter, page, limit, false).await?;
+    Ok(page.alerts.iter().map(|view| to_summary(&view.alert)).collect())
 }

@@ -1,9 +1,9 @@
-//! Alerts with all that people do about them.
+//! Alert handlers of the kedge API.
 
 use crate::Context;
 use crate::error::AppError;
 use crate::findings::alerts;
-use crate::findings::alerts::anchore::{closed, one_of};
+use crate::findings::alerts::anchore::{closed_by_and_reason, one_of};
 use crate::findings::alerts::{AlertFilter, AlertState, AlertView};
 use crate::handler::{Handlers, time};
 use crate::identity::Identity;
@@ -17,9 +17,9 @@ pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new().add(list_alerts).add(get_alert).add(update_alert)
 }
 
-fn alert(view: AlertView) -> Alert {
+fn to_api(view: AlertView) -> Alert {
     let AlertView { alert, is_snoozed, reasons } = view;
-    let (closed_by, closed_reason) = closed(&alert);
+    let (closed_by, closed_reason) = closed_by_and_reason(&alert);
     let state = match (closed_by.is_some(), is_snoozed) {
         (true, _) => AlertStatus::Closed,
         (false, true) => AlertStatus::Snoozed,
@@ -58,8 +58,8 @@ async fn list_alerts(
         labels: digest.into_iter().collect(),
         ..AlertFilter::default()
     };
-    let page = alerts::list_alerts(cx, caller, filter, (page, limit), true).await?;
-    let alerts = page.alerts.into_iter().map(alert).collect();
+    let page = alerts::list_alerts(cx, caller, filter, page, limit, true).await?;
+    let alerts = page.alerts.into_iter().map(to_api).collect();
     Ok(AlertList { alerts, has_more: page.has_more })
 }
 
@@ -68,11 +68,11 @@ async fn get_alert(
     caller: &Identity,
     GetAlert { id }: GetAlert,
 ) -> Result<Alert, AppError> {
-    Ok(alert(alerts::get_alert(cx, caller, &id).await?))
+    Ok(to_api(alerts::get_alert(cx, caller, &id).await?))
 }
 
-/// What a request changes, in the order in which it holds.
-fn edits(update: AlertUpdate) -> Result<Vec<Edit>, AppError> {
+/// Converts an update to edits, in the order in which they are applied.
+fn parse_edits(update: AlertUpdate) -> Result<Vec<Edit>, AppError> {
     let AlertUpdate { state, reason, assignee, snoozed_until } = update;
     let mut edits = Vec::new();
     let reason = reason.filter(|reason| !reason.trim().is_empty());
@@ -110,7 +110,7 @@ async fn update_alert(
     caller: &Identity,
     UpdateAlert { id, body }: UpdateAlert,
 ) -> Result<Alert, AppError> {
-    Ok(alert(alerts::update_alert(cx, caller, &id, edits(body)?).await?))
+    Ok(to_api(alerts::update_alert(cx, caller, &id, parse_edits(body)?).await?))
 }
 
 #[cfg(test)]
@@ -123,7 +123,7 @@ mod tests {
         let read = |state: Option<&str>, reason: Option<&str>, until: Option<&str>| {
             let (state, reason) = (state.map(str::to_owned), reason.map(str::to_owned));
             let snoozed_until = until.map(str::to_owned);
-            edits(AlertUpdate { state, reason, assignee: None, snoozed_until })
+            parse_edits(AlertUpdate { state, reason, assignee: None, snoozed_until })
         };
         assert_eq!(read(Some("closed"), Some("done"), None).unwrap(), [Edit::Close("done".into())]);
         assert_eq!(read(Some("open"), None, Some("")).unwrap(), [Edit::Open, Edit::Snooze(None)]);
@@ -137,6 +137,6 @@ mod tests {
             assert!(matches!(bad, Err(AppError::Malformed(_) | _)), "{bad:?}");
         }
         let assigned = AlertUpdate { assignee: text(""), ..AlertUpdate::default() };
-        assert_eq!(edits(assigned).unwrap(), [Edit::Assign(String::new())]);
+        assert_eq!(parse_edits(assigned).unwrap(), [Edit::Assign(String::new())]);
     }
 }

@@ -1,4 +1,4 @@
-//! Policy evaluations in the contract's shape.
+//! Policy evaluations in the format of the Anchore API.
 
 use crate::Context;
 use crate::error::AppError;
@@ -20,22 +20,22 @@ pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new().add(get_image_policy_check_by_digest)
 }
 
-/// What a finding is called when it is looked for in the base image.
-pub(crate) type Mark = (String, String, String);
+/// The gate, trigger and trigger ID, which identify the same finding in the base image.
+pub(crate) type FindingKey = (String, String, String);
 
-fn marks(base: &Verdict) -> HashSet<Mark> {
+fn finding_keys(base: &Verdict) -> HashSet<FindingKey> {
     let findings = base.detail.findings.iter();
     findings.map(|f| (f.gate.clone(), f.trigger.clone(), f.trigger_id.clone())).collect()
 }
 
-/// Takes the texts over instead of copying them: there may be a hundred thousand findings.
+/// Converts policy findings. Moves the strings, because there may be 100,000 findings.
 pub(crate) fn findings(
     rows: Vec<PolicyFinding>,
-    base: Option<&HashSet<Mark>>,
+    base: Option<&HashSet<FindingKey>>,
 ) -> Vec<PolicyEvaluationFinding> {
     let finding = |row: PolicyFinding| {
-        let mark = || (row.gate.clone(), row.trigger.clone(), row.trigger_id.clone());
-        let inherited_from_base = base.map(|base| base.contains(&mark()));
+        let key = || (row.gate.clone(), row.trigger.clone(), row.trigger_id.clone());
+        let inherited_from_base = base.map(|base| base.contains(&key()));
         PolicyEvaluationFinding {
             trigger_id: row.trigger_id,
             gate: row.gate,
@@ -57,7 +57,8 @@ pub(crate) fn findings(
     rows.into_iter().map(finding).collect()
 }
 
-/// The engine's words are the contract's; an unknown one would have to stop.
+/// Converts an action name of the engine, which uses the contract's names. An unknown name fails
+/// closed as `stop`.
 pub(crate) fn action(word: &str) -> PolicyAction {
     match word {
         "go" => PolicyAction::Go,
@@ -66,7 +67,7 @@ pub(crate) fn action(word: &str) -> PolicyAction {
     }
 }
 
-/// What the rules recommend, with the findings it is for.
+/// Groups the findings' trigger IDs by recommendation.
 fn remediations(findings: &[PolicyEvaluationFinding]) -> Vec<PolicyEvaluationRemediation> {
     let mut by_text: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for finding in findings.iter().filter(|finding| !finding.recommendation.is_empty()) {
@@ -82,16 +83,17 @@ fn remediations(findings: &[PolicyEvaluationFinding]) -> Vec<PolicyEvaluationRem
     by_text.into_iter().map(row).collect()
 }
 
-fn result(
-    (verdict, kedge_changed): (Verdict, Option<Vec<String>>),
-    base: Option<(&str, &HashSet<Mark>)>,
+fn to_result(
+    verdict: Verdict,
+    kedge_changed: Option<Vec<String>>,
+    base: Option<(&str, &HashSet<FindingKey>)>,
     with_details: bool,
 ) -> Result<PolicyEvaluationResult, AppError> {
     let Verdict { evaluation, detail, policy } = verdict;
     let number_of_findings = detail.findings.len() as u64 + detail.unlisted_finding_count;
     let kedge_not_checked = Some(not_checked(&detail.not_checked()));
     let details = if with_details {
-        let findings = findings(detail.findings, base.map(|(_, marks)| marks));
+        let findings = findings(detail.findings, base.map(|(_, finding_keys)| finding_keys));
         Some(PolicyEvaluationDetails {
             policy: convert(policy.document())?,
             policy_action: action(detail.policy_action.as_str()),
@@ -126,8 +128,8 @@ pub(crate) fn evaluation(
     with_details: bool,
 ) -> Result<PolicyEvaluation, AppError> {
     let base = checked.base.as_ref();
-    let base = base.map(|base| (base.evaluation.digest.to_string(), marks(base)));
-    let base = base.as_ref().map(|(digest, marks)| (digest.as_str(), marks));
+    let base = base.map(|base| (base.evaluation.digest.to_string(), finding_keys(base)));
+    let base = base.as_ref().map(|(digest, finding_keys)| (digest.as_str(), finding_keys));
     let changes = checked.changes();
     let evaluations = checked.evaluations.into_iter().zip(changes);
     Ok(PolicyEvaluation {
@@ -135,7 +137,7 @@ pub(crate) fn evaluation(
         image_digest: checked.image.digest,
         evaluated_tag: checked.tag,
         evaluations: evaluations
-            .map(|verdict| result(verdict, base, with_details))
+            .map(|(verdict, changed)| to_result(verdict, changed, base, with_details))
             .collect::<Result<_, _>>()?,
     })
 }
@@ -170,7 +172,7 @@ async fn get_image_policy_check_by_digest(
         interactive: interactive.unwrap_or(false),
         base: base_digest,
     };
-    // Given back when the answer is written.
+    // The reservation must last until the response is serialized.
     let memory = checks::verdict_memory(cx);
     let requires_feeds = requires_feeds(cx, kedge_allow_incomplete)?;
     let mut checked = checks::check_image(cx, caller, &digest, &input, &memory).await?;

@@ -1,15 +1,23 @@
-//! Policies. Documents pass as they came: the engine reports every mistake in them.
+//! Policy handlers of the Anchore API.
+//!
+//! Documents reach the policy engine as raw JSON, so that the engine can report all their problems.
 
 use crate::Context;
 use crate::error::AppError;
-use crate::findings::policies;
-use crate::findings::policies::{PolicyChange, PolicyView};
+use crate::findings::policies::{
+    PolicyView, ResponseBudget, existing_policy, policy_not_found, policy_view, put_policy,
+    read_document, store_document, stored_policy,
+};
 use crate::handler::{Handlers, Request, Response, large, parse_json};
 use crate::identity::Identity;
 use kedge_api::anchore::policies::{
     AddPolicy, DeletePolicy, GetPolicy, ListPolicies, Operations, PolicyDetailQuery, PolicyRecord,
     PolicyUpdateRequest, UpdatePolicy, UpdatePolicyQuery,
 };
+use kedge_cluster::Handle;
+use kedge_model::command::{Command, PolicySeed, PutPolicy};
+use kedge_model::permission::Permission;
+use kedge_state::policy;
 use serde::Serialize;
 use serde_json::value::RawValue;
 
@@ -22,23 +30,22 @@ pub(crate) fn handlers() -> Handlers<Operations> {
         .add(delete_policy)
 }
 
-/// A record with its document as it was stored.
+/// A policy record with the stored JSON of its document.
 #[derive(Serialize)]
-pub(crate) struct StoredPolicy {
+struct StoredPolicy {
     #[serde(flatten)]
     record: PolicyRecord,
     #[serde(skip_serializing_if = "Option::is_none")]
     policy: Option<Box<RawValue>>,
 }
 
-/// The JSON of a stored document.
-pub(crate) fn document_of(bytes: &[u8]) -> Result<Box<RawValue>, AppError> {
+pub(super) fn to_raw_json(bytes: &[u8]) -> Result<Box<RawValue>, AppError> {
     serde_json::from_slice(bytes).map_err(|error| {
         AppError::internal(format!("failed to parse a stored policy as JSON: {error}"))
     })
 }
 
-pub(crate) fn stored(view: PolicyView) -> Result<StoredPolicy, AppError> {
+fn to_api(view: PolicyView) -> Result<StoredPolicy, AppError> {
     let policy = view.policy;
     let record = PolicyRecord {
         policy_id: policy.id,
@@ -51,12 +58,12 @@ pub(crate) fn stored(view: PolicyView) -> Result<StoredPolicy, AppError> {
         created_at: policy.created_at,
         last_updated: policy.last_updated,
     };
-    Ok(StoredPolicy { record, policy: view.document.as_deref().map(document_of).transpose()? })
+    Ok(StoredPolicy { record, policy: view.document.as_deref().map(to_raw_json).transpose()? })
 }
 
 /// Responds with the stored JSON of the document instead of the typed `Policy`.
-fn respond(view: PolicyView) -> Result<Response, AppError> {
-    Response::json(&stored(view)?)
+pub(super) fn respond(view: PolicyView) -> Result<Response, AppError> {
+    Response::json(&to_api(view)?)
 }
 
 async fn list_policies(
@@ -65,8 +72,16 @@ async fn list_policies(
     ListPolicies { query }: ListPolicies,
 ) -> Result<Response, AppError> {
     let PolicyDetailQuery { detail } = query;
-    let views = policies::list_policies(cx, caller, detail.unwrap_or(false)).await?;
-    let records = move || views.into_iter().map(stored).collect::<Result<Vec<_>, _>>();
+    cx.allow(caller, Permission::ListPolicies)?;
+    let account = caller.account.clone();
+    let list = move |handle: &Handle| handle.read(|view| policy::list(view, &account));
+    let (mut views, mut budget) = (Vec::new(), ResponseBudget::default());
+    for policy in cx.read_blocking(list).await? {
+        let view = policy_view(cx, policy, detail.unwrap_or(false)).await?;
+        budget.spend(view.document.as_deref().unwrap_or_default())?;
+        views.push(view);
+    }
+    let records = move || views.into_iter().map(to_api).collect::<Result<Vec<_>, _>>();
     Ok(large(records).await?.into())
 }
 
@@ -77,7 +92,15 @@ async fn add_policy(
 ) -> Result<Response, AppError> {
     let caller = &request.take_caller()?;
     let body = request.read_policy_body().await?;
-    respond(policies::add_policy(cx, caller, &body).await?)
+    cx.allow(caller, Permission::CreatePolicy)?;
+    let document = read_document(&body)?;
+    let command = PutPolicy {
+        account: caller.account.clone(),
+        policy: store_document(cx, document).await?,
+        create: true,
+        active: None,
+    };
+    respond(put_policy(cx, caller, command).await?)
 }
 
 async fn get_policy(
@@ -86,8 +109,9 @@ async fn get_policy(
     GetPolicy { policy_id: id, query }: GetPolicy,
 ) -> Result<Response, AppError> {
     let PolicyDetailQuery { detail } = query;
-    let detail = detail.unwrap_or(true);
-    respond(policies::get_policy(cx, caller, &id, detail).await?)
+    cx.allow(caller, Permission::GetPolicy)?;
+    let policy = existing_policy(cx, caller, &id)?;
+    respond(policy_view(cx, policy, detail.unwrap_or(true)).await?)
 }
 
 async fn update_policy(
@@ -109,12 +133,31 @@ async fn update_policy(
         created_at: _,
         last_updated: _,
     } = parse_json(&body)?;
-    let change = PolicyChange {
-        policy_id,
-        document: policy.map(|document| document.get().as_bytes().to_vec()),
-        active: query_active.unwrap_or(active),
+    cx.allow(caller, Permission::UpdatePolicy)?;
+    if policy_id != id {
+        return Err(id_mismatch(&id, &policy_id));
+    }
+    let Some(stored) = stored_policy(cx, caller, &id)? else {
+        // The contract fixes this text.
+        return Err(policy_not_found("Existing policyId not found to update"));
     };
-    respond(policies::update_policy(cx, caller, &id, change).await?)
+    let policy = match policy {
+        Some(json) => {
+            let document = read_document(json.get().as_bytes())?;
+            if document.id != id {
+                return Err(id_mismatch(&id, &document.id));
+            }
+            store_document(cx, document).await?
+        }
+        None => PolicySeed {
+            id: stored.id,
+            name: stored.name,
+            description: stored.description,
+            document: stored.document,
+        },
+    };
+    let (account, active) = (caller.account.clone(), Some(query_active.unwrap_or(active)));
+    respond(put_policy(cx, caller, PutPolicy { account, policy, create: false, active }).await?)
 }
 
 async fn delete_policy(
@@ -122,6 +165,19 @@ async fn delete_policy(
     caller: &Identity,
     DeletePolicy { policy_id: id }: DeletePolicy,
 ) -> Result<(), AppError> {
-    policies::delete_policy(cx, caller, &id).await?;
+    cx.allow(caller, Permission::DeletePolicy)?;
+    let account = caller.account.clone();
+    cx.propose(caller.caller(), Command::DeletePolicy { account, id }).await?;
     Ok(())
+}
+
+fn id_mismatch(route: &str, payload: &str) -> AppError {
+    let truncate = |text: &str| text.chars().take(100).collect::<String>();
+    // The contract fixes the text.
+    let text = format!(
+        "policyId in route is different from policyId in payload: {} != {}",
+        truncate(route),
+        truncate(payload)
+    );
+    AppError::refused(400, "policy_id_mismatch", text)
 }

@@ -1,76 +1,54 @@
-//! What a policy would change for all images of an account, without storing anything.
+//! Previews of how a policy would change the verdicts of an account's images. Nothing is stored.
 
-use super::{document_bytes, policy_not_found, read_with_warnings};
+use super::{document_bytes, existing_policy, read_with_warnings};
 use crate::Context;
+use crate::assets::images::kedge::{action, verdict};
 use crate::cursor;
 use crate::error::AppError;
-use crate::findings::policies;
-use crate::identity::Identity;
+use crate::handler::{Request, parse_json};
+use kedge_actors::checks::preview::{Cause, ImageChange, LeftOut, Preview, Reason};
+use kedge_api::kedge::policies::{
+    NewVerdicts, NotLookedAt, PREVIEW_PAGE, PREVIEW_PAGE_MAX, PolicyPreview, PreviewPolicy,
+    PreviewRequest, PreviewRule, PreviewedImages, VerdictCause, VerdictChange,
+};
 use kedge_artifact::digest::Digest;
-use kedge_model::evaluation::Action;
 use kedge_model::permission::Permission;
 use kedge_policy::Policy;
 use std::sync::Arc;
 
-pub(crate) use kedge_actors::checks::preview::{Cause, ImageChange, LeftOut, Preview, Reason};
-
-/// The policy to look at.
-#[derive(Debug, Clone)]
-pub(crate) enum Candidate {
-    /// A document as it was sent.
+/// The policy to preview.
+enum Candidate {
     Document(Vec<u8>),
-    /// A stored one.
     Id(String),
 }
 
-/// What to compare.
-#[derive(Debug, Clone)]
-pub(crate) struct PreviewInput {
-    /// The policy.
-    pub candidate: Candidate,
-    /// The one that it is compared with; the active one when absent.
-    pub with: Option<String>,
-    /// Only images with this new verdict.
-    pub verdict: Option<Action>,
-    /// Images on a page.
-    pub limit: usize,
-    /// Where the page begins: the end of the one before.
-    pub after: Option<String>,
-}
-
-/// A page of a preview.
-pub(crate) struct PreviewPage {
-    /// Id of the policy.
-    pub policy_id: String,
-    /// Mistakes that do not keep the document from being used.
-    pub warnings: Vec<String>,
-    /// What was found.
-    pub preview: Arc<Preview>,
-    /// The images of the page.
-    pub changes: Vec<ImageChange>,
-    /// Images on all pages.
-    pub total: u64,
-    /// Where the next page begins.
-    pub next: Option<String>,
-}
-
-/// Compares the verdicts of a policy with those of another one for all images that a tag points to.
-///
-/// # Errors
-/// 400 with every mistake of the document, 403, 404 when a policy is not there.
-pub(crate) async fn preview_policy(
+/// Compares the verdicts of two policies for every image that a tag points to.
+pub(super) async fn preview_policy(
     cx: &Context,
-    caller: &Identity,
-    input: PreviewInput,
-) -> Result<PreviewPage, AppError> {
+    mut request: Request,
+    _: PreviewPolicy,
+) -> Result<PolicyPreview, AppError> {
+    let caller = &request.take_caller()?;
+    let body = request.read_policy_body().await?;
+    let PreviewRequest { policy, policy_id, compare_with, verdict, limit, after } =
+        parse_json(&body)?;
+    let candidate = match (policy, policy_id) {
+        (Some(document), None) => Candidate::Document(document.get().as_bytes().to_vec()),
+        (None, Some(id)) => Candidate::Id(id),
+        (None, None) | (Some(_), Some(_)) => {
+            let text = "exactly one of 'policy' and 'policy_id' is required";
+            return Err(AppError::Malformed(text.to_owned()));
+        }
+    };
+    let verdict = verdict.map(action);
+    let limit = limit.unwrap_or(PREVIEW_PAGE).clamp(1, PREVIEW_PAGE_MAX);
     cx.allow(caller, Permission::GetImageEvaluation)?;
     cx.allow(caller, Permission::GetPolicy)?;
-    let skip = input.after.as_deref().map(cursor::read::<usize>).transpose()?;
-    let bytes = match input.candidate {
+    let skip = after.as_deref().map(cursor::read::<usize>).transpose()?;
+    let bytes = match candidate {
         Candidate::Document(bytes) => bytes,
         Candidate::Id(id) => {
-            let stored = policies::stored_policy(cx, caller, &id).await?;
-            let policy = stored.ok_or_else(|| policy_not_found("policy not found"))?;
+            let policy = existing_policy(cx, caller, &id)?;
             cx.system().get_blob(policy.document).await?
         }
     };
@@ -80,16 +58,77 @@ pub(crate) async fn preview_policy(
         Ok::<_, AppError>((Arc::new(Policy::new(document)), digest, warnings))
     };
     let (policy, digest, warnings) = crate::blocking(read).await??;
-    let (account, with) = (&caller.account, input.with.as_deref());
-    let after = (Arc::clone(&policy), digest);
+    let candidate = (Arc::clone(&policy), digest);
     let evaluator = cx.system().evaluator();
-    let preview = evaluator.preview(account, after, with, skip.is_some()).await?;
-    let is_wanted = |change: &&ImageChange| input.verdict.is_none_or(|it| it == change.after);
-    let wanted = || preview.changes.iter().filter(is_wanted);
-    let (skip, total) = (skip.unwrap_or_default(), wanted().count());
-    let changes: Vec<ImageChange> = wanted().skip(skip).take(input.limit).cloned().collect();
+    let preview = evaluator
+        .preview(&caller.account, candidate, compare_with.as_deref(), skip.is_some())
+        .await?;
+
+    let matching =
+        || preview.changes.iter().filter(|change| verdict.is_none_or(|it| it == change.after));
+    let (skip, total) = (skip.unwrap_or_default(), matching().count());
+    let changes: Vec<_> =
+        matching().skip(skip).take(limit).cloned().map(to_verdict_change).collect();
     let end = skip.saturating_add(changes.len());
     let next = (end < total && !changes.is_empty()).then(|| cursor::write(&end));
-    let policy_id = policy.document().id.clone();
-    Ok(PreviewPage { policy_id, warnings, changes, total: total as u64, next, preview })
+    let [go, warn, stop] = preview.newly;
+    let unchanged = preview.looked_at_count.saturating_sub(go + warn + stop);
+    let rules = preview.rules.iter().map(|([rule_set, rule, gate, trigger], images)| PreviewRule {
+        rule_set_id: rule_set.clone(),
+        rule_id: rule.clone(),
+        gate: gate.clone(),
+        trigger: trigger.clone(),
+        images: *images,
+    });
+    Ok(PolicyPreview {
+        policy_id: policy.document().id.clone(),
+        compared_with: preview.compared_with.clone(),
+        warnings,
+        looked_at: to_coverage(&preview),
+        newly: NewVerdicts { stop, warn, go, unchanged },
+        rules: rules.collect(),
+        changes,
+        total: total as u64,
+        next,
+    })
+}
+
+const fn reason_code(reason: Reason) -> &'static str {
+    match reason {
+        Reason::Time => "out_of_time",
+        Reason::NotAnalyzed => "not_analyzed",
+        Reason::Unreadable => "unreadable",
+    }
+}
+
+fn to_coverage(preview: &Preview) -> PreviewedImages {
+    let left_out = |(reason, row): (&Reason, &LeftOut)| NotLookedAt {
+        reason: reason_code(*reason).to_owned(),
+        images: row.count,
+        example: row.example.clone(),
+    };
+    PreviewedImages {
+        images: preview.image_count,
+        looked_at: preview.looked_at_count,
+        incomplete: preview.incomplete_count,
+        older_data: preview.older_data_count,
+        not_looked_at: preview.left_out.iter().map(left_out).collect(),
+    }
+}
+
+fn to_verdict_change(change: ImageChange) -> VerdictChange {
+    let causes = change.causes.into_iter().map(|cause: Cause| VerdictCause {
+        rule_set_id: cause.rule_set,
+        rule_id: cause.rule,
+        gate: cause.gate,
+        trigger: cause.trigger,
+        message: cause.message,
+    });
+    VerdictChange {
+        image_digest: change.digest,
+        tag: change.tag,
+        before: verdict(change.before),
+        after: verdict(change.after),
+        causes: causes.collect(),
+    }
 }

@@ -1,14 +1,15 @@
-//! Searches across everything, in the contract's shapes and in ours.
+//! Search handlers of the Anchore API.
 
 use crate::Context;
 use crate::assets::content::type_word;
 use crate::assets::images::ImageView;
 use crate::error::AppError;
 use crate::findings::search;
-use crate::findings::search::{ByPackage, IndexCoverage, Record, Search, Window};
-use crate::findings::vulnerabilities::anchore::{Rated, nvd, vendor};
+use crate::findings::vulnerabilities::anchore::{Ratings, to_nvd_data, to_vendor_data};
 use crate::handler::{Handlers, Serialized, large, unknown};
 use crate::identity::Identity;
+use kedge_actors::estate::{IndexCoverage, PackageFilter, Window};
+use kedge_actors::feeds::search::{Record, Search};
 use kedge_api::anchore::search as api;
 use kedge_api::anchore::search::{
     Operations, QueryImagesByPackage, QueryVulnerabilities, SEARCH_IDS_MAX, SEARCH_PAGE_MAX,
@@ -17,15 +18,16 @@ use kedge_api::kedge::findings::convert::not_checked;
 use kedge_api::text_or_none;
 use kedge_artifact::advisory::{Affected, FixState, Range, SeverityRank, Verdict};
 use kedge_artifact::package::Package;
+use kedge_model::permission::Permission;
 
-/// Records read for one question by ids: far more than so many ids have.
+/// The maximum number of records for one query, far more than the allowed number of IDs can match.
 const RECORDS_MAX: usize = 10_000;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new().add(query_vulnerabilities).add(query_images_by_package)
 }
 
-/// A page of the contract: counted from 1, its size bounded.
+/// A page with a bounded size. The contract numbers pages from 1.
 pub(crate) struct Page {
     pub(crate) number: usize,
     limit: usize,
@@ -41,19 +43,20 @@ impl Page {
         Window { skip: (self.number - 1).saturating_mul(self.limit), limit: self.limit }
     }
 
-    /// Empty on the last page: a client keeps the number of the page before when it is absent.
-    pub(crate) fn next(&self, is_more: bool) -> String {
-        if is_more { (self.number + 1).to_string() } else { String::new() }
+    /// Returns the next page number, or an empty string on the last page. If the field were absent,
+    /// a client would keep the value from the previous page.
+    pub(crate) fn next(&self, has_more: bool) -> String {
+        if has_more { (self.number + 1).to_string() } else { String::new() }
     }
 }
 
-pub(crate) fn severity(word: Option<&str>) -> Result<Option<SeverityRank>, AppError> {
+pub(crate) fn parse_severity(word: Option<&str>) -> Result<Option<SeverityRank>, AppError> {
     let words: Vec<&str> = SeverityRank::ALL.iter().map(|rank| rank.as_str()).collect();
     word.map(|word| SeverityRank::parse(word).ok_or_else(|| unknown("severity", &words)))
         .transpose()
 }
 
-pub(crate) fn image(view: &ImageView) -> api::ImageReference {
+pub(super) fn to_image_reference(view: &ImageView) -> api::ImageReference {
     let image = &view.image;
     let tag = |seen: &kedge_model::image::ImageTag| api::TagEntry {
         full_tag: seen.full_tag(),
@@ -82,8 +85,24 @@ async fn query_images_by_package(
 ) -> Result<api::PaginatedImageList, AppError> {
     let api::QueryByPackageQuery { name, package_type, version, page, limit } = query;
     let page = Page::new(page, limit);
-    let wanted = ByPackage { name, kind: package_type, version };
-    let found = search::images_by_package(cx, caller, &wanted, page.window()).await?;
+    cx.allow(caller, Permission::ListImages)?;
+    // No version starts with a range operator.
+    let (range, version) = match version {
+        Some(text) if text.starts_with(['<', '>', '=', '!', '~', '^']) => (Some(text), None),
+        version => (None, version),
+    };
+    let filter = PackageFilter { name: Some(name), range, ..PackageFilter::default() };
+    let matches = move |package: &Package| {
+        // Accept both the contract's name for the type and kedge's own.
+        let is_kind = |word: &String| {
+            word == type_word(package.kind) || word.eq_ignore_ascii_case(package.kind.as_str())
+        };
+        package_type.as_ref().is_none_or(is_kind)
+            && version.as_ref().is_none_or(|it| *it == package.version)
+    };
+    let estate = cx.system().estate();
+    let found = estate.with_package(&caller.account, filter, matches, page.window()).await?;
+    let found = search::with_tags(cx, found).await?;
     let package = |package: &Package| api::PackageReference {
         name: package.name.clone(),
         version: package.version.clone(),
@@ -91,20 +110,19 @@ async fn query_images_by_package(
         will_not_fix: None,
     };
     let images = found.images.iter().map(|(row, packages)| api::ImageWithPackages {
-        image: image(row),
+        image: to_image_reference(row),
         packages: packages.iter().map(package).collect(),
     });
     Ok(api::PaginatedImageList {
         returned_count: found.images.len(),
         images: images.collect(),
-        next_page: page.next(found.is_more),
+        next_page: page.next(found.has_more),
         page: page.number.to_string(),
         kedge_looked_at: looked_at(found.indexed),
     })
 }
 
-/// The affected versions as text.
-fn range(range: &Range) -> String {
+fn format_range(range: &Range) -> String {
     let from = range.introduced.as_deref().filter(|version| *version != "0");
     let bounds = [
         from.map(|version| format!(">= {version}")),
@@ -115,12 +133,12 @@ fn range(range: &Range) -> String {
     if bounds.is_empty() { "any version".to_owned() } else { bounds.join(", ") }
 }
 
-pub(crate) fn versions(row: &Affected) -> Vec<String> {
-    row.ranges.iter().map(range).chain(row.versions.iter().cloned()).collect()
+pub(super) fn affected_versions(row: &Affected) -> Vec<String> {
+    row.ranges.iter().map(format_range).chain(row.versions.iter().cloned()).collect()
 }
 
-/// The records of the contract: one for each scope that a record of ours is about.
-fn standalone(record: &Record, namespaces: &[String]) -> Vec<api::StandaloneVulnerability> {
+/// Splits a record into one item for each scope, which the contract calls a namespace.
+fn split_by_scope(record: &Record, namespaces: &[String]) -> Vec<api::StandaloneVulnerability> {
     let vulnerability = &record.advisory.vulnerability;
     let mut scopes: Vec<String> =
         record.advisory.affected.iter().map(|row| row.scope.label()).collect();
@@ -128,7 +146,7 @@ fn standalone(record: &Record, namespaces: &[String]) -> Vec<api::StandaloneVuln
     scopes.dedup();
     scopes.retain(|scope| namespaces.is_empty() || namespaces.contains(scope));
     let ids = vulnerability.aliases.iter().chain(&vulnerability.upstream);
-    let rated = Rated {
+    let ratings = Ratings {
         id: &vulnerability.id,
         cve: ids.into_iter().find(|id| id.starts_with("CVE-")).unwrap_or(&vulnerability.id),
         severities: &vulnerability.severities,
@@ -146,7 +164,7 @@ fn standalone(record: &Record, namespaces: &[String]) -> Vec<api::StandaloneVuln
     };
     let package = |row: &Affected| api::PackageReference {
         name: row.package.clone(),
-        version: match versions(row) {
+        version: match affected_versions(row) {
             versions if versions.is_empty() => "*".to_owned(),
             versions => versions.join(" || "),
         },
@@ -164,8 +182,8 @@ fn standalone(record: &Record, namespaces: &[String]) -> Vec<api::StandaloneVuln
             namespace: scope,
             severity: record.severity.title().to_owned(),
             link: text_or_none(vulnerability.references.first().map_or("", |link| &link.url)),
-            nvd_data: nvd(&rated),
-            vendor_data: vendor(&rated),
+            nvd_data: to_nvd_data(&ratings),
+            vendor_data: to_vendor_data(&ratings),
             description: text_or_none(text),
             references: vulnerability.references.iter().map(reference).collect(),
         }
@@ -189,16 +207,16 @@ async fn query_vulnerabilities(
     let page = Page::new(page, limit);
     check_ids(&ids)?;
     let search = Search { ids, ..Search::default() };
-    let (_, records, is_more) =
-        search::search_vulnerabilities(cx, caller, search, None, RECORDS_MAX).await?;
-    if is_more {
+    let (_, records, has_more) =
+        search::search_records(cx, caller, search, None, RECORDS_MAX).await?;
+    if has_more {
         let text = format!("these IDs match more than {RECORDS_MAX} records; request fewer IDs");
         return Err(AppError::Malformed(text));
     }
-    let kedge_not_checked = not_checked(&search::exploited_gap(cx).await?);
+    let kedge_not_checked = not_checked(&search::missing_kev_gap(cx).await?);
     large(move || {
         let mut items: Vec<_> =
-            records.iter().flat_map(|record| standalone(record, &namespaces)).collect();
+            records.iter().flat_map(|record| split_by_scope(record, &namespaces)).collect();
         if package.is_some() || version.is_some() {
             items.retain(|item| {
                 item.affected_packages.iter().any(|row| {
@@ -211,11 +229,11 @@ async fn query_vulnerabilities(
         }
         items.sort_by(|a, b| (&b.id, &b.namespace).cmp(&(&a.id, &a.namespace)));
         let Window { skip, limit } = page.window();
-        let is_more = items.len() > skip.saturating_add(limit);
+        let has_more = items.len() > skip.saturating_add(limit);
         let vulnerabilities: Vec<_> = items.into_iter().skip(skip).take(limit).collect();
         Ok(api::PaginatedVulnerabilityList {
             page: page.number.to_string(),
-            next_page: page.next(is_more),
+            next_page: page.next(has_more),
             returned_count: vulnerabilities.len(),
             kedge_not_checked,
             vulnerabilities,

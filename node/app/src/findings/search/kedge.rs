@@ -1,4 +1,4 @@
-//! Searches across everything, in our own shapes.
+//! Search handlers of the kedge API.
 
 use crate::Context;
 use crate::assets::content::type_word;
@@ -6,23 +6,29 @@ use crate::assets::images::ImageView;
 use crate::assets::images::kedge::{action, verdict};
 use crate::error::AppError;
 use crate::findings::search;
-use crate::findings::search::anchore::{Page, check_ids, image, looked_at, severity, versions};
-use crate::findings::search::{ByVulnerability, Occurrence, Record, Search, VulnerableImages};
+use crate::findings::search::anchore::{
+    Page, affected_versions, check_ids, looked_at, parse_severity, to_image_reference,
+};
 use crate::handler::{Handlers, Serialized, large};
 use crate::identity::Identity;
+use crate::runtime::inventory::running::running_counts;
+use kedge_actors::estate::{Occurrence, VulnerabilitySelector, Window};
+use kedge_actors::feeds::search::{Record, Search};
 use kedge_api::anchore::search::SEARCH_PAGE_MAX;
 use kedge_api::kedge::findings::convert::{epss, fix_word, kev, not_checked};
 use kedge_api::kedge::search as api;
 use kedge_api::kedge::search::{Operations, QueryImagesByVulnerability, SearchVulnerabilities};
-use kedge_artifact::advisory::{Affected, Verdict, VulnerabilityStatus};
+use kedge_artifact::advisory::{Affected, FixState, Verdict, VulnerabilityStatus};
+use kedge_artifact::finding::Finding;
 use kedge_artifact::time::Timestamp;
+use kedge_model::permission::Permission;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new().add(query_images_by_vulnerability).add(search_vulnerabilities)
 }
 
-/// What separates id and driver in the place of a page.
-const PLACE: char = '/';
+/// Separates the ID from the driver in a page cursor.
+const CURSOR_SEPARATOR: char = '/';
 
 async fn query_images_by_vulnerability(
     cx: &Context,
@@ -36,28 +42,52 @@ async fn query_images_by_vulnerability(
         affected_package,
         severity: minimum_severity,
         vendor_only,
-        verdict: wanted_verdict,
+        verdict: verdict_filter,
         running,
         include_suppressed,
         page,
         limit,
     } = query;
     let page = Page::new(page, limit);
-    let wanted = ByVulnerability {
-        id: vulnerability_id,
-        exploited: known_exploited.unwrap_or(false),
-        scope: namespace,
-        package: affected_package,
-        severity: severity(minimum_severity.as_deref())?,
-        vendor_only: vendor_only.unwrap_or(true),
-        verdict: wanted_verdict.map(action),
-        running: running.unwrap_or(false),
-        include_suppressed: include_suppressed.unwrap_or(false),
+    let minimum_severity = parse_severity(minimum_severity.as_deref())?;
+    let (exploited_only, running_only) =
+        (known_exploited.unwrap_or(false), running.unwrap_or(false));
+    let verdict_filter = verdict_filter.map(action);
+    cx.allow(caller, Permission::ListImages)?;
+    let matches = move |finding: &Finding| {
+        namespace.as_ref().is_none_or(|scope| *scope == finding.scope.label())
+            && affected_package.as_ref().is_none_or(|name| *name == finding.package_name)
+            && minimum_severity.is_none_or(|minimum| finding.severity >= minimum)
+            && !(exploited_only && finding.kev.is_none())
+            && !(vendor_only.unwrap_or(true) && finding.fix.state == FixState::WontFix)
     };
-    let window = page.window();
-    let VulnerableImages { found, verdicts, containers } =
-        search::images_by_vulnerability(cx, caller, &wanted, window).await?;
-    let judged = |row: &(ImageView, Vec<Occurrence>)| {
+    let selector = (
+        select_vulnerabilities(vulnerability_id, exploited_only)?,
+        include_suppressed.unwrap_or(false),
+    );
+    if exploited_only {
+        cx.system().feeds().require_kev_data().await?;
+    }
+    // The verdict and running filters apply after the search, so pagination must follow them.
+    let filters_images = verdict_filter.is_some() || running_only;
+    let (estate, window) = (cx.system().estate(), page.window());
+    let search_window = if filters_images { Window { skip: 0, limit: usize::MAX } } else { window };
+    let mut found =
+        estate.with_vulnerability(&caller.account, selector, matches, search_window).await?;
+    let digests = found.images.iter().map(|(image, _)| image.digest).collect();
+    let verdicts = estate.verdicts(&caller.account, digests).await?;
+    let containers = running_counts(cx, caller).await?;
+    if filters_images {
+        found.images.retain(|(image, _)| {
+            verdict_filter.is_none_or(|it| verdicts.get(&image.digest) == Some(&it))
+                && (!running_only || containers.contains_key(&image.digest))
+        });
+        found.images.drain(..window.skip.min(found.images.len()));
+        found.is_more = found.images.len() > window.limit;
+        found.images.truncate(window.limit);
+    }
+    let found = search::with_tags(cx, found).await?;
+    let to_api = |row: &(ImageView, Vec<Occurrence>)| {
         let digest = &row.0.image.digest;
         api::VulnerableImage {
             verdict: verdicts.get(digest).copied().map(verdict),
@@ -67,14 +97,27 @@ async fn query_images_by_vulnerability(
     };
     Ok(api::PaginatedVulnerableImageList {
         returned_count: found.images.len(),
-        images: found.images.iter().map(judged).collect(),
-        next_page: page.next(found.is_more),
+        images: found.images.iter().map(to_api).collect(),
+        next_page: page.next(found.has_more),
         page: page.number.to_string(),
         looked_at: looked_at(found.indexed),
     })
 }
 
-/// An image with the packages that have the vulnerability.
+fn select_vulnerabilities(
+    id: Option<String>,
+    exploited_only: bool,
+) -> Result<VulnerabilitySelector, AppError> {
+    match id {
+        Some(id) => Ok(VulnerabilitySelector::Id(id)),
+        None if exploited_only => Ok(VulnerabilitySelector::Exploited),
+        None => {
+            let text = "vulnerability_id is required unless known_exploited=true is set";
+            Err(AppError::invalid(text))
+        }
+    }
+}
+
 pub(crate) fn vulnerable_image(
     (row, findings): &(ImageView, Vec<Occurrence>),
 ) -> api::VulnerableImage {
@@ -90,7 +133,12 @@ pub(crate) fn vulnerable_image(
         suppression_reason: suppression.as_ref().map(|(_, reason)| reason.clone()),
     };
     let affected_packages = findings.iter().map(package).collect();
-    api::VulnerableImage { image: image(row), affected_packages, verdict: None, running: None }
+    api::VulnerableImage {
+        image: to_image_reference(row),
+        affected_packages,
+        verdict: None,
+        running: None,
+    }
 }
 
 async fn search_vulnerabilities(
@@ -111,8 +159,9 @@ async fn search_vulnerabilities(
         after,
     } = query;
     check_ids(&id)?;
-    let malformed =
-        |name: &str, what: String| AppError::Malformed(format!("query parameter {name}: {what}"));
+    let malformed = |name: &str, problem: String| {
+        AppError::Malformed(format!("query parameter {name}: {problem}"))
+    };
     let purl = purl.as_deref().map(|text| {
         kedge_artifact::purl::package(text)
             .map(|(_, name)| name)
@@ -122,7 +171,9 @@ async fn search_vulnerabilities(
         text.parse::<Timestamp>().map_err(|error| malformed("since", error.to_string()))
     });
     let after = after.as_deref().map(|text| {
-        let parts = text.rsplit_once(PLACE).map(|(id, driver)| (id.to_owned(), driver.to_owned()));
+        let parts = text
+            .rsplit_once(CURSOR_SEPARATOR)
+            .map(|(id, driver)| (id.to_owned(), driver.to_owned()));
         parts.ok_or_else(|| {
             malformed("after", "expected the 'next' value of an earlier page".to_owned())
         })
@@ -131,20 +182,20 @@ async fn search_vulnerabilities(
         ids: id,
         package: purl.transpose()?.or(package),
         scope,
-        severity: severity(minimum_severity.as_deref())?,
+        severity: parse_severity(minimum_severity.as_deref())?,
         kev,
         epss,
         since: since.transpose()?,
     };
     let limit = limit.unwrap_or(SEARCH_PAGE_MAX).clamp(1, SEARCH_PAGE_MAX);
-    let found =
-        search::search_vulnerabilities(cx, caller, search, after.transpose()?, limit).await?;
-    let (generation, records, is_more) = found;
-    let not_checked = not_checked(&search::exploited_gap(cx).await?);
+    let (generation, records, has_more) =
+        search::search_records(cx, caller, search, after.transpose()?, limit).await?;
+    let not_checked = not_checked(&search::missing_kev_gap(cx).await?);
     large(move || {
         let last = records.last().map(|record| &record.advisory.vulnerability);
-        let next = last.filter(|_| is_more).map(|v| format!("{}{PLACE}{}", v.id, v.driver));
-        let vulnerabilities = records.iter().map(record).collect();
+        let next =
+            last.filter(|_| has_more).map(|v| format!("{}{CURSOR_SEPARATOR}{}", v.id, v.driver));
+        let vulnerabilities = records.iter().map(to_api_record).collect();
         Ok(api::VulnerabilityRecordList { generation, vulnerabilities, not_checked, next })
     })
     .await
@@ -162,7 +213,7 @@ const fn record_status(status: VulnerabilityStatus, is_withdrawn: bool) -> api::
     }
 }
 
-const fn verdict_word(verdict: Verdict) -> &'static str {
+const fn verdict_name(verdict: Verdict) -> &'static str {
     match verdict {
         Verdict::Affected => "affected",
         Verdict::Unaffected => "unaffected",
@@ -170,13 +221,13 @@ const fn verdict_word(verdict: Verdict) -> &'static str {
     }
 }
 
-fn record(record: &Record) -> api::VulnerabilityRecord {
+fn to_api_record(record: &Record) -> api::VulnerabilityRecord {
     let vulnerability = &record.advisory.vulnerability;
     let affected = |row: &Affected| api::AffectedPackage {
         scope: row.scope.label(),
         package: row.package.clone(),
-        verdict: verdict_word(row.verdict).to_owned(),
-        versions: versions(row),
+        verdict: verdict_name(row.verdict).to_owned(),
+        versions: affected_versions(row),
         fix_state: fix_word(row.fix.state).to_owned(),
         fixed_in: row.fix.versions.clone(),
     };

@@ -1,4 +1,4 @@
-//! Vulnerabilities in the contract's shape: complete items, missing text as `None`.
+//! Vulnerability handlers of the Anchore API. Items are complete: missing text is sent as `None`.
 
 use crate::Context;
 use crate::assets::content::type_word;
@@ -7,7 +7,6 @@ use crate::assets::images::is_outdated;
 use crate::assets::sboms;
 use crate::assets::sboms::FindingDetails;
 use crate::error::AppError;
-use crate::findings::annotations;
 use crate::findings::vulnerabilities;
 use crate::findings::vulnerabilities::{
     Chosen, Class, Scores, Selection, cvss2_scores, cvss3_scores, is_nvd,
@@ -15,6 +14,7 @@ use crate::findings::vulnerabilities::{
 use crate::handler::{Handlers, Response, Serialized, large, unknown};
 use crate::identity::Identity;
 use crate::system::generations::kedge::feed_age;
+use kedge_actors::checks::annotations;
 use kedge_api::anchore::vulnerabilities::{
     BaseImageProblem, CvssKind, CvssScores, GetImageVulnerabilitiesByDigest,
     GetImageVulnerabilitiesByDigestCyclonedxJson, GetImageVulnerabilitiesByDigestCyclonedxXml,
@@ -57,19 +57,18 @@ pub(crate) fn scores(scores: Option<Scores>) -> CvssScores {
     })
 }
 
-/// What is known of how bad something is, be it a finding or a record.
-pub(crate) struct Rated<'a> {
-    /// Its id.
+/// The severity and exploitation data of a finding or an advisory record.
+pub(crate) struct Ratings<'a> {
     pub(crate) id: &'a str,
-    /// Its CVE, or the id again.
+    /// The CVE ID, or `id` if there is none.
     pub(crate) cve: &'a str,
     pub(crate) severities: &'a [Severity],
     pub(crate) is_kev: bool,
     pub(crate) epss: Option<Epss>,
 }
 
-impl<'a> Rated<'a> {
-    fn of(finding: &'a Finding) -> Self {
+impl<'a> Ratings<'a> {
+    fn from_finding(finding: &'a Finding) -> Self {
         Self {
             id: &finding.vulnerability,
             cve: finding.cves.first().unwrap_or(&finding.vulnerability),
@@ -79,41 +78,41 @@ impl<'a> Rated<'a> {
         }
     }
 
-    fn prediction(&self) -> Option<PackageEpss> {
+    fn package_epss(&self) -> Option<PackageEpss> {
         self.epss.map(|epss| PackageEpss { epss: epss.score, percentile: epss.percentile })
     }
 }
 
-pub(crate) fn nvd(rated: &Rated<'_>) -> Vec<NvdDataObject> {
-    let mine: Vec<&Severity> = rated.severities.iter().filter(|s| is_nvd(s)).collect();
-    if mine.is_empty() {
+pub(crate) fn to_nvd_data(ratings: &Ratings<'_>) -> Vec<NvdDataObject> {
+    let severities: Vec<&Severity> = ratings.severities.iter().filter(|s| is_nvd(s)).collect();
+    if severities.is_empty() {
         return Vec::new();
     }
     vec![NvdDataObject {
-        id: rated.cve.to_owned(),
+        id: ratings.cve.to_owned(),
         description: None,
         kind: Some(CvssKind::Primary),
         source: Some("nvd".to_owned()),
-        cvss_v2: scores(mine.iter().find_map(|severity| cvss2_scores(severity))),
-        cvss_v3: scores(mine.iter().find_map(|severity| cvss3_scores(severity))),
-        is_kev: Some(rated.is_kev),
-        epss: rated.prediction(),
+        cvss_v2: scores(severities.iter().find_map(|severity| cvss2_scores(severity))),
+        cvss_v3: scores(severities.iter().find_map(|severity| cvss3_scores(severity))),
+        is_kev: Some(ratings.is_kev),
+        epss: ratings.package_epss(),
     }]
 }
 
-/// One entry for each source that gives scores.
-pub(crate) fn vendor(rated: &Rated<'_>) -> Vec<VendorDataObject> {
+/// Returns one entry for each source other than NVD that has CVSS scores.
+pub(crate) fn to_vendor_data(ratings: &Ratings<'_>) -> Vec<VendorDataObject> {
     let mut entries: Vec<VendorDataObject> = Vec::new();
-    for severity in rated.severities.iter().filter(|severity| !is_nvd(severity)) {
-        let (second, third) = (cvss2_scores(severity), cvss3_scores(severity));
-        if second.is_none() && third.is_none() {
+    for severity in ratings.severities.iter().filter(|severity| !is_nvd(severity)) {
+        let (v2, v3) = (cvss2_scores(severity), cvss3_scores(severity));
+        if v2.is_none() && v3.is_none() {
             continue;
         }
         let source = Some(severity.source.clone());
         let known = entries.iter().position(|entry| entry.source == source);
         let index = known.unwrap_or_else(|| {
             entries.push(VendorDataObject {
-                id: rated.id.to_owned(),
+                id: ratings.id.to_owned(),
                 kind: Some(CvssKind::Secondary),
                 source,
                 cvss_v2: CvssScores::default(),
@@ -122,11 +121,11 @@ pub(crate) fn vendor(rated: &Rated<'_>) -> Vec<VendorDataObject> {
             entries.len() - 1
         });
         let entry = &mut entries[index];
-        if second.is_some() {
-            entry.cvss_v2 = scores(second);
+        if v2.is_some() {
+            entry.cvss_v2 = scores(v2);
         }
-        if third.is_some() {
-            entry.cvss_v3 = scores(third);
+        if v3.is_some() {
+            entry.cvss_v3 = scores(v3);
         }
     }
     entries
@@ -135,16 +134,16 @@ pub(crate) fn vendor(rated: &Rated<'_>) -> Vec<VendorDataObject> {
 pub(crate) fn vulnerability(
     finding: &Finding,
     chosen: Chosen,
-    described: bool,
+    with_description: bool,
 ) -> ImagePackageVulnerability {
     let description = || {
         let text = if finding.details.is_empty() { &finding.summary } else { &finding.details };
         text_or_none(text)
     };
-    let rated = Rated::of(finding);
+    let ratings = Ratings::from_finding(finding);
     ImagePackageVulnerability {
         vuln: finding.vulnerability.clone(),
-        description: described.then(description),
+        description: with_description.then(description),
         fix: text_or_none(&finding.fix.versions.join(", ")),
         severity: finding.severity.title().to_owned(),
         package: format!("{}-{}", finding.package_name, finding.package_version),
@@ -158,13 +157,13 @@ pub(crate) fn vulnerability(
         package_path: text_or_none(&finding.path),
         purl: finding.purl.clone(),
         will_not_fix: finding.fix.state == FixState::WontFix,
-        nvd_data: nvd(&rated),
-        vendor_data: vendor(&rated),
+        nvd_data: to_nvd_data(&ratings),
+        vendor_data: to_vendor_data(&ratings),
         detected_at: chosen.detected_at,
         fix_observed_at: finding.fix.available,
         suggested_fix_version: finding.fix.versions.first().cloned(),
         is_kev: finding.kev.is_some(),
-        epss: rated.prediction().into_iter().collect(),
+        epss: ratings.package_epss().into_iter().collect(),
         inherited_from_base: chosen.inherited,
         kedge_risk: Some(finding.risk.score),
         kedge_fix_state: Some(fix_word(finding.fix.state).to_owned()),
@@ -175,35 +174,35 @@ pub(crate) fn vulnerability(
     }
 }
 
-/// Gaps that leave a whole distribution or ecosystem out.
-const WHOLE: [&str; 4] = [
+/// The codes of gaps that leave a whole distribution or ecosystem unchecked.
+const MAJOR_GAP_CODES: [&str; 4] = [
     "advisory_data_missing",
     "distro_unknown",
     "package_database_missing",
     "package_database_not_read",
 ];
 
-/// Stands in a list that would be empty although whole parts of the image were not looked at: to clients
-/// that know only the contract, as Harbor, an empty list means that there are no vulnerabilities.
+/// Returns a placeholder for an empty list if a whole distribution or ecosystem was not checked.
+/// Clients that only implement the contract, such as Harbor, treat an empty list as a clean image.
 pub(crate) fn unchecked(
     gaps: &[NotChecked],
     detected_at: Timestamp,
 ) -> Option<ImagePackageVulnerability> {
-    let gaps = || gaps.iter().filter(|gap| WHOLE.contains(&gap.code.as_str()));
+    let gaps = || gaps.iter().filter(|gap| MAJOR_GAP_CODES.contains(&gap.code.as_str()));
     let first = gaps().next()?;
     let lines: Vec<String> = gaps().map(ToString::to_string).collect();
-    let place = first.places.first().unwrap_or(&first.code);
+    let location = first.places.first().unwrap_or(&first.code);
     let none = || NONE_TEXT.to_owned();
     Some(ImagePackageVulnerability {
         vuln: NOT_CHECKED.to_owned(),
         description: Some(format!("Not checked: {}", lines.join("; "))),
         fix: none(),
         severity: SeverityRank::Unknown.title().to_owned(),
-        package: place.clone(),
+        package: location.clone(),
         url: none(),
         feed: FEED.to_owned(),
         feed_group: first.code.clone(),
-        package_name: place.clone(),
+        package_name: location.clone(),
         package_version: none(),
         package_type: "unknown".to_owned(),
         package_cpe: none(),
@@ -233,8 +232,8 @@ struct DocumentRequest {
     is_xml: bool,
 }
 
-/// Answers the SBOM with its vulnerabilities.
-async fn document(
+/// Returns the SBOM and its vulnerabilities as a CycloneDX document.
+async fn export_cyclonedx(
     cx: &Context,
     caller: &Identity,
     request: DocumentRequest,
@@ -246,18 +245,18 @@ async fn document(
         include_annotation_detail,
         vendor_only,
     } = query;
-    let media = if is_xml { "application/xml" } else { "application/json" };
+    let media_type = if is_xml { "application/xml" } else { "application/json" };
     let class = Class::parse(&vuln_type)
         .ok_or_else(|| unknown("vulnerability type", VULNERABILITY_TYPES))?;
     let vendor_only = vendor_only.unwrap_or(true);
     let selection = Selection { class, vendor_only, base: None };
-    let told = FindingDetails {
+    let details = FindingDetails {
         texts: include_vuln_description.unwrap_or(false),
         remarks: include_annotation_detail.unwrap_or(false),
     };
     let document =
-        sboms::vulnerability_document(cx, caller, &digest, &selection, told, is_xml).await?;
-    Ok(Response::bytes(media, document))
+        sboms::vulnerability_document(cx, caller, &digest, &selection, details, is_xml).await?;
+    Ok(Response::bytes(media_type, document))
 }
 
 async fn get_image_vulnerabilities_by_digest_cyclonedx_json(
@@ -269,7 +268,7 @@ async fn get_image_vulnerabilities_by_digest_cyclonedx_json(
         query,
     }: GetImageVulnerabilitiesByDigestCyclonedxJson,
 ) -> Result<Response, AppError> {
-    document(cx, caller, DocumentRequest { digest, vuln_type, query, is_xml: false }).await
+    export_cyclonedx(cx, caller, DocumentRequest { digest, vuln_type, query, is_xml: false }).await
 }
 
 async fn get_image_vulnerabilities_by_digest_cyclonedx_xml(
@@ -281,7 +280,7 @@ async fn get_image_vulnerabilities_by_digest_cyclonedx_xml(
         query,
     }: GetImageVulnerabilitiesByDigestCyclonedxXml,
 ) -> Result<Response, AppError> {
-    document(cx, caller, DocumentRequest { digest, vuln_type, query, is_xml: true }).await
+    export_cyclonedx(cx, caller, DocumentRequest { digest, vuln_type, query, is_xml: true }).await
 }
 
 async fn get_image_vulnerabilities_by_digest(
@@ -304,13 +303,14 @@ async fn get_image_vulnerabilities_by_digest(
     let vendor_only = vendor_only.unwrap_or(true);
     let selection = Selection { class, vendor_only, base: base_digest };
     let report = vulnerabilities::vulnerabilities(cx, caller, &digest, &selection).await?;
-    let described = include_vuln_description.unwrap_or(false);
+    let with_description = include_vuln_description.unwrap_or(false);
     let problem = |details: String| {
         vec![BaseImageProblem { problem_type: "base_image_not_usable".to_owned(), details }]
     };
     let response = move || {
         let findings = &report.matches.findings;
-        let item = |chosen: &Chosen| vulnerability(&findings[chosen.index], *chosen, described);
+        let item =
+            |chosen: &Chosen| vulnerability(&findings[chosen.index], *chosen, with_description);
         let mut vulnerabilities: Vec<_> = report.chosen.iter().map(item).collect();
         if vulnerabilities.is_empty() {
             let analyzed = report.image.analyzed_at.unwrap_or(report.image.created_at);

@@ -1,23 +1,23 @@
-//! Findings in our own shape: with the reason of every match, with what was suppressed, and with
-//! what could not be checked.
+//! Finding handlers of the kedge API, which include match reasons, suppressed findings and gaps.
 
 use crate::Context;
 use crate::assets::content::Inventory;
 use crate::error::AppError;
+use crate::findings::search::anchore::parse_severity;
 use crate::findings::vulnerabilities;
-use crate::handler::{Handlers, Serialized, large, unknown};
+use crate::handler::{Handlers, Serialized, large};
 use crate::identity::Identity;
 use crate::runtime::inventory::running;
 use kedge_api::kedge::findings as api;
 use kedge_api::kedge::findings::{ExplainVulnerability, GetImageFindings, Operations, convert};
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::finding::{Finding, Matches, Reason, ReasonKind};
+use kedge_artifact::not_checked::not_checked;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new().add(get_image_findings).add(explain_vulnerability)
 }
 
-/// A query, read.
 struct Filter {
     vulnerability: Option<String>,
     package: Option<String>,
@@ -25,19 +25,15 @@ struct Filter {
 }
 
 impl Filter {
-    fn read(query: api::FindingsQuery) -> Result<Self, AppError> {
+    fn parse(query: api::FindingsQuery) -> Result<Self, AppError> {
         let api::FindingsQuery { vulnerability, package, severity } = query;
-        let severity = severity.as_deref().map(|word| {
-            let words: Vec<&str> = SeverityRank::ALL.iter().map(|rank| rank.as_str()).collect();
-            SeverityRank::parse(word).ok_or_else(|| unknown("severity", &words))
-        });
-        Ok(Self { vulnerability, package, severity: severity.transpose()? })
+        Ok(Self { vulnerability, package, severity: parse_severity(severity.as_deref())? })
     }
 
-    fn keeps(&self, finding: &Finding) -> bool {
+    fn matches(&self, finding: &Finding) -> bool {
         self.vulnerability.as_ref().is_none_or(|id| finding.is_about(id))
             && self.package.as_ref().is_none_or(|name| *name == finding.package_name)
-            && self.severity.is_none_or(|least| finding.severity >= least)
+            && self.severity.is_none_or(|minimum| finding.severity >= minimum)
     }
 }
 
@@ -46,18 +42,18 @@ async fn get_image_findings(
     caller: &Identity,
     GetImageFindings { image_digest: digest, query }: GetImageFindings,
 ) -> Result<Serialized<api::ImageFindings>, AppError> {
-    let wanted = Filter::read(query)?;
+    let criteria = Filter::parse(query)?;
     let (inventory, matches) = vulnerabilities::findings(cx, caller, &digest).await?;
     let containers = running::running_counts(cx, caller).await?;
     let running = containers.get(&inventory.image.digest).copied().unwrap_or_default();
     large(move || {
-        Ok(api::ImageFindings { running, ..image_findings(&inventory, &matches, &wanted) })
+        Ok(api::ImageFindings { running, ..image_findings(&inventory, &matches, &criteria) })
     })
     .await
 }
 
-/// A reason's word, as it is written everywhere else.
-fn code(kind: ReasonKind) -> String {
+/// Returns the serialized name of a reason, which is the name that all other output uses.
+fn reason_code(kind: ReasonKind) -> String {
     match serde_json::to_value(kind) {
         Ok(serde_json::Value::String(word)) => word,
         Ok(_) | Err(_) => String::new(),
@@ -70,15 +66,16 @@ async fn explain_vulnerability(
     ExplainVulnerability { image_digest: digest, vulnerability: id }: ExplainVulnerability,
 ) -> Result<Serialized<api::Explanation>, AppError> {
     let (inventory, matches) = vulnerabilities::findings(cx, caller, &digest).await?;
-    let (absences, in_headers) =
-        vulnerabilities::explain_absence(cx, &inventory.image, &id).await?;
+    let sbom = cx.system().results().sbom(&inventory.image).await?;
+    let (absences, kernel_header_matches) =
+        cx.system().matcher().explain_absence(&inventory.image, sbom, id.clone()).await?;
     let absence = |reason: Reason| api::Absence {
-        reason: code(reason.kind),
+        reason: reason_code(reason.kind),
         text: reason.text,
         package: reason.package_name,
         record: reason.record,
     };
-    // What is reported is in the list of findings already.
+    // Reported matches are already in `findings`.
     let absences = absences.into_iter().filter(|reason| reason.kind != ReasonKind::Reported);
     let absences: Vec<api::Absence> = absences.map(absence).collect();
     let explain = move || {
@@ -88,7 +85,7 @@ async fn explain_vulnerability(
             image_digest: inventory.image.digest,
             generation: matches.generation.clone(),
             findings: findings.map(convert::finding).collect(),
-            suppressed: suppressed.chain(&in_headers).map(convert::suppressed).collect(),
+            suppressed: suppressed.chain(&kernel_header_matches).map(convert::suppressed).collect(),
             absences,
             vulnerability: id,
         })
@@ -96,10 +93,14 @@ async fn explain_vulnerability(
     large(explain).await
 }
 
-fn image_findings(inventory: &Inventory, matches: &Matches, wanted: &Filter) -> api::ImageFindings {
+fn image_findings(
+    inventory: &Inventory,
+    matches: &Matches,
+    criteria: &Filter,
+) -> api::ImageFindings {
     let findings =
-        matches.findings.iter().filter(|finding| wanted.keeps(finding)).map(convert::finding);
-    let suppressed = matches.suppressed.iter().filter(|found| wanted.keeps(&found.finding));
+        matches.findings.iter().filter(|finding| criteria.matches(finding)).map(convert::finding);
+    let suppressed = matches.suppressed.iter().filter(|found| criteria.matches(&found.finding));
     let problems = || matches.problems.iter().chain(&inventory.sbom.problems);
     api::ImageFindings {
         image_digest: inventory.image.digest,
@@ -110,8 +111,6 @@ fn image_findings(inventory: &Inventory, matches: &Matches, wanted: &Filter) -> 
         suppressed: suppressed.map(convert::suppressed).collect(),
         coverage: matches.coverage.iter().map(convert::coverage).collect(),
         problems: problems().map(convert::problem).collect(),
-        not_checked: convert::not_checked(&kedge_artifact::not_checked::not_checked(
-            &matches.gaps(&inventory.sbom),
-        )),
+        not_checked: convert::not_checked(&not_checked(&matches.gaps(&inventory.sbom))),
     }
 }
