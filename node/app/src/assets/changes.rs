@@ -1,43 +1,20 @@
-//! What is different between two images: packages and findings.
+//! Differences in packages and findings between two images.
 
-pub(crate) mod kedge;
-
-use crate::Context;
 use crate::error::AppError;
 use crate::findings::vulnerabilities;
+use crate::handler::Handlers;
 use crate::identity::Identity;
-use kedge_artifact::digest::Digest;
+use crate::{Context, blocking};
+use kedge_api::kedge::changes::{
+    FindingChange, GetImageChanges, ImageChanges, ImageChangesQuery, Operations, PackageChange,
+};
 use kedge_artifact::finding::{Finding, Matches};
 use kedge_artifact::package::PackageKind;
 use kedge_artifact::sbom::Sbom;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A package that is not the same in both images.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct PackageChange {
-    /// Its kind.
-    pub kind: PackageKind,
-    /// Its name.
-    pub name: String,
-    /// Versions that only the earlier image has.
-    pub before: Vec<String>,
-    /// Versions that only the later image has.
-    pub after: Vec<String>,
-}
-
-/// What is different in one image from another.
-#[derive(Debug, Clone)]
-pub(crate) struct Changes {
-    /// The image.
-    pub image: Digest,
-    /// What it is compared with.
-    pub from: Digest,
-    /// Packages by kind and name.
-    pub packages: Vec<PackageChange>,
-    /// Findings that only the image has.
-    pub new: Vec<Finding>,
-    /// Findings that only the other one has.
-    pub gone: Vec<Finding>,
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new().add(get_image_changes)
 }
 
 type Versions<'a> = BTreeMap<(PackageKind, &'a str), BTreeSet<&'a str>>;
@@ -51,56 +28,81 @@ fn versions(sbom: &Sbom) -> Versions<'_> {
     all
 }
 
-fn packages(before: &Sbom, after: &Sbom) -> Vec<PackageChange> {
+/// Returns the packages whose versions differ, sorted by kind and name. Omits the versions that
+/// both SBOMs contain.
+fn package_changes(before: &Sbom, after: &Sbom) -> Vec<PackageChange> {
     let (before, after) = (versions(before), versions(after));
     let names: BTreeSet<_> = before.keys().chain(after.keys()).collect();
-    let none = BTreeSet::new();
+    let empty = BTreeSet::new();
     let changes = names.into_iter().filter_map(|key| {
-        let (old, new) = (before.get(key).unwrap_or(&none), after.get(key).unwrap_or(&none));
-        let only = |own: &BTreeSet<&str>, other: &BTreeSet<&str>| -> Vec<String> {
+        let (old, new) = (before.get(key).unwrap_or(&empty), after.get(key).unwrap_or(&empty));
+        let difference = |own: &BTreeSet<&str>, other: &BTreeSet<&str>| -> Vec<String> {
             own.difference(other).map(|version| (*version).to_owned()).collect()
         };
         let (kind, name) = *key;
-        let (before, after) = (only(old, new), only(new, old));
-        let is_changed = !before.is_empty() || !after.is_empty();
-        is_changed.then(|| PackageChange { kind, name: name.to_owned(), before, after })
+        let (from, to) = (difference(old, new), difference(new, old));
+        let change = match (from.is_empty(), to.is_empty()) {
+            (true, true) => return None,
+            (true, false) => "added",
+            (false, true) => "removed",
+            (false, false) => "changed",
+        };
+        Some(PackageChange {
+            change: change.to_owned(),
+            kind: kind.as_str().to_owned(),
+            name: name.to_owned(),
+            from,
+            to,
+        })
     });
     changes.collect()
 }
 
-/// The findings of one image that the other has in no version of their package.
-fn only(own: &Matches, other: &Matches) -> Vec<Finding> {
+/// Returns the findings in `own` that `other` does not have for any version of the same package.
+fn exclusive_findings(own: &Matches, other: &Matches) -> Vec<Finding> {
     fn key(finding: &Finding) -> (PackageKind, &str, &str) {
         (finding.package_kind, &finding.package_name, &finding.vulnerability)
     }
-    let known: BTreeSet<_> = other.findings.iter().map(key).collect();
-    let (mut told, mut only) = (BTreeSet::new(), Vec::new());
+    let other_keys: BTreeSet<_> = other.findings.iter().map(key).collect();
+    let (mut seen, mut exclusive) = (BTreeSet::new(), Vec::new());
     for finding in &own.findings {
-        if !known.contains(&key(finding)) && told.insert(key(finding)) {
-            only.push(finding.clone());
+        if !other_keys.contains(&key(finding)) && seen.insert(key(finding)) {
+            exclusive.push(finding.clone());
         }
     }
-    only
+    exclusive
 }
 
-/// What is different in an image from another of the account.
-///
-/// # Errors
-/// 403, 404 when one of them does not exist or is not analysed.
-pub(crate) async fn image_changes(
+fn finding_change(finding: Finding) -> FindingChange {
+    FindingChange {
+        vulnerability: finding.vulnerability,
+        severity: finding.severity.as_str().to_owned(),
+        known_exploited: finding.kev.is_some(),
+        package: finding.package_name,
+        version: finding.package_version,
+        fix: finding.fix.versions,
+    }
+}
+
+async fn get_image_changes(
     cx: &Context,
     caller: &Identity,
-    digest: &str,
-    from: &str,
-) -> Result<Changes, AppError> {
-    let (before, old) = vulnerabilities::findings(cx, caller, from).await?;
-    let (after, new) = vulnerabilities::findings(cx, caller, digest).await?;
-    crate::blocking(move || Changes {
-        image: after.image.digest,
-        from: before.image.digest,
-        packages: packages(&before.sbom, &after.sbom),
-        new: only(&new, &old),
-        gone: only(&old, &new),
+    GetImageChanges { image_digest: digest, query }: GetImageChanges,
+) -> Result<ImageChanges, AppError> {
+    let ImageChangesQuery { from } = query;
+    let (before, old) = vulnerabilities::findings(cx, caller, &from).await?;
+    let (after, new) = vulnerabilities::findings(cx, caller, &digest).await?;
+    let (image_digest, from) = (after.image.digest, before.image.digest);
+    let (packages, added, removed) = blocking(move || {
+        let packages = package_changes(&before.sbom, &after.sbom);
+        (packages, exclusive_findings(&new, &old), exclusive_findings(&old, &new))
     })
-    .await
+    .await?;
+    Ok(ImageChanges {
+        image_digest,
+        from: from.to_string(),
+        packages,
+        new_findings: added.into_iter().map(finding_change).collect(),
+        gone_findings: removed.into_iter().map(finding_change).collect(),
+    })
 }

@@ -1,43 +1,26 @@
-//! Packages of all images of an account.
-
-pub(crate) mod kedge;
+//! Package search across all images of an account.
 
 use crate::Context;
 use crate::assets::content::type_word;
 use crate::cursor;
 use crate::error::AppError;
+use crate::findings::search::anchore::looked_at;
+use crate::handler::Handlers;
 use crate::identity::Identity;
 use crate::limits::{SEARCH_PAGE_DEFAULT, SEARCH_PAGE_MAX};
-use kedge_actors::estate::{PackageFilter, Page};
+use kedge_actors::estate::{DistinctPackage, PackageFilter};
+use kedge_api::kedge::packages::{
+    Operations, PackageInImages, PackageList, SearchPackages, SearchPackagesQuery,
+};
 use kedge_artifact::package::PackageKind;
 use kedge_model::permission::Permission;
 
-pub(crate) use kedge_actors::estate::{DistinctPackage, IndexCoverage};
-
-/// Which packages.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct PackageSearch {
-    /// `NAME` or `NAME@RANGE`.
-    pub package: Option<String>,
-    /// The contract's word for a type, or the kind's own.
-    pub kind: Option<String>,
-    /// Licence.
-    pub licence: Option<String>,
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new().add(search_packages)
 }
 
-/// A page of packages.
-#[derive(Debug)]
-pub(crate) struct PackagePage {
-    /// The packages, by name, type and version.
-    pub packages: Vec<DistinctPackage>,
-    /// What to pass as `after` for the next page.
-    pub next: Option<String>,
-    /// How many images were looked at.
-    pub indexed: IndexCoverage,
-}
-
-/// Takes `NAME@RANGE` apart. The `@` of `@scope/name` belongs to the name.
-fn name_and_range(text: &str) -> (&str, Option<&str>) {
+/// Splits `NAME@RANGE`. The leading `@` of `@scope/name` is part of the name.
+fn split_name_and_range(text: &str) -> (&str, Option<&str>) {
     let text = text.trim();
     let at = text.char_indices().skip(1).find(|(_, c)| *c == '@').map(|(at, _)| at);
     match at {
@@ -46,55 +29,68 @@ fn name_and_range(text: &str) -> (&str, Option<&str>) {
     }
 }
 
-impl PackageSearch {
-    pub(crate) fn read(&self) -> Result<PackageFilter, AppError> {
-        let (name, range) = self.package.as_deref().map_or(("", None), name_and_range);
-        if self.package.is_some() && (name.is_empty() || range == Some("")) {
-            return Err(AppError::invalid(
-                "package must be NAME or NAME@RANGE, like 'log4j-core@<2.17.1'",
-            ));
-        }
-        let is_kind = |kind: &PackageKind| {
-            let word = self.kind.as_deref().unwrap_or_default();
-            word == type_word(*kind) || word.eq_ignore_ascii_case(kind.as_str())
-        };
-        let kinds: Vec<PackageKind> = PackageKind::ALL.into_iter().filter(is_kind).collect();
-        if let Some(word) = &self.kind
-            && kinds.is_empty()
-        {
-            return Err(AppError::invalid(format!("unknown package type '{word}'")));
-        }
-        Ok(PackageFilter {
-            name: Some(name.to_owned()).filter(|name| !name.is_empty()),
-            range: range.map(str::to_owned),
-            kinds,
-            license: self.licence.clone(),
-        })
+/// Parses the package conditions of a search. `package` is `NAME` or `NAME@RANGE`. `package_type`
+/// is a package type of the Anchore API or the name of a `PackageKind`.
+pub(super) fn parse_package_filter(
+    package: Option<&str>,
+    package_type: Option<&str>,
+    license: Option<String>,
+) -> Result<PackageFilter, AppError> {
+    let (name, range) = package.map_or(("", None), split_name_and_range);
+    if package.is_some() && (name.is_empty() || range == Some("")) {
+        return Err(AppError::invalid(
+            "package must be NAME or NAME@RANGE, like 'log4j-core@<2.17.1'",
+        ));
+    }
+    let is_kind = |kind: &PackageKind| {
+        let type_name = package_type.unwrap_or_default();
+        type_name == type_word(*kind) || type_name.eq_ignore_ascii_case(kind.as_str())
+    };
+    let kinds: Vec<PackageKind> = PackageKind::ALL.into_iter().filter(is_kind).collect();
+    if let Some(type_name) = package_type
+        && kinds.is_empty()
+    {
+        return Err(AppError::invalid(format!("unknown package type '{type_name}'")));
+    }
+    Ok(PackageFilter {
+        name: Some(name.to_owned()).filter(|name| !name.is_empty()),
+        range: range.map(str::to_owned),
+        kinds,
+        license,
+    })
+}
+
+/// Returns the page size. A missing or zero limit selects the default.
+pub(super) fn page_limit(requested: Option<usize>) -> usize {
+    requested.filter(|limit| *limit > 0).unwrap_or(SEARCH_PAGE_DEFAULT).min(SEARCH_PAGE_MAX)
+}
+
+fn package_in_images(found: DistinctPackage) -> PackageInImages {
+    PackageInImages {
+        name: found.name,
+        version: found.version,
+        kind: type_word(found.kind).to_owned(),
+        licenses: found.licenses,
+        image_count: found.image_count,
     }
 }
 
-/// How many items a page has.
-pub(crate) fn page_limit(asked: Option<usize>) -> usize {
-    asked.filter(|limit| *limit > 0).unwrap_or(SEARCH_PAGE_DEFAULT).min(SEARCH_PAGE_MAX)
-}
-
-/// Packages of the account's images, each with the number of images that have it.
-///
-/// # Errors
-/// 400 for what cannot be read, 403.
-pub(crate) async fn search_packages(
+async fn search_packages(
     cx: &Context,
     caller: &Identity,
-    search: &PackageSearch,
-    (after, limit): (Option<&str>, Option<usize>),
-) -> Result<PackagePage, AppError> {
+    SearchPackages { query }: SearchPackages,
+) -> Result<PackageList, AppError> {
+    let SearchPackagesQuery { package, kind, license, limit, after } = query;
     cx.allow(caller, Permission::ListImages)?;
-    let filter = search.read()?;
-    let after = after.map(cursor::read).transpose()?;
+    let filter = parse_package_filter(package.as_deref(), kind.as_deref(), license)?;
+    let after = after.as_deref().map(cursor::read).transpose()?;
     let estate = cx.system().estate();
-    let found = estate.packages(&caller.account, filter, after, page_limit(limit)).await?;
-    let Page { items: packages, next, indexed } = found;
-    Ok(PackagePage { packages, next: next.as_ref().map(cursor::write), indexed })
+    let page = estate.packages(&caller.account, filter, after, page_limit(limit)).await?;
+    Ok(PackageList {
+        packages: page.items.into_iter().map(package_in_images).collect(),
+        next: page.next.as_ref().map(cursor::write),
+        looked_at: looked_at(page.indexed),
+    })
 }
 
 #[cfg(test)]
@@ -102,24 +98,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_range_follows_the_name() {
-        assert_eq!(name_and_range("log4j-core@<2.17.1"), ("log4j-core", Some("<2.17.1")));
-        assert_eq!(name_and_range("@babel/traverse"), ("@babel/traverse", None));
-        assert_eq!(name_and_range("@babel/traverse@>=7, <8"), ("@babel/traverse", Some(">=7, <8")));
-        assert_eq!(name_and_range("openssl @ 3.0.9"), ("openssl", Some("3.0.9")));
-        assert_eq!(name_and_range(""), ("", None));
-        assert_eq!(name_and_range("é@1"), ("é", Some("1")));
+    fn splits_name_and_range() {
+        assert_eq!(split_name_and_range("log4j-core@<2.17.1"), ("log4j-core", Some("<2.17.1")));
+        assert_eq!(split_name_and_range("@babel/traverse"), ("@babel/traverse", None));
+        assert_eq!(
+            split_name_and_range("@babel/traverse@>=7, <8"),
+            ("@babel/traverse", Some(">=7, <8"))
+        );
+        assert_eq!(split_name_and_range("openssl @ 3.0.9"), ("openssl", Some("3.0.9")));
+        assert_eq!(split_name_and_range(""), ("", None));
+        assert_eq!(split_name_and_range("é@1"), ("é", Some("1")));
     }
 
     #[test]
-    fn what_names_nothing_is_refused() {
-        let read = |package: &str, kind: Option<&str>| {
-            let (package, kind) = (Some(package.to_owned()), kind.map(str::to_owned));
-            PackageSearch { package, kind, licence: None }.read()
-        };
-        assert!(read("a", Some("npm")).is_ok());
+    fn rejects_invalid_packages_and_types() {
+        let parse = |package, kind| parse_package_filter(Some(package), kind, None);
+        assert!(parse("a", Some("npm")).is_ok());
         for (package, kind) in [("", None), ("a@", None), ("a", Some("cheese"))] {
-            assert!(read(package, kind).is_err(), "{package} {kind:?}");
+            assert!(parse(package, kind).is_err(), "{package} {kind:?}");
         }
     }
 }

@@ -1,11 +1,10 @@
-//! SBOM documents of analysed images.
+//! SBOM documents of analyzed images.
 
-use crate::Context;
 use crate::assets::images;
 use crate::error::AppError;
-use crate::findings::vulnerabilities;
-use crate::findings::vulnerabilities::Selection;
+use crate::findings::vulnerabilities::{self, Selection};
 use crate::identity::Identity;
+use crate::{Context, blocking};
 use kedge_artifact::time::Timestamp;
 use kedge_model::image::Image;
 use kedge_model::permission::Permission;
@@ -13,10 +12,9 @@ use kedge_sbom::{DocumentInfo, Format, findings_to_json, findings_to_xml, write}
 
 pub(crate) use kedge_sbom::FindingDetails;
 
-/// The formats in which an SBOM is answered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SbomFormat {
-    /// Our own: the very bytes that were stored.
+    /// kedge's own format. An image's SBOM is returned exactly as stored.
     Native,
     /// CycloneDX 1.6 JSON.
     CycloneDx,
@@ -24,24 +22,20 @@ pub(crate) enum SbomFormat {
     Spdx,
 }
 
-/// The name by which a document calls the image.
-fn name(image: &Image) -> String {
+fn document_name(image: &Image) -> String {
     match image.tags.first() {
-        Some(seen) => seen.full_tag(),
+        Some(tag) => tag.full_tag(),
         None => image.digest.to_string(),
     }
 }
 
-/// `created` of the image configuration.
-fn created(config: &[u8]) -> Option<Timestamp> {
+/// Returns the `creation_time` time of an image configuration.
+fn creation_time(config: &[u8]) -> Option<Timestamp> {
     let config: serde_json::Value = serde_json::from_slice(config).ok()?;
     config.get("created")?.as_str()?.parse().ok()
 }
 
-/// The SBOM of an image as a JSON document.
-///
-/// # Errors
-/// 403, 404 when the image does not exist or is not analysed.
+/// Returns the SBOM of an analyzed image as JSON.
 pub(crate) async fn sbom_document(
     cx: &Context,
     caller: &Identity,
@@ -56,39 +50,36 @@ pub(crate) async fn sbom_document(
     };
     let sbom = cx.system().results().sbom(&image).await?;
     let info = document_info(cx, &image).await?;
-    // Tens of thousands of packages take a while to write.
-    crate::blocking(move || write(&sbom, format, &info)).await
+    // Serializing tens of thousands of packages is CPU-intensive.
+    blocking(move || write(&sbom, format, &info)).await
 }
 
-/// Name, time and number of the documents of an image.
+/// Returns the name, creation time and serial number for an image's documents.
 async fn document_info(cx: &Context, image: &Image) -> Result<DocumentInfo, AppError> {
     let stored = cx.system().results().sbom_bytes(image).await?;
     let config = cx.system().results().config_bytes(image).await?;
-    let name = name(image);
-    crate::blocking(move || DocumentInfo::of_stored(&stored, name, created(&config))).await
+    let name = document_name(image);
+    blocking(move || DocumentInfo::of_stored(&stored, name, creation_time(&config))).await
 }
 
-/// The SBOM of an image with its vulnerabilities, in CycloneDX: JSON, or XML.
-///
-/// # Errors
-/// 403, 404 when the image does not exist or is not analysed.
+/// Returns the SBOM of an analyzed image with its vulnerabilities, as CycloneDX JSON or XML.
 pub(crate) async fn vulnerability_document(
     cx: &Context,
     caller: &Identity,
     digest: &str,
     selection: &Selection,
-    told: FindingDetails,
+    details: FindingDetails,
     is_xml: bool,
 ) -> Result<Vec<u8>, AppError> {
     let report = vulnerabilities::vulnerabilities(cx, caller, digest, selection).await?;
     let sbom = cx.system().results().sbom(&report.image).await?;
     let info = document_info(cx, &report.image).await?;
-    crate::blocking(move || {
+    blocking(move || {
         let all = &report.matches.findings;
         let findings: Vec<_> = report.chosen.iter().map(|chosen| &all[chosen.index]).collect();
         match is_xml {
-            true => findings_to_xml(&sbom, &info, &findings, told),
-            false => findings_to_json(&sbom, &info, &findings, told),
+            true => findings_to_xml(&sbom, &info, &findings, details),
+            false => findings_to_json(&sbom, &info, &findings, details),
         }
     })
     .await
@@ -99,10 +90,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn creation_times() {
-        assert_eq!(created(br#"{"created":"1970-01-01T00:00:01Z"}"#), Some(Timestamp(1000)));
+    fn parses_creation_times() {
+        assert_eq!(creation_time(br#"{"created":"1970-01-01T00:00:01Z"}"#), Some(Timestamp(1000)));
         for bad in [&b"{}"[..], b"x", br#"{"created":7}"#, br#"{"created":"soon"}"#] {
-            assert_eq!(created(bad), None);
+            assert_eq!(creation_time(bad), None);
         }
     }
 }

@@ -1,14 +1,12 @@
-//! What is inside an image: packages, files, metadata, SBOM documents.
+//! Packages, files, metadata and SBOM documents of an image in the Anchore API.
 
-use crate::Context;
-use crate::assets::content;
-use crate::assets::content::{Metadata, kinds_of, type_word};
-use crate::assets::images;
-use crate::assets::sboms;
-use crate::assets::sboms::SbomFormat;
+use super::{inventory, load_extras, package_kinds, type_word};
+use crate::assets::images::{self, analyzed_image};
+use crate::assets::sboms::{self, SbomFormat};
 use crate::error::AppError;
 use crate::handler::{Handlers, JSON, Response, Serialized, large, unknown};
 use crate::identity::Identity;
+use crate::{Context, blocking};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kedge_api::anchore::content::{
@@ -21,9 +19,10 @@ use kedge_api::anchore::content::{
     LicenseReviewResponse, LicenseSource, ListImageContent, ListImageMetadata, METADATA_TYPES,
     MalwareFinding, MalwareScan, MetadataResponse, Operations, PackageContent,
 };
-use kedge_artifact::extras::MalwareOutcome;
+use kedge_artifact::extras::{self, MalwareOutcome};
 use kedge_artifact::image::{FileEntry, FileKind};
 use kedge_artifact::package::{Package, PackageDetails, PackageKind};
+use kedge_model::permission::Permission;
 use serde_json::json;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
@@ -42,14 +41,14 @@ pub(crate) fn handlers() -> Handlers<Operations> {
         .add(get_image_sbom_spdx_json)
 }
 
-/// What the contract's reports say where a package's data does not.
+/// The Anchore API's placeholder for a missing package attribute.
 const NOT_AVAILABLE: &str = "N/A";
 
 fn or_not_available(text: &str) -> String {
     if text.is_empty() { NOT_AVAILABLE.to_owned() } else { text.to_owned() }
 }
 
-fn path(package: &Package) -> String {
+fn first_location(package: &Package) -> String {
     package.locations.first().map(|location| location.path.clone()).unwrap_or_default()
 }
 
@@ -84,11 +83,11 @@ async fn get_image_content_summary(
     caller: &Identity,
     GetImageContentSummary { image_digest: digest }: GetImageContentSummary,
 ) -> Result<ImageContentSummary, AppError> {
-    let image = content::image_with_content(cx, caller, &digest).await?;
+    let image = analyzed_image(cx, caller, &digest, Permission::GetImage).await?;
     let result = image.result.as_ref();
     let count = |content_type: &str| -> u64 {
         let Some(result) = result else { return 0 };
-        match kinds_of(content_type) {
+        match package_kinds(content_type) {
             Some(kinds) => {
                 let counts = result.package_counts.iter();
                 counts.filter(|(kind, _)| kinds.contains(kind)).map(|(_, n)| u64::from(*n)).sum()
@@ -108,7 +107,7 @@ async fn get_image_content_summary(
     Ok(ImageContentSummary { items: items.collect() })
 }
 
-fn file(entry: FileEntry) -> FilesContent {
+fn file_content(entry: FileEntry) -> FilesContent {
     let kind = match entry.kind {
         FileKind::File => "file",
         FileKind::Directory => "dir",
@@ -133,25 +132,26 @@ async fn get_image_content_by_type_files(
     caller: &Identity,
     GetImageContentByTypeFiles { image_digest: digest }: GetImageContentByTypeFiles,
 ) -> Result<Serialized<ContentFilesResponse>, AppError> {
-    let (digest, files) = content::files(cx, caller, &digest).await?;
+    let image = analyzed_image(cx, caller, &digest, Permission::GetImage).await?;
+    let files = cx.system().results().contents(&image).await?.files;
     let response = move || ContentFilesResponse {
-        image_digest: digest,
+        image_digest: image.digest,
         content_type: "files".to_owned(),
-        content: files.into_iter().map(file).collect(),
+        content: files.into_iter().map(file_content).collect(),
     };
     large(move || Ok(response())).await
 }
 
-fn java(package: &Package) -> JavaPackageContent {
+fn java_content(package: &Package) -> JavaPackageContent {
     let (mut implementation, mut specification, mut maven) = ("", "", "");
-    let mut maker = package.origin.as_deref().unwrap_or_default();
+    let mut origin = package.origin.as_deref().unwrap_or_default();
     if let PackageDetails::Java { group, implementation_version, specification_version, .. } =
         &package.details
     {
         implementation = implementation_version;
         specification = specification_version;
         if let Some(group) = group {
-            (maven, maker) = (&package.version, group);
+            (maven, origin) = (&package.version, group);
         }
     }
     JavaPackageContent {
@@ -160,9 +160,9 @@ fn java(package: &Package) -> JavaPackageContent {
         implementation_version: or_not_available(implementation),
         specification_version: or_not_available(specification),
         maven_version: or_not_available(maven),
-        location: path(package),
+        location: first_location(package),
         kind: "java-jar".to_owned(),
-        origin: or_not_available(maker),
+        origin: or_not_available(origin),
         licenses: package.licenses.clone(),
         cpes: Vec::new(),
         purl: package.purl.clone(),
@@ -174,13 +174,16 @@ async fn get_image_content_by_type_java_package(
     caller: &Identity,
     GetImageContentByTypeJavaPackage { image_digest: digest }: GetImageContentByTypeJavaPackage,
 ) -> Result<Serialized<ContentJavaPackageResponse>, AppError> {
-    let inventory = content::inventory(cx, caller, &digest).await?;
+    let inventory = inventory(cx, caller, &digest).await?;
     let response = move || {
         let packages = inventory.sbom.packages.iter();
         ContentJavaPackageResponse {
             image_digest: inventory.image.digest,
             content_type: "java".to_owned(),
-            content: packages.filter(|found| found.kind == PackageKind::Java).map(java).collect(),
+            content: packages
+                .filter(|found| found.kind == PackageKind::Java)
+                .map(java_content)
+                .collect(),
         }
     };
     large(move || Ok(response())).await
@@ -191,7 +194,7 @@ async fn get_image_content_by_type_license(
     caller: &Identity,
     GetImageContentByTypeLicense { image_digest: digest }: GetImageContentByTypeLicense,
 ) -> Result<Serialized<LicenseReviewResponse>, AppError> {
-    let inventory = content::inventory(cx, caller, &digest).await?;
+    let inventory = inventory(cx, caller, &digest).await?;
     large(move || Ok(license_review(&inventory.sbom.packages))).await
 }
 
@@ -214,12 +217,12 @@ fn license_review(packages: &[Package]) -> LicenseReviewResponse {
     LicenseReviewResponse { items: packages.iter().map(item).collect() }
 }
 
-pub(crate) fn package(found: &Package) -> PackageContent {
-    // The only member is the ecosystem's own facts, under the ecosystem's name; a package without
-    // such facts is written as a plain word.
-    let facts = serde_json::to_value(&found.details).ok();
-    let metadata = facts.and_then(|value| {
-        value.as_object()?.iter().next().map(|(name, facts)| (name.clone(), facts.clone()))
+pub(crate) fn package_content(found: &Package) -> PackageContent {
+    // The details serialize as an object with one member, which is named after the ecosystem. For
+    // a package without details, they serialize as a string.
+    let details = serde_json::to_value(&found.details).ok();
+    let metadata = details.and_then(|value| {
+        value.as_object()?.iter().next().map(|(name, details)| (name.clone(), details.clone()))
     });
     let (metadata_type, metadata) = metadata.unzip();
     PackageContent {
@@ -229,7 +232,7 @@ pub(crate) fn package(found: &Package) -> PackageContent {
         kind: type_word(found.kind).to_owned(),
         origin: or_not_available(found.origin.as_deref().unwrap_or_default()),
         licenses: found.licenses.clone(),
-        location: path(found),
+        location: first_location(found),
         cpes: Vec::new(),
         metadata_type,
         metadata,
@@ -242,11 +245,13 @@ async fn get_image_content_by_type(
     caller: &Identity,
     GetImageContentByType { image_digest: digest, content_type }: GetImageContentByType,
 ) -> Result<Serialized<ContentPackageResponse>, AppError> {
-    let kinds = kinds_of(&content_type).ok_or_else(|| unknown("content type", CONTENT_TYPES))?;
-    let inventory = content::inventory(cx, caller, &digest).await?;
+    let kinds =
+        package_kinds(&content_type).ok_or_else(|| unknown("content type", CONTENT_TYPES))?;
+    let inventory = inventory(cx, caller, &digest).await?;
     let response = move || {
         let packages = inventory.sbom.packages.iter();
-        let content = packages.filter(|found| kinds.contains(&found.kind)).map(package).collect();
+        let content =
+            packages.filter(|found| kinds.contains(&found.kind)).map(package_content).collect();
         let image_digest = inventory.image.digest;
         ContentPackageResponse { image_digest, content_type, content }
     };
@@ -262,19 +267,61 @@ async fn list_image_metadata(
     Ok(METADATA_TYPES.iter().map(ToString::to_string).collect())
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum MetadataType {
+    /// The manifest, exactly as the registry returned it.
+    Manifest,
+    /// The `extract_history` of the image configuration, as a JSON array.
+    History,
+    /// The submitted Dockerfile, or one reconstructed from the history.
+    Dockerfile,
+}
+
+impl MetadataType {
+    fn parse(name: &str) -> Option<Self> {
+        match name {
+            "manifest" => Some(Self::Manifest),
+            "docker_history" => Some(Self::History),
+            "dockerfile" => Some(Self::Dockerfile),
+            _ => None,
+        }
+    }
+}
+
+fn extract_history(config: &[u8]) -> Result<Vec<u8>, AppError> {
+    let invalid =
+        |error: serde_json::Error| AppError::internal(format!("image configuration: {error}"));
+    let config: serde_json::Value = serde_json::from_slice(config).map_err(invalid)?;
+    let entries = config.get("history").filter(|history| history.is_array());
+    let empty = serde_json::Value::Array(Vec::new());
+    serde_json::to_vec(entries.unwrap_or(&empty)).map_err(invalid)
+}
+
 async fn get_image_metadata_by_type(
     cx: &Context,
     caller: &Identity,
     GetImageMetadataByType { image_digest: digest, metadata_type }: GetImageMetadataByType,
 ) -> Result<MetadataResponse, AppError> {
-    let what =
-        Metadata::parse(&metadata_type).ok_or_else(|| unknown("metadata type", METADATA_TYPES))?;
-    let (digest, bytes) = content::metadata(cx, caller, &digest, what).await?;
-    let image_digest = digest;
-    Ok(MetadataResponse { image_digest, metadata_type, metadata: STANDARD.encode(bytes) })
+    let kind = MetadataType::parse(&metadata_type)
+        .ok_or_else(|| unknown("metadata type", METADATA_TYPES))?;
+    let image = analyzed_image(cx, caller, &digest, Permission::GetImage).await?;
+    let results = cx.system().results();
+    let bytes = match kind {
+        MetadataType::Manifest => results.manifest_bytes(&image).await?,
+        MetadataType::History => {
+            let config = results.config_bytes(&image).await?;
+            blocking(move || extract_history(&config)).await??
+        }
+        MetadataType::Dockerfile => results.dockerfile(&image).await?.text.into_bytes(),
+    };
+    Ok(MetadataResponse {
+        image_digest: image.digest,
+        metadata_type,
+        metadata: STANDARD.encode(bytes),
+    })
 }
 
-async fn sbom(
+async fn sbom_response(
     cx: &Context,
     caller: &Identity,
     digest: &str,
@@ -289,7 +336,7 @@ async fn get_image_sbom_native_json(
     caller: &Identity,
     GetImageSbomNativeJson { image_digest: digest }: GetImageSbomNativeJson,
 ) -> Result<Response, AppError> {
-    sbom(cx, caller, &digest, SbomFormat::Native).await
+    sbom_response(cx, caller, &digest, SbomFormat::Native).await
 }
 
 async fn get_image_sbom_cyclonedx_json(
@@ -297,7 +344,7 @@ async fn get_image_sbom_cyclonedx_json(
     caller: &Identity,
     GetImageSbomCyclonedxJson { image_digest: digest }: GetImageSbomCyclonedxJson,
 ) -> Result<Response, AppError> {
-    sbom(cx, caller, &digest, SbomFormat::CycloneDx).await
+    sbom_response(cx, caller, &digest, SbomFormat::CycloneDx).await
 }
 
 async fn get_image_sbom_spdx_json(
@@ -305,17 +352,17 @@ async fn get_image_sbom_spdx_json(
     caller: &Identity,
     GetImageSbomSpdxJson { image_digest: digest }: GetImageSbomSpdxJson,
 ) -> Result<Response, AppError> {
-    sbom(cx, caller, &digest, SbomFormat::Spdx).await
+    sbom_response(cx, caller, &digest, SbomFormat::Spdx).await
 }
 
-/// Clients read an empty list as "not scanned".
+/// Returns the malware scans. Clients interpret an empty list as "not scanned".
 async fn get_image_content_by_type_malware(
     cx: &Context,
     caller: &Identity,
     GetImageContentByTypeMalware { image_digest: digest }: GetImageContentByTypeMalware,
 ) -> Result<ContentMalwareResponse, AppError> {
-    let (digest, extras) = content::extras(cx, caller, &digest).await?;
-    let finding = |found: kedge_artifact::extras::MalwareFinding| MalwareFinding {
+    let (digest, extras) = load_extras(cx, caller, &digest).await?;
+    let finding = |found: extras::MalwareFinding| MalwareFinding {
         path: found.path,
         signature: found.signature,
     };
@@ -335,4 +382,19 @@ async fn get_image_content_by_type_malware(
         content_type: "malware".to_owned(),
         content: scans.collect(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn extracts_history_from_a_configuration() {
+        assert_eq!(
+            extract_history(br#"{"history":[{"created_by":"a"}]}"#).unwrap(),
+            br#"[{"created_by":"a"}]"#
+        );
+        assert_eq!(extract_history(br#"{"history":{}}"#).unwrap(), b"[]");
+        assert_eq!(extract_history(b"not json").unwrap_err().to_string(), "internal error");
+    }
 }

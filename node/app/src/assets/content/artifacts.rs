@@ -1,7 +1,7 @@
-//! What an analysis finds beside packages.
+//! Secret search results, content search results and retrieved files in the Anchore API.
 
+use super::load_extras;
 use crate::Context;
-use crate::assets::content;
 use crate::error::AppError;
 use crate::handler::{Handlers, Serialized, large};
 use crate::identity::Identity;
@@ -11,7 +11,7 @@ use kedge_api::anchore::artifacts::{
     FileContentSearchResult, ListFileContentSearchResults, ListRetrievedFiles,
     ListSecretSearchResults, Operations, RegexContentMatch, RetrievedFile, SecretSearchResult,
 };
-use kedge_artifact::extras::Extras;
+use kedge_artifact::extras::{self, Extras};
 use std::collections::BTreeMap;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
@@ -21,16 +21,16 @@ pub(crate) fn handlers() -> Handlers<Operations> {
         .add(list_retrieved_files)
 }
 
-/// Lines by path and name.
+/// Line numbers by file path and pattern name.
 type Lines<'a> = BTreeMap<&'a str, BTreeMap<&'a str, Vec<u64>>>;
 
 fn matches(extras: &Extras, names: BTreeMap<&str, Vec<u64>>) -> Vec<RegexContentMatch> {
-    let of = |(name, mut lines): (&str, Vec<u64>)| {
+    let convert = |(name, mut lines): (&str, Vec<u64>)| {
         lines.sort_unstable();
         lines.dedup();
         RegexContentMatch { name: name.to_owned(), regex: extras.pattern(name).to_owned(), lines }
     };
-    names.into_iter().map(of).collect()
+    names.into_iter().map(convert).collect()
 }
 
 fn secrets_by_file(extras: &Extras) -> Vec<SecretSearchResult> {
@@ -39,11 +39,11 @@ fn secrets_by_file(extras: &Extras) -> Vec<SecretSearchResult> {
         let names = lines.entry(&found.path).or_default();
         names.entry(&found.rule).or_default().push(found.line);
     }
-    let of = |(path, names): (&str, BTreeMap<&str, Vec<u64>>)| SecretSearchResult {
+    let convert = |(path, names): (&str, BTreeMap<&str, Vec<u64>>)| SecretSearchResult {
         path: path.to_owned(),
         matches: matches(extras, names),
     };
-    lines.into_iter().map(of).collect()
+    lines.into_iter().map(convert).collect()
 }
 
 fn content_by_file(extras: &Extras) -> Vec<FileContentSearchResult> {
@@ -52,11 +52,11 @@ fn content_by_file(extras: &Extras) -> Vec<FileContentSearchResult> {
         let names = lines.entry(&found.path).or_default();
         names.entry(&found.name).or_default().extend(&found.lines);
     }
-    let of = |(path, names): (&str, BTreeMap<&str, Vec<u64>>)| FileContentSearchResult {
+    let convert = |(path, names): (&str, BTreeMap<&str, Vec<u64>>)| FileContentSearchResult {
         path: path.to_owned(),
         matches: matches(extras, names),
     };
-    lines.into_iter().map(of).collect()
+    lines.into_iter().map(convert).collect()
 }
 
 async fn list_secret_search_results(
@@ -64,7 +64,7 @@ async fn list_secret_search_results(
     caller: &Identity,
     ListSecretSearchResults { image_digest: digest }: ListSecretSearchResults,
 ) -> Result<Serialized<Vec<SecretSearchResult>>, AppError> {
-    let (_, extras) = content::extras(cx, caller, &digest).await?;
+    let (_, extras) = load_extras(cx, caller, &digest).await?;
     large(move || Ok(secrets_by_file(&extras))).await
 }
 
@@ -73,7 +73,7 @@ async fn list_file_content_search_results(
     caller: &Identity,
     ListFileContentSearchResults { image_digest: digest }: ListFileContentSearchResults,
 ) -> Result<Serialized<Vec<FileContentSearchResult>>, AppError> {
-    let (_, extras) = content::extras(cx, caller, &digest).await?;
+    let (_, extras) = load_extras(cx, caller, &digest).await?;
     large(move || Ok(content_by_file(&extras))).await
 }
 
@@ -82,10 +82,10 @@ async fn list_retrieved_files(
     caller: &Identity,
     ListRetrievedFiles { image_digest: digest }: ListRetrievedFiles,
 ) -> Result<Serialized<Vec<RetrievedFile>>, AppError> {
-    let (_, extras) = content::extras(cx, caller, &digest).await?;
-    let of = |file: &kedge_artifact::extras::RetrievedFile| RetrievedFile {
+    let (_, extras) = load_extras(cx, caller, &digest).await?;
+    let convert = |file: &extras::RetrievedFile| RetrievedFile {
         path: file.path.clone(),
         b64_content: STANDARD.encode(&file.content),
     };
-    large(move || Ok(extras.retrieved.iter().map(of).collect::<Vec<_>>())).await
+    large(move || Ok(extras.retrieved.iter().map(convert).collect::<Vec<_>>())).await
 }

@@ -1,7 +1,7 @@
-//! How far each analyzer came, and what it found.
+//! The status and results of an image's analyzers.
 
+use super::load_extras;
 use crate::Context;
-use crate::assets::content;
 use crate::error::AppError;
 use crate::handler::{Handlers, Serialized, large};
 use crate::identity::Identity;
@@ -21,7 +21,7 @@ async fn get_image_analyzers(
     caller: &Identity,
     GetImageAnalyzers { image_digest: digest }: GetImageAnalyzers,
 ) -> Result<Serialized<ImageAnalyzers>, AppError> {
-    let (digest, extras) = content::extras(cx, caller, &digest).await?;
+    let (digest, extras) = load_extras(cx, caller, &digest).await?;
     large(move || Ok(report(digest, extras))).await
 }
 

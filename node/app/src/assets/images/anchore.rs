@@ -1,33 +1,38 @@
-//! Images: submission, listing, deletion.
+//! Image operations of the Anchore API.
 
+use super::filter::ImageFilter;
+use super::submission::{Source, Submission};
+use super::{ImageView, existing_image, image_not_found, pinned_image};
 use crate::Context;
-use crate::assets::archives;
-use crate::assets::images;
-use crate::assets::images::ancestors;
-use crate::assets::images::submission;
-use crate::assets::images::{
-    Ancestor, AncestorBasis, Deletion, DeletionOutcome, ImageFilter, ImageView, NewImage, Source,
-    gap_count, is_imported, is_outdated,
-};
-use crate::assets::imports;
-use crate::assets::imports::anchore::{named, new_image};
+use crate::assets::imports::anchore::part_digests;
+use crate::assets::imports::{self, NewImage};
+use crate::assets::{archives, images, subscriptions};
 use crate::error::AppError;
 use crate::findings::vulnerabilities;
 use crate::handler::{Handlers, Serialized, large};
 use crate::identity::Identity;
+use crate::limits::DELETE_IMAGES_MAX;
+use kedge_actors::images::ancestors::{Ancestor, AncestorBasis};
+use kedge_actors::images::results::gap_count;
+use kedge_actors::images::version::{is_imported, is_outdated};
 use kedge_api::anchore::ancestors::{ImageAncestor, ImageAncestorBasis};
 use kedge_api::anchore::images::{
     AddImage, AddImageQuery, AnalysisArchiveSource, AnalysisCompleteness, AnalysisStatus,
     AnchoreImage, AnchoreImageList, DeleteImage, DeleteImageQuery, DeleteImageResponse,
     DeleteImagesAsync, DeleteImagesQuery, DeleteStatus, DockerfileMode, GetImage,
     GetImageAncestors, ImageAnalysisRequest, ImageContent, ImageContentMetadata, ImageDetail,
-    ImageSource, ImageStatus, ImageStatusFilter, ListImages, ListImagesQuery, Operations,
-    RegistryDigestSource, RegistryTagSource,
+    ImageSource, ImageStatus, ListImages, Operations, RegistryDigestSource, RegistryTagSource,
 };
 use kedge_api::anchore::imports::ImageImportManifest;
 use kedge_api::kedge::findings::convert::not_checked;
+use kedge_artifact::digest::Digest;
+use kedge_model::command::Command;
 use kedge_model::image::{AnalysisResult, AnalysisState, Image, ImageTag};
 use kedge_model::limits::IMAGE_TAGS_MAX;
+use kedge_model::permission::Permission;
+use kedge_model::rejection::RejectionCode;
+use kedge_state::row::StateError;
+use kedge_state::{image, listing};
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new()
@@ -64,7 +69,7 @@ fn completeness(result: &AnalysisResult) -> AnalysisCompleteness {
     }
 }
 
-fn content(image: &Image) -> Option<ImageContent> {
+fn image_content(image: &Image) -> Option<ImageContent> {
     let result = image.result.as_ref()?;
     let text = |text: &str| Some(text.to_owned()).filter(|text| !text.is_empty());
     let mode = match image.dockerfile {
@@ -84,18 +89,18 @@ fn content(image: &Image) -> Option<ImageContent> {
     })
 }
 
-fn detail(image: &Image, seen: &ImageTag, dockerfile: Option<&String>) -> ImageDetail {
+fn image_detail(image: &Image, tag: &ImageTag, dockerfile: Option<&String>) -> ImageDetail {
     ImageDetail {
-        full_tag: seen.full_tag(),
-        full_digest: format!("{}/{}@{}", seen.registry, seen.repository, image.digest),
+        full_tag: tag.full_tag(),
+        full_digest: format!("{}/{}@{}", tag.registry, tag.repository, image.digest),
         account_name: image.account.0.clone(),
         image_id: image.image_id.map(|id| id.hex()).unwrap_or_default(),
-        registry: seen.registry.clone(),
-        repo: seen.repository.clone(),
-        tag: seen.tag.clone(),
+        registry: tag.registry.clone(),
+        repo: tag.repository.clone(),
+        tag: tag.tag.clone(),
         image_digest: image.digest,
         dockerfile: dockerfile.cloned(),
-        tag_detected_at: seen.detected_at,
+        tag_detected_at: tag.detected_at,
         created_at: image.created_at,
         last_updated: image.last_updated,
     }
@@ -103,10 +108,11 @@ fn detail(image: &Image, seen: &ImageTag, dockerfile: Option<&String>) -> ImageD
 
 pub(crate) fn anchore_image(view: ImageView) -> AnchoreImage {
     let image = &view.image;
-    // Up to half a megabyte: not once for each of thousands of tags.
+    // A Dockerfile can be half a megabyte, so it is not repeated for thousands of tags.
     let dockerfiles = std::iter::repeat_n(view.dockerfile.as_ref(), IMAGE_TAGS_MAX);
     let dockerfiles = dockerfiles.chain(std::iter::repeat(None));
-    let details = view.tags.iter().zip(dockerfiles).map(|(seen, text)| detail(image, seen, text));
+    let details =
+        view.tags.iter().zip(dockerfiles).map(|(tag, text)| image_detail(image, tag, text));
     let pulled = image.result.as_ref().filter(|result| !is_imported(result));
     AnchoreImage {
         image_digest: image.digest,
@@ -122,7 +128,7 @@ pub(crate) fn anchore_image(view: ImageView) -> AnchoreImage {
         kedge_not_checked: None,
         kedge_verdict: None,
         kedge_running: None,
-        image_content: content(image),
+        image_content: image_content(image),
         image_detail: details.collect(),
         kedge_more_tags: Some(view.more_tags).filter(|count| *count > 0),
         annotations: image.annotations.iter().cloned().collect(),
@@ -136,11 +142,11 @@ fn registry_source(
     image_type: Option<&str>,
     source: Option<ImageSource>,
 ) -> Result<(Source, Option<String>), AppError> {
-    let bad = |text: &str| AppError::Malformed(text.to_owned());
+    let malformed = |text: &str| AppError::Malformed(text.to_owned());
     if image_type.is_some_and(|kind| kind != "docker") {
-        return Err(bad("'image_type' must be docker"));
+        return Err(malformed("'image_type' must be docker"));
     }
-    match source.ok_or_else(|| bad("'source' is a required property"))? {
+    match source.ok_or_else(|| malformed("'source' is a required property"))? {
         ImageSource { tag: Some(tag), digest: None, archive: None, import: None } => {
             let RegistryTagSource { pull_string, dockerfile } = tag;
             Ok((Source::Tag { pull_string }, dockerfile))
@@ -152,36 +158,56 @@ fn registry_source(
             Ok((Source::Digest { pull_string, tag, created_at }, dockerfile))
         }
         ImageSource { tag: None, digest: None, archive: None, import: None } => {
-            Err(bad("'source' must have one of tag, digest, archive, import"))
+            Err(malformed("'source' must have one of tag, digest, archive, import"))
         }
-        ImageSource { .. } => Err(bad("only one of the properties of 'source' may be set")),
+        ImageSource { .. } => Err(malformed("only one of the properties of 'source' may be set")),
     }
 }
 
+/// Lists images, newest first. Without `history`, lists only the current image of each tag.
 async fn list_images(
     cx: &Context,
     caller: &Identity,
     ListImages { query }: ListImages,
 ) -> Result<Serialized<AnchoreImageList>, AppError> {
-    let ListImagesQuery {
-        image_id,
-        history,
-        full_tag,
-        image_status,
-        analysis_status,
-        analyzed_since,
-    } = query;
-    let filter = ImageFilter {
-        image_id,
-        history: history.unwrap_or(false),
-        full_tag,
-        deleting: image_status == Some(ImageStatusFilter::Deleting),
-        analysis: analysis_status.map(analysis_state),
-        analyzed_since,
-    };
-    let views = images::list_images(cx, caller, &filter).await?;
-    let items = move || views.into_iter().map(anchore_image).collect();
-    large(move || Ok(AnchoreImageList { items: items() })).await
+    cx.allow(caller, Permission::ListImages)?;
+    let views = find_images(cx, caller, ImageFilter::parse(query)?).await?;
+    large(move || Ok(AnchoreImageList { items: views.into_iter().map(anchore_image).collect() }))
+        .await
+}
+
+async fn find_images(
+    cx: &Context,
+    caller: &Identity,
+    filter: ImageFilter,
+) -> Result<Vec<ImageView>, AppError> {
+    if let Some((registry, repository, digest)) = &filter.pinned {
+        let image =
+            pinned_image(cx, &caller.account, registry.clone(), repository.clone(), *digest)
+                .await?;
+        let is_in_repository =
+            |tag: &ImageTag| tag.registry == *registry && tag.repository == *repository;
+        let has_other_id = filter.listing.image_id.is_some_and(|id| image.image_id != Some(id));
+        if has_other_id || !image.tags.iter().any(is_in_repository) {
+            return Err(image_not_found());
+        }
+        return Ok(if filter.matches(&image) { vec![ImageView::whole(image)] } else { Vec::new() });
+    }
+    let account = caller.account.clone();
+    cx.read_blocking(move |handle| {
+        let is_lookup = filter.has_tag_or_id();
+        let mut listed = handle.read(|view| {
+            let matches = |image: &Image| is_lookup || filter.matches(image);
+            listing::select(view, &account, &filter.listing, matches)
+        })?;
+        if listed.is_empty() && is_lookup {
+            // Clients rely on the 404 to detect that they must submit the image.
+            return Err(AppError::not_found("image_not_found", "image data not found in DB"));
+        }
+        listed.retain(|listed| filter.matches(&listed.image));
+        Ok(listed.into_iter().map(ImageView::from).collect())
+    })
+    .await
 }
 
 async fn add_image(
@@ -210,25 +236,80 @@ async fn add_image(
             local_image_id: _,
             operation_uuid: id,
         } = import;
-        let new = new_image(digest, parent_digest.as_deref(), tags);
-        let new = crate::assets::imports::NewImage { annotations, force, ..new };
-        let sent = named(contents);
-        let view = imports::finish_image_import(cx, caller, id, &sent, &new).await?;
+        let non_empty = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
+        let new = NewImage {
+            digest: non_empty(digest),
+            parent_digest: parent_digest.as_ref().and_then(non_empty),
+            tags: tags.clone(),
+            annotations,
+            force,
+            platform: None,
+        };
+        let view =
+            imports::finish_image_import(cx, caller, id, &part_digests(contents), &new).await?;
         return Ok(anchore_image(view));
     }
     let (source, dockerfile) = registry_source(image_type.as_deref(), source)?;
-    let watches_tag = auto_subscribe.unwrap_or(false);
-    let new = NewImage { source, dockerfile, annotations, force, platforms, watches_tag };
-    Ok(anchore_image(submission::add_image(cx, caller, &new).await?))
+    cx.allow(caller, Permission::CreateImage)?;
+    let submission = Submission::parse(&source, dockerfile.as_deref(), annotations)?;
+    let image = submission.submit(cx, caller, &platforms, force).await?;
+    if auto_subscribe.unwrap_or(false) {
+        subscriptions::watch_tag(cx, caller, submission.tag_name()).await?;
+    }
+    Ok(anchore_image(submission.view(cx, image)?))
 }
 
-fn deletion(deletion: Deletion) -> DeleteImageResponse {
-    let (status, detail) = match deletion.outcome {
-        DeletionOutcome::NotFound => (DeleteStatus::NotFound, None),
-        DeletionOutcome::Deleting => (DeleteStatus::Deleting, None),
-        DeletionOutcome::Failed(reason) => (DeleteStatus::DeleteFailed, Some(reason)),
+/// Deletes images and all their data, one at a time. Returns one result for each digest.
+pub(crate) async fn delete_images(
+    cx: &Context,
+    caller: &Identity,
+    digests: &[String],
+    force: bool,
+) -> Result<Vec<DeleteImageResponse>, AppError> {
+    cx.allow(caller, Permission::DeleteImage)?;
+    if digests.len() > DELETE_IMAGES_MAX {
+        return Err(AppError::invalid(format!(
+            "too many images in one request (limit: {DELETE_IMAGES_MAX})"
+        )));
+    }
+    let mut deletions = Vec::with_capacity(digests.len());
+    for digest in digests {
+        deletions.push(delete_one(cx, caller, digest, force).await?);
+    }
+    Ok(deletions)
+}
+
+async fn delete_one(
+    cx: &Context,
+    caller: &Identity,
+    text: &str,
+    force: bool,
+) -> Result<DeleteImageResponse, AppError> {
+    let response =
+        |status, detail| DeleteImageResponse { image_digest: text.to_owned(), status, detail };
+    let Ok(digest) = text.parse::<Digest>() else {
+        return Ok(response(DeleteStatus::NotFound, None));
     };
-    DeleteImageResponse { image_digest: deletion.digest, status, detail }
+    let account = caller.account.clone();
+    let digest = cx.handle().read(|view| match image::get(view, &account, &digest)? {
+        Some(image) => Ok::<_, StateError>(image.digest),
+        // As in other operations, the configuration digest also identifies an image.
+        None => {
+            let found = image::by_id(view, &account, &digest)?.into_iter().next();
+            Ok(found.map_or(digest, |image| image.digest))
+        }
+    })?;
+    let command = Command::DeleteImage { account, digest, force };
+    match cx.propose(caller.caller(), command).await {
+        Ok(_) => Ok(response(DeleteStatus::Deleting, None)),
+        Err(AppError::Rejected(rejection)) if rejection.code == RejectionCode::ImageNotFound => {
+            Ok(response(DeleteStatus::NotFound, None))
+        }
+        Err(AppError::Rejected(rejection)) if rejection.code == RejectionCode::ImageBusy => {
+            Ok(response(DeleteStatus::DeleteFailed, Some(rejection.message)))
+        }
+        Err(error) => Err(error),
+    }
 }
 
 async fn delete_images_async(
@@ -237,9 +318,7 @@ async fn delete_images_async(
     DeleteImagesAsync { query }: DeleteImagesAsync,
 ) -> Result<Vec<DeleteImageResponse>, AppError> {
     let DeleteImagesQuery { image_digests, force } = query;
-    let force = force.unwrap_or(false);
-    let deletions = images::delete_images(cx, caller, &image_digests, force).await?;
-    Ok(deletions.into_iter().map(deletion).collect())
+    delete_images(cx, caller, &image_digests, force.unwrap_or(false)).await
 }
 
 async fn get_image(
@@ -248,7 +327,8 @@ async fn get_image(
     GetImage { image_digest: digest }: GetImage,
 ) -> Result<AnchoreImage, AppError> {
     let view = images::get_image(cx, caller, &digest).await?;
-    // The image is known without its documents. Without the field nobody takes it for complete.
+    // The image is returned even if its documents are unavailable. The field is then omitted, so
+    // that clients do not mistake the analysis for complete.
     let gaps = match vulnerabilities::analysis_gaps(cx, &view.image).await {
         Ok(gaps) => Some(gaps),
         Err(error) => {
@@ -268,9 +348,10 @@ async fn delete_image(
 ) -> Result<DeleteImageResponse, AppError> {
     let DeleteImageQuery { force } = query;
     let force = force.unwrap_or(false);
-    let deletions = images::delete_images(cx, caller, std::slice::from_ref(&digest), force).await?;
-    let none = Deletion { digest, outcome: DeletionOutcome::NotFound };
-    Ok(deletion(deletions.into_iter().next().unwrap_or(none)))
+    let deletions = delete_images(cx, caller, std::slice::from_ref(&digest), force).await?;
+    let not_found =
+        DeleteImageResponse { image_digest: digest, status: DeleteStatus::NotFound, detail: None };
+    Ok(deletions.into_iter().next().unwrap_or(not_found))
 }
 
 fn image_ancestor(ancestor: Ancestor) -> ImageAncestor {
@@ -288,11 +369,16 @@ fn image_ancestor(ancestor: Ancestor) -> ImageAncestor {
     }
 }
 
+/// Returns the ancestors by ascending layer count, or an empty list before the image is analyzed.
 async fn get_image_ancestors(
     cx: &Context,
     caller: &Identity,
     GetImageAncestors { image_digest: digest }: GetImageAncestors,
 ) -> Result<Vec<ImageAncestor>, AppError> {
-    let ancestors = ancestors::ancestors(cx, caller, &digest).await?;
+    let image = existing_image(cx, caller, &digest, Permission::GetImage).await?;
+    if image.result.is_none() {
+        return Ok(Vec::new());
+    }
+    let ancestors = cx.system().results().ancestors(&image).await?;
     Ok(ancestors.into_iter().map(image_ancestor).collect())
 }

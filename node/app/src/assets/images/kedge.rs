@@ -1,19 +1,24 @@
-//! Images by page, filtered and sorted on the server.
+//! Image search with server-side filtering, sorting and pagination.
 
-use crate::Context;
-use crate::assets::images::anchore::{analysis_state, anchore_image};
-use crate::assets::images::search;
-use crate::assets::images::{ImageSearch, ImageView, Order, SearchFilter};
-use crate::assets::packages::PackageSearch;
+use super::ImageView;
+use super::anchore::{analysis_state, anchore_image};
+use crate::assets::packages::{page_limit, parse_package_filter};
 use crate::error::AppError;
 use crate::findings::search::anchore::looked_at;
 use crate::handler::Handlers;
 use crate::identity::Identity;
+use crate::runtime::inventory::running::running_counts;
+use crate::{Context, cursor};
+use kedge_actors::estate::{ImageFilter, ImagePlace, Order};
 use kedge_api::anchore::images::{AnchoreImage, VerdictAction};
 use kedge_api::kedge::images::{
     ImageOrder, ImagePage, Operations, SearchImages, SearchImagesQuery,
 };
+use kedge_artifact::digest::Digest;
+use kedge_cluster::Handle;
 use kedge_model::evaluation::Action;
+use kedge_model::permission::Permission;
+use kedge_state::listing;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new().add(search_images)
@@ -43,7 +48,11 @@ const fn order(sort: ImageOrder) -> Order {
     }
 }
 
-fn search(query: SearchImagesQuery) -> ImageSearch {
+async fn search_images(
+    cx: &Context,
+    caller: &Identity,
+    SearchImages { query }: SearchImages,
+) -> Result<ImagePage, AppError> {
     let SearchImagesQuery {
         registry,
         repository,
@@ -61,49 +70,50 @@ fn search(query: SearchImagesQuery) -> ImageSearch {
         limit,
         after,
     } = query;
+    cx.allow(caller, Permission::ListImages)?;
+    let containers = running_counts(cx, caller).await?;
     let annotation = annotation.map(|text| match text.split_once('=') {
         Some((key, value)) => (key.to_owned(), Some(value.to_owned())),
         None => (text, None),
     });
-    ImageSearch {
-        filter: SearchFilter {
-            registry,
-            repository,
-            text,
-            analysis: analysis_status.map(analysis_state),
-            verdict: verdict.map(action),
-            distro,
-            annotation,
-            history: history.unwrap_or(false),
-            only: None,
-        },
-        running: running.unwrap_or(false),
-        packages: PackageSearch { package, kind: package_type, licence: license },
-        order: order(sort.unwrap_or_default()),
-        limit,
-        after,
-    }
-}
-
-fn image((view, action): (ImageView, Option<Action>)) -> AnchoreImage {
-    AnchoreImage { kedge_verdict: action.map(verdict), ..anchore_image(view) }
-}
-
-async fn search_images(
-    cx: &Context,
-    caller: &Identity,
-    SearchImages { query }: SearchImages,
-) -> Result<ImagePage, AppError> {
-    let found = search::search_images(cx, caller, search(query)).await?;
-    let containers = found.containers;
-    let marked = |found: (ImageView, Option<Action>)| {
-        let kedge_running = containers.get(&found.0.image.digest).copied();
-        AnchoreImage { kedge_running, ..image(found) }
+    let running = running.unwrap_or(false);
+    // A running image matches even if its tag has moved to another image.
+    let history = running || history.unwrap_or(false);
+    let filter = ImageFilter {
+        registry,
+        repository,
+        text,
+        analysis: analysis_status.map(analysis_state),
+        verdict: verdict.map(action),
+        distro,
+        annotation,
+        history,
+        only: running.then(|| containers.keys().copied().collect()),
     };
+    let after: Option<(String, Digest)> = after.as_deref().map(cursor::read).transpose()?;
+    let after = after.map(|(key, digest)| ImagePlace { key, digest });
+    let packages = parse_package_filter(package.as_deref(), package_type.as_deref(), license)?;
+    let (estate, order) = (cx.system().estate(), order(sort.unwrap_or_default()));
+    let (page, total) = estate
+        .images(&caller.account, (filter, packages), order, (after, page_limit(limit)))
+        .await?;
+    let (images, verdicts): (Vec<_>, Vec<_>) = page.items.into_iter().unzip();
+    let read = move |handle: &Handle| {
+        handle.read(|view| match history {
+            true => listing::with_tags(view, images),
+            false => listing::with_current_tags(view, images),
+        })
+    };
+    let listed = cx.read_blocking(read).await?;
+    let images = listed.into_iter().zip(verdicts).map(|(listed, action)| AnchoreImage {
+        kedge_running: containers.get(&listed.image.digest).copied(),
+        kedge_verdict: action.map(self::verdict),
+        ..anchore_image(ImageView::from(listed))
+    });
     Ok(ImagePage {
-        images: found.images.into_iter().map(marked).collect(),
-        total: found.total,
-        next: found.next,
-        looked_at: looked_at(found.indexed),
+        images: images.collect(),
+        total,
+        next: page.next.map(|last| cursor::write(&(last.key, last.digest))),
+        looked_at: looked_at(page.indexed),
     })
 }

@@ -1,8 +1,8 @@
-//! Submitting images: what a request names, asked of the registry and recorded.
+//! Submission of images from a registry: validates the request, resolves the reference and records
+//! the resulting images.
 
-use super::{ImageView, NewImage, Source, reference};
+use super::{ImageView, parse_reference};
 use crate::Context;
-use crate::assets::subscriptions;
 use crate::error::AppError;
 use crate::identity::Identity;
 use crate::limits::{ANNOTATIONS_MAX, DOCKERFILE_BYTES_MAX, PLATFORMS_MAX};
@@ -16,14 +16,29 @@ use kedge_artifact::reference::Reference;
 use kedge_artifact::time::Timestamp;
 use kedge_model::command::{AddImage, Command, Response};
 use kedge_model::image::{AnalysisState, Image, ImageTag};
-use kedge_model::permission::Permission;
 use kedge_state::image;
 use kedge_state::row::StateError;
 use kedge_state::tag::{self, TagName};
 
-/// A submission, read and checked: what to resolve and under which tag to record it.
+/// The unit of image sizes in the Anchore API.
+const MB: u64 = 1 << 20;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Source {
+    /// The image that a tag currently points to.
+    Tag { pull_string: String },
+    /// The image with the digest in `pull_string`, to be recorded under the reference `tag`.
+    Digest {
+        pull_string: String,
+        tag: String,
+        /// The RFC 3339 time from which the tag is considered to point to this image.
+        created_at: Option<String>,
+    },
+}
+
+/// A validated request: the reference to resolve and the tag to record the image under.
 #[derive(Debug, PartialEq, Eq)]
-struct Checked {
+pub(super) struct Submission {
     reference: Reference,
     tag: String,
     digest: Option<Digest>,
@@ -32,28 +47,121 @@ struct Checked {
     annotations: Vec<(String, String)>,
 }
 
-impl Checked {
-    fn name(&self) -> TagName {
+impl Submission {
+    /// Validates a request. `dockerfile` is base64 text. An annotation without a value is removed
+    /// from the image.
+    pub(super) fn parse(
+        source: &Source,
+        dockerfile: Option<&str>,
+        annotations: Vec<(String, Option<String>)>,
+    ) -> Result<Self, AppError> {
+        let (reference, tag, created_at) = match source {
+            Source::Tag { pull_string } => {
+                let (reference, tag) = parse_tag_source(pull_string)?;
+                (reference, tag, None)
+            }
+            Source::Digest { pull_string, tag, created_at } => {
+                let (reference, tag) = parse_digest_source(pull_string, tag)?;
+                // The Anchore API requires this exact message.
+                let invalid = |_| AppError::invalid("Invalid formatted date");
+                let at = created_at.as_deref().map(|text| time("date", text)).transpose();
+                (reference, tag, at.map_err(invalid)?)
+            }
+        };
+        if annotations.len() > ANNOTATIONS_MAX {
+            return Err(AppError::invalid(format!(
+                "the request exceeds the limit of {ANNOTATIONS_MAX} annotations"
+            )));
+        }
+        let or_null = |value: Option<String>| value.unwrap_or_else(|| "null".to_owned());
+        Ok(Self {
+            digest: reference.digest,
+            reference,
+            tag,
+            created_at,
+            dockerfile: dockerfile.map(decode_dockerfile).transpose()?,
+            annotations: annotations
+                .into_iter()
+                .map(|(key, value)| (key, or_null(value)))
+                .collect(),
+        })
+    }
+
+    /// Resolves the reference at its registry and submits the image of each platform for analysis.
+    /// Returns the image that the tag points to afterward.
+    pub(super) async fn submit(
+        &self,
+        cx: &Context,
+        caller: &Identity,
+        platforms: &[String],
+        force: bool,
+    ) -> Result<Image, AppError> {
+        let mut resolved = resolve(cx, caller, &self.reference, platforms).await?;
+        for image in &resolved {
+            check_size(cx, image)?;
+            let existing = find_image(cx, caller, &image.digest)?;
+            if force && self.digest.is_some() && existing.is_none() {
+                // The Anchore API requires this exact message.
+                let text = "image digest must already exist to force re-analyze using tag+digest";
+                return Err(AppError::invalid(text));
+            }
+        }
+        let dockerfile = match &self.dockerfile {
+            Some(bytes) => Some(cx.system().put_blob(bytes.clone()).await?),
+            None => None,
+        };
+        // The tag points to the image that is recorded last, so the default platform goes last.
+        resolved.sort_by_key(|image| image.platform == cx.platform);
+        let count = resolved.len();
+        let mut added = None;
+        for (image, position) in resolved.into_iter().zip(1..) {
+            if position < count && !force && is_recorded(cx, caller, &image.digest, self)? {
+                continue;
+            }
+            let command =
+                Command::AddImage(Box::new(self.command(caller, image, dockerfile, force)));
+            let Response::Image(image) = cx.propose(caller.caller(), command).await? else {
+                return Err(AppError::unexpected("an image"));
+            };
+            added = Some(*image);
+        }
+        added.ok_or_else(|| AppError::invalid("the index has no images"))
+    }
+
+    /// Returns a view of `image` with the submitted tag first. Older tags are only counted, to
+    /// avoid reading them all on every submission.
+    pub(super) fn view(&self, cx: &Context, image: Image) -> Result<ImageView, AppError> {
+        let (submitted, older_count) = cx.handle().read(|view| {
+            let submitted = tag::seen_as(view, &image, &self.tag_name())?;
+            Ok::<_, StateError>((submitted, tag::older_tag_count(view, &image)?))
+        })?;
+        let mut tags = image.tags.clone();
+        tags.retain(|tag| !self.is_submitted_tag(tag));
+        tags.splice(..0, submitted);
+        let more_tags = (image.tags.len() as u64 + older_count).saturating_sub(tags.len() as u64);
+        Ok(ImageView { image, tags, more_tags, dockerfile: None })
+    }
+
+    pub(super) fn tag_name(&self) -> TagName {
         let Reference { registry, repository, .. } = &self.reference;
         (registry.clone(), repository.clone(), self.tag.clone())
     }
 
-    /// Whether it is the name that was asked for.
-    fn is_name(&self, seen: &ImageTag) -> bool {
-        seen.tag == self.tag
-            && seen.repository == self.reference.repository
-            && seen.registry == self.reference.registry
+    fn is_submitted_tag(&self, tag: &ImageTag) -> bool {
+        tag.tag == self.tag
+            && tag.repository == self.reference.repository
+            && tag.registry == self.reference.registry
     }
 
     fn command(
         &self,
-        identity: &Identity,
+        caller: &Identity,
         image: ResolvedImage,
         dockerfile: Option<Digest>,
         force: bool,
     ) -> AddImage {
         AddImage {
-            account: identity.account.clone(),
+            account: caller.account.clone(),
             digest: image.digest,
             parent_digest: self.digest.unwrap_or(image.parent_digest),
             image_id: Some(image.image_id),
@@ -69,57 +177,31 @@ impl Checked {
     }
 }
 
-/// `None`: what the node takes by default.
-fn wanted_platforms(texts: &[String]) -> Result<Option<Platforms>, AppError> {
+/// Parses `all` or a list of `os/architecture[/variant]`. Returns `None` for an empty list, which
+/// selects the node's default platform.
+fn parse_platforms(texts: &[String]) -> Result<Option<Platforms>, AppError> {
     match texts {
         [] => Ok(None),
         [all] if all == "all" => Ok(Some(Platforms::All)),
-        some if some.len() > PLATFORMS_MAX => Err(AppError::invalid(format!(
+        _ if texts.len() > PLATFORMS_MAX => Err(AppError::invalid(format!(
             "the request exceeds the limit of {PLATFORMS_MAX} platforms"
         ))),
-        some => {
-            let read = some.iter().map(|text| text.parse::<Platform>()).collect::<Result<_, _>>();
-            let read = read.map_err(|error| AppError::invalid(format!("platforms: {error}")))?;
-            Ok(Some(Platforms::Chosen(read)))
+        _ => {
+            let parsed =
+                texts.iter().map(|text| text.parse::<Platform>()).collect::<Result<_, _>>();
+            let parsed =
+                parsed.map_err(|error| AppError::invalid(format!("platforms: {error}")))?;
+            Ok(Some(Platforms::Chosen(parsed)))
         }
     }
 }
 
-fn check(new: &NewImage) -> Result<Checked, AppError> {
-    let (reference, tag, created_at) = match &new.source {
-        Source::Tag { pull_string } => by_tag(pull_string)?,
-        Source::Digest { pull_string, tag, created_at } => {
-            let (reference, tag) = by_digest(pull_string, tag)?;
-            // The contract fixes this text.
-            let bad = |_| AppError::invalid("Invalid formatted date");
-            let at = created_at.as_deref().map(|text| time("date", text)).transpose();
-            (reference, tag, at.map_err(bad)?)
-        }
-    };
-    if new.annotations.len() > ANNOTATIONS_MAX {
-        return Err(AppError::invalid(format!(
-            "the request exceeds the limit of {ANNOTATIONS_MAX} annotations"
-        )));
-    }
-    let value = |value: &Option<String>| value.clone().unwrap_or_else(|| "null".to_owned());
-    Ok(Checked {
-        digest: reference.digest,
-        reference,
-        tag,
-        created_at,
-        dockerfile: new.dockerfile.as_deref().map(decode_dockerfile).transpose()?,
-        annotations: new.annotations.iter().map(|(key, v)| (key.clone(), value(v))).collect(),
-    })
-}
-
-type Named = (Reference, String, Option<Timestamp>);
-
-fn by_tag(pull_string: &str) -> Result<Named, AppError> {
-    let reference = reference("pull_string", pull_string)?;
+fn parse_tag_source(pull_string: &str) -> Result<(Reference, String), AppError> {
+    let reference = parse_reference("pull_string", pull_string)?;
     match (&reference.tag, reference.digest) {
         (Some(tag), None) => {
             let tag = tag.clone();
-            Ok((reference, tag, None))
+            Ok((reference, tag))
         }
         (_, Some(_)) | (None, None) => Err(AppError::invalid(
             "pull_string of source.tag must not contain a digest; use source.digest with a tag",
@@ -127,20 +209,20 @@ fn by_tag(pull_string: &str) -> Result<Named, AppError> {
     }
 }
 
-fn by_digest(pull_string: &str, tag: &str) -> Result<(Reference, String), AppError> {
-    let image = reference("pull_string", pull_string)?;
+fn parse_digest_source(pull_string: &str, tag: &str) -> Result<(Reference, String), AppError> {
+    let image = parse_reference("pull_string", pull_string)?;
     if image.digest.is_none() {
         return Err(AppError::invalid("pull_string of source.digest must contain a digest"));
     }
-    let named = reference("tag", tag)?;
-    if named.name() != image.name() {
+    let tagged = parse_reference("tag", tag)?;
+    if tagged.name() != image.name() {
         return Err(AppError::invalid(format!(
             "tag refers to {}, but pull_string refers to {}",
-            named.name(),
+            tagged.name(),
             image.name()
         )));
     }
-    match (named.tag, named.digest) {
+    match (tagged.tag, tagged.digest) {
         (Some(tag), None) => Ok((Reference { tag: None, ..image }, tag)),
         (_, Some(_)) | (None, None) => {
             Err(AppError::invalid("tag must contain a tag and no digest"))
@@ -163,102 +245,37 @@ fn decode_dockerfile(text: &str) -> Result<Vec<u8>, AppError> {
     Ok(bytes)
 }
 
-fn image_of(response: Response) -> Result<Image, AppError> {
-    let Response::Image(image) = response else { return Err(AppError::unexpected("an image")) };
-    Ok(*image)
-}
-
-/// Bytes of a megabyte as the contract counts image sizes.
-const MB: u64 = 1 << 20;
-
-/// Submits an image for analysis. The registry is asked what the reference means now.
-///
-/// # Errors
-/// 400 with the contract's texts, 403, and what the registry says.
-pub(crate) async fn add_image(
-    cx: &Context,
-    caller: &Identity,
-    new: &NewImage,
-) -> Result<ImageView, AppError> {
-    cx.allow(caller, Permission::CreateImage)?;
-    let checked = check(new)?;
-    let mut resolved = resolve(cx, caller, &checked, &new.platforms).await?;
-    for image in &resolved {
-        check_size(cx, image)?;
-        let known = known(cx, caller, &image.digest)?;
-        if new.force && checked.digest.is_some() && known.is_none() {
-            // The contract fixes this text.
-            let text = "image digest must already exist to force re-analyze using tag+digest";
-            return Err(AppError::invalid(text));
-        }
-    }
-    let dockerfile = match &checked.dockerfile {
-        Some(bytes) => Some(cx.system().put_blob(bytes.clone()).await?),
-        None => None,
-    };
-    // The tag points to what is recorded last: the image that the node takes by default.
-    resolved.sort_by_key(|image| image.platform == cx.platform);
-    let count = resolved.len();
-    let mut added = None;
-    for (image, place) in resolved.into_iter().zip(1..) {
-        if place < count && !new.force && is_recorded(cx, caller, &image.digest, &checked)? {
-            continue;
-        }
-        let command = checked.command(caller, image, dockerfile, new.force);
-        let answer = cx.propose(caller.caller(), Command::AddImage(Box::new(command))).await?;
-        added = Some(image_of(answer)?);
-    }
-    let image = added.ok_or_else(|| AppError::invalid("the index has no images"))?;
-    if new.watches_tag {
-        subscriptions::watch_tag(cx, caller, checked.name()).await?;
-    }
-    let (asked, older) = cx.handle().read(|view| {
-        let asked = tag::seen_as(view, &image, &checked.name())?;
-        Ok::<_, StateError>((asked, tag::older_tag_count(view, &image)?))
-    })?;
-    // The name that was asked for comes first. The others are not read for each new one.
-    let mut tags = image.tags.clone();
-    tags.retain(|seen| !checked.is_name(seen));
-    tags.splice(..0, asked);
-    let more_tags = (image.tags.len() as u64 + older).saturating_sub(tags.len() as u64);
-    Ok(ImageView { image, tags, more_tags, dockerfile: None })
-}
-
 async fn resolve(
     cx: &Context,
     caller: &Identity,
-    checked: &Checked,
+    reference: &Reference,
     platforms: &[String],
 ) -> Result<Vec<ResolvedImage>, AppError> {
-    let (account, reference) = (&caller.account, &checked.reference);
-    let Some(wanted) = wanted_platforms(platforms)? else {
-        let default = &cx.platform;
-        return Ok(vec![
-            cx.system().registries().resolve_default(account, reference, default).await?,
-        ]);
-    };
-    Ok(cx.system().registries().resolve_several(account, reference, &wanted).await?)
+    let (account, registries) = (&caller.account, cx.system().registries());
+    Ok(match parse_platforms(platforms)? {
+        None => vec![registries.resolve_default(account, reference, &cx.platform).await?],
+        Some(platforms) => registries.resolve_several(account, reference, &platforms).await?,
+    })
 }
 
-fn known(cx: &Context, caller: &Identity, digest: &Digest) -> Result<Option<Image>, AppError> {
+fn find_image(cx: &Context, caller: &Identity, digest: &Digest) -> Result<Option<Image>, AppError> {
     Ok(cx.handle().read(|view| image::brief(view, &caller.account, digest))?)
 }
 
-/// Whether submitting one more image of an index would change nothing but the tag's history.
+/// Returns true if submitting this image of an index would only change the tag's history.
 fn is_recorded(
     cx: &Context,
     caller: &Identity,
     digest: &Digest,
-    checked: &Checked,
+    submission: &Submission,
 ) -> Result<bool, AppError> {
-    let changes = checked.dockerfile.is_some() || !checked.annotations.is_empty();
-    let known = known(cx, caller, digest)?.filter(|_| !changes);
-    let Some(image) = known.filter(|image| image.analysis != AnalysisState::Failed) else {
+    let has_changes = submission.dockerfile.is_some() || !submission.annotations.is_empty();
+    let existing = find_image(cx, caller, digest)?.filter(|_| !has_changes);
+    let Some(image) = existing.filter(|image| image.analysis != AnalysisState::Failed) else {
         return Ok(false);
     };
-    let name = checked.name();
-    let seen = cx.handle().read(|view| tag::seen_as(view, &image, &name))?;
-    Ok(seen.is_some())
+    let name = submission.tag_name();
+    Ok(cx.handle().read(|view| tag::seen_as(view, &image, &name))?.is_some())
 }
 
 pub(crate) fn check_size(cx: &Context, resolved: &ResolvedImage) -> Result<(), AppError> {
@@ -266,7 +283,7 @@ pub(crate) fn check_size(cx: &Context, resolved: &ResolvedImage) -> Result<(), A
     if max_mb == 0 || resolved.size_bytes <= max_mb.saturating_mul(MB) {
         return Ok(());
     }
-    // The contract fixes text and details.
+    // The Anchore API requires this exact message and these details.
     let text = "Image size is too large based on max size specified in the configuration";
     let size = resolved.size_bytes.div_ceil(MB).to_string();
     Err(AppError::refused(400, "image_too_large", text)
@@ -278,15 +295,8 @@ pub(crate) fn check_size(cx: &Context, resolved: &ResolvedImage) -> Result<(), A
 mod tests {
     use super::*;
 
-    fn by(source: Source) -> Result<Checked, AppError> {
-        check(&NewImage {
-            source,
-            dockerfile: None,
-            annotations: Vec::new(),
-            force: false,
-            platforms: Vec::new(),
-            watches_tag: false,
-        })
+    fn parse(source: Source) -> Result<Submission, AppError> {
+        Submission::parse(&source, None, Vec::new())
     }
 
     fn digest(number: u8) -> Digest {
@@ -298,36 +308,36 @@ mod tests {
     }
 
     #[test]
-    fn references_are_completed() {
-        let checked = by(Source::Tag { pull_string: "alpine".into() }).unwrap();
-        assert_eq!(checked.reference.to_string(), "docker.io/library/alpine:latest");
-        assert_eq!(checked.tag, "latest");
+    fn normalizes_references() {
+        let submission = parse(Source::Tag { pull_string: "alpine".into() }).unwrap();
+        assert_eq!(submission.reference.to_string(), "docker.io/library/alpine:latest");
+        assert_eq!(submission.tag, "latest");
         let source = Source::Digest {
             pull_string: format!("q.io/app@{}", sha()),
             tag: "q.io/app:1".into(),
             created_at: Some("2024-05-01T10:00:00Z".into()),
         };
-        let checked = by(source).unwrap();
-        assert_eq!((checked.tag.as_str(), checked.digest), ("1", Some(digest(7))));
-        assert!(checked.created_at.is_some());
+        let submission = parse(source).unwrap();
+        assert_eq!((submission.tag.as_str(), submission.digest), ("1", Some(digest(7))));
+        assert!(submission.created_at.is_some());
     }
 
     #[test]
-    fn platforms_are_all_or_some() {
-        let read = |texts: &[&str]| {
-            wanted_platforms(&texts.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>())
+    fn parses_platforms() {
+        let parse = |texts: &[&str]| {
+            parse_platforms(&texts.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>())
         };
-        assert_eq!(read(&[]).unwrap(), None);
-        assert_eq!(read(&["all"]).unwrap(), Some(Platforms::All));
+        assert_eq!(parse(&[]).unwrap(), None);
+        assert_eq!(parse(&["all"]).unwrap(), Some(Platforms::All));
         let arm = "linux/arm64/v8".parse().unwrap();
-        assert_eq!(read(&["linux/arm64/v8"]).unwrap(), Some(Platforms::Chosen(vec![arm])));
+        assert_eq!(parse(&["linux/arm64/v8"]).unwrap(), Some(Platforms::Chosen(vec![arm])));
         for bad in [&["all", "linux/arm64"][..], &["linux"], &["linux/a"; PLATFORMS_MAX + 1]] {
-            assert_eq!(read(bad).unwrap_err().status(), 400);
+            assert_eq!(parse(bad).unwrap_err().status(), 400);
         }
     }
 
     #[test]
-    fn sources_that_do_not_fit_are_refused() {
+    fn rejects_invalid_sources() {
         let digest_source = |pull: &str, tag: &str, at: Option<&str>| Source::Digest {
             pull_string: pull.into(),
             tag: tag.into(),
@@ -343,7 +353,7 @@ mod tests {
             (digest_source(&full, &full, None), "no digest"),
             (digest_source(&full, "q.io/app:1", Some("soon")), "Invalid formatted date"),
         ] {
-            let error = by(source.clone()).unwrap_err();
+            let error = parse(source.clone()).unwrap_err();
             assert!(error.to_string().contains(part), "{source:?}: {error}");
             assert_eq!(error.status(), 400);
         }
@@ -361,15 +371,9 @@ mod tests {
 
     #[test]
     fn an_annotation_without_a_value_is_removed() {
-        let new = NewImage {
-            source: Source::Tag { pull_string: "a".into() },
-            dockerfile: None,
-            annotations: vec![("k".into(), Some("v".into())), ("gone".into(), None)],
-            force: false,
-            platforms: Vec::new(),
-            watches_tag: false,
-        };
-        let expect = [("k".to_owned(), "v".to_owned()), ("gone".to_owned(), "null".to_owned())];
-        assert_eq!(check(&new).unwrap().annotations, expect);
+        let source = Source::Tag { pull_string: "a".into() };
+        let annotations = vec![("k".into(), Some("v".into())), ("gone".into(), None)];
+        let expected = [("k".to_owned(), "v".to_owned()), ("gone".to_owned(), "null".to_owned())];
+        assert_eq!(Submission::parse(&source, None, annotations).unwrap().annotations, expected);
     }
 }

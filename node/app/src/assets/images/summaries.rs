@@ -1,9 +1,8 @@
-//! Tags of images as flat rows, and how many there are.
+//! Tag summaries and image counts of the Anchore API.
 
+use super::anchore::{analysis_state, analysis_status};
+use super::tags::{TagColumn, TagRow, TagSearch, list_tags};
 use crate::Context;
-use crate::assets::images::anchore::{analysis_state, analysis_status};
-use crate::assets::images::tags;
-use crate::assets::images::{TagColumn, TagRow, TagSearch};
 use crate::error::AppError;
 use crate::handler::{Handlers, Serialized, large};
 use crate::identity::Identity;
@@ -15,15 +14,16 @@ use kedge_api::anchore::summaries::{
 };
 use kedge_api::query::parse_flag;
 use kedge_model::image::AnalysisState;
+use std::collections::BTreeSet;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new().add(summary_image_tags).add(summary_image_counts)
 }
 
-/// Images that are deleted are gone at once, so there are none that are being deleted.
-const STATUSES: &[&str] = &["all", "active", "deleting"];
+/// Deletion is immediate, so `deleting` matches no image.
+const IMAGE_STATUSES: &[&str] = &["all", "active", "deleting"];
 
-const ANALYSES: [AnalysisStatus; 4] = [
+const ANALYSIS_STATUSES: [AnalysisStatus; 4] = [
     AnalysisStatus::Analyzed,
     AnalysisStatus::NotAnalyzed,
     AnalysisStatus::Analyzing,
@@ -39,49 +39,52 @@ const COLUMNS: &[(&str, TagColumn)] = &[
     ("created_at", TagColumn::CreatedAt),
     ("analyzed_at", TagColumn::AnalyzedAt),
     ("tag_detected_at", TagColumn::DetectedAt),
-    // All images have the same.
+    // The status is the same for all images.
     ("image_status", TagColumn::Digest),
 ];
 
-fn unknown(name: &str, given: &str, known: &[&str]) -> AppError {
+fn unknown_value(name: &str, given: &str, known: &[&str]) -> AppError {
     let text = format!("query parameter '{name}' must be one of {}", known.join(", "));
     AppError::Malformed(format!("{text}, not '{}'", given.chars().take(40).collect::<String>()))
 }
 
-/// Whether images that are there are asked for.
-fn wants_active(statuses: &[String]) -> Result<bool, AppError> {
-    if let Some(bad) = statuses.iter().find(|status| !STATUSES.contains(&status.as_str())) {
-        return Err(unknown("image_status", bad, STATUSES));
+/// Returns true if the `image_status` filter includes active images.
+fn includes_active(statuses: &[String]) -> Result<bool, AppError> {
+    if let Some(bad) = statuses.iter().find(|status| !IMAGE_STATUSES.contains(&status.as_str())) {
+        return Err(unknown_value("image_status", bad, IMAGE_STATUSES));
     }
     Ok(statuses.is_empty() || statuses.iter().any(|status| status != "deleting"))
 }
 
-fn analyses(words: &[String]) -> Result<Vec<AnalysisState>, AppError> {
-    if words.iter().any(|word| word == "all") {
+fn parse_analysis_states(values: &[String]) -> Result<Vec<AnalysisState>, AppError> {
+    if values.iter().any(|value| value == "all") {
         return Ok(Vec::new());
     }
-    let known = ANALYSES.map(AnalysisStatus::as_str);
-    let read = words.iter().map(|word| {
-        let found = ANALYSES.into_iter().find(|status| status.as_str() == word);
-        found.map(analysis_state).ok_or_else(|| unknown("analysis_status", word, &known))
+    let known = ANALYSIS_STATUSES.map(AnalysisStatus::as_str);
+    let parsed = values.iter().map(|value| {
+        let found = ANALYSIS_STATUSES.into_iter().find(|status| status.as_str() == value);
+        found.map(analysis_state).ok_or_else(|| unknown_value("analysis_status", value, &known))
     });
-    read.collect()
+    parsed.collect()
 }
 
-fn order(order_by: &[String], descending: &[String]) -> Result<Vec<(TagColumn, bool)>, AppError> {
+fn parse_order(
+    order_by: &[String],
+    descending: &[String],
+) -> Result<Vec<(TagColumn, bool)>, AppError> {
     let known: Vec<&str> = COLUMNS.iter().map(|(name, _)| *name).collect();
     let mut descending = descending.iter();
-    let read = order_by.iter().map(|name| {
+    let parsed = order_by.iter().map(|name| {
         let found = COLUMNS.iter().find(|(known, _)| known == name);
-        let (_, column) = found.ok_or_else(|| unknown("order_by", name, &known))?;
+        let (_, column) = found.ok_or_else(|| unknown_value("order_by", name, &known))?;
         let is_descending = match descending.next() {
             None => false,
-            Some(word) => parse_flag(word)
-                .ok_or_else(|| unknown("order_by_descending", word, &["true", "false"]))?,
+            Some(value) => parse_flag(value)
+                .ok_or_else(|| unknown_value("order_by_descending", value, &["true", "false"]))?,
         };
         Ok((*column, is_descending))
     });
-    read.collect()
+    parsed.collect()
 }
 
 fn summary(row: TagRow) -> AnchoreImageTagSummary {
@@ -117,10 +120,10 @@ async fn summary_image_tags(
         limit,
         page,
     } = query;
-    let (is_active, order) =
-        (wants_active(&image_status)?, order(&order_by, &order_by_descending)?);
+    let is_active = includes_active(&image_status)?;
+    let order = parse_order(&order_by, &order_by_descending)?;
     let search = TagSearch {
-        analysis: analyses(&analysis_status)?,
+        analysis: parse_analysis_states(&analysis_status)?,
         analyzed_since,
         registry,
         repository,
@@ -129,7 +132,7 @@ async fn summary_image_tags(
         text: filter,
         order,
     };
-    let mut rows = tags::image_tags(cx, caller, search).await?;
+    let mut rows = list_tags(cx, caller, search).await?;
     rows.retain(|_| is_active);
     let limit = limit.unwrap_or(IMAGE_TAGS_PAGE_MAX).min(IMAGE_TAGS_PAGE_MAX) as usize;
     let skip = (page.unwrap_or(1) as usize - 1).saturating_mul(limit);
@@ -147,18 +150,21 @@ async fn summary_image_counts(
     SummaryImageCounts { query }: SummaryImageCounts,
 ) -> Result<AnchoreImageSummaryCounts, AppError> {
     let ImageCountsQuery { image_status, registry, repo } = query;
-    let is_active = wants_active(&image_status)?;
-    let counts = tags::image_counts(cx, caller, registry, repo).await?;
+    let is_active = includes_active(&image_status)?;
+    let search = TagSearch { registry, repository: repo, ..TagSearch::default() };
+    let rows = list_tags(cx, caller, search).await?;
     if !is_active {
         return Ok(AnchoreImageSummaryCounts::default());
     }
-    let [pending, analyzing, analyzed, failed] = counts.images;
+    let tags: BTreeSet<&str> = rows.iter().map(|row| row.full_tag.as_str()).collect();
+    let images: BTreeSet<_> = rows.iter().map(|row| (row.digest, row.analysis)).collect();
+    let count = |state| images.iter().filter(|(_, analysis)| *analysis == state).count() as u64;
     Ok(AnchoreImageSummaryCounts {
-        tags: counts.tags,
-        images: counts.images.iter().sum(),
-        analyzed,
-        analyzing,
-        pending,
-        failed,
+        tags: tags.len() as u64,
+        images: images.len() as u64,
+        analyzed: count(AnalysisState::Analyzed),
+        analyzing: count(AnalysisState::Analyzing),
+        pending: count(AnalysisState::NotAnalyzed),
+        failed: count(AnalysisState::Failed),
     })
 }

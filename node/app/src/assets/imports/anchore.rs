@@ -1,14 +1,17 @@
-//! Imports: SBOMs that were made elsewhere, in parts.
+//! Multi-step imports of the Anchore API.
 
+use super::{
+    NewSource, begin_import, cancel_import, change_import, check_size, get_import, list_imports,
+    put_source, start_sbom_upload, uploaded_blob,
+};
 use crate::Context;
-use crate::assets::imports;
-use crate::assets::imports::{ImportStatus, NewImage, NewSource};
-use crate::assets::sources::anchore::manifest;
+use crate::assets::sources::anchore::source_manifest;
+use crate::assets::sources::find_source;
 use crate::error::AppError;
 use crate::handler::{Handlers, Request, check_length, time};
 use crate::identity::Identity;
 use crate::limits::{IMPORT_PART_BYTES_MAX, SBOM_UPLOAD_BYTES_MAX};
-use crate::upload::DocumentUpload;
+use crate::upload::document;
 use kedge_api::anchore::imports::{
     CreateOperation, CreateSourcesOperation, FinalizeOperation, GetImportSourcesSbom, GetOperation,
     GetSourcesOperation, ImageImportContentResponse, ImageImportOperation, ImportContentDigests,
@@ -22,7 +25,8 @@ use kedge_api::anchore::imports::{
     SourceImportOperation, UploadImportSourcesSbom,
 };
 use kedge_api::anchore::sources::SourceManifest;
-use kedge_model::import::{Import, Part, PartKind, Subject};
+use kedge_artifact::digest::Digest;
+use kedge_model::import::{Change, Import, Outcome, Part, PartKind, Subject};
 use kedge_model::source::{Build, SourceName};
 
 pub(crate) fn handlers() -> Handlers<Operations> {
@@ -57,20 +61,20 @@ pub(crate) fn handlers() -> Handlers<Operations> {
         .add(finalize_operation)
 }
 
-/// Answers which documents of a kind were sent.
-fn sent(
+/// Returns the digests of an image import's parts of one kind.
+fn list_parts(
     cx: &Context,
     caller: &Identity,
     id: &str,
     kind: PartKind,
 ) -> Result<Vec<String>, AppError> {
-    let import = imports::get_import(cx, caller, Subject::Image, id)?;
+    let import = get_import(cx, caller, Subject::Image, id)?;
     let parts = import.parts.iter().filter(|part| part.kind == kind);
     Ok(parts.map(|part| part.digest.to_string()).collect())
 }
 
-/// Takes a document of a kind.
-async fn add_part(
+/// Adds a document other than the SBOM to an image import.
+async fn upload_part(
     cx: &Context,
     mut request: Request,
     id: &str,
@@ -78,36 +82,64 @@ async fn add_part(
 ) -> Result<ImageImportContentResponse, AppError> {
     let caller = &request.take_caller()?;
     let bytes = request.read_body(IMPORT_PART_BYTES_MAX, "import documents").await?;
-    let part = imports::add_import_part(cx, caller, id, kind, bytes.to_vec()).await?;
-    Ok(taken(cx, part))
+    get_import(cx, caller, Subject::Image, id)?;
+    check_size("the document", &bytes, IMPORT_PART_BYTES_MAX, "import documents")?;
+    let digest = Digest::of(&bytes);
+    let blob = cx.system().put_blob(bytes.to_vec()).await?;
+    record_part(cx, caller, id, Part { kind, digest, blob }).await
 }
 
-fn taken(cx: &Context, part: Part) -> ImageImportContentResponse {
-    let created_at = cx.system().now();
-    ImageImportContentResponse { digest: part.digest, created_at }
+async fn upload_sbom(
+    cx: &Context,
+    mut request: Request,
+    subject: Subject,
+    id: &str,
+) -> Result<ImageImportContentResponse, AppError> {
+    let caller = &request.take_caller()?;
+    get_import(cx, caller, subject, id)?;
+    let mut upload = start_sbom_upload(cx, caller, subject)?;
+    check_length(&request.headers, SBOM_UPLOAD_BYTES_MAX as usize, "SBOMs")?;
+    request.receive_body(&mut upload).await?;
+    get_import(cx, caller, subject, id)?;
+    let received = upload.finish().await?;
+    let sbom = document::parse_sbom(cx, &received.turn, received.bytes).await?;
+    let blob = cx.system().imports().stage(sbom).await?;
+    drop(received.turn);
+    record_part(cx, caller, id, Part { kind: PartKind::Sbom, digest: received.digest, blob }).await
 }
 
-const fn status(status: ImportStatus) -> ImportOperationStatus {
-    match status {
-        ImportStatus::Pending => ImportOperationStatus::Pending,
-        ImportStatus::Complete => ImportOperationStatus::Complete,
-        ImportStatus::Cancelled => ImportOperationStatus::Failed,
-        ImportStatus::Expired => ImportOperationStatus::Expired,
+async fn record_part(
+    cx: &Context,
+    caller: &Identity,
+    id: &str,
+    part: Part,
+) -> Result<ImageImportContentResponse, AppError> {
+    let (account, id) = (caller.account.clone(), id.to_owned());
+    change_import(cx, caller, Change::AddPart { account, id, part }).await?;
+    Ok(ImageImportContentResponse { digest: part.digest, created_at: cx.system().now() })
+}
+
+fn status(cx: &Context, import: &Import) -> ImportOperationStatus {
+    match &import.outcome {
+        Some(Outcome::Complete(_)) => ImportOperationStatus::Complete,
+        Some(Outcome::Cancelled) => ImportOperationStatus::Failed,
+        None if import.is_open_at(cx.now()) => ImportOperationStatus::Pending,
+        None => ImportOperationStatus::Expired,
     }
 }
 
-fn of_image(cx: &Context, import: Import) -> ImageImportOperation {
+fn image_operation(cx: &Context, import: Import) -> ImageImportOperation {
     ImageImportOperation {
-        status: status(imports::import_status(cx, &import)),
+        status: status(cx, &import),
         uuid: import.id,
         expires_at: import.expires_at,
         created_at: import.created_at,
     }
 }
 
-fn of_source(cx: &Context, import: Import) -> SourceImportOperation {
+fn source_operation(cx: &Context, import: Import) -> SourceImportOperation {
     SourceImportOperation {
-        status: status(imports::import_status(cx, &import)),
+        status: status(cx, &import),
         uuid: import.id,
         expires_at: import.expires_at,
         created_at: import.created_at,
@@ -120,8 +152,8 @@ async fn list_operations(
     caller: &Identity,
     _: ListOperations,
 ) -> Result<Vec<ImageImportOperation>, AppError> {
-    let imports = imports::list_imports(cx, caller, Subject::Image)?;
-    Ok(imports.into_iter().map(|import| of_image(cx, import)).collect())
+    let imports = list_imports(cx, caller, Subject::Image)?;
+    Ok(imports.into_iter().map(|import| image_operation(cx, import)).collect())
 }
 
 async fn create_operation(
@@ -129,8 +161,8 @@ async fn create_operation(
     caller: &Identity,
     _: CreateOperation,
 ) -> Result<ImageImportOperation, AppError> {
-    let import = imports::begin_import(cx, caller, Subject::Image).await?;
-    Ok(of_image(cx, import))
+    let import = begin_import(cx, caller, Subject::Image).await?;
+    Ok(image_operation(cx, import))
 }
 
 async fn get_operation(
@@ -138,8 +170,8 @@ async fn get_operation(
     caller: &Identity,
     GetOperation { operation_id: id }: GetOperation,
 ) -> Result<ImageImportOperation, AppError> {
-    let import = imports::get_import(cx, caller, Subject::Image, &id)?;
-    Ok(of_image(cx, import))
+    let import = get_import(cx, caller, Subject::Image, &id)?;
+    Ok(image_operation(cx, import))
 }
 
 async fn invalidate_operation(
@@ -147,34 +179,8 @@ async fn invalidate_operation(
     caller: &Identity,
     InvalidateOperation { operation_id: id }: InvalidateOperation,
 ) -> Result<ImageImportOperation, AppError> {
-    let import = imports::cancel_import(cx, caller, Subject::Image, &id).await?;
-    Ok(of_image(cx, import))
-}
-
-/// Takes an SBOM piece by piece.
-pub(crate) async fn receive_sbom(
-    cx: &Context,
-    caller: &Identity,
-    subject: Subject,
-    mut request: Request,
-) -> Result<DocumentUpload, AppError> {
-    let mut upload = imports::receive_sbom(cx, caller, subject)?;
-    check_length(&request.headers, SBOM_UPLOAD_BYTES_MAX as usize, "SBOMs")?;
-    request.receive_body(&mut upload).await?;
-    Ok(upload)
-}
-
-async fn add_sbom(
-    cx: &Context,
-    mut request: Request,
-    subject: Subject,
-    id: &str,
-) -> Result<ImageImportContentResponse, AppError> {
-    let caller = &request.take_caller()?;
-    imports::get_import(cx, caller, subject, id)?;
-    let upload = receive_sbom(cx, caller, subject, request).await?;
-    let part = imports::add_import_sbom(cx, caller, subject, id, upload).await?;
-    Ok(taken(cx, part))
+    let import = cancel_import(cx, caller, Subject::Image, &id).await?;
+    Ok(image_operation(cx, import))
 }
 
 async fn list_import_packages(
@@ -182,7 +188,7 @@ async fn list_import_packages(
     caller: &Identity,
     ListImportPackages { operation_id: id }: ListImportPackages,
 ) -> Result<Vec<String>, AppError> {
-    sent(cx, caller, &id, PartKind::Sbom)
+    list_parts(cx, caller, &id, PartKind::Sbom)
 }
 
 async fn import_image_packages(
@@ -190,7 +196,7 @@ async fn import_image_packages(
     request: Request,
     ImportImagePackages { operation_id: id }: ImportImagePackages,
 ) -> Result<ImageImportContentResponse, AppError> {
-    add_sbom(cx, request, Subject::Image, &id).await
+    upload_sbom(cx, request, Subject::Image, &id).await
 }
 
 async fn import_image_sbom(
@@ -198,7 +204,7 @@ async fn import_image_sbom(
     request: Request,
     ImportImageSbom { operation_id: id }: ImportImageSbom,
 ) -> Result<ImageImportContentResponse, AppError> {
-    add_sbom(cx, request, Subject::Image, &id).await
+    upload_sbom(cx, request, Subject::Image, &id).await
 }
 
 async fn list_import_image_manifests(
@@ -206,7 +212,7 @@ async fn list_import_image_manifests(
     caller: &Identity,
     ListImportImageManifests { operation_id: id }: ListImportImageManifests,
 ) -> Result<Vec<String>, AppError> {
-    sent(cx, caller, &id, PartKind::Manifest)
+    list_parts(cx, caller, &id, PartKind::Manifest)
 }
 
 async fn import_image_manifest(
@@ -214,7 +220,7 @@ async fn import_image_manifest(
     request: Request,
     ImportImageManifest { operation_id: id }: ImportImageManifest,
 ) -> Result<ImageImportContentResponse, AppError> {
-    add_part(cx, request, &id, PartKind::Manifest).await
+    upload_part(cx, request, &id, PartKind::Manifest).await
 }
 
 async fn list_import_parent_manifests(
@@ -222,7 +228,7 @@ async fn list_import_parent_manifests(
     caller: &Identity,
     ListImportParentManifests { operation_id: id }: ListImportParentManifests,
 ) -> Result<Vec<String>, AppError> {
-    sent(cx, caller, &id, PartKind::ParentManifest)
+    list_parts(cx, caller, &id, PartKind::ParentManifest)
 }
 
 async fn import_image_parent_manifest(
@@ -230,7 +236,7 @@ async fn import_image_parent_manifest(
     request: Request,
     ImportImageParentManifest { operation_id: id }: ImportImageParentManifest,
 ) -> Result<ImageImportContentResponse, AppError> {
-    add_part(cx, request, &id, PartKind::ParentManifest).await
+    upload_part(cx, request, &id, PartKind::ParentManifest).await
 }
 
 async fn list_import_image_configs(
@@ -238,7 +244,7 @@ async fn list_import_image_configs(
     caller: &Identity,
     ListImportImageConfigs { operation_id: id }: ListImportImageConfigs,
 ) -> Result<Vec<String>, AppError> {
-    sent(cx, caller, &id, PartKind::Config)
+    list_parts(cx, caller, &id, PartKind::Config)
 }
 
 async fn import_image_config(
@@ -246,7 +252,7 @@ async fn import_image_config(
     request: Request,
     ImportImageConfig { operation_id: id }: ImportImageConfig,
 ) -> Result<ImageImportContentResponse, AppError> {
-    add_part(cx, request, &id, PartKind::Config).await
+    upload_part(cx, request, &id, PartKind::Config).await
 }
 
 async fn list_import_dockerfiles(
@@ -254,7 +260,7 @@ async fn list_import_dockerfiles(
     caller: &Identity,
     ListImportDockerfiles { operation_id: id }: ListImportDockerfiles,
 ) -> Result<Vec<String>, AppError> {
-    sent(cx, caller, &id, PartKind::Dockerfile)
+    list_parts(cx, caller, &id, PartKind::Dockerfile)
 }
 
 async fn import_image_dockerfile(
@@ -262,7 +268,7 @@ async fn import_image_dockerfile(
     request: Request,
     ImportImageDockerfile { operation_id: id }: ImportImageDockerfile,
 ) -> Result<ImageImportContentResponse, AppError> {
-    add_part(cx, request, &id, PartKind::Dockerfile).await
+    upload_part(cx, request, &id, PartKind::Dockerfile).await
 }
 
 async fn list_import_content_searches(
@@ -270,7 +276,7 @@ async fn list_import_content_searches(
     caller: &Identity,
     ListImportContentSearches { operation_id: id }: ListImportContentSearches,
 ) -> Result<Vec<String>, AppError> {
-    sent(cx, caller, &id, PartKind::ContentSearches)
+    list_parts(cx, caller, &id, PartKind::ContentSearches)
 }
 
 async fn import_content_searches(
@@ -278,7 +284,7 @@ async fn import_content_searches(
     request: Request,
     ImportContentSearches { operation_id: id }: ImportContentSearches,
 ) -> Result<ImageImportContentResponse, AppError> {
-    add_part(cx, request, &id, PartKind::ContentSearches).await
+    upload_part(cx, request, &id, PartKind::ContentSearches).await
 }
 
 async fn list_import_secret_searches(
@@ -286,7 +292,7 @@ async fn list_import_secret_searches(
     caller: &Identity,
     ListImportSecretSearches { operation_id: id }: ListImportSecretSearches,
 ) -> Result<Vec<String>, AppError> {
-    sent(cx, caller, &id, PartKind::SecretSearches)
+    list_parts(cx, caller, &id, PartKind::SecretSearches)
 }
 
 async fn import_secret_searches(
@@ -294,7 +300,7 @@ async fn import_secret_searches(
     request: Request,
     ImportSecretSearches { operation_id: id }: ImportSecretSearches,
 ) -> Result<ImageImportContentResponse, AppError> {
-    add_part(cx, request, &id, PartKind::SecretSearches).await
+    upload_part(cx, request, &id, PartKind::SecretSearches).await
 }
 
 async fn list_import_file_contents(
@@ -302,7 +308,7 @@ async fn list_import_file_contents(
     caller: &Identity,
     ListImportFileContents { operation_id: id }: ListImportFileContents,
 ) -> Result<Vec<String>, AppError> {
-    sent(cx, caller, &id, PartKind::FileContents)
+    list_parts(cx, caller, &id, PartKind::FileContents)
 }
 
 async fn import_file_contents(
@@ -310,11 +316,11 @@ async fn import_file_contents(
     request: Request,
     ImportFileContents { operation_id: id }: ImportFileContents,
 ) -> Result<ImageImportContentResponse, AppError> {
-    add_part(cx, request, &id, PartKind::FileContents).await
+    upload_part(cx, request, &id, PartKind::FileContents).await
 }
 
-/// The documents that a request to add an image names, by their kinds.
-pub(crate) fn named(contents: &ImportContentDigests) -> Vec<(PartKind, String)> {
+/// Returns the kind and digest of each part that a request lists. Skips empty optional digests.
+pub(crate) fn part_digests(contents: &ImportContentDigests) -> Vec<(PartKind, String)> {
     let ImportContentDigests {
         packages,
         image_config,
@@ -340,24 +346,13 @@ pub(crate) fn named(contents: &ImportContentDigests) -> Vec<(PartKind, String)> 
     std::iter::once((PartKind::Sbom, packages.clone())).chain(others).collect()
 }
 
-/// The image that a request names.
-pub(crate) fn new_image(digest: &str, parent_digest: Option<&str>, tags: &[String]) -> NewImage {
-    let text = |text: &str| Some(text.to_owned()).filter(|text| !text.is_empty());
-    NewImage {
-        digest: text(digest),
-        parent_digest: parent_digest.and_then(text),
-        tags: tags.to_vec(),
-        ..NewImage::default()
-    }
-}
-
 async fn list_sources_operations(
     cx: &Context,
     caller: &Identity,
     _: ListSourcesOperations,
 ) -> Result<Vec<SourceImportOperation>, AppError> {
-    let imports = imports::list_imports(cx, caller, Subject::Source)?;
-    Ok(imports.into_iter().map(|import| of_source(cx, import)).collect())
+    let imports = list_imports(cx, caller, Subject::Source)?;
+    Ok(imports.into_iter().map(|import| source_operation(cx, import)).collect())
 }
 
 async fn create_sources_operation(
@@ -365,8 +360,8 @@ async fn create_sources_operation(
     caller: &Identity,
     _: CreateSourcesOperation,
 ) -> Result<SourceImportOperation, AppError> {
-    let import = imports::begin_import(cx, caller, Subject::Source).await?;
-    Ok(of_source(cx, import))
+    let import = begin_import(cx, caller, Subject::Source).await?;
+    Ok(source_operation(cx, import))
 }
 
 async fn get_sources_operation(
@@ -374,8 +369,8 @@ async fn get_sources_operation(
     caller: &Identity,
     GetSourcesOperation { operation_id: id }: GetSourcesOperation,
 ) -> Result<SourceImportOperation, AppError> {
-    let import = imports::get_import(cx, caller, Subject::Source, &id)?;
-    Ok(of_source(cx, import))
+    let import = get_import(cx, caller, Subject::Source, &id)?;
+    Ok(source_operation(cx, import))
 }
 
 async fn invalidate_sources_operation(
@@ -383,8 +378,8 @@ async fn invalidate_sources_operation(
     caller: &Identity,
     InvalidateSourcesOperation { operation_id: id }: InvalidateSourcesOperation,
 ) -> Result<SourceImportOperation, AppError> {
-    let import = imports::cancel_import(cx, caller, Subject::Source, &id).await?;
-    Ok(of_source(cx, import))
+    let import = cancel_import(cx, caller, Subject::Source, &id).await?;
+    Ok(source_operation(cx, import))
 }
 
 async fn get_import_sources_sbom(
@@ -392,9 +387,9 @@ async fn get_import_sources_sbom(
     caller: &Identity,
     GetImportSourcesSbom { operation_id: id }: GetImportSourcesSbom,
 ) -> Result<SourceImportContentResponse, AppError> {
-    let import = imports::get_import(cx, caller, Subject::Source, &id)?;
-    let none = || AppError::Malformed("no SBOM has been uploaded yet".to_owned());
-    let part = import.parts.last().ok_or_else(none)?;
+    let import = get_import(cx, caller, Subject::Source, &id)?;
+    let no_sbom = || AppError::Malformed("no SBOM has been uploaded yet".to_owned());
+    let part = import.parts.last().ok_or_else(no_sbom)?;
     let created_at = import.last_updated;
     Ok(SourceImportContentResponse { digest: part.digest, created_at })
 }
@@ -405,12 +400,11 @@ async fn upload_import_sources_sbom(
     UploadImportSourcesSbom { operation_id: id }: UploadImportSourcesSbom,
 ) -> Result<SourceImportContentResponse, AppError> {
     let ImageImportContentResponse { digest, created_at } =
-        add_sbom(cx, request, Subject::Source, &id).await?;
+        upload_sbom(cx, request, Subject::Source, &id).await?;
     Ok(SourceImportContentResponse { digest, created_at })
 }
 
-/// The source repository that a request describes, and the build behind it.
-pub(crate) fn new_source(about: SourceImportMetadata) -> Result<NewSource, AppError> {
+pub(super) fn new_source(metadata: SourceImportMetadata) -> Result<NewSource, AppError> {
     // Only `finalize_operation` uses `contents`.
     let SourceImportMetadata {
         ci_workflow_name,
@@ -421,7 +415,7 @@ pub(crate) fn new_source(about: SourceImportMetadata) -> Result<NewSource, AppEr
         revision,
         change_author,
         contents: _,
-    } = about;
+    } = metadata;
     let ran_at = ci_workflow_execution_time.as_deref();
     let ran_at = ran_at.map(|text| time("ci_workflow_execution_time", text)).transpose()?;
     let build = Build {
@@ -431,11 +425,12 @@ pub(crate) fn new_source(about: SourceImportMetadata) -> Result<NewSource, AppEr
         author: change_author.unwrap_or_default(),
     };
     let texts = [&build.workflow, &build.branch, &build.author];
-    let is_told = build.ran_at.is_some() || texts.iter().any(|text| !text.is_empty());
+    let has_build = build.ran_at.is_some() || texts.iter().any(|text| !text.is_empty());
     let name = SourceName { host, repository, revision };
-    Ok(NewSource { name, build: is_told.then_some(build) })
+    Ok(NewSource { name, build: has_build.then_some(build) })
 }
 
+/// Creates a source from an import. Repeating the request returns the same source.
 async fn finalize_operation(
     cx: &Context,
     caller: &Identity,
@@ -443,6 +438,14 @@ async fn finalize_operation(
 ) -> Result<SourceManifest, AppError> {
     let SourceImportContents { sbom } = body.contents.clone();
     let new = new_source(body)?;
-    let source = imports::finish_source_import(cx, caller, &id, &sbom, new).await?;
-    Ok(manifest(source))
+    let import = get_import(cx, caller, Subject::Source, &id)?;
+    if let Some(Outcome::Complete(source_id)) = &import.outcome
+        && *source_id == new.name.id()
+    {
+        return Ok(source_manifest(find_source(cx, caller, source_id)?));
+    }
+    let blob = uploaded_blob(&import, PartKind::Sbom, &sbom)?;
+    let _turn = document::document_turn(cx, 0).await;
+    let sbom = cx.system().imports().load_staged(blob).await?;
+    Ok(source_manifest(put_source(cx, caller, new, sbom, Some(id), None).await?))
 }

@@ -1,19 +1,28 @@
-//! Imports in one call.
+//! Imports in a single multipart request. Repeating a request changes nothing.
 
-use crate::Context;
+use super::anchore::new_source;
+use super::{
+    NewImage, PreparedImage, check_size, image_digest, parse_tags, put_image, put_source,
+    start_sbom_upload,
+};
 use crate::assets::images::anchore::anchore_image;
-use crate::assets::imports;
-use crate::assets::imports::anchore::new_source;
-use crate::assets::imports::{Beside, NewImage};
-use crate::assets::sources::anchore::manifest;
+use crate::assets::sources::anchore::source_manifest;
 use crate::error::AppError;
-use crate::handler::Part;
-use crate::handler::{Handlers, Request, parse_json};
+use crate::findings::vex;
+use crate::handler::{Handlers, Part, Request, parse_json};
+use crate::identity::Identity;
 use crate::limits::{IMPORT_PART_BYTES_MAX, IMPORT_VEX_BYTES_MAX, JSON_BODY_BYTES_MAX};
+use crate::upload::{Received, check_shape, document};
+use crate::{Context, blocking};
+use kedge_actors::images::contents::Contents;
+use kedge_actors::images::imported::ImportAttachments;
 use kedge_api::anchore::images::AnchoreImage;
 use kedge_api::anchore::imports::SourceImportMetadata;
 use kedge_api::anchore::sources::SourceManifest;
 use kedge_api::kedge::imports::{ImageImportRequest, ImportImage, ImportSource, Operations};
+use kedge_artifact::digest::Digest;
+use kedge_artifact::image::Platform;
+use kedge_model::command::PutVex;
 use kedge_model::import::Subject;
 use serde::de::DeserializeOwned;
 
@@ -21,11 +30,11 @@ pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new().add_http(import_image).add_http(import_source)
 }
 
-async fn json<T: DeserializeOwned>(part: Part) -> Result<T, AppError> {
+async fn read_json_part<T: DeserializeOwned>(part: Part) -> Result<T, AppError> {
     parse_json(&part.read(JSON_BODY_BYTES_MAX, "JSON requests").await?)
 }
 
-fn missing(name: &str) -> AppError {
+fn missing_part(name: &str) -> AppError {
     AppError::Malformed(format!("the form has no part '{name}'"))
 }
 
@@ -34,12 +43,36 @@ fn unknown_part(name: &str) -> AppError {
     AppError::Malformed(format!("the form has an unknown part '{shown}'"))
 }
 
-async fn read(part: Part) -> Result<Vec<u8>, AppError> {
+async fn read_part(part: Part) -> Result<Vec<u8>, AppError> {
     part.read(IMPORT_PART_BYTES_MAX, "import documents").await
 }
 
-async fn read_vex(part: Part) -> Result<Vec<u8>, AppError> {
+async fn read_vex_part(part: Part) -> Result<Vec<u8>, AppError> {
     part.read(IMPORT_VEX_BYTES_MAX, "VEX documents").await
+}
+
+fn parse_contents(bytes: &[u8]) -> Result<Contents, AppError> {
+    serde_json::from_slice(bytes).map_err(|error| AppError::invalid(format!("contents: {error}")))
+}
+
+async fn put_dockerfile(cx: &Context, text: Vec<u8>) -> Result<Digest, AppError> {
+    check_size("the Dockerfile", &text, IMPORT_PART_BYTES_MAX, "import documents")?;
+    if std::str::from_utf8(&text).is_err() {
+        return Err(AppError::invalid("dockerfile must be UTF-8 text"));
+    }
+    Ok(cx.system().put_blob(text).await?)
+}
+
+/// Validates and stores a VEX document. Returns the command that records it under `name`.
+async fn prepare_vex(
+    cx: &Context,
+    caller: &Identity,
+    name: &str,
+    bytes: Vec<u8>,
+) -> Result<PutVex, AppError> {
+    let turn = document::document_turn(cx, bytes.len()).await;
+    let bytes = blocking(move || check_shape(&bytes).map(|()| bytes)).await??;
+    Ok(vex::read_vex(cx, caller, name, &turn, bytes).await?.0)
 }
 
 async fn import_image(
@@ -48,46 +81,63 @@ async fn import_image(
     _: ImportImage,
 ) -> Result<AnchoreImage, AppError> {
     let caller = &request.take_caller()?;
-    let mut upload = imports::receive_sbom(cx, caller, Subject::Image)?;
+    let mut upload = start_sbom_upload(cx, caller, Subject::Image)?;
     let mut form = request.into_form()?;
-    let (mut about, mut has_sbom) = (None::<ImageImportRequest>, false);
-    let (mut beside, mut vex) = (Beside::default(), None);
+    let (mut metadata, mut has_sbom) = (None::<ImageImportRequest>, false);
+    let mut attachments = ImportAttachments::default();
+    let (mut dockerfile, mut contents, mut vex) = (None, None, None);
     while let Some(part) = form.next_part().await? {
         match part.name() {
-            "request" => about = Some(json(part).await?),
+            "request" => metadata = Some(read_json_part(part).await?),
             "sbom" => {
                 part.receive(&mut upload).await?;
                 has_sbom = true;
             }
-            "manifest" => beside.manifest = Some(read(part).await?),
-            "config" => beside.config = Some(read(part).await?),
-            "dockerfile" => beside.dockerfile = Some(read(part).await?),
+            "manifest" => attachments.manifest = Some(read_part(part).await?),
+            "config" => attachments.config = Some(read_part(part).await?),
+            "dockerfile" => dockerfile = Some(read_part(part).await?),
             "contents" => {
-                let mut contents = upload.contents();
-                part.receive(&mut contents).await?;
-                beside.contents = Some(contents);
+                let mut contents_upload = upload.contents();
+                part.receive(&mut contents_upload).await?;
+                contents = Some(contents_upload);
             }
-            "vex" => vex = Some(read_vex(part).await?),
+            "vex" => vex = Some(read_vex_part(part).await?),
             other => return Err(unknown_part(other)),
         }
     }
     let ImageImportRequest { tags, digest, parent_digest, platform, annotations, force, vex_name } =
-        about.ok_or_else(|| missing("request"))?;
+        metadata.ok_or_else(|| missing_part("request"))?;
     if !has_sbom {
-        return Err(missing("sbom"));
+        return Err(missing_part("sbom"));
     }
-    let name = vex_name.or_else(|| tags.first().cloned()).unwrap_or_default();
-    beside.vex = vex.map(|bytes| (name, bytes));
-    let new = NewImage {
-        digest,
-        parent_digest,
-        tags,
-        annotations: annotations.into_iter().collect(),
-        force,
-        platform,
+    let vex_name = vex_name.or_else(|| tags.first().cloned()).unwrap_or_default();
+    let annotations = annotations.into_iter().collect();
+    let new = NewImage { digest, parent_digest, tags, annotations, force, platform };
+    parse_tags(&new.tags)?;
+
+    let received = upload.finish().await?;
+    let sbom = document::parse_sbom(cx, &received.turn, received.bytes).await?;
+    if let Some(upload) = contents {
+        attachments.contents = Some(upload.parse(parse_contents).await??);
+    }
+    let platform = new.platform.as_deref().map(str::parse::<Platform>).transpose();
+    attachments.platform =
+        platform.map_err(|error| AppError::invalid(format!("platform: {error}")))?;
+    let image = image_digest(&new, &sbom, &attachments)?;
+    attachments.image = Some(image);
+    let stored = cx.system().imports().store(sbom, attachments).await?;
+    drop(received.turn);
+
+    let dockerfile = match dockerfile {
+        Some(text) => Some(put_dockerfile(cx, text).await?),
+        None => None,
     };
-    let view = imports::import_image(cx, caller, &new, (upload, beside)).await?;
-    Ok(anchore_image(view))
+    let vex = match vex {
+        Some(bytes) => Some(prepare_vex(cx, caller, &vex_name, bytes).await?),
+        None => None,
+    };
+    let prepared = PreparedImage { image, stored, dockerfile, import: None, vex };
+    Ok(anchore_image(put_image(cx, caller, &new, prepared).await?))
 }
 
 async fn import_source(
@@ -96,24 +146,29 @@ async fn import_source(
     _: ImportSource,
 ) -> Result<SourceManifest, AppError> {
     let caller = &request.take_caller()?;
-    let mut upload = imports::receive_sbom(cx, caller, Subject::Source)?;
+    let mut upload = start_sbom_upload(cx, caller, Subject::Source)?;
     let mut form = request.into_form()?;
-    let (mut about, mut has_sbom, mut vex) = (None::<SourceImportMetadata>, false, None);
+    let (mut metadata, mut has_sbom, mut vex) = (None::<SourceImportMetadata>, false, None);
     while let Some(part) = form.next_part().await? {
         match part.name() {
-            "request" => about = Some(json(part).await?),
+            "request" => metadata = Some(read_json_part(part).await?),
             "sbom" => {
                 part.receive(&mut upload).await?;
                 has_sbom = true;
             }
-            "vex" => vex = Some(read_vex(part).await?),
+            "vex" => vex = Some(read_vex_part(part).await?),
             other => return Err(unknown_part(other)),
         }
     }
-    let new = new_source(about.ok_or_else(|| missing("request"))?)?;
+    let new = new_source(metadata.ok_or_else(|| missing_part("request"))?)?;
     if !has_sbom {
-        return Err(missing("sbom"));
+        return Err(missing_part("sbom"));
     }
-    let vex = vex.map(|bytes| (new.name.to_string(), bytes));
-    Ok(manifest(imports::import_source(cx, caller, new, (upload, vex)).await?))
+    let vex = match vex {
+        Some(bytes) => Some(prepare_vex(cx, caller, &new.name.to_string(), bytes).await?),
+        None => None,
+    };
+    let Received { bytes, turn, .. } = upload.finish().await?;
+    let sbom = document::parse_sbom(cx, &turn, bytes).await?;
+    Ok(source_manifest(put_source(cx, caller, new, sbom, None, vex).await?))
 }

@@ -1,21 +1,25 @@
-//! One-time scans: an SBOM comes in, findings and a verdict go out. No image is added; the documents are
-//! collected like all others that nothing refers to.
-
-pub(crate) mod anchore;
+//! One-time scans, which return the findings and optionally a verdict for an SBOM. A scan adds no
+//! image, so its documents are garbage-collected like other unreferenced blobs.
 
 use super::{check_size, searches};
-use crate::Context;
 use crate::error::AppError;
-use crate::findings::checks;
-use crate::findings::checks::{Checked, MemoryBudget, full_tag};
+use crate::findings::checks::anchore::{evaluation, requires_feeds};
+use crate::findings::checks::{self, Checked, full_tag};
+use crate::findings::vulnerabilities::anchore::{unchecked, vulnerability};
 use crate::findings::vulnerabilities::{Chosen, Class, Selection, choose};
+use crate::handler::{Handlers, Request, Serialized, check_length, large};
 use crate::identity::Identity;
-use crate::limits::SCAN_PART_BYTES_MAX;
-use crate::upload::document;
-use crate::upload::{DocumentUpload, Kind, Received, Turn, check_shape};
+use crate::limits::{SBOM_UPLOAD_BYTES_MAX, SCAN_PART_BYTES_MAX};
+use crate::upload::{DocumentUpload, Kind, Received, Turn, check_shape, document};
+use crate::{Context, blocking};
 use kedge_actors::checks::vex::EXTENDED_SUPPORT;
 use kedge_actors::images::contents::Contents;
 use kedge_actors::images::imported::{ImportAttachments, not_sent};
+use kedge_api::anchore::scans::{
+    Operations, SbomVulnerabilitiesResponse, ScanQuery, ScanResponse, StatelessScan,
+    VulnerabilityScanQuery, VulnerabilityScanSbom,
+};
+use kedge_api::kedge::findings::convert;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::Matches;
 use kedge_artifact::not_checked::{NotChecked, not_checked};
@@ -26,19 +30,20 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use std::sync::Arc;
 
-/// What is found in an SBOM.
-pub(crate) struct Scanned {
-    /// What was scanned, as if it were an image of the account.
-    pub image: Image,
-    /// Everything the matcher said.
-    pub matches: Arc<Matches>,
-    /// The chosen ones, in the matcher's order.
-    pub chosen: Vec<Chosen>,
-    /// What was not looked at.
-    pub not_checked: Vec<NotChecked>,
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new().add_http(stateless_scan).add_http(vulnerability_scan_sbom)
 }
 
-/// An SBOM with what clients find beside packages. Each part is read by who knows it.
+struct ScanResult {
+    /// Represents the SBOM as an image of the account. It is not recorded in the state.
+    image: Image,
+    matches: Arc<Matches>,
+    /// The findings to report, in the matcher's order.
+    selected: Vec<Chosen>,
+    not_checked: Vec<NotChecked>,
+}
+
+/// The body of a stateless scan. The parts stay raw because each has its own parser.
 #[derive(Deserialize)]
 struct Parts<'a> {
     #[serde(borrow)]
@@ -51,8 +56,8 @@ struct Parts<'a> {
     retrieved_files: Option<&'a RawValue>,
 }
 
-/// The SBOM of a request, and what came beside it.
-fn read_parts(mut bytes: Vec<u8>) -> Result<(Vec<u8>, Contents), AppError> {
+/// Splits a request body into the SBOM and the parsed analyzer results.
+fn split_body(mut bytes: Vec<u8>) -> Result<(Vec<u8>, Contents), AppError> {
     // The error for any other JSON value would quote that value.
     if bytes.trim_ascii_start().first() != Some(&b'{') {
         return Err(AppError::invalid("the body must be a JSON object with the property 'sbom'"));
@@ -67,13 +72,13 @@ fn read_parts(mut bytes: Vec<u8>) -> Result<(Vec<u8>, Contents), AppError> {
     }
     let mut found = Contents { extras: not_sent(), ..Contents::default() };
     if let Some(part) = parts.secret_scan {
-        searches::secrets(&mut found, part.get().as_bytes())?;
+        searches::add_secrets(&mut found, part.get().as_bytes())?;
     }
     if let Some(part) = parts.content_search {
-        searches::content(&mut found, part.get().as_bytes())?;
+        searches::add_content_matches(&mut found, part.get().as_bytes())?;
     }
     if let Some(part) = parts.retrieved_files {
-        searches::files(&mut found, part.get().as_bytes())?;
+        searches::add_files(&mut found, part.get().as_bytes())?;
     }
     // The SBOM is a slice of `bytes`. Cutting it out in place avoids a second copy.
     let start = sbom.get().as_ptr().addr() - bytes.as_ptr().addr();
@@ -83,79 +88,106 @@ fn read_parts(mut bytes: Vec<u8>) -> Result<(Vec<u8>, Contents), AppError> {
     Ok((bytes, found))
 }
 
-/// Begins to receive an SBOM that is scanned once. The permission is checked before the first byte is
-/// taken.
-///
-/// # Errors
-/// 403.
-pub(crate) fn receive_scan(
+/// Receives the request body. Checks `permission` before any of the body is read.
+async fn receive_upload(
     cx: &Context,
     caller: &Identity,
     permission: Permission,
+    mut request: Request,
 ) -> Result<DocumentUpload, AppError> {
     cx.allow(caller, permission)?;
-    Ok(document::document_upload(cx, Kind::Sbom))
+    let mut upload = document::document_upload(cx, Kind::Sbom);
+    check_length(&request.headers, SBOM_UPLOAD_BYTES_MAX as usize, "SBOMs")?;
+    request.receive_body(&mut upload).await?;
+    Ok(upload)
 }
 
-/// The vulnerabilities of an SBOM.
-///
-/// # Errors
-/// 400 when it cannot be read, 403.
-pub(crate) async fn scan_sbom(
-    cx: &Context,
-    caller: &Identity,
-    upload: DocumentUpload,
-    extended_support: Option<bool>,
-) -> Result<Scanned, AppError> {
-    cx.allow(caller, Permission::GetImage)?;
-    let received = upload.finish().await?;
-    let documents = (received.bytes, ImportAttachments::default());
-    scan(cx, caller, &received.turn, documents, (None, extended_support)).await
+fn report(result: &ScanResult, with_descriptions: bool) -> SbomVulnerabilitiesResponse {
+    let all = &result.matches.findings;
+    let item =
+        |selected: &Chosen| vulnerability(&all[selected.index], *selected, with_descriptions);
+    let mut vulnerabilities: Vec<_> = result.selected.iter().map(item).collect();
+    if vulnerabilities.is_empty() {
+        vulnerabilities.extend(unchecked(&result.not_checked, result.image.created_at));
+    }
+    SbomVulnerabilitiesResponse {
+        sbom_id: result.image.digest.to_string(),
+        vulnerabilities,
+        kedge_not_checked: Some(convert::not_checked(&result.not_checked)),
+    }
 }
 
-/// The vulnerabilities of an SBOM with what came beside it, and the verdict on both under a tag.
-///
-/// # Errors
-/// 400 for what cannot be read, 403, 404 when there is no such policy.
-pub(crate) async fn scan_and_judge(
+async fn stateless_scan(
     cx: &Context,
-    caller: &Identity,
-    upload: DocumentUpload,
-    (tag, policy, extended_support): (&str, Option<&str>, Option<bool>),
-    memory: &MemoryBudget,
-) -> Result<(Scanned, Checked), AppError> {
+    mut request: Request,
+    StatelessScan { query }: StatelessScan,
+) -> Result<Serialized<ScanResponse>, AppError> {
+    let ScanQuery { policy_id, tag, extended_support } = query;
+    let caller = &request.take_caller()?;
+    let upload = receive_upload(cx, caller, Permission::GetImageEvaluation, request).await?;
+    // The budget is held until the response is serialized.
+    let memory = checks::verdict_memory(cx);
+    let requires_feeds = requires_feeds(cx, None)?;
     cx.allow(caller, Permission::GetImageEvaluation)?;
-    let tag = full_tag(tag)?;
-    let policy_id = checks::policy_to_use(cx, caller, policy).await?;
+    let tag = full_tag(&tag)?;
+    let policy_id = checks::policy_to_use(cx, caller, policy_id.as_deref()).await?;
     let Received { bytes, digest, turn } = upload.finish().await?;
-    let (sbom, contents) = turn.run(crate::blocking(move || read_parts(bytes))).await??;
-    let papers = ImportAttachments {
+    let (sbom, contents) = turn.run(blocking(move || split_body(bytes))).await??;
+    let attachments = ImportAttachments {
         image: Some(digest),
         contents: Some(contents),
         ..ImportAttachments::default()
     };
-    let scanned = scan(cx, caller, &turn, (sbom, papers), (Some(&tag), extended_support)).await?;
+    let result = scan(cx, caller, &turn, sbom, attachments, Some(&tag), extended_support).await?;
     drop(turn);
     let evaluator = cx.system().evaluator();
-    let judged = evaluator.evaluate(&scanned.image, &tag, Some(&policy_id), false, memory).await?;
-    let image = scanned.image.clone();
-    Ok((scanned, Checked { image, tag, policy_id, evaluations: vec![judged], base: None }))
+    let mut verdict =
+        evaluator.evaluate(&result.image, &tag, Some(&policy_id), false, &memory).await?;
+    if requires_feeds {
+        verdict.detail.stop_if_feeds_are_missing();
+    }
+    let image = result.image.clone();
+    let checked = Checked { image, tag, policy_id, evaluations: vec![verdict], base: None };
+    large(move || {
+        let vuln_scan = report(&result, false);
+        Ok(ScanResponse { vuln_scan, policy_scan: evaluation(checked, true)? })
+    })
+    .await
+}
+
+async fn vulnerability_scan_sbom(
+    cx: &Context,
+    mut request: Request,
+    VulnerabilityScanSbom { query }: VulnerabilityScanSbom,
+) -> Result<Serialized<SbomVulnerabilitiesResponse>, AppError> {
+    let VulnerabilityScanQuery { include_vuln_description, extended_support } = query;
+    let caller = &request.take_caller()?;
+    let upload = receive_upload(cx, caller, Permission::GetImage, request).await?;
+    cx.allow(caller, Permission::GetImage)?;
+    let Received { bytes, turn, .. } = upload.finish().await?;
+    let attachments = ImportAttachments::default();
+    let result = scan(cx, caller, &turn, bytes, attachments, None, extended_support).await?;
+    drop(turn);
+    let with_descriptions = include_vuln_description.unwrap_or(false);
+    large(move || Ok(report(&result, with_descriptions))).await
 }
 
 async fn scan(
     cx: &Context,
     caller: &Identity,
     turn: &Turn,
-    (sbom, papers): (Vec<u8>, ImportAttachments),
-    (tag, extended_support): (Option<&str>, Option<bool>),
-) -> Result<Scanned, AppError> {
+    sbom: Vec<u8>,
+    attachments: ImportAttachments,
+    tag: Option<&str>,
+    extended_support: Option<bool>,
+) -> Result<ScanResult, AppError> {
     let imports = cx.system().imports();
     let sbom = document::parse_sbom(cx, turn, sbom).await?;
-    let stored = imports.store(sbom, papers).await?;
+    let stored = imports.store(sbom, attachments).await?;
     let now = cx.now();
     let digest = Digest::of(format!("scan\0{}", stored.result.sbom_content).as_bytes());
-    let named = tag.and_then(|tag| tag.parse::<Reference>().ok());
-    let seen = named.map(|name| ImageTag {
+    let reference = tag.and_then(|tag| tag.parse::<Reference>().ok());
+    let image_tag = reference.map(|name| ImageTag {
         registry: name.registry,
         repository: name.repository,
         tag: name.tag.unwrap_or_default(),
@@ -167,7 +199,7 @@ async fn scan(
         digest,
         parent_digest: digest,
         image_id: Some(stored.result.image_id),
-        tags: seen.into_iter().collect(),
+        tags: image_tag.into_iter().collect(),
         analysis: AnalysisState::Analyzed,
         created_at: now,
         last_updated: now,
@@ -181,7 +213,7 @@ async fn scan(
     let sbom = cx.system().results().sbom(&image).await?;
     let matches = cx.system().matcher().of_image(&image, Arc::clone(&sbom)).await?;
     let selection = Selection { class: Class::All, vendor_only: false, base: None };
-    let chosen = choose(&image, &matches, &Matches::default(), &selection);
+    let selected = choose(&image, &matches, &Matches::default(), &selection);
     let not_checked = not_checked(&matches.gaps(&sbom));
-    Ok(Scanned { image, matches, chosen, not_checked })
+    Ok(ScanResult { image, matches, selected, not_checked })
 }

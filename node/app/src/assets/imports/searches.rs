@@ -1,5 +1,5 @@
-//! What came with an imported image beside its SBOM, in the form in which Anchore's clients send it:
-//! lines that match expressions, secrets, and files.
+//! Parses the analyzer results that Anchore clients send with an SBOM: content search matches,
+//! secrets and retrieved files.
 
 use crate::error::AppError;
 use base64::Engine as _;
@@ -38,19 +38,15 @@ struct File {
     contents: String,
 }
 
-fn read<T: DeserializeOwned>(what: &str, bytes: &[u8]) -> Result<Vec<T>, AppError> {
-    serde_json::from_slice(bytes).map_err(|error| AppError::invalid(format!("{what}: {error}")))
+fn parse_list<T: DeserializeOwned>(field: &str, bytes: &[u8]) -> Result<Vec<T>, AppError> {
+    serde_json::from_slice(bytes).map_err(|error| AppError::invalid(format!("{field}: {error}")))
 }
 
-/// Takes lines that match expressions.
-///
-/// # Errors
-/// 400 when they have another form.
-pub(super) fn content(contents: &mut Contents, bytes: &[u8]) -> Result<(), AppError> {
-    let known = std::mem::take(&mut contents.extras.content);
+pub(super) fn add_content_matches(contents: &mut Contents, bytes: &[u8]) -> Result<(), AppError> {
+    let existing = std::mem::take(&mut contents.extras.content);
     let mut all: BTreeMap<(String, String), ContentMatch> =
-        known.into_iter().map(|it| ((it.path.clone(), it.name.clone()), it)).collect();
-    for Searched { location, content_searches } in read("content_searches", bytes)? {
+        existing.into_iter().map(|it| ((it.path.clone(), it.name.clone()), it)).collect();
+    for Searched { location, content_searches } in parse_list("content_searches", bytes)? {
         let layer = layer(&location);
         for Line { classification: name, line_number } in content_searches {
             let path = location.path.clone();
@@ -63,16 +59,12 @@ pub(super) fn content(contents: &mut Contents, bytes: &[u8]) -> Result<(), AppEr
     all.values_mut().for_each(|found| found.lines.sort_unstable());
     contents.extras.content = all.into_values().collect();
     contents.extras.content.sort();
-    did(contents, analyzer::CONTENT);
+    mark_done(contents, analyzer::CONTENT);
     Ok(())
 }
 
-/// Takes secrets.
-///
-/// # Errors
-/// 400 when they have another form.
-pub(super) fn secrets(contents: &mut Contents, bytes: &[u8]) -> Result<(), AppError> {
-    for Searched { location, content_searches } in read("secret_searches", bytes)? {
+pub(super) fn add_secrets(contents: &mut Contents, bytes: &[u8]) -> Result<(), AppError> {
+    for Searched { location, content_searches } in parse_list("secret_searches", bytes)? {
         let found = content_searches.into_iter().map(|found| SecretFinding {
             path: location.path.clone(),
             line: found.line_number,
@@ -85,28 +77,23 @@ pub(super) fn secrets(contents: &mut Contents, bytes: &[u8]) -> Result<(), AppEr
         contents.extras.secrets.extend(found);
     }
     contents.extras.secrets.sort();
-    did(contents, analyzer::SECRETS);
+    mark_done(contents, analyzer::SECRETS);
     Ok(())
 }
 
-/// Takes files with their content.
-///
-/// # Errors
-/// 400 when they have another form.
-pub(super) fn files(contents: &mut Contents, bytes: &[u8]) -> Result<(), AppError> {
-    for File { location, contents: text } in read("file_contents", bytes)? {
+pub(super) fn add_files(contents: &mut Contents, bytes: &[u8]) -> Result<(), AppError> {
+    for File { location, contents: text } in parse_list("file_contents", bytes)? {
         let content = STANDARD.decode(&text).map_err(|_| {
             AppError::invalid(format!("file_contents: {} is not base64", location.path))
         })?;
         contents.extras.retrieved.push(RetrievedFile { path: location.path, content });
     }
     contents.extras.retrieved.sort();
-    did(contents, analyzer::RETRIEVED);
+    mark_done(contents, analyzer::RETRIEVED);
     Ok(())
 }
 
-/// Notes that the results of an analyzer are there.
-fn did(contents: &mut Contents, name: &str) {
+fn mark_done(contents: &mut Contents, name: &str) {
     contents.extras.states.retain(|state| state.name != name);
     let (name, why) = (name.to_owned(), String::new());
     contents.extras.states.push(AnalyzerState { name, state: State::Done, why });
@@ -121,23 +108,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn searches_as_clients_send_them() {
+    fn parses_results_in_the_anchore_format() {
         let mut contents = Contents::default();
         let line = r#"{"classification":"aws","line_number":7,"line_offset":0,"seek_position":1,
                        "length":20}"#;
         let found =
             format!(r#"[{{"location":{{"path":"/a"}},"content_searches":[{line},{line}]}}]"#);
-        content(&mut contents, found.as_bytes()).unwrap();
-        secrets(&mut contents, found.as_bytes()).unwrap();
+        add_content_matches(&mut contents, found.as_bytes()).unwrap();
+        add_secrets(&mut contents, found.as_bytes()).unwrap();
         let file = br#"[{"location":{"path":"/b","layerID":"x"},"contents":"aGk="}]"#;
-        files(&mut contents, file).unwrap();
+        add_files(&mut contents, file).unwrap();
         let extras = contents.extras;
         assert_eq!((extras.content.len(), &extras.content[0].lines[..]), (1, &[7, 7][..]));
         assert_eq!(extras.secrets[0].rule, "aws");
         assert_eq!(extras.retrieved[0].content, b"hi");
         assert_eq!(extras.state(analyzer::SECRETS), State::Done);
         for bad in [&b"{}"[..], br#"[{"location":{"path":"/b"},"contents":"%"}]"#] {
-            assert_eq!(files(&mut Contents::default(), bad).unwrap_err().status(), 400);
+            assert_eq!(add_files(&mut Contents::default(), bad).unwrap_err().status(), 400);
         }
     }
 }

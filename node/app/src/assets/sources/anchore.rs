@@ -1,16 +1,16 @@
-//! Source repositories.
+//! Source operations of the Anchore API.
 
-use crate::Context;
-use crate::assets::content::anchore::{display_name, package};
-use crate::assets::content::kinds_of;
+use super::{find_source, source_packages};
+use crate::assets::content::anchore::{display_name, package_content};
+use crate::assets::content::package_kinds;
 use crate::assets::sboms::SbomFormat;
-use crate::assets::sources;
 use crate::error::AppError;
 use crate::findings::checks::anchore::{action, findings, requires_feeds};
 use crate::findings::vulnerabilities::anchore::{unchecked, vulnerability};
-use crate::findings::vulnerabilities::{Chosen, Class, Selection};
+use crate::findings::vulnerabilities::{Chosen, Class, Selection, choose};
 use crate::handler::{Handlers, JSON, Response, Serialized, convert, large, unknown};
 use crate::identity::Identity;
+use crate::{Context, blocking};
 use kedge_api::anchore::checks::PolicyStatus;
 use kedge_api::anchore::content::{CONTENT_TYPES, ContentCount, ImageContentSummary};
 use kedge_api::anchore::images::AnalysisStatus;
@@ -26,8 +26,15 @@ use kedge_api::anchore::sources::{
 use kedge_api::anchore::vulnerabilities::VULNERABILITY_TYPES;
 use kedge_api::kedge::findings::convert::not_checked;
 use kedge_artifact::advisory::FixState;
+use kedge_artifact::finding::Matches;
+use kedge_cluster::Handle;
+use kedge_model::permission::Permission;
 use kedge_model::source;
 use kedge_model::tokens::uuid_of;
+use kedge_sbom::{DocumentInfo, Format, write};
+use kedge_state::row::StateError;
+use kedge_state::source as state;
+use std::sync::Arc;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new()
@@ -59,7 +66,7 @@ pub(crate) fn row(source: &source::Source) -> Source {
     }
 }
 
-pub(crate) fn manifest(source: source::Source) -> SourceManifest {
+pub(crate) fn source_manifest(source: source::Source) -> SourceManifest {
     let text = |text: String| Some(text).filter(|text| !text.is_empty());
     let record = |build: source::Build| SourceManifestMetadataRecord {
         uuid: build.id(),
@@ -81,7 +88,14 @@ async fn list_sources(
     caller: &Identity,
     _: ListSources,
 ) -> Result<Serialized<SourcesList>, AppError> {
-    let sources = sources::list_sources(cx, caller).await?;
+    cx.allow(caller, Permission::ListSources)?;
+    let account = caller.account.clone();
+    let read = move |handle: &Handle| {
+        let mut all = handle.read(|view| state::list(view, &account))?;
+        all.sort_by(|a, b| (&a.name, &a.id).cmp(&(&b.name, &b.id)));
+        Ok::<_, StateError>(all)
+    };
+    let sources = cx.read_blocking(read).await?;
     large(move || Ok(SourcesList { items: sources.iter().map(row).collect() })).await
 }
 
@@ -90,7 +104,7 @@ async fn get_source(
     caller: &Identity,
     GetSource { source_id: id }: GetSource,
 ) -> Result<SourceManifest, AppError> {
-    Ok(manifest(sources::get_source(cx, caller, &id)?))
+    Ok(source_manifest(find_source(cx, caller, &id)?))
 }
 
 async fn delete_source(
@@ -99,7 +113,8 @@ async fn delete_source(
     DeleteSource { source_id: id, query }: DeleteSource,
 ) -> Result<(), AppError> {
     let DeleteSourceQuery { force: _ } = query;
-    sources::delete_source(cx, caller, &id).await?;
+    let account = caller.account.clone();
+    cx.change(caller.caller(), source::Change::Delete { account, id }).await?;
     Ok(())
 }
 
@@ -109,9 +124,11 @@ async fn get_source_policy_check(
     GetSourcePolicyCheck { source_id: id, query }: GetSourcePolicyCheck,
 ) -> Result<Serialized<SourcePolicyEvaluation>, AppError> {
     let CheckSourceQuery { policy_id, kedge_allow_incomplete } = query;
-    let policy = policy_id.as_deref();
     let requires_feeds = requires_feeds(cx, kedge_allow_incomplete)?;
-    let (source, mut verdict) = sources::check_source(cx, caller, &id, policy).await?;
+    cx.allow(caller, Permission::GetSourceEvaluation)?;
+    let source = find_source(cx, caller, &id)?;
+    let mut verdict =
+        cx.system().evaluator().evaluate_source(&source, policy_id.as_deref()).await?;
     if requires_feeds {
         verdict.detail.stop_if_feeds_are_missing();
     }
@@ -142,9 +159,9 @@ async fn get_source_policy_check(
     large(evaluation).await
 }
 
-/// The content types of packages.
+/// Returns the content types that list packages.
 fn package_types() -> impl Iterator<Item = &'static str> {
-    CONTENT_TYPES.iter().copied().filter(|word| kinds_of(word).is_some())
+    CONTENT_TYPES.iter().copied().filter(|content_type| package_kinds(content_type).is_some())
 }
 
 async fn get_source_content_types(
@@ -152,7 +169,7 @@ async fn get_source_content_types(
     caller: &Identity,
     GetSourceContentTypes { source_id: id }: GetSourceContentTypes,
 ) -> Result<Vec<String>, AppError> {
-    sources::get_source(cx, caller, &id)?;
+    find_source(cx, caller, &id)?;
     Ok(package_types().map(str::to_owned).collect())
 }
 
@@ -161,17 +178,17 @@ async fn get_source_content_summary(
     caller: &Identity,
     GetSourceContentSummary { source_id: id }: GetSourceContentSummary,
 ) -> Result<ImageContentSummary, AppError> {
-    let source = sources::get_source(cx, caller, &id)?;
+    let source = find_source(cx, caller, &id)?;
     let counts = &source.result.package_counts;
-    let count = |word: &str| -> u64 {
-        let kinds = kinds_of(word).unwrap_or_default();
-        let known = counts.iter().filter(|(kind, _)| kinds.contains(kind));
-        known.map(|(_, count)| u64::from(*count)).sum()
+    let count = |content_type: &str| -> u64 {
+        let kinds = package_kinds(content_type).unwrap_or_default();
+        let matching = counts.iter().filter(|(kind, _)| kinds.contains(kind));
+        matching.map(|(_, count)| u64::from(*count)).sum()
     };
-    let row = |word: &str| ContentCount {
-        content_type: word.to_owned(),
-        display_name: display_name(word).to_owned(),
-        count: count(word),
+    let row = |content_type: &str| ContentCount {
+        content_type: content_type.to_owned(),
+        display_name: display_name(content_type).to_owned(),
+        count: count(content_type),
     };
     let items = package_types().map(row).filter(|row| row.count > 0).collect();
     Ok(ImageContentSummary { items })
@@ -183,24 +200,33 @@ async fn get_source_content_by_type(
     GetSourceContentByType { source_id: id, content_type }: GetSourceContentByType,
 ) -> Result<Serialized<SourceContentPackageResponse>, AppError> {
     let types: Vec<&str> = package_types().collect();
-    let kinds = kinds_of(&content_type).ok_or_else(|| unknown("content type", &types))?;
-    let (source, sbom) = sources::source_packages(cx, caller, &id).await?;
+    let kinds = package_kinds(&content_type).ok_or_else(|| unknown("content type", &types))?;
+    let (source, sbom) = source_packages(cx, caller, &id).await?;
     let response = move || {
         let packages = sbom.packages.iter().filter(|found| kinds.contains(&found.kind));
-        let content = packages.map(package).collect();
+        let content = packages.map(package_content).collect();
         Ok(SourceContentPackageResponse { source_id: source.id, content_type, content })
     };
     large(response).await
 }
 
-/// Answers the SBOM in a format.
-async fn sbom(
+async fn sbom_response(
     cx: &Context,
     caller: &Identity,
     id: &str,
     format: SbomFormat,
 ) -> Result<Response, AppError> {
-    let bytes = sources::source_sbom(cx, caller, id, format).await?;
+    let (source, sbom) = source_packages(cx, caller, id).await?;
+    let format = match format {
+        SbomFormat::Native => Format::Native,
+        SbomFormat::CycloneDx => Format::CYCLONEDX,
+        SbomFormat::Spdx => Format::SPDX,
+    };
+    let stored = cx.system().results().sbom_bytes(&source.as_image()).await?;
+    let name = source.name.to_string();
+    let bytes =
+        blocking(move || write(&sbom, format, &DocumentInfo::of_stored(&stored, name, None)))
+            .await?;
     Ok(Response::bytes(JSON, bytes))
 }
 
@@ -209,7 +235,7 @@ async fn get_source_sbom_native_json(
     caller: &Identity,
     GetSourceSbomNativeJson { source_id: id }: GetSourceSbomNativeJson,
 ) -> Result<Response, AppError> {
-    sbom(cx, caller, &id, SbomFormat::Native).await
+    sbom_response(cx, caller, &id, SbomFormat::Native).await
 }
 
 async fn get_source_sbom_cyclonedx_json(
@@ -217,7 +243,7 @@ async fn get_source_sbom_cyclonedx_json(
     caller: &Identity,
     GetSourceSbomCyclonedxJson { source_id: id }: GetSourceSbomCyclonedxJson,
 ) -> Result<Response, AppError> {
-    sbom(cx, caller, &id, SbomFormat::CycloneDx).await
+    sbom_response(cx, caller, &id, SbomFormat::CycloneDx).await
 }
 
 async fn get_source_sbom_spdx_json(
@@ -225,7 +251,7 @@ async fn get_source_sbom_spdx_json(
     caller: &Identity,
     GetSourceSbomSpdxJson { source_id: id }: GetSourceSbomSpdxJson,
 ) -> Result<Response, AppError> {
-    sbom(cx, caller, &id, SbomFormat::Spdx).await
+    sbom_response(cx, caller, &id, SbomFormat::Spdx).await
 }
 
 async fn get_source_vulnerability_types(
@@ -233,7 +259,7 @@ async fn get_source_vulnerability_types(
     caller: &Identity,
     GetSourceVulnerabilityTypes { source_id: id }: GetSourceVulnerabilityTypes,
 ) -> Result<Vec<String>, AppError> {
-    sources::get_source(cx, caller, &id)?;
+    find_source(cx, caller, &id)?;
     Ok(VULNERABILITY_TYPES.iter().map(ToString::to_string).collect())
 }
 
@@ -247,22 +273,27 @@ async fn get_source_vulnerabilities(
     let class = Class::parse(&vuln_type)
         .ok_or_else(|| unknown("vulnerability type", VULNERABILITY_TYPES))?;
     let selection = Selection { class, vendor_only: false, base: None };
-    let report = sources::source_findings(cx, caller, &id, &selection).await?;
-    let described = include_vuln_description.unwrap_or(false);
+    let (source, sbom) = source_packages(cx, caller, &id).await?;
+    let image = source.as_image();
+    let matches = cx.system().matcher().of_image(&image, Arc::clone(&sbom)).await?;
+    let gaps = kedge_artifact::not_checked::not_checked(&matches.gaps(&sbom));
+    let selected = choose(&image, &matches, &Matches::default(), &selection);
+    let with_descriptions = include_vuln_description.unwrap_or(false);
     let response = move || {
-        let all = &report.matches.findings;
-        let item = |chosen: &Chosen| vulnerability(&all[chosen.index], *chosen, described);
-        let is_unfixed = |chosen: &Chosen| all[chosen.index].fix.state == FixState::WontFix;
-        let keeps = |chosen: &&Chosen| will_not_fix.is_none_or(|it| it == is_unfixed(chosen));
-        let mut vulnerabilities: Vec<_> = report.chosen.iter().filter(keeps).map(item).collect();
+        let all = &matches.findings;
+        let item =
+            |finding: &Chosen| vulnerability(&all[finding.index], *finding, with_descriptions);
+        let is_wont_fix = |finding: &Chosen| all[finding.index].fix.state == FixState::WontFix;
+        let is_match = |finding: &&Chosen| will_not_fix.is_none_or(|it| it == is_wont_fix(finding));
+        let mut vulnerabilities: Vec<_> = selected.iter().filter(is_match).map(item).collect();
         if vulnerabilities.is_empty() {
-            vulnerabilities.extend(unchecked(&report.not_checked, report.source.last_updated));
+            vulnerabilities.extend(unchecked(&gaps, source.last_updated));
         }
         Ok(SourcePackageVulnerabilityResponse {
-            source_id: report.source.id,
+            source_id: source.id,
             vulnerability_type: vuln_type,
             vulnerabilities,
-            kedge_not_checked: Some(not_checked(&report.not_checked)),
+            kedge_not_checked: Some(not_checked(&gaps)),
         })
     };
     large(response).await
