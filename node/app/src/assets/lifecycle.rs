@@ -1,41 +1,72 @@
-//! Lifecycle policies: which images of all accounts are deleted when they are old.
-
-pub(crate) mod anchore;
+//! Lifecycle policies, which delete old images in all accounts.
 
 use crate::Context;
 use crate::error::AppError;
+use crate::handler::Handlers;
 use crate::identity::Identity;
-use kedge_model::account::AccountState;
-use kedge_model::command::{Command, Response, entities};
-use kedge_model::image::Image;
+use kedge_api::anchore::lifecycle::{
+    ArtifactLifecyclePolicy, ArtifactLifecyclePolicyConditions, ArtifactLifecyclePolicyList,
+    ArtifactLifecyclePolicyResponse, CreateArtifactLifecyclePolicy, DeleteArtifactLifecyclePolicy,
+    GetArtifactLifecyclePolicy, GetArtifactLifecyclePolicyByVersion, LifecycleAction,
+    LifecycleArtifactType, LifecycleVersionQuery, ListArtifactLifecyclePolicies, Operations,
+    UpdateArtifactLifecyclePolicy,
+};
 use kedge_model::lifecycle::{Answer, Change, Conditions, LifecyclePolicy, Settings};
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
-use kedge_state::{account, lifecycle};
+use kedge_state::lifecycle;
 
-/// The lifecycle policies, by name.
-///
-/// # Errors
-/// 403 without the permission.
-pub(crate) fn list_lifecycle_policies(
-    cx: &Context,
-    caller: &Identity,
-) -> Result<Vec<LifecyclePolicy>, AppError> {
-    cx.allow_system(caller, Permission::GetLifecyclePolicy)?;
-    let mut policies = cx.handle().read(lifecycle::list)?;
-    policies.sort_by(|a, b| a.settings.name.cmp(&b.settings.name));
-    Ok(policies)
+pub(super) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_artifact_lifecycle_policies)
+        .add(create_artifact_lifecycle_policy)
+        .add(get_artifact_lifecycle_policy)
+        .add(get_artifact_lifecycle_policy_by_version)
+        .add(update_artifact_lifecycle_policy)
+        .add(delete_artifact_lifecycle_policy)
 }
 
-/// One lifecycle policy.
-///
-/// # Errors
-/// 403, 404.
-pub(crate) fn get_lifecycle_policy(
-    cx: &Context,
-    caller: &Identity,
-    id: &str,
-) -> Result<LifecyclePolicy, AppError> {
+fn to_api_policy(policy: LifecyclePolicy) -> ArtifactLifecyclePolicyResponse {
+    let conditions = policy.versions.iter().rev().map(|it| ArtifactLifecyclePolicyConditions {
+        version: Some(i64::from(it.version)),
+        even_if_exists_in_runtime_inventory: it.includes_running,
+        days_since_analyzed: i64::from(it.days),
+        include_base_images: Some(it.includes_bases),
+        include_failed_analysis: Some(it.includes_failed),
+        artifact_type: LifecycleArtifactType::Image,
+    });
+    ArtifactLifecyclePolicyResponse {
+        policy_conditions: conditions.collect(),
+        uuid: policy.id,
+        action: LifecycleAction::Delete,
+        name: policy.settings.name,
+        description: policy.settings.description,
+        enabled: policy.settings.is_enabled,
+        updated_at: policy.last_updated,
+        created_at: policy.created_at,
+    }
+}
+
+pub(super) fn parse_conditions(body: &ArtifactLifecyclePolicyConditions) -> Conditions {
+    let ArtifactLifecyclePolicyConditions {
+        version: _,
+        even_if_exists_in_runtime_inventory,
+        days_since_analyzed,
+        include_base_images,
+        include_failed_analysis,
+        artifact_type: LifecycleArtifactType::Image,
+    } = *body;
+    Conditions {
+        version: 0,
+        includes_running: even_if_exists_in_runtime_inventory,
+        // The API contract ignores values that are not positive.
+        days: u32::try_from(days_since_analyzed.max(0)).unwrap_or(u32::MAX),
+        includes_bases: include_base_images.unwrap_or_default(),
+        includes_failed: include_failed_analysis.unwrap_or_default(),
+    }
+}
+
+fn get_policy(cx: &Context, caller: &Identity, id: &str) -> Result<LifecyclePolicy, AppError> {
     cx.allow_system(caller, Permission::GetLifecyclePolicy)?;
     let found = cx.handle().read(|view| lifecycle::get(view, id))?;
     found.ok_or_else(|| {
@@ -44,16 +75,13 @@ pub(crate) fn get_lifecycle_policy(
     })
 }
 
-/// Adds a lifecycle policy, or changes the one with this id. It is applied within the hour.
-///
-/// # Errors
-/// 400 for a name that is taken, 403, 404.
-pub(crate) async fn put_lifecycle_policy(
+/// Creates a policy, or updates the policy `id`. The policy is applied within an hour.
+async fn put_policy(
     cx: &Context,
     caller: &Identity,
-    id: Option<&str>,
-    (settings, conditions): (Settings, Conditions),
-) -> Result<LifecyclePolicy, AppError> {
+    id: Option<String>,
+    body: ArtifactLifecyclePolicy,
+) -> Result<ArtifactLifecyclePolicyResponse, AppError> {
     cx.allow_system(
         caller,
         match id {
@@ -61,55 +89,89 @@ pub(crate) async fn put_lifecycle_policy(
             Some(_) => Permission::UpdateLifecyclePolicy,
         },
     )?;
-    let change = Change::Put { id: id.map(str::to_owned), settings, conditions };
-    match change_lifecycle(cx, caller, change).await? {
-        Answer::Policy(policy) => Ok(*policy),
+    let ArtifactLifecyclePolicy {
+        action: LifecycleAction::Delete,
+        name,
+        description,
+        policy_conditions,
+        enabled,
+    } = body;
+    let settings = Settings {
+        name,
+        description: description.unwrap_or_default(),
+        is_enabled: enabled.unwrap_or_default(),
+    };
+    let change = Change::Put { id, settings, conditions: parse_conditions(&policy_conditions) };
+    match cx.change(caller.caller(), change).await? {
+        Answer::Policy(policy) => Ok(to_api_policy(*policy)),
         Answer::Done => Err(AppError::unexpected("a lifecycle policy")),
     }
 }
 
-/// Deletes a lifecycle policy.
-///
-/// # Errors
-/// 403, 404.
-pub(crate) async fn delete_lifecycle_policy(
+async fn list_artifact_lifecycle_policies(
     cx: &Context,
     caller: &Identity,
-    id: &str,
+    _: ListArtifactLifecyclePolicies,
+) -> Result<ArtifactLifecyclePolicyList, AppError> {
+    cx.allow_system(caller, Permission::GetLifecyclePolicy)?;
+    let mut policies = cx.handle().read(lifecycle::list)?;
+    policies.sort_by(|a, b| a.settings.name.cmp(&b.settings.name));
+    Ok(ArtifactLifecyclePolicyList { items: policies.into_iter().map(to_api_policy).collect() })
+}
+
+async fn create_artifact_lifecycle_policy(
+    cx: &Context,
+    caller: &Identity,
+    CreateArtifactLifecyclePolicy { body }: CreateArtifactLifecyclePolicy,
+) -> Result<ArtifactLifecyclePolicyResponse, AppError> {
+    put_policy(cx, caller, None, body).await
+}
+
+async fn get_artifact_lifecycle_policy(
+    cx: &Context,
+    caller: &Identity,
+    GetArtifactLifecyclePolicy { policy_uuid: id }: GetArtifactLifecyclePolicy,
+) -> Result<ArtifactLifecyclePolicyResponse, AppError> {
+    get_policy(cx, caller, &id).map(to_api_policy)
+}
+
+async fn get_artifact_lifecycle_policy_by_version(
+    cx: &Context,
+    caller: &Identity,
+    GetArtifactLifecyclePolicyByVersion {
+        policy_uuid: id,
+        query,
+    }: GetArtifactLifecyclePolicyByVersion,
+) -> Result<ArtifactLifecyclePolicyResponse, AppError> {
+    let LifecycleVersionQuery { version, latest } = query;
+    let mut policy = to_api_policy(get_policy(cx, caller, &id)?);
+    if latest == Some(true) {
+        policy.policy_conditions.truncate(1);
+    }
+    if let Some(version) = version {
+        policy.policy_conditions.retain(|it| it.version == Some(version));
+    }
+    if policy.policy_conditions.is_empty() {
+        let text = "lifecycle policy version not found";
+        return Err(AppError::not_found("lifecycle_policy_not_found", text));
+    }
+    Ok(policy)
+}
+
+async fn update_artifact_lifecycle_policy(
+    cx: &Context,
+    caller: &Identity,
+    UpdateArtifactLifecyclePolicy { policy_uuid: id, body }: UpdateArtifactLifecyclePolicy,
+) -> Result<ArtifactLifecyclePolicyResponse, AppError> {
+    put_policy(cx, caller, Some(id), body).await
+}
+
+async fn delete_artifact_lifecycle_policy(
+    cx: &Context,
+    caller: &Identity,
+    DeleteArtifactLifecyclePolicy { policy_uuid: id }: DeleteArtifactLifecyclePolicy,
 ) -> Result<(), AppError> {
     cx.allow_system(caller, Permission::DeleteLifecyclePolicy)?;
-    change_lifecycle(cx, caller, Change::Delete { id: id.to_owned() }).await.map(drop)
-}
-
-/// The images of all accounts that a policy with these conditions would delete now.
-///
-/// # Errors
-/// 403, or when it cannot be read what runs.
-pub(crate) async fn preview_lifecycle(
-    cx: &Context,
-    caller: &Identity,
-    conditions: Conditions,
-) -> Result<Vec<Image>, AppError> {
-    cx.allow_system(caller, Permission::GetLifecyclePolicy)?;
-    let accounts = cx.handle().read(account::list)?;
-    let mut found = Vec::new();
-    for account in accounts.iter().filter(|it| it.state == AccountState::Enabled) {
-        let archives = cx.system().archives();
-        found.extend(archives.expired(&account.name, &[conditions]).await?);
-    }
-    Ok(found)
-}
-
-async fn change_lifecycle(
-    cx: &Context,
-    caller: &Identity,
-    change: Change,
-) -> Result<Answer, AppError> {
-    let command = Command::Entity(Box::new(entities::Change::Lifecycle(change)));
-    if let Response::Entity(answer) = cx.propose(caller.caller(), command).await?
-        && let entities::Answer::Lifecycle(answer) = *answer
-    {
-        return Ok(answer);
-    }
-    Err(AppError::unexpected("a lifecycle policy result"))
+    cx.change(caller.caller(), Change::Delete { id }).await?;
+    Ok(())
 }

@@ -32,15 +32,15 @@ pub(crate) fn handlers() -> Vec<Handler> {
         imports::anchore::handlers().into_vec(),
         imports::kedge::handlers().into_vec(),
         imports::scans::handlers().into_vec(),
-        lifecycle::anchore::handlers().into_vec(),
+        lifecycle::handlers().into_vec(),
         packages::handlers().into_vec(),
         registries::anchore::handlers().into_vec(),
         registries::kedge::handlers().into_vec(),
-        relationships::anchore::handlers().into_vec(),
-        repositories::kedge::handlers().into_vec(),
+        relationships::handlers().into_vec(),
+        repositories::handlers().into_vec(),
         sources::anchore::handlers().into_vec(),
-        stigs::anchore::handlers().into_vec(),
-        subscriptions::anchore::handlers().into_vec(),
+        stigs::handlers().into_vec(),
+        subscriptions::handlers().into_vec(),
     ];
     modules.into_iter().flatten().collect()
 }

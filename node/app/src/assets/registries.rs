@@ -1,67 +1,54 @@
-//! Registries and the credentials for them. Passwords are write-only: they arrive here in clear,
-//! leave sealed, and no answer holds them.
+//! Registries and their credentials.
+//!
+//! Passwords are write-only: a request contains the plaintext, the state stores it encrypted, and
+//! no response includes it.
+//!
+//! `anchore` manages the entries, with the validation and storage functions in this module. `name`
+//! validates registry names, and `access` detects changes that could expose stored credentials.
+//! `kedge` tests an entry and serves the help texts in `kinds`.
 
 mod access;
-pub(crate) mod anchore;
-pub(crate) mod kedge;
+pub(super) mod anchore;
+pub(super) mod kedge;
 mod kinds;
 mod name;
 
-pub(crate) use kedge_state::reach::Entry as RegistryEntry;
-pub(crate) use kinds::KINDS;
-pub(crate) use name::check_registry_name;
-
 use crate::Context;
 use crate::access::accounts;
-use crate::assets::registries::access::{Access, access, check_newer_password, kept_password};
-use crate::assets::registries::name::host_has_form;
 use crate::error::{AppError, contract_code};
 use crate::identity::Identity;
 use crate::limits::REGISTRY_PASSWORD_BYTES_MAX;
-use crate::repeat;
+use access::Access;
 use kedge_actors::registries::credentials::Candidate;
 use kedge_actors::registries::passes::{guess, takes_identity};
-use kedge_actors::registries::{Budget, Proxy, Step, TemporaryCredentials, certificates};
+use kedge_actors::registries::{Proxy, TemporaryCredentials, certificates};
 use kedge_actors::runtime::fault::Fault;
 use kedge_actors::runtime::vault::registry_place;
-use kedge_artifact::reference::Reference;
 use kedge_artifact::text::truncate_chars;
-use kedge_model::command::entities::{Answer, Change};
 use kedge_model::command::{Command, PutRegistry, Response};
 use kedge_model::permission::Permission;
 use kedge_model::reach::{self, Reach};
-use kedge_model::registry::{Registry, RegistryKind};
+use kedge_model::registry::RegistryKind;
 use kedge_model::rejection::{Rejection, RejectionCode};
+use kedge_state::reach::Entry as RegistryEntry;
 use kedge_state::{registry, version};
+use name::{check_registry_name, is_valid_host};
 
-/// A registry entry as a client sends it. No `Debug`: it holds a password.
-#[derive(Default)]
-pub(crate) struct RegistryInput {
-    /// `host[:port][/path][/*]`.
-    pub registry: Option<String>,
-    /// For people; the registry itself when absent.
-    pub name: Option<String>,
-    /// User name.
-    pub user: Option<String>,
-    /// Password. Absent in an update: the stored one stays.
-    pub password: Option<String>,
-    /// `docker_v2` when absent.
-    pub kind: Option<String>,
-    /// Verify TLS certificates; true when absent.
-    pub verify_tls: Option<bool>,
-    /// Certificates (PEM) to trust for it besides the usual ones.
-    pub certificates: Option<String>,
-    /// `HOST[:PORT]` of token servers that may be told the login.
-    pub token_hosts: Option<Vec<String>>,
-    /// `HOST[:PORT][/PATH]` of registries to ask first.
-    pub mirrors: Option<Vec<String>>,
-    /// `http://HOST:PORT` of the proxy that it is reached through; empty for none.
-    pub proxy: Option<String>,
+/// The connection settings in a request. An absent setting keeps its stored value.
+struct ReachUpdate {
+    /// Additional trusted CA certificates (PEM).
+    certificates: Option<String>,
+    /// Token servers (`HOST[:PORT]`) that may receive the credentials.
+    token_hosts: Option<Vec<String>>,
+    /// Mirrors (`HOST[:PORT][/PATH]`) to try before the registry.
+    mirrors: Option<Vec<String>>,
+    /// `http://HOST:PORT`, or empty for no proxy.
+    proxy: Option<String>,
 }
 
-/// The kind that is named; without one, that of the address.
-fn kind_of(input: &RegistryInput, registry: &str, user: &str) -> Result<RegistryKind, AppError> {
-    let Some(name) = input.kind.as_deref().filter(|kind| !["", "auto"].contains(kind)) else {
+/// Parses a registry type. If it is absent, empty or `auto`, infers it from the address and user.
+fn parse_kind(kind: Option<&str>, registry: &str, user: &str) -> Result<RegistryKind, AppError> {
+    let Some(name) = kind.filter(|kind| !["", "auto"].contains(kind)) else {
         return Ok(guess(registry.split('/').next().unwrap_or(registry), user));
     };
     RegistryKind::parse(name).ok_or_else(|| {
@@ -74,22 +61,22 @@ fn kind_of(input: &RegistryInput, registry: &str, user: &str) -> Result<Registry
     })
 }
 
-/// What holds for a registry that an earlier release stored: a token server on any port of its host may
-/// be told the login.
-fn before(registry: &str) -> Reach {
+/// Returns the implicit settings of an entry that an earlier release stored: a token server on any
+/// port of the registry's host may receive the credentials.
+fn legacy_reach(registry: &str) -> Reach {
     let host = registry.split('/').next().unwrap_or(registry);
     let is_port = |port: &str| port.bytes().all(|byte| byte.is_ascii_digit());
     let name = host.rsplit_once(':').filter(|(_, port)| is_port(port)).map_or(host, |it| it.0);
     Reach { token_hosts: vec![format!("{name}:*")], ..Reach::default() }
 }
 
-/// What is set besides the login: what is given, over what is stored.
-fn reach_of(input: &mut RegistryInput, stored: Reach) -> Result<Reach, AppError> {
-    let pem = input.certificates.take().unwrap_or(stored.certificates);
+/// Applies `update` to the stored settings and validates the result.
+fn merge_reach(update: ReachUpdate, stored: Reach) -> Result<Reach, AppError> {
+    let pem = update.certificates.unwrap_or(stored.certificates);
     certificates(&pem).map_err(|error| AppError::invalid(format!("registry_cacert: {error}")))?;
-    let token_hosts = input.token_hosts.take().unwrap_or(stored.token_hosts);
+    let token_hosts = update.token_hosts.unwrap_or(stored.token_hosts);
     for host in &token_hosts {
-        if !host_has_form(host.strip_suffix(":*").unwrap_or(host)) {
+        if !is_valid_host(host.strip_suffix(":*").unwrap_or(host)) {
             let text = format!(
                 "invalid token server '{}'; expected HOST[:PORT]",
                 truncate_chars(host, 60)
@@ -97,7 +84,7 @@ fn reach_of(input: &mut RegistryInput, stored: Reach) -> Result<Reach, AppError>
             return Err(AppError::invalid(text));
         }
     }
-    let mirrors = input.mirrors.take().unwrap_or(stored.mirrors);
+    let mirrors = update.mirrors.unwrap_or(stored.mirrors);
     let mirrors = mirrors.iter().map(|mirror| match check_registry_name(mirror) {
         Ok(mirror) if !mirror.ends_with('*') => Ok(mirror),
         Ok(_) | Err(_) => {
@@ -109,26 +96,26 @@ fn reach_of(input: &mut RegistryInput, stored: Reach) -> Result<Reach, AppError>
         }
     });
     let mirrors = mirrors.collect::<Result<_, _>>()?;
-    let proxy = match input.proxy.take() {
-        Some(named) if named.is_empty() => named,
-        Some(named) => {
-            let wrong = |what| AppError::invalid(format!("registry_proxy: {what}"));
-            Proxy::parse(&named).map_err(wrong)?.as_str().to_owned()
+    let proxy = match update.proxy {
+        Some(url) if url.is_empty() => url,
+        Some(url) => {
+            let invalid = |reason| AppError::invalid(format!("registry_proxy: {reason}"));
+            Proxy::parse(&url).map_err(invalid)?.as_str().to_owned()
         }
         None => stored.proxy,
     };
     Ok(Reach { certificates: pem, token_hosts, mirrors, proxy })
 }
 
-fn cannot_ping(kind: RegistryKind, fault: &Fault) -> AppError {
-    // What is broken here is not the registry's fault and must not be told as if it were.
+fn validation_error(kind: RegistryKind, fault: &Fault) -> AppError {
+    // An internal error must not be reported as a failure of the registry.
     if fault.status == 500 {
         return fault.clone().into();
     }
     if fault.code == "registry_identity_disabled" {
         return AppError::refused(406, "registry_identity_disabled", fault.message.clone());
     }
-    // The contract fixes how these texts begin.
+    // The API contract fixes the beginning of these messages.
     let text = match kind {
         RegistryKind::AwsEcr => {
             "cannot refresh credentials for supplied registry, with supplied credentials"
@@ -150,61 +137,17 @@ fn registry_not_found(text: &'static str) -> AppError {
     Rejection::new(RejectionCode::RegistryNotFound, text).into()
 }
 
-fn registry_of(response: Response) -> Result<Registry, AppError> {
-    if let Response::Registry(registry) = response {
-        return Ok(*registry);
-    }
-    if let Response::Entity(answer) = response
-        && let Answer::Reach(reach::Answer::Registry(registry)) = *answer
-    {
-        return Ok(*registry);
-    }
-    Err(AppError::unexpected("a registry"))
-}
-
-/// Registries of the account, by name.
-///
-/// # Errors
-/// 403 without the permission.
-pub(crate) async fn list_registries(
-    cx: &Context,
-    caller: &Identity,
-) -> Result<Vec<RegistryEntry>, AppError> {
-    cx.allow(caller, Permission::ListRegistries)?;
-    let account = caller.account.clone();
-    cx.read_blocking(move |handle| {
-        handle.read(|view| {
-            let rows = registry::list(view, &account)?;
-            rows.into_iter().map(|row| kedge_state::reach::entry(view, row)).collect()
-        })
-    })
-    .await
-}
-
-/// One registry.
-///
-/// # Errors
-/// 403, 404.
-pub(crate) async fn get_registry(
-    cx: &Context,
-    caller: &Identity,
-    name: &str,
-) -> Result<RegistryEntry, AppError> {
+fn get_entry(cx: &Context, caller: &Identity, name: &str) -> Result<RegistryEntry, AppError> {
     cx.allow(caller, Permission::GetRegistry)?;
-    stored_registry(cx, caller, name)?.ok_or_else(|| registry_not_found("registry not found in DB"))
+    find_registry(cx, caller, name)?.ok_or_else(|| registry_not_found("registry not found in DB"))
 }
 
-/// The pulls that are left at a registry which the caller was answered, as this node last heard.
-pub(crate) fn registry_budget(cx: &Context, entry: &RegistryEntry) -> Option<Budget> {
-    cx.system().registries().budget(&entry.row)
-}
-
-fn stored_registry(
+fn find_registry(
     cx: &Context,
     caller: &Identity,
     name: &str,
 ) -> Result<Option<RegistryEntry>, AppError> {
-    // A name that could not have been stored is not there.
+    // An invalid name cannot have been stored.
     let Ok(name) = check_registry_name(name) else { return Ok(None) };
     let found = cx.handle().read(|view| {
         let row = registry::get(view, &caller.account, &name)?;
@@ -213,7 +156,7 @@ fn stored_registry(
     Ok(found?)
 }
 
-async fn sealed(
+async fn seal_password(
     cx: &Context,
     caller: &Identity,
     registry: &str,
@@ -235,7 +178,8 @@ async fn sealed(
         .map_err(|error| AppError::internal(error.to_string()))
 }
 
-/// Tries a login before it is stored; answers the one that was made from it, if it takes one.
+/// Validates credentials before they are stored. Returns the temporary credentials that they were
+/// exchanged for, if the registry type requires an exchange.
 async fn check_candidate(
     cx: &Context,
     entry: &PutRegistry,
@@ -252,33 +196,36 @@ async fn check_candidate(
         reach,
     };
     let checked = cx.system().registries().check(&candidate).await;
-    checked.map_err(|fault| cannot_ping(entry.kind, &fault))
+    checked.map_err(|fault| validation_error(entry.kind, &fault))
 }
 
-/// Refuses a login of the node's identity to who may not use it, also when it is not tried.
+/// Rejects the node's own identity if the account may not use it, even if validation is off.
 fn check_identity(cx: &Context, entry: &PutRegistry, password: &str) -> Result<(), AppError> {
     let login = (entry.kind, entry.user.as_str(), password);
     let checked = cx.system().registries().check_identity(&entry.account, login);
-    checked.map_err(|fault| cannot_ping(entry.kind, &fault))
+    checked.map_err(|fault| validation_error(entry.kind, &fault))
 }
 
-/// The identity of the machine is the operator's: who may only use it does not say who sees it.
+/// Requires a system permission for settings that could expose the node's own identity. The
+/// identity belongs to the operator, and permission to use it does not include disclosing it.
 fn check_identity_access(
     cx: &Context,
     caller: &Identity,
     entry: &PutRegistry,
     password: &str,
     reach: &Reach,
-    was: Option<Access<'_>>,
+    previous: Option<Access<'_>>,
 ) -> Result<(), AppError> {
     if !takes_identity(entry.kind, &entry.user, password) {
         return Ok(());
     }
-    let (now, usual) = (access(entry, reach), before(&entry.registry));
-    // What was set for another login was not allowed for this one.
-    let allowed = was.filter(|was| was.kind == now.kind && takes_identity(was.kind, was.user, ""));
-    let allowed = allowed.unwrap_or(Access { verify_tls: true, reach: &usual, ..now });
-    match now.widened(&allowed) {
+    let (current, legacy) = (Access::new(entry, reach), legacy_reach(&entry.registry));
+    // Settings that were stored with other credentials were not approved for the node's identity.
+    let allowed = previous.filter(|previous| {
+        previous.kind == current.kind && takes_identity(previous.kind, previous.user, "")
+    });
+    let allowed = allowed.unwrap_or(Access { verify_tls: true, reach: &legacy, ..current });
+    match current.widened_field(&allowed) {
         Some(_) => cx.allow_system(caller, Permission::UpdateSystemConfig),
         None => Ok(()),
     }
@@ -289,183 +236,33 @@ async fn put_registry(
     caller: &Identity,
     entry: PutRegistry,
     reach: Reach,
-    pass: Option<TemporaryCredentials>,
+    temporary: Option<TemporaryCredentials>,
 ) -> Result<RegistryEntry, AppError> {
-    let is_default = reach == Reach::default() || reach == before(&entry.registry);
+    let is_default = reach == Reach::default() || reach == legacy_reach(&entry.registry);
     let is_plain = entry.kind == RegistryKind::DockerV2 && is_default;
     let level = cx.handle().read(version::level)?;
-    // Older nodes know no more, while a cluster is upgraded.
-    let command = if is_plain && level < reach::LEVEL {
-        Command::PutRegistry(Box::new(entry))
+    // During a rolling upgrade, older nodes support only `PutRegistry`.
+    let row = if is_plain && level < reach::LEVEL {
+        let command = Command::PutRegistry(Box::new(entry));
+        let Response::Registry(row) = cx.propose(caller.caller(), command).await? else {
+            return Err(AppError::unexpected("a registry"));
+        };
+        *row
     } else {
         let change = reach::Change::Put { entry, reach: reach.clone() };
-        Command::Entity(Box::new(Change::Reach(change)))
+        let reach::Answer::Registry(row) = cx.change(caller.caller(), change).await? else {
+            return Err(AppError::unexpected("a registry"));
+        };
+        *row
     };
-    let row = registry_of(cx.propose(caller.caller(), command).await?)?;
-    if let Some(pass) = pass {
-        cx.system().registries().store_pass(&row, &pass).await;
+    if let Some(temporary) = temporary {
+        cx.system().registries().store_pass(&row, &temporary).await;
     }
     Ok(RegistryEntry { row, reach, trouble: None })
 }
 
-/// Adds a registry. With `validate` its credentials are tried first.
-///
-/// # Errors
-/// 400 and 409 for a bad name, 403, 406 when the credentials do not work, 409 when it exists.
-pub(crate) async fn create_registry(
-    cx: &Context,
-    caller: &Identity,
-    mut input: RegistryInput,
-    validate: bool,
-) -> Result<RegistryEntry, AppError> {
-    cx.allow(caller, Permission::CreateRegistry)?;
-    let Some(registry) = input.registry.as_deref().filter(|name| !name.is_empty()) else {
-        return Err(AppError::invalid("'registry' is a required property"));
-    };
-    let registry = check_registry_name(registry)?;
-    let user = input.user.take().unwrap_or_default();
-    let kind = kind_of(&input, &registry, &user)?;
-    let reach = reach_of(&mut input, Reach::default())?;
-    if stored_registry(cx, caller, &registry)?.is_some() && !repeat::is_repeated() {
-        // The contract fixes this text; a client goes on with an update when it reads it.
-        let text = "registry already exists in DB";
-        return Err(Rejection::new(RejectionCode::RegistryExists, text).into());
-    }
-    let password = input.password.unwrap_or_default();
-    check_key_file(&user, &password)?;
-    let sealed = sealed(cx, caller, &registry, &password).await?;
-    let entry = PutRegistry {
-        account: caller.account.clone(),
-        name: input.name.filter(|name| !name.is_empty()).unwrap_or_else(|| registry.clone()),
-        kind,
-        user,
-        sealed_password: Some(sealed),
-        verify_tls: input.verify_tls.unwrap_or(true),
-        create: true,
-        registry,
-    };
-    check_identity(cx, &entry, &password)?;
-    check_identity_access(cx, caller, &entry, &password, &reach, None)?;
-    let pass = if validate { check_candidate(cx, &entry, &password, &reach).await? } else { None };
-    put_registry(cx, caller, entry, reach, pass).await
-}
-
-/// Replaces a registry; an absent password keeps the stored one. With `validate` the
-/// credentials are tried first, and the old entry stays when they do not work.
-///
-/// # Errors
-/// 400 without a password for a change that can send the stored one to another server, 403, 404,
-/// 406 when the credentials do not work, 409 when the body names another registry or the
-/// change could send a password that was stored meanwhile to another server.
-pub(crate) async fn update_registry(
-    cx: &Context,
-    caller: &Identity,
-    name: &str,
-    mut input: RegistryInput,
-    validate: bool,
-) -> Result<RegistryEntry, AppError> {
-    cx.allow(caller, Permission::UpdateRegistry)?;
-    let Some(RegistryEntry { row: stored, reach, .. }) = stored_registry(cx, caller, name)? else {
-        return Err(registry_not_found("could not find existing registry to update"));
-    };
-    let same = |body: &str| check_registry_name(body).is_ok_and(|body| body == stored.registry);
-    if input.registry.as_deref().is_some_and(|body| !same(body)) {
-        let text = "registry name in path does not equal registry name in body";
-        return Err(AppError::refused(409, "registry_name", text));
-    }
-    let user = input.user.take().unwrap_or_else(|| stored.user.clone());
-    let kind = match (&input.kind, kind_of(&input, &stored.registry, &user)?) {
-        // Neither the request nor the address says another one.
-        (None, RegistryKind::DockerV2) => stored.kind,
-        (None, _) if user == stored.user => stored.kind,
-        (_, kind) => kind,
-    };
-    let known = cx
-        .handle()
-        .read(|view| kedge_state::reach::get(view, &stored.account, &stored.registry))?;
-    let old = if known.is_none() { before(&stored.registry) } else { reach };
-    let reach = reach_of(&mut input, old.clone())?;
-    let mut entry = PutRegistry {
-        account: caller.account.clone(),
-        registry: stored.registry.clone(),
-        name: input.name.filter(|name| !name.is_empty()).unwrap_or(stored.name.clone()),
-        kind,
-        user,
-        sealed_password: None,
-        verify_tls: input.verify_tls.unwrap_or(stored.verify_tls),
-        create: false,
-    };
-    let (user, verify_tls) = (stored.user.as_str(), stored.verify_tls);
-    let was = Access { kind: stored.kind, user, verify_tls, reach: &old };
-    let is_kept = input.password.is_none();
-    if is_kept {
-        entry.sealed_password = kept_password(&stored, &access(&entry, &reach), &was)?;
-    }
-    let password = match input.password {
-        Some(password) => {
-            check_key_file(&entry.user, &password)?;
-            let sealed = sealed(cx, caller, &stored.registry, &password).await?;
-            entry.sealed_password = Some(sealed);
-            password
-        }
-        None if validate => {
-            let opened = cx.system().registries().password(&stored);
-            opened.map_err(|fault| cannot_ping(kind, &fault))?
-        }
-        None => String::new(),
-    };
-    check_identity(cx, &entry, &password)?;
-    check_identity_access(cx, caller, &entry, &password, &reach, Some(was))?;
-    let pass = if validate { check_candidate(cx, &entry, &password, &reach).await? } else { None };
-    if is_kept && let Some(latest) = stored_registry(cx, caller, name)? {
-        check_newer_password(&entry, &reach, &stored, &latest)?;
-    }
-    put_registry(cx, caller, entry, reach, pass).await
-}
-
-/// Tries a stored registry step by step; with an image, whether its login may pull that.
-///
-/// # Errors
-/// 400 for a malformed image, 403, 404.
-pub(crate) async fn test_registry(
-    cx: &Context,
-    caller: &Identity,
-    name: &str,
-    image: Option<&str>,
-) -> Result<Vec<Step>, AppError> {
-    let row = get_registry(cx, caller, name).await?.row;
-    let image = image.filter(|image| !image.is_empty());
-    let image = image.map(|image| image_at(row.host(), image)).transpose()?;
-    Ok(cx.system().registries().try_stored(&row, image.as_ref()).await?)
-}
-
-/// Removes a registry; its images stay.
-///
-/// # Errors
-/// 403, 404.
-pub(crate) async fn delete_registry(
-    cx: &Context,
-    caller: &Identity,
-    name: &str,
-) -> Result<(), AppError> {
-    cx.allow(caller, Permission::DeleteRegistry)?;
-    let registry =
-        check_registry_name(name).map_err(|_| registry_not_found("registry not found in DB"))?;
-    let account = caller.account.clone();
-    cx.propose(caller.caller(), Command::DeleteRegistry { account, registry }).await?;
-    Ok(())
-}
-
-/// An image of a registry, named with or without its host.
-fn image_at(host: &str, image: &str) -> Result<Reference, AppError> {
-    let rest = image.strip_prefix(host).and_then(|rest| rest.strip_prefix('/')).unwrap_or(image);
-    let named = format!("{host}/{rest}").parse::<Reference>();
-    named.map_err(|error| {
-        AppError::invalid(format!("image '{}': {error}", truncate_chars(image, 60)))
-    })
-}
-
-/// Refuses what is not the key file that the user name says it is: a path, for instance, or half of it.
+/// Checks that the password of the user `_json_key` is a complete key file, and not a path or a
+/// fragment.
 fn check_key_file(user: &str, password: &str) -> Result<(), AppError> {
     #[derive(serde::Deserialize)]
     struct KeyFile {
@@ -489,8 +286,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failed_check_says_the_contracts_words() {
-        let error = cannot_ping(
+    fn validation_errors_use_the_contract_messages() {
+        let error = validation_error(
             RegistryKind::DockerV2,
             &Fault::permanent("registry_auth_failed", 401, "q.io refused"),
         );
@@ -500,7 +297,7 @@ mod tests {
             "cannot ping supplied registry with supplied credentials - exception: q.io refused"
         );
         assert_eq!(error.error_codes(), ["REGISTRY_PERMISSION_DENIED"]);
-        let inside = cannot_ping(
+        let inside = validation_error(
             RegistryKind::DockerV2,
             &Fault::permanent("state_unreadable", 500, "/data"),
         );
@@ -508,34 +305,23 @@ mod tests {
     }
 
     #[test]
-    fn kinds_are_named_or_follow_from_the_address() {
-        let of = |kind: &str, registry: &str| {
-            let input = RegistryInput { kind: Some(kind.into()), ..Default::default() };
-            kind_of(&input, registry, "x")
-        };
+    fn kinds_are_explicit_or_inferred_from_the_address() {
+        let parse = |kind: &str, registry: &str| parse_kind(Some(kind), registry, "x");
         let ecr = "123456789012.dkr.ecr.us-east-1.amazonaws.com/team/*";
-        assert_eq!(of("docker_v2", ecr).unwrap(), RegistryKind::DockerV2);
-        assert_eq!(of("", ecr).unwrap(), RegistryKind::AwsEcr);
-        assert_eq!(of("auto", "q.io").unwrap(), RegistryKind::DockerV2);
-        assert!(of("ecr", ecr).unwrap_err().to_string().contains("awsecr"));
+        assert_eq!(parse("docker_v2", ecr).unwrap(), RegistryKind::DockerV2);
+        assert_eq!(parse("", ecr).unwrap(), RegistryKind::AwsEcr);
+        assert_eq!(parse("auto", "q.io").unwrap(), RegistryKind::DockerV2);
+        assert!(parse("ecr", ecr).unwrap_err().to_string().contains("awsecr"));
     }
 
     #[test]
-    fn a_key_file_is_one() {
+    fn key_files_are_validated() {
         let file =
             r#"{"type":"service_account","client_email":"a@b","private_key":"-----BEGIN\n\"x"}"#;
         assert!(check_key_file("_json_key", file).is_ok());
         assert!(check_key_file("bob", "key.json").is_ok());
-        for wrong in ["key.json", "{}", &file[..40]] {
-            assert!(check_key_file("_json_key", wrong).is_err(), "{wrong}");
+        for invalid in ["key.json", "{}", &file[..40]] {
+            assert!(check_key_file("_json_key", invalid).is_err(), "{invalid}");
         }
-    }
-
-    #[test]
-    fn images_are_named_with_or_without_their_host() {
-        let of = |image: &str| image_at("q.io:5000", image).unwrap().to_string();
-        assert_eq!(of("team/cx:1"), "q.io:5000/team/cx:1");
-        assert_eq!(of("q.io:5000/team/cx:1"), "q.io:5000/team/cx:1");
-        assert!(image_at("q.io", "a b").is_err());
     }
 }

@@ -1,161 +1,135 @@
-//! What images and source repositories have to do with each other, and how their packages differ.
+//! Relationships between images and sources, and the differences between their packages.
 
-pub(crate) mod anchore;
-
-use crate::Context;
-use crate::assets::images;
-use crate::assets::sources;
+use crate::assets::content::type_word;
+use crate::assets::{images, sources};
 use crate::error::AppError;
+use crate::handler::{Handlers, Serialized, large};
 use crate::identity::Identity;
+use crate::{Context, blocking};
+use kedge_api::anchore::relationships::{
+    AddArtifactRelationship, ArtifactReference, ArtifactRelationship, DeleteArtifactRelationships,
+    DeleteRelationshipsQuery, GetArtifactRelationship, GetRelationshipSbomDiff,
+    ListArtifactRelationships, ListRelationshipsQuery, ModifiedPackage, Operations, RelatedPackage,
+    RelatedType, RelationshipSbomDiff, RelationshipType,
+};
 use kedge_artifact::package::{Package, PackageKind};
 use kedge_artifact::sbom::Sbom;
+use kedge_artifact::time::Timestamp;
 use kedge_cluster::Handle;
-use kedge_model::command::entities::{Answer, Change};
-use kedge_model::command::{Command, Response};
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
-use kedge_model::relationship::{self, Kind, Relationship, Side};
+use kedge_model::relationship::{Answer, Change, Kind, Relation, Relationship, Side};
 use kedge_state::relationship as state;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Packages of the two sides of a relationship.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Difference {
-    /// Only of the source.
-    pub source_only: Vec<Package>,
-    /// Only of the target.
-    pub target_only: Vec<Package>,
-    /// Of both, in other versions.
-    pub modified: Vec<(Package, Package)>,
-    /// Of both, in the same versions.
-    pub same: Vec<Package>,
+pub(super) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_artifact_relationships)
+        .add(add_artifact_relationship)
+        .add(delete_artifact_relationships)
+        .add(get_artifact_relationship)
+        .add(get_relationship_sbom_diff)
 }
 
-type ByName<'a> = BTreeMap<(PackageKind, &'a str), BTreeMap<&'a str, &'a Package>>;
+#[derive(Default)]
+struct PackageDiff {
+    source_only: Vec<Package>,
+    target_only: Vec<Package>,
+    /// Pairs of a source package and a target package that differ in version.
+    modified: Vec<(Package, Package)>,
+    same: Vec<Package>,
+}
 
-fn by_name(sbom: &Sbom) -> ByName<'_> {
-    let mut found = ByName::new();
+type PackagesByName<'a> = BTreeMap<(PackageKind, &'a str), BTreeMap<&'a str, &'a Package>>;
+
+fn group_by_name(sbom: &Sbom) -> PackagesByName<'_> {
+    let mut groups = PackagesByName::new();
     for package in &sbom.packages {
-        let versions = found.entry((package.kind, package.name.as_str())).or_default();
+        let versions = groups.entry((package.kind, package.name.as_str())).or_default();
         versions.entry(&package.version).or_insert(package);
     }
-    found
+    groups
 }
 
-/// Compares by kind, name and version. Versions that only one side has are paired in their order.
-fn difference(source: &Sbom, target: &Sbom) -> Difference {
-    let (ours, theirs) = (by_name(source), by_name(target));
-    let mut found = Difference::default();
-    for (name, versions) in &ours {
-        let others = theirs.get(name).cloned().unwrap_or_default();
-        let mut left = others.iter().filter(|(version, _)| !versions.contains_key(*version));
+/// Compares packages by kind, name and version. Versions of a package that only one side has are
+/// paired in lexical order.
+fn diff_packages(source: &Sbom, target: &Sbom) -> PackageDiff {
+    let (source_packages, target_packages) = (group_by_name(source), group_by_name(target));
+    let mut diff = PackageDiff::default();
+    for (name, versions) in &source_packages {
+        let others = target_packages.get(name).cloned().unwrap_or_default();
+        let mut unmatched = others.iter().filter(|(version, _)| !versions.contains_key(*version));
         for (version, package) in versions {
             if others.contains_key(version) {
-                found.same.push((*package).clone());
-            } else if let Some((_, other)) = left.next() {
-                found.modified.push(((*package).clone(), (*other).clone()));
+                diff.same.push((*package).clone());
+            } else if let Some((_, other)) = unmatched.next() {
+                diff.modified.push(((*package).clone(), (*other).clone()));
             } else {
-                found.source_only.push((*package).clone());
+                diff.source_only.push((*package).clone());
             }
         }
-        found.target_only.extend(left.map(|(_, package)| (*package).clone()));
+        diff.target_only.extend(unmatched.map(|(_, package)| (*package).clone()));
     }
-    let only = theirs.iter().filter(|(name, _)| !ours.contains_key(*name));
-    found.target_only.extend(only.flat_map(|(_, versions)| versions.values().copied().cloned()));
-    found
+    let added = target_packages.iter().filter(|(name, _)| !source_packages.contains_key(*name));
+    diff.target_only.extend(added.flat_map(|(_, versions)| versions.values().copied().cloned()));
+    diff
 }
 
-/// Relationships of the account, the newest first: of one image or source repository, of a type, or
-/// all.
-///
-/// # Errors
-/// 403.
-pub(crate) async fn list_relationships(
-    cx: &Context,
-    caller: &Identity,
-    kind: Option<Kind>,
-    id: Option<String>,
-) -> Result<Vec<Relationship>, AppError> {
-    cx.allow(caller, Permission::ListArtifactRelationships)?;
-    let account = caller.account.clone();
-    let side = id.unwrap_or_default();
-    let wanted = side.clone();
-    let read = move |handle: &Handle| handle.read(|view| state::of_side(view, &account, &side));
-    let mut found = cx.read_blocking(read).await?;
-    let fits = |side: &Side| {
-        kind.is_none_or(|kind| side.kind == kind) && (wanted.is_empty() || side.id == wanted)
+const fn parse_kind(kind: RelatedType) -> Kind {
+    match kind {
+        RelatedType::Source => Kind::Source,
+        RelatedType::Image => Kind::Image,
+    }
+}
+
+fn parse_side(artifact: ArtifactReference) -> Side {
+    let ArtifactReference { artifact_id, artifact_type } = artifact;
+    Side { kind: parse_kind(artifact_type), id: artifact_id }
+}
+
+fn to_api_reference(side: Side) -> ArtifactReference {
+    let artifact_type = match side.kind {
+        Kind::Source => RelatedType::Source,
+        Kind::Image => RelatedType::Image,
     };
-    found.retain(|row| fits(&row.source) || fits(&row.target));
-    Ok(found)
+    ArtifactReference { artifact_id: side.id, artifact_type }
 }
 
-/// One relationship.
-///
-/// # Errors
-/// 403, 404.
-pub(crate) fn get_relationship(
-    cx: &Context,
-    caller: &Identity,
-    id: &str,
-) -> Result<Relationship, AppError> {
-    cx.allow(caller, Permission::GetArtifactRelationship)?;
-    relationship(cx, caller, id)
+fn to_api_relationship(row: Relationship) -> ArtifactRelationship {
+    ArtifactRelationship {
+        relationship_id: Some(row.id),
+        created_at: Some(row.created_at.to_string()),
+        source: to_api_reference(row.source),
+        target: to_api_reference(row.target),
+        relationship_type: match row.relation {
+            Relation::Contains => RelationshipType::Contains,
+            Relation::ContainedBy => RelationshipType::ContainedBy,
+        },
+        comment: Some(row.comment).filter(|text| !text.is_empty()),
+        user_metadata: serde_json::from_str(&row.metadata).ok(),
+    }
 }
 
-fn relationship(cx: &Context, caller: &Identity, id: &str) -> Result<Relationship, AppError> {
+fn to_api_package(package: Package) -> RelatedPackage {
+    RelatedPackage {
+        location: package.locations.into_iter().next().map(|it| it.path).unwrap_or_default(),
+        name: package.name,
+        version: package.version,
+        licenses: package.licenses,
+        metadata_type: type_word(package.kind).to_owned(),
+        purl: package.purl,
+    }
+}
+
+fn find_relationship(cx: &Context, caller: &Identity, id: &str) -> Result<Relationship, AppError> {
     let found = cx.handle().read(|view| state::get(view, &caller.account, id))?;
     let missing = || Rejection::new(RejectionCode::RelationshipNotFound, "relationship not found");
     Ok(found.ok_or_else(missing)?)
 }
 
-/// Adds a relationship. The same again changes nothing.
-///
-/// # Errors
-/// 400, 403.
-pub(crate) async fn add_relationship(
-    cx: &Context,
-    caller: &Identity,
-    new: Relationship,
-) -> Result<Relationship, AppError> {
-    let new = Relationship { account: caller.account.clone(), ..new };
-    match change_relationships(cx, caller, relationship::Change::Add(Box::new(new))).await? {
-        relationship::Answer::Relationship(row) => Ok(*row),
-        relationship::Answer::Done => Err(AppError::unexpected("a relationship")),
-    }
-}
-
-/// Deletes relationships, all or none.
-///
-/// # Errors
-/// 403, 404.
-pub(crate) async fn delete_relationships(
-    cx: &Context,
-    caller: &Identity,
-    ids: Vec<String>,
-) -> Result<(), AppError> {
-    let account = caller.account.clone();
-    change_relationships(cx, caller, relationship::Change::Delete { account, ids }).await?;
-    Ok(())
-}
-
-/// How the packages of the two sides differ.
-///
-/// # Errors
-/// 403, 404 when a side is not there or has no SBOM.
-pub(crate) async fn relationship_difference(
-    cx: &Context,
-    caller: &Identity,
-    id: &str,
-) -> Result<Difference, AppError> {
-    cx.allow(caller, Permission::GetArtifactRelationshipDiff)?;
-    let known = relationship(cx, caller, id)?;
-    let source = side_sbom(cx, caller, &known.source).await?;
-    let target = side_sbom(cx, caller, &known.target).await?;
-    crate::blocking(move || difference(&source, &target)).await
-}
-
-async fn side_sbom(cx: &Context, caller: &Identity, side: &Side) -> Result<Arc<Sbom>, AppError> {
+async fn load_sbom(cx: &Context, caller: &Identity, side: &Side) -> Result<Arc<Sbom>, AppError> {
     match side.kind {
         Kind::Source => Ok(sources::source_packages(cx, caller, &side.id).await?.1),
         Kind::Image => {
@@ -165,16 +139,105 @@ async fn side_sbom(cx: &Context, caller: &Identity, side: &Side) -> Result<Arc<S
     }
 }
 
-async fn change_relationships(
+/// Lists the relationships in which either side matches the filters, newest first.
+async fn list_artifact_relationships(
     cx: &Context,
     caller: &Identity,
-    change: relationship::Change,
-) -> Result<relationship::Answer, AppError> {
-    let command = Command::Entity(Box::new(Change::Relationship(change)));
-    if let Response::Entity(answer) = cx.propose(caller.caller(), command).await?
-        && let Answer::Relationship(answer) = *answer
-    {
-        return Ok(answer);
+    ListArtifactRelationships { query }: ListArtifactRelationships,
+) -> Result<Serialized<Vec<ArtifactRelationship>>, AppError> {
+    let ListRelationshipsQuery { artifact_type, artifact_id } = query;
+    cx.allow(caller, Permission::ListArtifactRelationships)?;
+    let account = caller.account.clone();
+    let kind = artifact_type.map(parse_kind);
+    let id = artifact_id.unwrap_or_default();
+    let side = id.clone();
+    let read = move |handle: &Handle| handle.read(|view| state::of_side(view, &account, &side));
+    let mut rows = cx.read_blocking(read).await?;
+    let matches =
+        |side: &Side| kind.is_none_or(|kind| side.kind == kind) && (id.is_empty() || side.id == id);
+    rows.retain(|row| matches(&row.source) || matches(&row.target));
+    large(move || Ok(rows.into_iter().map(to_api_relationship).collect::<Vec<_>>())).await
+}
+
+/// Adds a relationship. Adding the same relationship again has no effect.
+async fn add_artifact_relationship(
+    cx: &Context,
+    caller: &Identity,
+    AddArtifactRelationship { body }: AddArtifactRelationship,
+) -> Result<ArtifactRelationship, AppError> {
+    let ArtifactRelationship {
+        relationship_id: _,
+        created_at: _,
+        source,
+        target,
+        relationship_type,
+        comment,
+        user_metadata,
+    } = body;
+    let metadata = user_metadata.filter(|value| !value.is_null());
+    let new = Relationship {
+        account: caller.account.clone(),
+        id: String::new(),
+        source: parse_side(source),
+        target: parse_side(target),
+        relation: match relationship_type {
+            RelationshipType::Contains => Relation::Contains,
+            RelationshipType::ContainedBy => Relation::ContainedBy,
+        },
+        comment: comment.unwrap_or_default(),
+        metadata: metadata.map(|value| value.to_string()).unwrap_or_default(),
+        created_at: Timestamp(0),
+    };
+    match cx.change(caller.caller(), Change::Add(Box::new(new))).await? {
+        Answer::Relationship(row) => Ok(to_api_relationship(*row)),
+        Answer::Done => Err(AppError::unexpected("a relationship")),
     }
-    Err(AppError::unexpected("a relationship"))
+}
+
+/// Deletes the relationships atomically.
+async fn delete_artifact_relationships(
+    cx: &Context,
+    caller: &Identity,
+    DeleteArtifactRelationships { query }: DeleteArtifactRelationships,
+) -> Result<Value, AppError> {
+    let DeleteRelationshipsQuery { relationship_ids } = query;
+    let deleted = json!({"deleted": relationship_ids});
+    let change = Change::Delete { account: caller.account.clone(), ids: relationship_ids };
+    cx.change(caller.caller(), change).await?;
+    Ok(deleted)
+}
+
+async fn get_artifact_relationship(
+    cx: &Context,
+    caller: &Identity,
+    GetArtifactRelationship { relationship_id: id }: GetArtifactRelationship,
+) -> Result<ArtifactRelationship, AppError> {
+    cx.allow(caller, Permission::GetArtifactRelationship)?;
+    find_relationship(cx, caller, &id).map(to_api_relationship)
+}
+
+async fn get_relationship_sbom_diff(
+    cx: &Context,
+    caller: &Identity,
+    GetRelationshipSbomDiff { relationship_id: id }: GetRelationshipSbomDiff,
+) -> Result<Serialized<RelationshipSbomDiff>, AppError> {
+    cx.allow(caller, Permission::GetArtifactRelationshipDiff)?;
+    let relationship = find_relationship(cx, caller, &id)?;
+    let source = load_sbom(cx, caller, &relationship.source).await?;
+    let target = load_sbom(cx, caller, &relationship.target).await?;
+    let diff = blocking(move || diff_packages(&source, &target)).await?;
+    let all = |packages: Vec<Package>| packages.into_iter().map(to_api_package).collect();
+    let modified = |(source, target)| ModifiedPackage {
+        source: to_api_package(source),
+        target: to_api_package(target),
+    };
+    large(move || {
+        Ok(RelationshipSbomDiff {
+            source_only: all(diff.source_only),
+            target_only: all(diff.target_only),
+            source_modified: diff.modified.into_iter().map(modified).collect(),
+            both_unmodified: all(diff.same),
+        })
+    })
+    .await
 }

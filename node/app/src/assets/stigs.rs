@@ -1,25 +1,35 @@
 //! STIG evaluations of images.
 
-pub(crate) mod anchore;
-
 use crate::Context;
 use crate::assets::images;
+use crate::blocking;
 use crate::error::AppError;
+use crate::handler::{Handlers, JSON, Request, Response};
 use crate::identity::Identity;
 use crate::limits::STIG_FILE_BYTES_MAX;
-use crate::upload::check_shape;
-use crate::upload::document;
+use crate::upload::{check_shape, document};
+use kedge_api::anchore::stigs::{
+    DeleteImageStig, GetImageStig, ListImageStig, Operations, PostImageStig, PutImageStig,
+    StigMetadataResponse, StigMetadataResponseList,
+};
 use kedge_artifact::digest::Digest;
-use kedge_model::command::entities::{Answer, Change};
-use kedge_model::command::{Command, Response};
 use kedge_model::image::Image;
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
-use kedge_model::stig::{self, Controls, Evaluation};
+use kedge_model::stig::{Answer, Change, Controls, Evaluation};
 use kedge_state::stig as state;
 use serde::Deserialize;
 
-/// A file in the Heimdall Data Format, as far as it is looked at.
+pub(super) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_image_stig)
+        .add_http(post_image_stig)
+        .add_http(put_image_stig)
+        .add(delete_image_stig)
+        .add(get_image_stig)
+}
+
+/// The parts of a Heimdall Data Format (HDF) file that are needed to count its controls.
 #[derive(Deserialize)]
 struct Document {
     profiles: Vec<Profile>,
@@ -43,8 +53,8 @@ struct ControlResult {
     status: String,
 }
 
-/// What an evaluation says: a control has passed when all of its tests have.
-fn count(bytes: &[u8]) -> Result<Controls, AppError> {
+/// Counts the controls by result. A control passes only if all its tests pass.
+fn count_controls(bytes: &[u8]) -> Result<Controls, AppError> {
     let document: Document = serde_json::from_slice(bytes).map_err(|error| {
         AppError::invalid(format!("file is not a STIG evaluation in HDF JSON format: {error}"))
     })?;
@@ -64,97 +74,114 @@ fn count(bytes: &[u8]) -> Result<Controls, AppError> {
     Ok(counts)
 }
 
-/// The STIG evaluations of an image, the newest first.
-///
-/// # Errors
-/// 400, 403, 404 when there is no such image.
-pub(crate) async fn list_stigs(
-    cx: &Context,
-    caller: &Identity,
-    digest: &str,
-) -> Result<Vec<Evaluation>, AppError> {
-    let image = images::existing_image(cx, caller, digest, Permission::GetImage).await?;
-    Ok(cx.handle().read(|view| state::list(view, &image.account, &image.digest))?)
+fn to_api_metadata(row: Evaluation) -> StigMetadataResponse {
+    StigMetadataResponse {
+        evaluation_uuid: row.id,
+        uploaded_at: row.uploaded_at,
+        stig_profile: row.profile,
+        evaluation_format: "hdfjson".to_owned(),
+        kedge_passed: row.controls.passed,
+        kedge_failed: row.controls.failed,
+        kedge_other: row.controls.other,
+    }
 }
 
-/// Adds an evaluation to an image, or replaces the one with this id.
-///
-/// # Errors
-/// 400 for what is no evaluation, 403, 404, 413.
-pub(crate) async fn put_stig(
+/// Returns the parts `stig_profile` and `file` of a multipart form.
+async fn read_form(request: Request) -> Result<(String, Vec<u8>), AppError> {
+    let missing = |name: &str| AppError::Malformed(format!("form: the part '{name}' is missing"));
+    let mut form = request.into_form()?;
+    let (mut profile, mut file) = (None, None);
+    while let Some(part) = form.next_part().await? {
+        let name = part.name().to_owned();
+        let bytes = part.read(STIG_FILE_BYTES_MAX, "STIG evaluations").await?;
+        match name.as_str() {
+            "stig_profile" => profile = Some(String::from_utf8_lossy(&bytes).into_owned()),
+            "file" => file = Some(bytes),
+            _ => {}
+        }
+    }
+    let profile = profile.ok_or_else(|| missing("stig_profile"))?;
+    Ok((profile, file.ok_or_else(|| missing("file"))?))
+}
+
+async fn list_image_stig(
     cx: &Context,
     caller: &Identity,
+    ListImageStig { image_digest: digest }: ListImageStig,
+) -> Result<StigMetadataResponseList, AppError> {
+    let image = images::existing_image(cx, caller, &digest, Permission::GetImage).await?;
+    let rows = cx.handle().read(|view| state::list(view, &image.account, &image.digest))?;
+    Ok(StigMetadataResponseList { items: rows.into_iter().map(to_api_metadata).collect() })
+}
+
+async fn post_image_stig(
+    cx: &Context,
+    request: Request,
+    PostImageStig { image_digest: digest }: PostImageStig,
+) -> Result<StigMetadataResponse, AppError> {
+    upload_evaluation(cx, request, &digest, None).await
+}
+
+async fn put_image_stig(
+    cx: &Context,
+    request: Request,
+    PutImageStig { image_digest: digest, evaluation_uuid: id }: PutImageStig,
+) -> Result<StigMetadataResponse, AppError> {
+    upload_evaluation(cx, request, &digest, Some(id)).await
+}
+
+/// Adds an evaluation to an image, or replaces the evaluation `id`.
+async fn upload_evaluation(
+    cx: &Context,
+    mut request: Request,
     digest: &str,
-    id: Option<&str>,
-    profile: String,
-    file: Vec<u8>,
-) -> Result<Evaluation, AppError> {
+    id: Option<String>,
+) -> Result<StigMetadataResponse, AppError> {
+    let caller = &request.take_caller()?;
+    let (profile, file) = read_form(request).await?;
     let image = images::existing_image(cx, caller, digest, Permission::CreateImage).await?;
     if file.len() > STIG_FILE_BYTES_MAX {
         let text = format!("the file exceeds the limit of {STIG_FILE_BYTES_MAX} bytes");
         return Err(AppError::refused(413, "limit", text));
     }
     let turn = document::document_turn(cx, file.len()).await;
-    let parse = move || (check_shape(&file).and_then(|()| count(&file)), file);
-    let (controls, file) = turn.run(crate::blocking(parse)).await?;
+    let parse = move || (check_shape(&file).and_then(|()| count_controls(&file)), file);
+    let (controls, file) = turn.run(blocking(parse)).await?;
     drop(turn);
     let (controls, file) = (controls?, cx.system().put_blob(file).await?);
-    let id = id.map(str::to_owned);
     let Image { account, digest, .. } = image;
-    let change = stig::Change::Put { account, digest, id, profile, file, controls };
-    match change_stig(cx, caller, change).await? {
-        stig::Answer::Evaluation(row) => Ok(*row),
-        stig::Answer::Done => Err(AppError::unexpected("a STIG evaluation")),
+    let change = Change::Put { account, digest, id, profile, file, controls };
+    match cx.change(caller.caller(), change).await? {
+        Answer::Evaluation(row) => Ok(to_api_metadata(*row)),
+        Answer::Done => Err(AppError::unexpected("a STIG evaluation")),
     }
 }
 
-/// Deletes an evaluation.
-///
-/// # Errors
-/// 400, 403, 404.
-pub(crate) async fn delete_stig(
+async fn delete_image_stig(
     cx: &Context,
     caller: &Identity,
-    digest: &str,
-    id: &str,
+    DeleteImageStig { image_digest: digest, evaluation_uuid: id }: DeleteImageStig,
 ) -> Result<(), AppError> {
-    let image = images::existing_image(cx, caller, digest, Permission::DeleteImage).await?;
+    let image = images::existing_image(cx, caller, &digest, Permission::DeleteImage).await?;
     let (account, digest) = (image.account, image.digest);
-    change_stig(cx, caller, stig::Change::Delete { account, digest, id: id.to_owned() }).await?;
+    cx.change(caller.caller(), Change::Delete { account, digest, id }).await?;
     Ok(())
 }
 
-/// The file of an evaluation, as it was sent.
-///
-/// # Errors
-/// 400, 403, 404.
-pub(crate) async fn stig_file(
+/// Returns the file exactly as it was uploaded.
+async fn get_image_stig(
     cx: &Context,
     caller: &Identity,
-    digest: &str,
-    id: &str,
-) -> Result<Vec<u8>, AppError> {
-    let image = images::existing_image(cx, caller, digest, Permission::GetImage).await?;
+    GetImageStig { image_digest: digest, evaluation_uuid: id }: GetImageStig,
+) -> Result<Response, AppError> {
+    let image = images::existing_image(cx, caller, &digest, Permission::GetImage).await?;
     let found: Option<Digest> = cx
         .handle()
-        .read(|view| state::get(view, &image.account, &image.digest, id))?
+        .read(|view| state::get(view, &image.account, &image.digest, &id))?
         .map(|evaluation| evaluation.file);
     let missing = || Rejection::new(RejectionCode::StigNotFound, "STIG evaluation not found");
-    Ok(cx.system().get_blob(found.ok_or_else(missing)?).await?)
-}
-
-async fn change_stig(
-    cx: &Context,
-    caller: &Identity,
-    change: stig::Change,
-) -> Result<stig::Answer, AppError> {
-    let command = Command::Entity(Box::new(Change::Stig(change)));
-    if let Response::Entity(answer) = cx.propose(caller.caller(), command).await?
-        && let Answer::Stig(answer) = *answer
-    {
-        return Ok(answer);
-    }
-    Err(AppError::unexpected("a STIG evaluation"))
+    let file = cx.system().get_blob(found.ok_or_else(missing)?).await?;
+    Ok(Response::bytes(JSON, file))
 }
 
 #[cfg(test)]
@@ -168,9 +195,9 @@ mod tests {
             {"id": "2", "results": [{"status": "passed"}, {"status": "failed"}]},
             {"id": "3", "results": [{"status": "skipped"}]},
             {"id": "4", "results": []}]}]}"#;
-        assert_eq!(count(file).unwrap(), Controls { passed: 1, failed: 1, other: 2 });
+        assert_eq!(count_controls(file).unwrap(), Controls { passed: 1, failed: 1, other: 2 });
         for bad in [&b"{}"[..], b"[]", b"", br#"{"profiles": 7}"#] {
-            assert_eq!(count(bad).unwrap_err().status(), 400);
+            assert_eq!(count_controls(bad).unwrap_err().status(), 400);
         }
     }
 }

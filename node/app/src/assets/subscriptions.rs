@@ -1,17 +1,22 @@
-//! Subscriptions as the contract has them. A tag that was analysed has some without anybody making
-//! them; `kedge_state::subscription` says which.
-
-pub(crate) mod anchore;
+//! Subscriptions to tags and repositories.
+//!
+//! An analyzed tag has implicit subscriptions, which `kedge_state::subscription` defines. The API
+//! contract requires a list in the response even for a single subscription.
 
 use crate::Context;
+use crate::assets::repositories::{self, WatchUpdate};
 use crate::error::AppError;
+use crate::handler::Handlers;
 use crate::identity::Identity;
 use crate::limits::SUBSCRIPTIONS_LISTED_MAX;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use kedge_api::anchore::subscriptions::{
+    AddRepository, AddRepositoryQuery, AddSubscription, DeleteSubscription, GetSubscription,
+    ListSubscriptions, ListSubscriptionsQuery, Operations, Subscription, SubscriptionRequest,
+    SubscriptionUpdate, UpdateSubscription,
+};
 use kedge_artifact::reference::Reference;
-use kedge_model::command::entities::{Answer as EntityAnswer, Change as EntityChange};
-use kedge_model::command::{Command, Response};
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::subscription::{Answer, Change, SubscriptionKind, SubscriptionTarget, Watch};
@@ -20,36 +25,57 @@ use kedge_state::subscription::{self, EffectiveSubscription};
 use kedge_state::tag::TagName;
 use serde_json::{Value, json};
 
-/// A subscription with what its `subscription_value` says.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct SubscriptionView {
-    /// The subscription.
+pub(super) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_subscriptions)
+        .add(add_subscription)
+        .add(get_subscription)
+        .add(update_subscription)
+        .add(delete_subscription)
+        .add(add_repository)
+}
+
+pub(super) struct SubscriptionView {
     pub subscription: EffectiveSubscription,
-    /// JSON text about the tags of a watched repository.
+    /// The `subscription_value`: JSON that describes the tags of a watched repository.
     pub value: Option<String>,
 }
 
 impl SubscriptionView {
-    /// Names it in paths.
-    pub(crate) fn id(&self) -> String {
-        subscription_id(self.subscription.kind, &self.subscription.place)
+    pub(super) fn id(&self) -> String {
+        encode_id(self.subscription.kind, &self.subscription.place)
     }
 }
 
-/// Names a subscription in paths. Clients treat it as opaque.
-pub(crate) fn subscription_id(kind: SubscriptionKind, place: &SubscriptionTarget) -> String {
+fn to_api_subscription(caller: &Identity, view: SubscriptionView) -> Subscription {
+    let subscription_id = view.id();
+    let SubscriptionView { subscription: row, value } = view;
+    Subscription {
+        subscription_key: row.place.key(),
+        subscription_type: row.kind.as_str().to_owned(),
+        subscription_value: value,
+        account_name: caller.account.0.clone(),
+        active: row.is_active,
+        subscription_id,
+        created_at: row.created_at,
+        last_updated: row.last_updated,
+    }
+}
+
+/// Returns the ID that identifies a subscription in URL paths. Clients treat it as opaque.
+fn encode_id(kind: SubscriptionKind, place: &SubscriptionTarget) -> String {
     URL_SAFE_NO_PAD.encode(format!("{}:{}", kind.as_str(), place.key()))
 }
 
-fn read_id(id: &str) -> Option<(SubscriptionKind, SubscriptionTarget)> {
+fn parse_id(id: &str) -> Option<(SubscriptionKind, SubscriptionTarget)> {
     let text = String::from_utf8(URL_SAFE_NO_PAD.decode(id).ok()?).ok()?;
     let (kind, key) = text.split_once(':')?;
     let kind = SubscriptionKind::parse(kind)?;
-    Some((kind, read_key(kind, key).ok()?))
+    Some((kind, parse_key(kind, key).ok()?))
 }
 
-/// Reads the key of a subscription: a repository, or a tag of one.
-pub(crate) fn read_key(kind: SubscriptionKind, key: &str) -> Result<SubscriptionTarget, AppError> {
+/// Parses a `subscription_key`: a repository for `repo_update`, otherwise a tag.
+pub(super) fn parse_key(kind: SubscriptionKind, key: &str) -> Result<SubscriptionTarget, AppError> {
     let reference: Reference =
         key.parse().map_err(|error| AppError::invalid(format!("subscription_key: {error}")))?;
     if reference.digest.is_some() {
@@ -59,7 +85,7 @@ pub(crate) fn read_key(kind: SubscriptionKind, key: &str) -> Result<Subscription
     if kind != SubscriptionKind::RepoUpdate {
         return Ok(SubscriptionTarget { registry, repository, tag: tag.unwrap_or_default() });
     }
-    // The reference has a tag also where the text has none.
+    // Parsing adds a default tag, so only the text shows whether the key has a tag.
     let last = key.rsplit('/').next().unwrap_or(key);
     if key.contains('/') && last.contains(':') {
         return Err(AppError::invalid("subscription_key of repo_update must not contain a tag"));
@@ -67,16 +93,16 @@ pub(crate) fn read_key(kind: SubscriptionKind, key: &str) -> Result<Subscription
     Ok(SubscriptionTarget { registry, repository, tag: String::new() })
 }
 
-fn read_kind(text: &str) -> Result<SubscriptionKind, AppError> {
+fn parse_kind(text: &str) -> Result<SubscriptionKind, AppError> {
     SubscriptionKind::parse(text).ok_or_else(|| {
-        let shown: String = text.chars().take(60).collect();
-        // The contract fixes this text.
-        AppError::invalid(format!("{shown} is not a supported subscription type"))
+        let truncated: String = text.chars().take(60).collect();
+        // The API contract fixes this message.
+        AppError::invalid(format!("{truncated} is not a supported subscription type"))
     })
 }
 
-/// What clients read of a watched repository, as text.
-pub(crate) fn watch_value(watch: &Watch, tags: &[String]) -> String {
+/// Returns the `subscription_value` of a watched repository.
+pub(super) fn watch_value(watch: &Watch, tags: &[String]) -> String {
     let latest = tags.iter().find(|tag| *tag == "latest").or_else(|| tags.first());
     json!({
         "autosubscribe": watch.follows_tags,
@@ -87,8 +113,8 @@ pub(crate) fn watch_value(watch: &Watch, tags: &[String]) -> String {
     .to_string()
 }
 
-/// What a client's `subscription_value` asks of a watch.
-fn read_value(kind: SubscriptionKind, value: Option<&str>) -> Result<Option<bool>, AppError> {
+/// Returns the `autosubscribe` setting in a request's `subscription_value`.
+fn parse_value(kind: SubscriptionKind, value: Option<&str>) -> Result<Option<bool>, AppError> {
     let Some(text) = value.filter(|text| !text.is_empty()) else { return Ok(None) };
     if kind != SubscriptionKind::RepoUpdate {
         return Err(AppError::invalid("only repo_update has a subscription_value"));
@@ -109,20 +135,6 @@ fn not_found() -> AppError {
     Rejection::new(RejectionCode::SubscriptionNotFound, text).into()
 }
 
-pub(crate) async fn change_subscription(
-    cx: &Context,
-    caller: &Identity,
-    change: Change,
-) -> Result<Answer, AppError> {
-    let command = Command::Entity(Box::new(EntityChange::Subscription(change)));
-    if let Response::Entity(answer) = cx.propose(caller.caller(), command).await?
-        && let EntityAnswer::Subscription(answer) = *answer
-    {
-        return Ok(answer);
-    }
-    Err(AppError::unexpected("a subscription"))
-}
-
 /// Activates the `tag_update` subscription of a tag that was just added.
 pub(crate) async fn watch_tag(
     cx: &Context,
@@ -132,12 +144,12 @@ pub(crate) async fn watch_tag(
     let (registry, repository, tag) = name;
     let place = SubscriptionTarget { registry, repository, tag };
     let (account, kind) = (caller.account.clone(), SubscriptionKind::TagUpdate);
-    let known = cx.handle().read(|view| subscription::of_place(view, &account, kind, &place))?;
-    if known.is_some_and(|known| known.is_active) {
+    let stored = cx.handle().read(|view| subscription::of_place(view, &account, kind, &place))?;
+    if stored.is_some_and(|stored| stored.is_active) {
         return Ok(());
     }
     let change = Change::Put { account, kind, place, is_active: true, watch: None, create: None };
-    match change_subscription(cx, caller, change).await {
+    match cx.change(caller.caller(), change).await {
         // The image is already queued. Released nodes accept the request even if the caller may
         // not subscribe or the account has no room, so neither case is an error.
         Err(AppError::Rejected(rejection))
@@ -150,7 +162,7 @@ pub(crate) async fn watch_tag(
     }
 }
 
-fn subscription_view(
+fn load_view(
     cx: &Context,
     caller: &Identity,
     subscription: EffectiveSubscription,
@@ -159,36 +171,32 @@ fn subscription_view(
         Some(watch) => {
             let (account, place) = (&caller.account, &subscription.place);
             let seen = cx.handle().read(|view| subscription::watched_tags(view, account, place))?;
-            let there = seen.into_iter().filter(|(_, seen)| !seen.is_gone);
-            Some(watch_value(watch, &there.map(|(tag, _)| tag).collect::<Vec<_>>()))
+            let present = seen.into_iter().filter(|(_, seen)| !seen.is_gone);
+            Some(watch_value(watch, &present.map(|(tag, _)| tag).collect::<Vec<_>>()))
         }
         None => None,
     };
     Ok(SubscriptionView { subscription, value })
 }
 
-/// Subscriptions of the account, by what they are about.
-///
-/// # Errors
-/// 400 for an unknown type, or when there are too many for one answer; 403.
-pub(crate) async fn list_subscriptions(
+async fn list_subscriptions(
     cx: &Context,
     caller: &Identity,
-    key: Option<&str>,
-    kind: Option<&str>,
-) -> Result<Vec<SubscriptionView>, AppError> {
+    ListSubscriptions { query }: ListSubscriptions,
+) -> Result<Vec<Subscription>, AppError> {
+    let ListSubscriptionsQuery { subscription_key, subscription_type } = query;
     cx.allow(caller, Permission::ListSubscriptions)?;
-    let kind = kind.map(read_kind).transpose()?;
+    let kind = subscription_type.as_deref().map(parse_kind).transpose()?;
     let account = caller.account.clone();
-    let found = if let Some(key) = key {
-        let is_wanted = |it: &EffectiveSubscription| kind.is_none_or(|kind| it.kind == kind);
-        // A key that no subscription can have has none.
-        let of_tag = read_key(SubscriptionKind::TagUpdate, key).ok();
-        let of_repository = read_key(SubscriptionKind::RepoUpdate, key).ok();
+    let found = if let Some(key) = &subscription_key {
+        let matches_kind = |it: &EffectiveSubscription| kind.is_none_or(|kind| it.kind == kind);
+        // An invalid key matches no subscription and is not an error.
+        let of_tag = parse_key(SubscriptionKind::TagUpdate, key).ok();
+        let of_repository = parse_key(SubscriptionKind::RepoUpdate, key).ok();
         let mut found = Vec::new();
         for place in of_tag.into_iter().chain(of_repository) {
             let of_place = cx.handle().read(|view| subscription::of_tag(view, &account, &place))?;
-            found.extend(of_place.into_iter().filter(is_wanted));
+            found.extend(of_place.into_iter().filter(matches_kind));
         }
         found
     } else {
@@ -202,99 +210,107 @@ pub(crate) async fn list_subscriptions(
             ))
         })?
     };
-    let views = found.into_iter().map(|it| subscription_view(cx, caller, it));
-    Ok(views.collect::<Result<_, _>>()?)
+    let views = found.into_iter().map(|it| load_view(cx, caller, it));
+    views.map(|view| Ok(to_api_subscription(caller, view?))).collect()
 }
 
-/// One subscription; none when there is none, as the contract has it.
-///
-/// # Errors
-/// 403.
-pub(crate) fn get_subscription(
+/// Returns an empty list for an unknown ID, as the API contract requires.
+async fn get_subscription(
     cx: &Context,
     caller: &Identity,
-    id: &str,
-) -> Result<Option<SubscriptionView>, AppError> {
+    GetSubscription { subscription_id: id }: GetSubscription,
+) -> Result<Vec<Subscription>, AppError> {
     cx.allow(caller, Permission::GetSubscription)?;
-    let Some((kind, place)) = read_id(id) else { return Ok(None) };
+    let Some((kind, place)) = parse_id(&id) else { return Ok(Vec::new()) };
     let account = &caller.account;
     let found = cx.handle().read(|view| subscription::of_place(view, account, kind, &place))?;
-    Ok(found.map(|found| subscription_view(cx, caller, found)).transpose()?)
+    let Some(found) = found else { return Ok(Vec::new()) };
+    Ok(vec![to_api_subscription(caller, load_view(cx, caller, found)?)])
 }
 
-/// Makes a subscription, active.
-///
-/// # Errors
-/// 400 for an unknown type or a malformed key, 403, 409 when there is one.
-pub(crate) async fn add_subscription(
+async fn add_subscription(
     cx: &Context,
     caller: &Identity,
-    (kind, key): (&str, &str),
-    value: Option<&str>,
-) -> Result<SubscriptionView, AppError> {
+    AddSubscription { body }: AddSubscription,
+) -> Result<Vec<Subscription>, AppError> {
+    let SubscriptionRequest { subscription_key, subscription_value, subscription_type } = body;
     cx.allow(caller, Permission::CreateSubscription)?;
-    let kind = read_kind(kind)?;
-    let place = read_key(kind, key)?;
-    let follows_tags = read_value(kind, value)?.unwrap_or_default();
+    let kind = parse_kind(&subscription_type)?;
+    let place = parse_key(kind, &subscription_key)?;
+    let follows_tags = parse_value(kind, subscription_value.as_deref())?.unwrap_or_default();
     let is_watch = kind == SubscriptionKind::RepoUpdate;
     let watch = is_watch.then(|| Box::new(Watch { follows_tags, ..Watch::default() }));
     let account = caller.account.clone();
     let (is_active, create) = (true, Some(true));
     let change = Change::Put { account, kind, place, is_active, watch, create };
-    changed(cx, caller, change).await
+    put_subscription(cx, caller, change).await
 }
 
-/// Switches a subscription on or off, or changes how a repository is watched.
-///
-/// # Errors
-/// 400, 403, 404.
-pub(crate) async fn update_subscription(
+async fn update_subscription(
     cx: &Context,
     caller: &Identity,
-    id: &str,
-    active: Option<bool>,
-    value: Option<&str>,
-) -> Result<SubscriptionView, AppError> {
+    UpdateSubscription { subscription_id: id, body }: UpdateSubscription,
+) -> Result<Vec<Subscription>, AppError> {
+    let SubscriptionUpdate { subscription_value, active } = body;
     cx.allow(caller, Permission::UpdateSubscription)?;
-    let (kind, place) = read_id(id).ok_or_else(not_found)?;
+    let (kind, place) = parse_id(&id).ok_or_else(not_found)?;
     let account = caller.account.clone();
-    let known = cx.handle().read(|view| subscription::of_place(view, &account, kind, &place))?;
-    let known = known.ok_or_else(not_found)?;
-    let follows_tags = read_value(kind, value)?;
-    let watch = known.watch.map(|watch| {
+    let stored = cx.handle().read(|view| subscription::of_place(view, &account, kind, &place))?;
+    let stored = stored.ok_or_else(not_found)?;
+    let follows_tags = parse_value(kind, subscription_value.as_deref())?;
+    let watch = stored.watch.map(|watch| {
         let follows_tags = follows_tags.unwrap_or(watch.follows_tags);
         Box::new(Watch { follows_tags, ..watch })
     });
-    let (is_active, create) = (active.unwrap_or(known.is_active), Some(false));
+    let (is_active, create) = (active.unwrap_or(stored.is_active), Some(false));
     let change = Change::Put { account, kind, place, is_active, watch, create };
-    changed(cx, caller, change).await
+    put_subscription(cx, caller, change).await
 }
 
-async fn changed(
+async fn put_subscription(
     cx: &Context,
     caller: &Identity,
     change: Change,
-) -> Result<SubscriptionView, AppError> {
-    match change_subscription(cx, caller, change).await? {
-        Answer::Subscription(row) => Ok(subscription_view(cx, caller, (*row).into())?),
+) -> Result<Vec<Subscription>, AppError> {
+    match cx.change(caller.caller(), change).await? {
+        Answer::Subscription(row) => {
+            let view = load_view(cx, caller, (*row).into())?;
+            Ok(vec![to_api_subscription(caller, view)])
+        }
         Answer::Done | Answer::Ignored => Err(AppError::unexpected("a subscription")),
     }
 }
 
-/// Deletes a subscription. Images stay.
-///
-/// # Errors
-/// 403, 404.
-pub(crate) async fn delete_subscription(
+async fn delete_subscription(
     cx: &Context,
     caller: &Identity,
-    id: &str,
+    DeleteSubscription { subscription_id: id }: DeleteSubscription,
 ) -> Result<(), AppError> {
     cx.allow(caller, Permission::DeleteSubscription)?;
-    let (kind, place) = read_id(id).ok_or_else(not_found)?;
+    let (kind, place) = parse_id(&id).ok_or_else(not_found)?;
     let account = caller.account.clone();
-    change_subscription(cx, caller, Change::Delete { account, kind, place }).await?;
+    cx.change(caller.caller(), Change::Delete { account, kind, place }).await?;
     Ok(())
+}
+
+async fn add_repository(
+    cx: &Context,
+    caller: &Identity,
+    AddRepository { query }: AddRepository,
+) -> Result<Vec<Subscription>, AppError> {
+    let AddRepositoryQuery { repository, auto_subscribe, dry_run, exclude_existing_tags } = query;
+    let update = WatchUpdate {
+        repository,
+        follows_tags: auto_subscribe,
+        exclude_existing: exclude_existing_tags,
+        choice: None,
+        platforms: None,
+    };
+    let view = match dry_run.unwrap_or_default() {
+        true => repositories::preview_watch(cx, caller, &update).await?.0,
+        false => repositories::put_watch(cx, caller, &update).await?,
+    };
+    Ok(vec![to_api_subscription(caller, view)])
 }
 
 #[cfg(test)]
@@ -302,33 +318,33 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_names_one_subscription() {
-        let place = read_key(SubscriptionKind::TagUpdate, "alpine:3.19").unwrap();
+    fn ids_round_trip() {
+        let place = parse_key(SubscriptionKind::TagUpdate, "alpine:3.19").unwrap();
         assert_eq!(place.key(), "docker.io/library/alpine:3.19");
-        let id = subscription_id(SubscriptionKind::TagUpdate, &place);
-        assert_eq!(read_id(&id), Some((SubscriptionKind::TagUpdate, place)));
+        let id = encode_id(SubscriptionKind::TagUpdate, &place);
+        assert_eq!(parse_id(&id), Some((SubscriptionKind::TagUpdate, place)));
         for bad in ["", "x", "a/b", &URL_SAFE_NO_PAD.encode("nothing:alpine")] {
-            assert_eq!(read_id(bad), None, "{bad}");
+            assert_eq!(parse_id(bad), None, "{bad}");
         }
     }
 
     #[test]
-    fn repositories_have_no_tag_and_tags_have_one() {
-        let repository = |key: &str| read_key(SubscriptionKind::RepoUpdate, key);
-        for (key, expect) in [
+    fn repository_keys_have_no_tag() {
+        let repository = |key: &str| parse_key(SubscriptionKind::RepoUpdate, key);
+        for (key, expected) in [
             ("alpine", "docker.io/library/alpine"),
             ("localhost:5000/app", "localhost:5000/app"),
             ("docker.io/library/alpine", "docker.io/library/alpine"),
         ] {
-            assert_eq!(repository(key).unwrap().key(), expect);
+            assert_eq!(repository(key).unwrap().key(), expected);
         }
         assert_eq!(repository("q.io/app:1").unwrap_err().status(), 400);
         assert_eq!(repository("https://q.io/app").unwrap_err().status(), 400);
     }
 
     #[test]
-    fn values_say_whether_tags_are_followed() {
-        let read = |text| read_value(SubscriptionKind::RepoUpdate, text).unwrap();
+    fn parses_autosubscribe_from_the_value() {
+        let read = |text| parse_value(SubscriptionKind::RepoUpdate, text).unwrap();
         assert_eq!(read(Some(r#"{"autosubscribe": true, "tagcount": 2}"#)), Some(true));
         assert_eq!((read(Some("")), read(Some("{}"))), (None, None));
         for (kind, text) in [
@@ -336,10 +352,10 @@ mod tests {
             (SubscriptionKind::RepoUpdate, r#"{"autosubscribe": 1}"#),
             (SubscriptionKind::TagUpdate, "{}"),
         ] {
-            assert_eq!(read_value(kind, Some(text)).unwrap_err().status(), 400);
+            assert_eq!(parse_value(kind, Some(text)).unwrap_err().status(), 400);
         }
         assert_eq!(
-            read_kind("alerts").unwrap_err().to_string(),
+            parse_kind("alerts").unwrap_err().to_string(),
             "alerts is not a supported subscription type"
         );
     }

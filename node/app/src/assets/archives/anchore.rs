@@ -1,10 +1,11 @@
-//! The archive of analysed images, and the rules that move them there.
+//! Handlers for archived images and archive rules.
 
 use crate::Context;
-use crate::assets::archives;
+use crate::assets::images::read_digest;
 use crate::error::AppError;
 use crate::handler::Handlers;
 use crate::identity::Identity;
+use crate::limits::ARCHIVED_AT_ONCE_MAX;
 use kedge_api::anchore::archives::{
     AnalysisArchiveAddResult, AnalysisArchiveRulesSummary, AnalysisArchiveSummary,
     AnalysisArchiveTransitionRule, AnalysisArchiveTransitionRuleExclude, ArchiveAddStatus,
@@ -14,8 +15,19 @@ use kedge_api::anchore::archives::{
     ImageSelector, ListAnalysisArchive, ListAnalysisArchiveRules, ListArchiveRulesQuery,
     ListArchives, Operations,
 };
-use kedge_model::archive::{ArchivedImage, Exclude, Rule, Selector, Terms, Transition};
+use kedge_artifact::digest::Digest;
+use kedge_cluster::Handle;
+use kedge_model::archive::{
+    Answer, ArchivedImage, Change, Exclude, Moved, Rule, Selector, Terms, Transition,
+};
 use kedge_model::image::ImageTag;
+use kedge_model::limits::ARCHIVE_IMAGES_MAX;
+use kedge_model::permission::Permission;
+use kedge_model::rejection::{Rejection, RejectionCode};
+use kedge_state::row::StateError;
+use kedge_state::{archive, image, tag};
+
+const RUNNING_REFUSAL: &str = "the image is running, and archived images are no longer checked";
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new()
@@ -30,14 +42,14 @@ pub(crate) fn handlers() -> Handlers<Operations> {
         .add(delete_analysis_archive_rule)
 }
 
-fn archived_analysis(archived: &ArchivedImage) -> ArchivedAnalysis {
+fn to_api_image(archived: &ArchivedImage) -> ArchivedAnalysis {
     let ArchivedImage { ref image, archived_at, size_bytes, .. } = *archived;
-    let entry = |seen: &ImageTag| ArchiveTagEntry {
-        pull_string: seen.full_tag(),
-        registry: seen.registry.clone(),
-        repository: seen.repository.clone(),
-        tag: seen.tag.clone(),
-        detected_at: seen.detected_at,
+    let entry = |tag: &ImageTag| ArchiveTagEntry {
+        pull_string: tag.full_tag(),
+        registry: tag.registry.clone(),
+        repository: tag.repository.clone(),
+        tag: tag.tag.clone(),
+        detected_at: tag.detected_at,
         created_at: archived_at,
         last_updated: archived_at,
     };
@@ -54,14 +66,14 @@ fn archived_analysis(archived: &ArchivedImage) -> ArchivedAnalysis {
     }
 }
 
-pub(crate) const fn archive_transition(transition: Transition) -> ArchiveTransition {
+pub(super) const fn to_api_transition(transition: Transition) -> ArchiveTransition {
     match transition {
         Transition::Archive => ArchiveTransition::Archive,
         Transition::Delete => ArchiveTransition::Delete,
     }
 }
 
-fn rule(rule: Rule) -> AnalysisArchiveTransitionRule {
+fn to_api_rule(rule: Rule) -> AnalysisArchiveTransitionRule {
     let Rule { id, terms, created_at, .. } = rule;
     let selector = |it: Selector| ImageSelector {
         registry: Some(it.registry),
@@ -71,7 +83,7 @@ fn rule(rule: Rule) -> AnalysisArchiveTransitionRule {
     let Exclude { selector: excluded, expiration_days, last_seen_days } = terms.exclude;
     let exclude = AnalysisArchiveTransitionRuleExclude {
         selector: excluded.map(selector),
-        // The contract's word for never.
+        // In the API contract, -1 means never.
         expiration_days: Some(expiration_days.map_or(-1, i64::from)),
         last_seen_in_days: last_seen_days.map(i64::from),
     };
@@ -80,7 +92,7 @@ fn rule(rule: Rule) -> AnalysisArchiveTransitionRule {
         rule_id: Some(id),
         tag_versions_newer: Some(i64::from(terms.versions_newer)),
         analysis_age_days: Some(i64::from(terms.age_days)),
-        transition: archive_transition(terms.transition),
+        transition: to_api_transition(terms.transition),
         system_global: Some(terms.is_global),
         created_at: Some(created_at.to_string()),
         last_updated: Some(created_at.to_string()),
@@ -89,15 +101,15 @@ fn rule(rule: Rule) -> AnalysisArchiveTransitionRule {
     }
 }
 
-/// A count of the contract, which has no unsigned numbers.
-fn count(name: &str, value: i64) -> Result<u32, AppError> {
+/// Checks the range of a count. The API contract has no unsigned integers.
+fn parse_count(name: &str, value: i64) -> Result<u32, AppError> {
     let text = format!("'{name}' must be between 0 and {}, not {value}", u32::MAX);
     u32::try_from(value).map_err(|_| AppError::Malformed(text))
 }
 
-/// Which tags are meant; what is empty or absent stands for all.
-fn selector(given: &ImageSelector) -> Selector {
-    let ImageSelector { registry, repository, tag } = given;
+/// Converts a selector. An empty or absent pattern matches everything.
+fn parse_selector(selector: &ImageSelector) -> Selector {
+    let ImageSelector { registry, repository, tag } = selector;
     let pattern = |text: &Option<String>| {
         let text = text.as_deref().filter(|text| !text.is_empty());
         text.unwrap_or("*").to_owned()
@@ -105,8 +117,7 @@ fn selector(given: &ImageSelector) -> Selector {
     Selector { registry: pattern(registry), repository: pattern(repository), tag: pattern(tag) }
 }
 
-/// What a rule in a request says.
-pub(crate) fn terms(body: &AnalysisArchiveTransitionRule) -> Result<Terms, AppError> {
+pub(super) fn parse_terms(body: &AnalysisArchiveTransitionRule) -> Result<Terms, AppError> {
     let AnalysisArchiveTransitionRule {
         selector: selected,
         rule_id: _,
@@ -129,28 +140,58 @@ pub(crate) fn terms(body: &AnalysisArchiveTransitionRule) -> Result<Terms, AppEr
         expiration_days,
         last_seen_in_days,
     } = exclude.clone().unwrap_or_default();
-    let is_said = |it: &ImageSelector| {
+    let has_pattern = |it: &ImageSelector| {
         let texts = [&it.registry, &it.repository, &it.tag];
         texts.into_iter().flatten().any(|text| !text.is_empty())
     };
     let last_seen = last_seen_in_days.filter(|days| *days > 0);
     let exclude = Exclude {
-        selector: excluded.as_ref().filter(|it| is_said(it)).map(selector),
+        selector: excluded.as_ref().filter(|it| has_pattern(it)).map(parse_selector),
         expiration_days: expiration_days.and_then(|days| u32::try_from(days).ok()),
-        last_seen_days: last_seen.map(|days| count("last_seen_in_days", days)).transpose()?,
+        last_seen_days: last_seen.map(|days| parse_count("last_seen_in_days", days)).transpose()?,
     };
     Ok(Terms {
         transition: match transition {
             ArchiveTransition::Archive => Transition::Archive,
             ArchiveTransition::Delete => Transition::Delete,
         },
-        selector: selector(&selected.clone().unwrap_or_default()),
-        age_days: count("analysis_age_days", age.unwrap_or_default())?,
-        versions_newer: count("tag_versions_newer", newer.unwrap_or_default())?,
+        selector: parse_selector(&selected.clone().unwrap_or_default()),
+        age_days: parse_count("analysis_age_days", age.unwrap_or_default())?,
+        versions_newer: parse_count("tag_versions_newer", newer.unwrap_or_default())?,
         is_global: system_global.unwrap_or_default(),
-        images_max: images_max.map(|max| count("max_images_per_account", max)).transpose()?,
+        images_max: images_max.map(|max| parse_count("max_images_per_account", max)).transpose()?,
         exclude,
     })
+}
+
+fn archived_not_found() -> AppError {
+    Rejection::new(RejectionCode::ArchivedNotFound, "archived image not found").into()
+}
+
+fn refusal_reason(moved: Moved) -> Option<&'static str> {
+    match moved {
+        Moved::Done => None,
+        Moved::NotFound => Some("image not found"),
+        Moved::NotAnalyzed => Some("the image is not analyzed, so there is nothing to archive"),
+        Moved::Busy => Some("the image is being analyzed; try again later"),
+    }
+}
+
+/// Returns an archived image with all its tags, including the separately stored older tags.
+fn find_archived(
+    cx: &Context,
+    caller: &Identity,
+    digest: &Digest,
+) -> Result<ArchivedImage, AppError> {
+    let found = cx.handle().read(|view| {
+        let Some(mut archived) = archive::get(view, &caller.account, digest)? else {
+            return Ok(None);
+        };
+        let older = tag::older_tags(view, &archived.image)?;
+        archived.image.tags.extend(older);
+        Ok::<_, StateError>(Some(archived))
+    })?;
+    found.ok_or_else(archived_not_found)
 }
 
 async fn list_archives(
@@ -158,19 +199,26 @@ async fn list_archives(
     caller: &Identity,
     _: ListArchives,
 ) -> Result<ArchiveSummary, AppError> {
-    let summary = archives::archive_summary(cx, caller).await?;
-    Ok(ArchiveSummary {
-        images: AnalysisArchiveSummary {
-            total_image_count: summary.images,
-            total_tag_count: summary.tags,
-            total_data_bytes: summary.bytes,
-            last_updated: summary.last_archived,
-        },
-        rules: AnalysisArchiveRulesSummary {
-            count: summary.rules,
-            last_updated: summary.last_rule,
-        },
-    })
+    cx.allow(caller, Permission::ListArchives)?;
+    let account = caller.account.clone();
+    let count = move |handle: &Handle| {
+        handle.read(|view| {
+            let (images, rules) = (archive::list(view, &account)?, archive::rules(view, &account)?);
+            Ok::<_, StateError>(ArchiveSummary {
+                images: AnalysisArchiveSummary {
+                    total_image_count: images.len() as u64,
+                    total_tag_count: images.iter().map(|it| it.image.tags.len() as u64).sum(),
+                    total_data_bytes: images.iter().map(|it| it.size_bytes).sum(),
+                    last_updated: images.iter().map(|it| it.archived_at).max(),
+                },
+                rules: AnalysisArchiveRulesSummary {
+                    count: rules.len() as u64,
+                    last_updated: rules.iter().map(|it| it.created_at).max(),
+                },
+            })
+        })
+    };
+    cx.read_blocking(count).await
 }
 
 async fn list_analysis_archive(
@@ -178,26 +226,66 @@ async fn list_analysis_archive(
     caller: &Identity,
     _: ListAnalysisArchive,
 ) -> Result<Vec<ArchivedAnalysis>, AppError> {
-    let archived = archives::list_archived(cx, caller).await?;
-    Ok(archived.iter().map(archived_analysis).collect())
+    cx.allow(caller, Permission::ListArchivedImages)?;
+    let account = caller.account.clone();
+    let read = move |handle: &Handle| handle.read(|view| archive::list(view, &account));
+    let mut images = cx.read_blocking(read).await?;
+    images.sort_by_key(|it| (std::cmp::Reverse(it.archived_at), it.image.digest));
+    Ok(images.iter().map(to_api_image).collect())
 }
 
+/// Returns one result per digest, in request order. Running images are not archived.
 async fn archive_image_analysis(
     cx: &Context,
     caller: &Identity,
     ArchiveImageAnalysis { body }: ArchiveImageAnalysis,
 ) -> Result<Vec<AnalysisArchiveAddResult>, AppError> {
-    let ImageAnalysisReferences(digests) = body;
-    let results = archives::archive_images(cx, caller, &digests).await?.into_iter();
-    let result = results.map(|it| AnalysisArchiveAddResult {
-        digest: it.digest,
-        status: match it.refusal {
-            Some(_) => ArchiveAddStatus::Error,
-            None => ArchiveAddStatus::Archived,
-        },
-        detail: it.refusal.unwrap_or_default(),
-    });
-    Ok(result.collect())
+    let ImageAnalysisReferences(texts) = body;
+    cx.allow(caller, Permission::CreateArchivedImage)?;
+    if texts.len() > ARCHIVED_AT_ONCE_MAX {
+        return Err(AppError::invalid(format!(
+            "too many images in one request (limit: {ARCHIVED_AT_ONCE_MAX})"
+        )));
+    }
+    let (account, archives) = (&caller.account, cx.system().archives());
+    let running = archives.running(account).await?;
+    let mut refusals = Vec::with_capacity(texts.len());
+    let mut candidates: Vec<(usize, Digest)> = Vec::new();
+    for (index, text) in texts.iter().enumerate() {
+        let refusal = match text.parse::<Digest>() {
+            Err(error) => Some(error.to_string()),
+            Ok(digest) => {
+                let image = cx.handle().read(|view| image::get(view, account, &digest))?;
+                let is_running = image.is_some_and(|image| running.has(&image));
+                if !is_running {
+                    candidates.push((index, digest));
+                }
+                is_running.then(|| RUNNING_REFUSAL.to_owned())
+            }
+        };
+        refusals.push(refusal);
+    }
+    for batch in candidates.chunks(ARCHIVE_IMAGES_MAX) {
+        let digests: Vec<Digest> = batch.iter().map(|(_, digest)| *digest).collect();
+        let images = archives.with_sizes(account, &digests)?;
+        let change = Change::Archive { account: account.clone(), images, rule: None };
+        let Answer::Moved(moved) = cx.change(caller.caller(), change).await? else {
+            return Err(AppError::unexpected("archived images"));
+        };
+        for ((index, _), moved) in batch.iter().zip(moved) {
+            refusals[*index] = refusal_reason(moved).map(str::to_owned);
+        }
+    }
+    let results =
+        texts.into_iter().zip(refusals).map(|(digest, refusal)| AnalysisArchiveAddResult {
+            digest,
+            status: match refusal {
+                Some(_) => ArchiveAddStatus::Error,
+                None => ArchiveAddStatus::Archived,
+            },
+            detail: refusal.unwrap_or_default(),
+        });
+    Ok(results.collect())
 }
 
 async fn get_archived_analysis(
@@ -205,7 +293,8 @@ async fn get_archived_analysis(
     caller: &Identity,
     GetArchivedAnalysis { image_digest: digest }: GetArchivedAnalysis,
 ) -> Result<ArchivedAnalysis, AppError> {
-    Ok(archived_analysis(&archives::get_archived(cx, caller, &digest)?))
+    cx.allow(caller, Permission::GetArchivedImage)?;
+    Ok(to_api_image(&find_archived(cx, caller, &read_digest(&digest)?)?))
 }
 
 async fn delete_archived_analysis(
@@ -214,8 +303,22 @@ async fn delete_archived_analysis(
     DeleteArchivedAnalysis { image_digest: digest, query }: DeleteArchivedAnalysis,
 ) -> Result<(), AppError> {
     let DeleteArchivedQuery { force } = query;
-    archives::delete_archived(cx, caller, &digest, force.unwrap_or_default()).await?;
-    Ok(())
+    cx.allow(caller, Permission::DeleteArchivedImage)?;
+    let force = force.unwrap_or_default();
+    let (account, digest) = (caller.account.clone(), read_digest(&digest)?);
+    let archived = find_archived(cx, caller, &digest)?;
+    if !force && cx.system().archives().running(&account).await?.has(&archived.image) {
+        let text = "the image is running; restore it, or delete it with force";
+        return Err(AppError::refused(400, "image_running", text));
+    }
+    let change = Change::Delete { account, digests: vec![digest], rule: None };
+    match cx.change(caller.caller(), change).await? {
+        Answer::Moved(moved) if moved == [Moved::Done] => Ok(()),
+        Answer::Moved(_) => Err(archived_not_found()),
+        Answer::Image(_) | Answer::Rule(_) | Answer::Done => {
+            Err(AppError::unexpected("a deletion"))
+        }
+    }
 }
 
 async fn list_analysis_archive_rules(
@@ -224,16 +327,29 @@ async fn list_analysis_archive_rules(
     ListAnalysisArchiveRules { query }: ListAnalysisArchiveRules,
 ) -> Result<Vec<AnalysisArchiveTransitionRule>, AppError> {
     let ListArchiveRulesQuery { system_global } = query;
-    let rules = archives::list_archive_rules(cx, caller, system_global.unwrap_or(true))?;
-    Ok(rules.into_iter().map(rule).collect())
+    cx.allow(caller, Permission::ListArchiveRules)?;
+    let mut rules = cx.system().archives().rules(&caller.account)?;
+    rules.retain(|rule| system_global.unwrap_or(true) || !rule.terms.is_global);
+    rules.sort_by_key(|rule| rule.created_at);
+    Ok(rules.into_iter().map(to_api_rule).collect())
 }
 
+/// Stores a rule, which is applied within an hour.
 async fn create_analysis_archive_rule(
     cx: &Context,
     caller: &Identity,
     CreateAnalysisArchiveRule { body }: CreateAnalysisArchiveRule,
 ) -> Result<AnalysisArchiveTransitionRule, AppError> {
-    Ok(rule(archives::add_archive_rule(cx, caller, terms(&body)?).await?))
+    let terms = parse_terms(&body)?;
+    cx.allow(caller, Permission::CreateArchiveRule)?;
+    if terms.is_global {
+        cx.allow_system(caller, Permission::CreateArchiveRule)?;
+    }
+    let change = Change::AddRule { account: caller.account.clone(), terms: Box::new(terms) };
+    match cx.change(caller.caller(), change).await? {
+        Answer::Rule(rule) => Ok(to_api_rule(*rule)),
+        Answer::Image(_) | Answer::Moved(_) | Answer::Done => Err(AppError::unexpected("a rule")),
+    }
 }
 
 async fn get_analysis_archive_rule(
@@ -241,14 +357,24 @@ async fn get_analysis_archive_rule(
     caller: &Identity,
     GetAnalysisArchiveRule { rule_id: id }: GetAnalysisArchiveRule,
 ) -> Result<AnalysisArchiveTransitionRule, AppError> {
-    Ok(rule(archives::get_archive_rule(cx, caller, &id)?))
+    cx.allow(caller, Permission::GetArchiveRule)?;
+    let rules = cx.system().archives().rules(&caller.account)?;
+    rules.into_iter().find(|rule| rule.id == id).map(to_api_rule).ok_or_else(|| {
+        Rejection::new(RejectionCode::ArchiveRuleNotFound, "archive rule not found").into()
+    })
 }
 
+/// Deletes a rule. The images that the rule archived stay in the archive.
 async fn delete_analysis_archive_rule(
     cx: &Context,
     caller: &Identity,
     DeleteAnalysisArchiveRule { rule_id: id }: DeleteAnalysisArchiveRule,
 ) -> Result<(), AppError> {
-    archives::delete_archive_rule(cx, caller, &id).await?;
+    cx.allow(caller, Permission::DeleteArchiveRule)?;
+    let rules = cx.handle().read(|view| archive::rules(view, &caller.account))?;
+    if rules.iter().any(|rule| rule.id == id && rule.terms.is_global) {
+        cx.allow_system(caller, Permission::DeleteArchiveRule)?;
+    }
+    cx.change(caller.caller(), Change::DeleteRule { account: caller.account.clone(), id }).await?;
     Ok(())
 }

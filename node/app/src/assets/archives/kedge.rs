@@ -1,10 +1,8 @@
-//! What archive rules and lifecycle policies would do.
+//! Previews of archive rules and lifecycle policies.
 
+use super::anchore::{parse_terms, to_api_transition};
 use crate::Context;
-use crate::assets::archives;
-use crate::assets::archives::anchore::{archive_transition, terms};
-use crate::assets::lifecycle;
-use crate::assets::lifecycle::anchore::conditions;
+use crate::assets::lifecycle::parse_conditions;
 use crate::error::AppError;
 use crate::handler::Handlers;
 use crate::identity::Identity;
@@ -12,27 +10,32 @@ use kedge_api::kedge::archives::{
     ArchivePreview, ArchivePreviewRequest, ExpiredImage, LifecyclePreview, Operations,
     PREVIEW_IMAGES_MAX, PlannedTransition, PreviewArchive, PreviewLifecycle,
 };
+use kedge_model::account::AccountState;
 use kedge_model::archive::Transition;
 use kedge_model::image::ImageTag;
+use kedge_model::permission::Permission;
+use kedge_state::account;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new().add(preview_archive).add(preview_lifecycle)
 }
 
+/// Previews the rule in the request, or the stored rules if the request has none.
 async fn preview_archive(
     cx: &Context,
     caller: &Identity,
     PreviewArchive { body }: PreviewArchive,
 ) -> Result<ArchivePreview, AppError> {
     let ArchivePreviewRequest { rule } = body;
-    let terms = rule.as_ref().map(terms).transpose()?;
-    let planned = archives::preview_archive(cx, caller, terms).await?;
+    let terms = rule.as_ref().map(parse_terms).transpose()?;
+    cx.allow(caller, Permission::ListArchiveRules)?;
+    let planned = cx.system().archives().preview(&caller.account, terms).await?;
     let count = |transition| planned.iter().filter(|it| it.transition == transition).count() as u64;
     let (archive_count, delete_count) = (count(Transition::Archive), count(Transition::Delete));
     let images = planned.into_iter().take(PREVIEW_IMAGES_MAX).map(|it| PlannedTransition {
         image_digest: it.digest,
         tags: it.tags,
-        transition: archive_transition(it.transition),
+        transition: to_api_transition(it.transition),
         rule_ids: it.rules.into_iter().filter(|id| !id.is_empty()).collect(),
         since: it.since,
     });
@@ -44,7 +47,13 @@ async fn preview_lifecycle(
     caller: &Identity,
     PreviewLifecycle { body }: PreviewLifecycle,
 ) -> Result<LifecyclePreview, AppError> {
-    let expired = lifecycle::preview_lifecycle(cx, caller, conditions(&body)).await?;
+    cx.allow_system(caller, Permission::GetLifecyclePolicy)?;
+    let accounts = cx.handle().read(account::list)?;
+    let policies = [parse_conditions(&body)];
+    let mut expired = Vec::new();
+    for account in accounts.iter().filter(|it| it.state == AccountState::Enabled) {
+        expired.extend(cx.system().archives().expired(&account.name, &policies).await?);
+    }
     let delete_count = expired.len() as u64;
     let images = expired.into_iter().take(PREVIEW_IMAGES_MAX).map(|image| ExpiredImage {
         image_digest: image.digest,

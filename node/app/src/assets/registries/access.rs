@@ -1,7 +1,7 @@
-//! Which changes of a registry let somebody else read its login.
+//! Detects changes to a registry entry that could expose its credentials.
 //!
-//! Who may change a registry may not read its password. A proxy, certificates or a token server of their
-//! own would show it to them.
+//! Permission to update an entry does not include reading its password. A user could capture the
+//! password by configuring their own proxy, CA certificate or token server.
 
 use super::RegistryEntry;
 use crate::error::AppError;
@@ -11,7 +11,7 @@ use kedge_model::reach::Reach;
 use kedge_model::registry::{Registry, RegistryKind};
 use kedge_model::rejection::{Rejection, RejectionCode};
 
-/// What decides who gets to see the login of a registry.
+/// The settings that determine which servers can read a registry's credentials.
 #[derive(Clone, Copy)]
 pub(super) struct Access<'a> {
     pub(super) kind: RegistryKind,
@@ -20,23 +20,27 @@ pub(super) struct Access<'a> {
     pub(super) reach: &'a Reach,
 }
 
-impl Access<'_> {
-    /// The provider that makes a login of the password, and whether for the machine's identity; `None`
-    /// when the registry is sent the password itself.
-    fn exchange(&self) -> Option<(RegistryKind, bool)> {
-        let is_made = kind_of(self.kind).requires_exchange(self.user);
-        is_made.then(|| (self.kind, takes_identity(self.kind, self.user, "")))
+impl<'a> Access<'a> {
+    pub(super) fn new(entry: &'a PutRegistry, reach: &'a Reach) -> Self {
+        Self { kind: entry.kind, user: &entry.user, verify_tls: entry.verify_tls, reach }
     }
 
-    /// The field that trusts somebody whom `before` does not. Taking trust away is never one.
-    pub(super) fn widened(&self, before: &Access<'_>) -> Option<&'static str> {
-        let (new, old) = (self.reach, before.reach);
-        // Browsers send a text back with other line ends.
+    /// Returns the provider that exchanges the password for temporary credentials, and whether the
+    /// exchange uses the node's identity. Returns `None` if the registry receives the password.
+    fn exchange(&self) -> Option<(RegistryKind, bool)> {
+        let is_exchanged = kind_of(self.kind).requires_exchange(self.user);
+        is_exchanged.then(|| (self.kind, takes_identity(self.kind, self.user, "")))
+    }
+
+    /// Returns the first field that adds trust compared with `previous`. Removing trust is ignored.
+    pub(super) fn widened_field(&self, previous: &Access<'_>) -> Option<&'static str> {
+        let (new, old) = (self.reach, previous.reach);
+        // Browsers submit text with different line endings.
         let is_same_pem =
             new.certificates.split_whitespace().eq(old.certificates.split_whitespace());
         let has_proxy = !new.proxy.is_empty();
-        // Without a proxy a password still goes to the registry's own address only, and clients have
-        // always switched verification off without giving it.
+        // Without a proxy, the password still goes only to the registry's own address. Existing
+        // clients also turn verification off without resending the password.
         let is_exposed = has_proxy || self.exchange().is_some();
         let fields = [
             ("registry_proxy", has_proxy && new.proxy != old.proxy),
@@ -45,32 +49,28 @@ impl Access<'_> {
                 "registry_token_hosts",
                 new.token_hosts.iter().any(|it| !old.token_hosts.contains(it)),
             ),
-            ("registry_verify", before.verify_tls && !self.verify_tls && is_exposed),
+            ("registry_verify", previous.verify_tls && !self.verify_tls && is_exposed),
         ];
         fields.into_iter().find_map(|(field, is_wider)| is_wider.then_some(field))
     }
 
-    /// The field that would send a password that was stored for `before` to somebody else.
-    pub(super) fn redirected(&self, before: &Access<'_>) -> Option<&'static str> {
-        let field = if self.kind == before.kind { "registry_user" } else { "registry_type" };
-        self.widened(before).or((self.exchange() != before.exchange()).then_some(field))
+    /// Returns the field that could send a password stored for `previous` to another server.
+    pub(super) fn redirecting_field(&self, previous: &Access<'_>) -> Option<&'static str> {
+        let field = if self.kind == previous.kind { "registry_user" } else { "registry_type" };
+        self.widened_field(previous).or((self.exchange() != previous.exchange()).then_some(field))
     }
 }
 
-pub(super) fn access<'a>(entry: &'a PutRegistry, reach: &'a Reach) -> Access<'a> {
-    Access { kind: entry.kind, user: &entry.user, verify_tls: entry.verify_tls, reach }
-}
-
-/// The sealed password of an update that gives none; `None` keeps whichever is stored when the command
-/// is applied. Refuses a change that would send the stored password to somebody else.
+/// Returns the sealed password for an update that has no password. `None` keeps the password that
+/// is stored when the command is applied. Rejects a change that could expose the stored password.
 pub(super) fn kept_password(
     stored: &Registry,
-    now: &Access<'_>,
-    was: &Access<'_>,
+    current: &Access<'_>,
+    previous: &Access<'_>,
 ) -> Result<Option<Vec<u8>>, AppError> {
-    let Some(field) = now.redirected(was) else { return Ok(None) };
+    let Some(field) = current.redirecting_field(previous) else { return Ok(None) };
     if stored.sealed_password.is_empty() {
-        // A password that somebody else stores meanwhile must not end up behind this change.
+        // A password that another request stores concurrently must not get these settings.
         return Ok(Some(Vec::new()));
     }
     Err(AppError::invalid(format!(
@@ -79,8 +79,8 @@ pub(super) fn kept_password(
     )))
 }
 
-/// Trying a login takes a while. Refuses an update without a password that would remove one that was
-/// stored meanwhile, or send it to somebody else.
+/// Rejects an update without a password if it would remove or expose a password that another
+/// request stored in the meantime. Validating credentials is slow enough for this race to occur.
 pub(super) fn check_newer_password(
     entry: &PutRegistry,
     reach: &Reach,
@@ -89,9 +89,9 @@ pub(super) fn check_newer_password(
 ) -> Result<(), AppError> {
     let row = &latest.row;
     let (user, verify_tls) = (row.user.as_str(), row.verify_tls);
-    let theirs = Access { kind: row.kind, user, verify_tls, reach: &latest.reach };
-    let is_harmless =
-        entry.sealed_password.is_none() && access(entry, reach).redirected(&theirs).is_none();
+    let latest_access = Access { kind: row.kind, user, verify_tls, reach: &latest.reach };
+    let is_harmless = entry.sealed_password.is_none()
+        && Access::new(entry, reach).redirecting_field(&latest_access).is_none();
     if is_harmless || row.sealed_password == stored.sealed_password {
         return Ok(());
     }
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn new_trust_is_named_and_less_trust_is_not() {
+    fn only_added_trust_is_reported() {
         let none = Reach::default();
         let proxy = Reach { proxy: "http://p:1".into(), ..Reach::default() };
         let pem = Reach { certificates: "A\nB\n".into(), ..Reach::default() };
@@ -119,14 +119,15 @@ mod tests {
             (&hosts, "registry_token_hosts"),
         ];
         for (reach, field) in cases {
-            assert_eq!(plain(reach).redirected(&plain(&none)), Some(field));
-            assert_eq!(plain(reach).redirected(&plain(reach)), None);
-            assert_eq!(plain(&none).redirected(&plain(reach)), None);
+            assert_eq!(plain(reach).redirecting_field(&plain(&none)), Some(field));
+            assert_eq!(plain(reach).redirecting_field(&plain(reach)), None);
+            assert_eq!(plain(&none).redirecting_field(&plain(reach)), None);
         }
-        let of_form = Reach { certificates: "A\r\nB".into(), ..Reach::default() };
-        assert_eq!(plain(&of_form).redirected(&plain(&pem)), None);
-        let off =
-            |reach: &Reach| Access { verify_tls: false, ..plain(reach) }.redirected(&plain(reach));
+        let crlf_pem = Reach { certificates: "A\r\nB".into(), ..Reach::default() };
+        assert_eq!(plain(&crlf_pem).redirecting_field(&plain(&pem)), None);
+        let off = |reach: &Reach| {
+            Access { verify_tls: false, ..plain(reach) }.redirecting_field(&plain(reach))
+        };
         assert_eq!((off(&none), off(&proxy)), (None, Some("registry_verify")));
     }
 
@@ -134,11 +135,15 @@ mod tests {
     fn a_secret_for_a_provider_is_not_sent_to_the_registry() {
         let none = Reach::default();
         let key = Access { kind: RegistryKind::AwsEcr, ..plain(&none) };
-        assert_eq!(plain(&none).redirected(&key), Some("registry_type"));
+        assert_eq!(plain(&none).redirecting_field(&key), Some("registry_type"));
         for user in ["AWS", "_iam_role"] {
-            assert_eq!(Access { user, ..key }.redirected(&key), Some("registry_user"), "{user}");
+            assert_eq!(
+                Access { user, ..key }.redirecting_field(&key),
+                Some("registry_user"),
+                "{user}"
+            );
         }
         let azure = Access { kind: RegistryKind::Acr, user: "eve", ..plain(&none) };
-        assert_eq!(azure.redirected(&plain(&none)), None, "both send it to the registry");
+        assert_eq!(azure.redirecting_field(&plain(&none)), None, "both send it to the registry");
     }
 }

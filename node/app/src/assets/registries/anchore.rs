@@ -1,17 +1,29 @@
-//! Registries. Every method answers a list, also for one; no answer has a password.
+//! Handlers that manage registry entries. The API contract requires a list in the response even
+//! for a single entry.
 
-use crate::Context;
-use crate::assets::registries;
-use crate::assets::registries::{RegistryEntry, RegistryInput};
+use super::access::{Access, check_newer_password, kept_password};
+use super::name::check_registry_name;
+use super::{
+    ReachUpdate, RegistryEntry, check_candidate, check_identity, check_identity_access,
+    check_key_file, find_registry, get_entry, legacy_reach, merge_reach, parse_kind, put_registry,
+    registry_not_found, seal_password, validation_error,
+};
 use crate::error::AppError;
 use crate::handler::Handlers;
 use crate::identity::Identity;
+use crate::{Context, repeat};
 use kedge_api::anchore::registries::{
     CreateRegistry, DeleteRegistry, GetRegistry, ListRegistries, Operations, RegistryConfiguration,
     RegistryConfigurationRequest, RegistryProblem, RegistryPullBudget, UpdateRegistry,
     ValidateQuery,
 };
 use kedge_api::anchore::users::Secret;
+use kedge_model::command::{Command, PutRegistry};
+use kedge_model::permission::Permission;
+use kedge_model::reach::Reach;
+use kedge_model::registry::{Registry, RegistryKind};
+use kedge_model::rejection::{Rejection, RejectionCode};
+use kedge_state::{reach, registry};
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new()
@@ -22,8 +34,9 @@ pub(crate) fn handlers() -> Handlers<Operations> {
         .add(delete_registry)
 }
 
-fn registry(cx: &Context, entry: RegistryEntry) -> RegistryConfiguration {
-    let budget = registries::registry_budget(cx, &entry);
+fn to_api_registry(cx: &Context, entry: RegistryEntry) -> RegistryConfiguration {
+    // The pull budget is the latest value that this node received from the registry.
+    let budget = cx.system().registries().budget(&entry.row);
     let RegistryEntry { row, reach, trouble } = entry;
     RegistryConfiguration {
         registry: row.registry,
@@ -51,40 +64,20 @@ fn registry(cx: &Context, entry: RegistryEntry) -> RegistryConfiguration {
     }
 }
 
-fn input(body: RegistryConfigurationRequest) -> RegistryInput {
-    let RegistryConfigurationRequest {
-        registry,
-        registry_name,
-        registry_user,
-        registry_pass,
-        registry_type,
-        registry_verify,
-        registry_cacert,
-        registry_token_hosts,
-        registry_mirrors,
-        registry_proxy,
-    } = body;
-    RegistryInput {
-        registry,
-        name: registry_name,
-        user: registry_user,
-        password: registry_pass.map(Secret::into_text),
-        kind: registry_type,
-        verify_tls: registry_verify,
-        certificates: registry_cacert,
-        token_hosts: registry_token_hosts,
-        mirrors: registry_mirrors,
-        proxy: registry_proxy,
-    }
-}
-
 async fn list_registries(
     cx: &Context,
     caller: &Identity,
     _: ListRegistries,
 ) -> Result<Vec<RegistryConfiguration>, AppError> {
-    let rows = registries::list_registries(cx, caller).await?;
-    Ok(rows.into_iter().map(|row| registry(cx, row)).collect())
+    cx.allow(caller, Permission::ListRegistries)?;
+    let account = caller.account.clone();
+    let entries = cx.read_blocking(move |handle| {
+        handle.read(|view| {
+            let rows = registry::list(view, &account)?;
+            rows.into_iter().map(|row| reach::entry(view, row)).collect::<Result<Vec<_>, _>>()
+        })
+    });
+    Ok(entries.await?.into_iter().map(|entry| to_api_registry(cx, entry)).collect())
 }
 
 async fn create_registry(
@@ -94,8 +87,50 @@ async fn create_registry(
 ) -> Result<Vec<RegistryConfiguration>, AppError> {
     let ValidateQuery { validate } = query;
     let validate = validate.unwrap_or(true);
-    let row = registries::create_registry(cx, caller, input(body), validate).await?;
-    Ok(vec![registry(cx, row)])
+    let RegistryConfigurationRequest {
+        registry,
+        registry_name,
+        registry_user,
+        registry_pass,
+        registry_type,
+        registry_verify,
+        registry_cacert: certificates,
+        registry_token_hosts: token_hosts,
+        registry_mirrors: mirrors,
+        registry_proxy: proxy,
+    } = body;
+    cx.allow(caller, Permission::CreateRegistry)?;
+    let Some(registry) = registry.filter(|name| !name.is_empty()) else {
+        return Err(AppError::invalid("'registry' is a required property"));
+    };
+    let registry = check_registry_name(&registry)?;
+    let user = registry_user.unwrap_or_default();
+    let kind = parse_kind(registry_type.as_deref(), &registry, &user)?;
+    let update = ReachUpdate { certificates, token_hosts, mirrors, proxy };
+    let reach = merge_reach(update, Reach::default())?;
+    if find_registry(cx, caller, &registry)?.is_some() && !repeat::is_repeated() {
+        // The API contract fixes this message. Clients match it to fall back to an update.
+        let text = "registry already exists in DB";
+        return Err(Rejection::new(RejectionCode::RegistryExists, text).into());
+    }
+    let password = registry_pass.map(Secret::into_text).unwrap_or_default();
+    check_key_file(&user, &password)?;
+    let sealed = seal_password(cx, caller, &registry, &password).await?;
+    let entry = PutRegistry {
+        account: caller.account.clone(),
+        name: registry_name.filter(|name| !name.is_empty()).unwrap_or_else(|| registry.clone()),
+        kind,
+        user,
+        sealed_password: Some(sealed),
+        verify_tls: registry_verify.unwrap_or(true),
+        create: true,
+        registry,
+    };
+    check_identity(cx, &entry, &password)?;
+    check_identity_access(cx, caller, &entry, &password, &reach, None)?;
+    let temporary =
+        if validate { check_candidate(cx, &entry, &password, &reach).await? } else { None };
+    Ok(vec![to_api_registry(cx, put_registry(cx, caller, entry, reach, temporary).await?)])
 }
 
 async fn get_registry(
@@ -103,9 +138,11 @@ async fn get_registry(
     caller: &Identity,
     GetRegistry { registry: name }: GetRegistry,
 ) -> Result<Vec<RegistryConfiguration>, AppError> {
-    Ok(vec![registry(cx, registries::get_registry(cx, caller, &name).await?)])
+    Ok(vec![to_api_registry(cx, get_entry(cx, caller, &name)?)])
 }
 
+/// Updates an entry, unless validation fails. A request without a password keeps the stored
+/// password, and is rejected if the change could send that password to another server.
 async fn update_registry(
     cx: &Context,
     caller: &Identity,
@@ -113,8 +150,85 @@ async fn update_registry(
 ) -> Result<Vec<RegistryConfiguration>, AppError> {
     let ValidateQuery { validate } = query;
     let validate = validate.unwrap_or(true);
-    let row = registries::update_registry(cx, caller, &name, input(body), validate).await?;
-    Ok(vec![registry(cx, row)])
+    let RegistryConfigurationRequest {
+        registry,
+        registry_name,
+        registry_user,
+        registry_pass,
+        registry_type,
+        registry_verify,
+        registry_cacert: certificates,
+        registry_token_hosts: token_hosts,
+        registry_mirrors: mirrors,
+        registry_proxy: proxy,
+    } = body;
+    cx.allow(caller, Permission::UpdateRegistry)?;
+    let Some(RegistryEntry { row: stored, reach, .. }) = find_registry(cx, caller, &name)? else {
+        return Err(registry_not_found("could not find existing registry to update"));
+    };
+    let is_same = |body: &str| check_registry_name(body).is_ok_and(|body| body == stored.registry);
+    if registry.as_deref().is_some_and(|body| !is_same(body)) {
+        let text = "registry name in path does not equal registry name in body";
+        return Err(AppError::refused(409, "registry_name", text));
+    }
+    let user = registry_user.unwrap_or_else(|| stored.user.clone());
+    let kind = updated_kind(registry_type.as_deref(), &stored, &user)?;
+    let stored_reach =
+        cx.handle().read(|view| reach::get(view, &stored.account, &stored.registry))?;
+    let old = if stored_reach.is_none() { legacy_reach(&stored.registry) } else { reach };
+    let update = ReachUpdate { certificates, token_hosts, mirrors, proxy };
+    let reach = merge_reach(update, old.clone())?;
+    let mut entry = PutRegistry {
+        account: caller.account.clone(),
+        registry: stored.registry.clone(),
+        name: registry_name.filter(|name| !name.is_empty()).unwrap_or(stored.name.clone()),
+        kind,
+        user,
+        sealed_password: None,
+        verify_tls: registry_verify.unwrap_or(stored.verify_tls),
+        create: false,
+    };
+    let (user, verify_tls) = (stored.user.as_str(), stored.verify_tls);
+    let previous = Access { kind: stored.kind, user, verify_tls, reach: &old };
+    let keeps_password = registry_pass.is_none();
+    if keeps_password {
+        entry.sealed_password = kept_password(&stored, &Access::new(&entry, &reach), &previous)?;
+    }
+    let password = match registry_pass.map(Secret::into_text) {
+        Some(password) => {
+            check_key_file(&entry.user, &password)?;
+            let sealed = seal_password(cx, caller, &stored.registry, &password).await?;
+            entry.sealed_password = Some(sealed);
+            password
+        }
+        None if validate => {
+            let opened = cx.system().registries().password(&stored);
+            opened.map_err(|fault| validation_error(kind, &fault))?
+        }
+        None => String::new(),
+    };
+    check_identity(cx, &entry, &password)?;
+    check_identity_access(cx, caller, &entry, &password, &reach, Some(previous))?;
+    let temporary =
+        if validate { check_candidate(cx, &entry, &password, &reach).await? } else { None };
+    if keeps_password && let Some(latest) = find_registry(cx, caller, &name)? {
+        check_newer_password(&entry, &reach, &stored, &latest)?;
+    }
+    Ok(vec![to_api_registry(cx, put_registry(cx, caller, entry, reach, temporary).await?)])
+}
+
+/// Returns the registry type after an update. If the request has no type, the stored type is kept,
+/// unless the user changes and a cloud provider's type is inferred.
+fn updated_kind(
+    requested: Option<&str>,
+    stored: &Registry,
+    user: &str,
+) -> Result<RegistryKind, AppError> {
+    Ok(match (requested, parse_kind(requested, &stored.registry, user)?) {
+        (None, RegistryKind::DockerV2) => stored.kind,
+        (None, _) if user == stored.user => stored.kind,
+        (_, kind) => kind,
+    })
 }
 
 async fn delete_registry(
@@ -122,6 +236,10 @@ async fn delete_registry(
     caller: &Identity,
     DeleteRegistry { registry: name }: DeleteRegistry,
 ) -> Result<(), AppError> {
-    registries::delete_registry(cx, caller, &name).await?;
+    cx.allow(caller, Permission::DeleteRegistry)?;
+    let registry =
+        check_registry_name(&name).map_err(|_| registry_not_found("registry not found in DB"))?;
+    let account = caller.account.clone();
+    cx.propose(caller.caller(), Command::DeleteRegistry { account, registry }).await?;
     Ok(())
 }

@@ -1,8 +1,8 @@
-//! Registries: what to fill in for each kind, and whether one works, step by step.
+//! Handlers that describe the registry types and test a stored entry step by step.
 
+use super::get_entry;
+use super::kinds::KINDS;
 use crate::Context;
-use crate::assets::registries;
-use crate::assets::registries::KINDS;
 use crate::error::AppError;
 use crate::handler::Handlers;
 use crate::identity::Identity;
@@ -10,6 +10,8 @@ use kedge_api::kedge::registries::{
     ListRegistryTypes, Operations, RegistryStep, RegistryTestRequest, RegistryTypeHelp,
     TestRegistry,
 };
+use kedge_artifact::reference::Reference;
+use kedge_artifact::text::truncate_chars;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new().add(list_registry_types).add(test_registry)
@@ -30,18 +32,43 @@ async fn list_registry_types(
     Ok(kinds.collect())
 }
 
+/// Tests the stored entry. If the request names an image, also tests permission to pull it.
 async fn test_registry(
     cx: &Context,
     caller: &Identity,
     TestRegistry { body }: TestRegistry,
 ) -> Result<Vec<RegistryStep>, AppError> {
     let RegistryTestRequest { registry, image } = body;
-    let image = image.as_deref();
-    let steps = registries::test_registry(cx, caller, &registry, image).await?;
+    let row = get_entry(cx, caller, &registry)?.row;
+    let image = image.filter(|image| !image.is_empty());
+    let image = image.map(|image| parse_image(row.host(), &image)).transpose()?;
+    let steps = cx.system().registries().try_stored(&row, image.as_ref()).await?;
     let steps = steps.into_iter().map(|step| RegistryStep {
         step: step.name.as_str().to_owned(),
         result: step.result.as_str().to_owned(),
         message: step.text,
     });
     Ok(steps.collect())
+}
+
+/// Parses the name of an image in the registry at `host`. The name may omit the host.
+fn parse_image(host: &str, image: &str) -> Result<Reference, AppError> {
+    let rest = image.strip_prefix(host).and_then(|rest| rest.strip_prefix('/')).unwrap_or(image);
+    let reference = format!("{host}/{rest}").parse::<Reference>();
+    reference.map_err(|error| {
+        AppError::invalid(format!("image '{}': {error}", truncate_chars(image, 60)))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn images_are_named_with_or_without_their_host() {
+        let parse = |image: &str| parse_image("q.io:5000", image).unwrap().to_string();
+        assert_eq!(parse("team/cx:1"), "q.io:5000/team/cx:1");
+        assert_eq!(parse("q.io:5000/team/cx:1"), "q.io:5000/team/cx:1");
+        assert!(parse_image("q.io", "a b").is_err());
+    }
 }

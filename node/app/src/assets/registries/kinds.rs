@@ -1,20 +1,16 @@
-//! What to fill in for each kind of registry: the one text behind `kedgectl registry types` and the
-//! help of the page.
+//! The help texts for each registry type, shown by `kedgectl registry types` and the console.
 
 use kedge_model::registry::RegistryKind;
 
-/// What to fill in for one kind of registry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct KindHelp {
-    /// What people call it.
+pub(super) struct KindHelp {
     pub title: &'static str,
-    /// How it authenticates.
     pub kind: RegistryKind,
-    /// What the registry is called, by example.
+    /// An example address.
     pub registry: &'static str,
-    /// What goes into the user name.
+    /// The value to enter as the user name, or its description.
     pub username: &'static str,
-    /// What goes into the password.
+    /// The value to enter as the password, or its description.
     pub password: &'static str,
 }
 
@@ -28,8 +24,8 @@ const fn help(
     KindHelp { title, kind, registry, username, password }
 }
 
-/// Every kind, the general one first.
-pub(crate) const KINDS: &[KindHelp] = &[
+/// The generic type comes first.
+pub(super) const KINDS: &[KindHelp] = &[
     help(
         "Docker V2",
         RegistryKind::DockerV2,

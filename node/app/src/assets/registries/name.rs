@@ -1,16 +1,13 @@
-//! The strings that name registries: `host[:port][/path][/*]`.
+//! Registry names: `host[:port][/path][/*]`.
 
 use crate::error::AppError;
 use crate::limits::REGISTRY_SEGMENTS_MAX;
 use kedge_artifact::text::truncate_chars;
 use kedge_model::limits::REGISTRY_BYTES_MAX;
 
-/// Checks a registry string and gives its canonical form: the host in lower case, the historic
-/// names of Docker Hub as `docker.io`.
-///
-/// # Errors
-/// With the contract's text where it has one.
-pub(crate) fn check_registry_name(text: &str) -> Result<String, AppError> {
+/// Validates a registry name and returns its canonical form, with a lowercase host and `docker.io`
+/// for Docker Hub's legacy hosts. Errors use the API contract's message where it defines one.
+pub(super) fn check_registry_name(text: &str) -> Result<String, AppError> {
     let conflict = |message: &str| Err(AppError::refused(409, "registry_name", message));
     if text.ends_with('/') {
         return conflict("input registry name cannot end with trailing '/' characters");
@@ -27,7 +24,7 @@ pub(crate) fn check_registry_name(text: &str) -> Result<String, AppError> {
     }
     let mut segments = text.split('/');
     let host = canonical_host(segments.next().unwrap_or_default());
-    if !host_has_form(&host) {
+    if !is_valid_host(&host) {
         return Err(AppError::invalid(format!(
             "input registry name must start with a host and an optional port, not '{}'",
             truncate_chars(&host, 60)
@@ -46,7 +43,7 @@ pub(crate) fn check_registry_name(text: &str) -> Result<String, AppError> {
                 "a wildcard '*' is allowed only alone after the last '/' of a registry name",
             ));
         }
-        if *segment != "*" && !segment_has_form(segment) {
+        if *segment != "*" && !is_valid_segment(segment) {
             return Err(AppError::invalid(format!(
                 "'{}' in the registry name is not a valid repository path component",
                 truncate_chars(segment, 60)
@@ -64,7 +61,7 @@ fn canonical_host(host: &str) -> String {
     }
 }
 
-pub(super) fn host_has_form(host: &str) -> bool {
+pub(super) fn is_valid_host(host: &str) -> bool {
     if let Some(rest) = host.strip_prefix('[') {
         let Some((address, port)) = rest.split_once(']') else { return false };
         let port = port.strip_prefix(':').unwrap_or("1");
@@ -81,7 +78,7 @@ pub(super) fn host_has_form(host: &str) -> bool {
     port.parse::<u16>().is_ok_and(|port| port > 0) && name.split('.').all(label)
 }
 
-fn segment_has_form(segment: &str) -> bool {
+fn is_valid_segment(segment: &str) -> bool {
     let edge = |b: Option<u8>| b.is_some_and(|b| b.is_ascii_lowercase() || b.is_ascii_digit());
     edge(segment.bytes().next())
         && edge(segment.bytes().last())
@@ -95,8 +92,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn good_names() {
-        for (text, expect) in [
+    fn valid_names_are_canonicalized() {
+        for (text, expected) in [
             ("docker.io", "docker.io"),
             ("Index.Docker.IO/library", "docker.io/library"),
             ("registry.example.com:5000", "registry.example.com:5000"),
@@ -105,12 +102,12 @@ mod tests {
             ("core.harbor.domain/library/alpine", "core.harbor.domain/library/alpine"),
             ("[::1]:5000/a", "[::1]:5000/a"),
         ] {
-            assert_eq!(check_registry_name(text).unwrap(), expect);
+            assert_eq!(check_registry_name(text).unwrap(), expected);
         }
     }
 
     #[test]
-    fn bad_names_and_their_texts() {
+    fn invalid_names_are_rejected_with_a_reason() {
         for (text, status, part) in [
             ("q.io/", 409, "cannot end with trailing '/'"),
             ("https://q.io", 409, "without URI schema"),
