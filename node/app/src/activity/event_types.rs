@@ -1,20 +1,17 @@
-//! The types of events that the product records, for `GET /v2/event-types`. The state machine
-//! writes them; this table says what they mean.
+//! The catalog of event types, for `GET /v2/event-types`. The state machine records the events, and
+//! this table describes them.
 
 use kedge_artifact::text::wildcard;
 use std::collections::BTreeSet;
 
-/// Names that are told in place of one that fits nothing.
-const NEAREST: usize = 3;
+const SUGGESTIONS_MAX: usize = 3;
 
-/// One type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct EventType {
-    /// `category.subcategory.name`; the subcategory may hold dots.
+    /// `category.subcategory.name`. The subcategory may contain dots.
     pub kind: &'static str,
-    /// What it means.
     pub message: &'static str,
-    /// What it is about.
+    /// The type of the affected resource.
     pub resource: &'static str,
 }
 
@@ -22,7 +19,7 @@ const fn event(kind: &'static str, resource: &'static str, message: &'static str
     EventType { kind, message, resource }
 }
 
-/// Every type, sorted.
+/// Must be sorted by `kind`.
 pub(crate) const EVENT_TYPES: &[EventType] = &[
     event("system.account.deleting", "account", "An account is being deleted"),
     event(
@@ -148,38 +145,35 @@ pub(crate) const EVENT_TYPES: &[EventType] = &[
     ),
 ];
 
-/// Checks that a type, or a pattern in which `*` stands for any text, fits an event that there can be.
-///
-/// # Errors
-/// Says that it fits none, and which are nearest.
+/// Checks that `pattern` matches at least one event type. `*` matches any text. The error suggests
+/// similar types.
 pub(crate) fn check(pattern: &str) -> Result<(), String> {
-    if EVENT_TYPES.iter().any(|known| wildcard(pattern, known.kind)) {
+    if EVENT_TYPES.iter().any(|event_type| wildcard(pattern, event_type.kind)) {
         return Ok(());
     }
-    let shown: String = pattern.chars().take(80).collect();
-    let near = nearest(&shown).join(", ");
+    let truncated: String = pattern.chars().take(80).collect();
+    let similar = similar_types(&truncated).join(", ");
     Err(format!(
-        "unknown event type '{shown}'; similar types: {near} ('kedgectl event types' lists all)"
+        "unknown event type '{truncated}'; similar types: {similar} ('kedgectl event types' lists all)"
     ))
 }
 
-/// The types most like a text; for a pattern the groups of types.
-fn nearest(text: &str) -> Vec<String> {
-    let kinds = EVENT_TYPES.iter().map(|known| known.kind);
+/// Returns the types most similar to `text`, or groups such as `user.image.*` if it is a pattern.
+fn similar_types(text: &str) -> Vec<String> {
+    let kinds = EVENT_TYPES.iter().map(|event_type| event_type.kind);
     let names: BTreeSet<String> = if text.contains('*') {
         let groups = kinds.flat_map(|kind| kind.match_indices('.').map(|(at, _)| &kind[..at]));
         groups.map(|group| format!("{group}.*")).collect()
     } else {
         kinds.map(str::to_owned).collect()
     };
-    let likeness = |name: &String| strsim::normalized_damerau_levenshtein(text, name);
+    let similarity = |name: &String| strsim::normalized_damerau_levenshtein(text, name);
     let mut names: Vec<String> = names.into_iter().collect();
-    names.sort_by(|a, b| likeness(b).total_cmp(&likeness(a)));
-    names.truncate(NEAREST);
+    names.sort_by(|a, b| similarity(b).total_cmp(&similarity(a)));
+    names.truncate(SUGGESTIONS_MAX);
     names
 }
 
-/// What the first part of a type means.
 pub(crate) fn category_description(category: &str) -> &'static str {
     match category {
         "user" => "Events about user resources",
@@ -189,11 +183,11 @@ pub(crate) fn category_description(category: &str) -> &'static str {
 }
 
 impl EventType {
-    /// First part, middle parts, last part.
+    /// Returns the category, subcategory and name.
     pub(crate) fn parts(&self) -> (&'static str, &'static str, &'static str) {
         let (category, rest) = self.kind.split_once('.').unwrap_or((self.kind, ""));
-        let (middle, name) = rest.rsplit_once('.').unwrap_or(("", rest));
-        (category, middle, name)
+        let (subcategory, name) = rest.rsplit_once('.').unwrap_or(("", rest));
+        (category, subcategory, name)
     }
 }
 
@@ -202,35 +196,34 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_type_that_no_event_has_is_refused_with_the_nearest() {
+    fn unknown_type_is_rejected_with_suggestions() {
         for good in
             ["*", "user.alert.*", "user.*.expiring", "user.image.deleted", "system.cluster.*"]
         {
             assert_eq!(check(good), Ok(()), "{good}");
         }
-        for (bad, near) in [
+        for (bad, similar) in [
             ("user.imgae.*", "user.image.*"),
             ("user.image.delete", "user.image.deleted"),
             ("user.nonsense.*", "user."),
         ] {
             let error = check(bad).unwrap_err();
-            assert!(error.contains(near), "{error}");
+            assert!(error.contains(similar), "{error}");
         }
     }
 
     #[test]
-    fn the_table_is_sorted_and_has_three_parts_each() {
+    fn table_is_sorted_and_types_are_well_formed() {
         assert!(EVENT_TYPES.is_sorted_by(|a, b| a.kind < b.kind));
         for kind in EVENT_TYPES {
-            let (category, middle, name) = kind.parts();
+            let (category, _, name) = kind.parts();
             assert!(!category_description(category).is_empty(), "{}", kind.kind);
             assert!(!name.is_empty(), "{}", kind.kind);
-            let _ = middle;
         }
         assert_eq!(
             event("a.b.c.d", "", "").parts(),
             ("a", "b.c", "d"),
-            "the middle keeps its dots"
+            "the subcategory keeps its dots"
         );
     }
 }

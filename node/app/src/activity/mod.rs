@@ -1,4 +1,8 @@
 //! Events, notifications and the live event stream.
+//!
+//! `events` serves an account's stored events, and `event_types` lists their types. `notifications`
+//! configures the endpoints that receive these events. `stream` is independent of stored events: it
+//! pushes state changes to connected clients.
 
 mod event_types;
 mod events;
@@ -26,10 +30,10 @@ pub(crate) fn start(cx: &Context) {
 
 pub(crate) fn handlers() -> Vec<Handler> {
     let modules = [
-        events::anchore::handlers().into_vec(),
+        events::handlers().into_vec(),
         notifications::anchore::handlers().into_vec(),
         notifications::kedge::handlers().into_vec(),
-        stream::kedge::handlers().into_vec(),
+        stream::handlers().into_vec(),
     ];
     modules.into_iter().flatten().collect()
 }

@@ -1,4 +1,8 @@
-//! Notification endpoints, and what is sent to them.
+//! Notification endpoints and their deliveries.
+//!
+//! This module reads, validates, stores and tests endpoints for the handlers in `anchore` and
+//! `kedge`. `fields` and `selectors` validate parts of an endpoint. `deliveries` serves the
+//! delivery history. `global` restricts access to endpoints that receive events of all accounts.
 
 pub(crate) mod anchore;
 mod deliveries;
@@ -7,121 +11,69 @@ mod global;
 pub(crate) mod kedge;
 mod selectors;
 
-pub(crate) use deliveries::{DeliveryFilter, DeliveryView};
-pub(crate) use fields::EndpointFields;
-
+use self::fields::EndpointFields;
+use self::global::allow_global;
+use self::selectors::validate_selector;
 use crate::Context;
 use crate::error::AppError;
 use crate::identity::Identity;
+use kedge_api::anchore::notifications::NotificationTestResult;
 use kedge_artifact::time::Timestamp;
-use kedge_model::command::entities::{self, Answer};
-use kedge_model::command::{Command, Response};
 use kedge_model::notification::{
-    Answer as Told, Change, Endpoint, EndpointKind, EndpointState, KindState, Pace, Selector,
-    SendResult,
+    Answer, Change, Endpoint, EndpointKind, EndpointState, Pace, Selector, SendResult,
 };
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::tokens::uuid_of;
 use kedge_notify::message::Message;
-use kedge_notify::sender::{self, Preview};
+use kedge_notify::sender;
 use kedge_notify::{Secrets, new_secret};
 use kedge_state::notification;
 use kedge_state::row::StateError;
-use selectors::{checked, usual_selectors};
 
-/// How often a change is tried that somebody else's came before.
-const CHANGES_TRIED: usize = 3;
+/// How many times an update is attempted if it conflicts with concurrent updates.
+const UPDATE_ATTEMPTS_MAX: usize = 3;
 
-/// An endpoint as somebody writes it. What is `None` stays as it is; for a new one it is the usual.
+/// Changes to an endpoint. `None` keeps the stored value, or the default for a new endpoint.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct EndpointInput {
-    /// Where it is.
-    pub fields: EndpointFields,
-    /// Whether it is told anything.
-    pub is_enabled: Option<bool>,
-    /// What it is told of. The ids of new ones are empty.
-    pub selectors: Option<Vec<Selector>>,
-    /// How often it is told.
-    pub pace: Option<Pace>,
-    /// Template of the title.
-    pub title_template: Option<String>,
-    /// Template of the text.
-    pub body_template: Option<String>,
-    /// Address of the console, for links.
-    pub console_url: Option<String>,
+struct EndpointInput {
+    fields: EndpointFields,
+    is_enabled: Option<bool>,
+    /// New selectors have an empty ID.
+    selectors: Option<Vec<Selector>>,
+    pace: Option<Pace>,
+    title_template: Option<String>,
+    body_template: Option<String>,
+    /// The base URL for links in messages.
+    console_url: Option<String>,
 }
 
-/// An endpoint, and how it fares.
 #[derive(Debug, Clone)]
 pub(crate) struct EndpointView {
-    /// The endpoint.
     pub endpoint: Endpoint,
-    /// How it fares; `None` before it was first told anything.
+    /// `None` until the endpoint has had a notification.
     pub state: Option<EndpointState>,
 }
 
-/// What an endpoint said to a test.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Tested {
-    /// Whether it took the message.
-    pub is_taken: bool,
-    /// Its words.
-    pub answer: String,
-}
-
-/// That there is no such endpoint, or no such selector of it.
-pub(crate) fn endpoint_not_found() -> AppError {
+/// Returns the error for a missing endpoint or selector.
+fn endpoint_not_found() -> AppError {
     let text = "notification endpoint not found";
     Rejection::new(RejectionCode::EndpointNotFound, text).into()
 }
 
 fn new_id() -> Result<String, AppError> {
-    Ok(uuid_of(&format!("{:?}", random::<16>()?)))
+    Ok(uuid_of(&format!("{:?}", random_bytes::<16>()?)))
 }
 
-fn random<const N: usize>() -> Result<[u8; N], AppError> {
+fn random_bytes<const N: usize>() -> Result<[u8; N], AppError> {
     let mut bytes = [0; N];
     getrandom::fill(&mut bytes)
         .map_err(|error| AppError::internal(format!("failed to generate random bytes: {error}")))?;
     Ok(bytes)
 }
 
-/// Whether each kind of endpoint is on.
-///
-/// # Errors
-/// 403.
-pub(crate) fn list_endpoint_kinds(
-    cx: &Context,
-    caller: &Identity,
-) -> Result<Vec<KindState>, AppError> {
-    cx.allow(caller, Permission::ListNotificationEndpoints)?;
-    Ok(cx.handle().read(notification::kinds)?)
-}
-
-/// Switches a kind of endpoint on or off, for the whole system.
-///
-/// # Errors
-/// 403.
-pub(crate) async fn set_endpoint_kind(
-    cx: &Context,
-    caller: &Identity,
-    kind: EndpointKind,
-    is_enabled: bool,
-) -> Result<KindState, AppError> {
-    cx.allow_system(caller, Permission::UpdateNotificationEndpoint)?;
-    let answer = notify(cx, caller, Change::SetKind { kind, is_enabled }).await?;
-    let Told::Kind(state) = answer else {
-        return Err(AppError::unexpected("a kind of notification endpoint"));
-    };
-    Ok(state)
-}
-
-/// The account's endpoints, of one kind or all, by description.
-///
-/// # Errors
-/// 403.
-pub(crate) async fn list_endpoints(
+/// Returns the account's endpoints, sorted by description.
+async fn list_endpoints(
     cx: &Context,
     caller: &Identity,
     kind: Option<EndpointKind>,
@@ -143,10 +95,7 @@ pub(crate) async fn list_endpoints(
     cx.read_blocking(read).await
 }
 
-/// One endpoint, when it is of that kind.
-///
-/// # Errors
-/// 403, 404.
+/// Returns an endpoint. If `kind` is set, an endpoint of another kind is reported as not found.
 pub(crate) fn get_endpoint(
     cx: &Context,
     caller: &Identity,
@@ -164,55 +113,60 @@ fn find_endpoint(
     id: &str,
 ) -> Result<EndpointView, AppError> {
     let account = &caller.account;
-    let found = cx.handle().read(|view| {
+    let (endpoint, state) = cx.handle().read(|view| {
         let endpoint = notification::endpoint(view, account, id)?;
         Ok::<_, StateError>((endpoint, notification::state(view, account, id)?))
     })?;
-    let (endpoint, state) = found;
-    let is_of_kind = |it: &Endpoint| kind.is_none_or(|kind| it.target.kind() == kind);
+    let is_of_kind = |endpoint: &Endpoint| kind.is_none_or(|kind| endpoint.target.kind() == kind);
     let endpoint = endpoint.filter(is_of_kind).ok_or_else(endpoint_not_found)?;
     Ok(EndpointView { endpoint, state })
 }
 
-/// An endpoint as it will be, with its secrets.
-async fn drafted(
+/// Applies `input` to an existing or new endpoint and validates the result, without storing it.
+async fn build_endpoint(
     cx: &Context,
     caller: &Identity,
     kind: EndpointKind,
-    known: Option<&Endpoint>,
+    existing: Option<&Endpoint>,
     input: &EndpointInput,
 ) -> Result<(Endpoint, Secrets), AppError> {
-    let secrets = match known {
-        Some(known) => cx.system().notifications().open(known)?,
+    let secrets = match existing {
+        Some(existing) => cx.system().notifications().open(existing)?,
         None => Secrets::default(),
     };
-    let known = known.cloned();
-    let (target, secrets) = input.fields.apply(kind, known.as_ref(), secrets)?;
-    let selectors = match (&input.selectors, &known) {
-        (Some(wanted), _) => wanted.iter().cloned().map(checked).collect::<Result<_, _>>()?,
-        (None, Some(known)) => known.selectors.clone(),
+    let (target, secrets) = input.fields.apply(kind, existing, secrets)?;
+    let selectors = match (&input.selectors, existing) {
+        (Some(requested), _) => {
+            requested.iter().cloned().map(validate_selector).collect::<Result<_, _>>()?
+        }
+        (None, Some(existing)) => existing.selectors.clone(),
         (None, None) => Vec::new(),
     };
-    let or = |wanted: &Option<String>, known: Option<&String>| {
-        wanted.as_ref().or(known).cloned().unwrap_or_default()
+    let text_or_stored = |requested: &Option<String>, existing: Option<&String>| {
+        requested.as_ref().or(existing).cloned().unwrap_or_default()
     };
-    let stored = known.as_ref();
     let endpoint = Endpoint {
         account: caller.account.clone(),
-        id: match stored {
-            Some(known) => known.id.clone(),
+        id: match existing {
+            Some(existing) => existing.id.clone(),
             None => new_id()?,
         },
-        description: or(&input.fields.description, stored.map(|it| &it.description)),
+        description: text_or_stored(
+            &input.fields.description,
+            existing.map(|old| &old.description),
+        ),
         target,
         sealed: Vec::new(),
-        verify_tls: input.fields.verify_tls.or(stored.map(|it| it.verify_tls)).unwrap_or(true),
-        is_enabled: input.is_enabled.or(stored.map(|it| it.is_enabled)).unwrap_or(true),
+        verify_tls: input.fields.verify_tls.or(existing.map(|old| old.verify_tls)).unwrap_or(true),
+        is_enabled: input.is_enabled.or(existing.map(|old| old.is_enabled)).unwrap_or(true),
         selectors,
-        pace: input.pace.clone().or(stored.map(|it| it.pace.clone())).unwrap_or_default(),
-        title_template: or(&input.title_template, stored.map(|it| &it.title_template)),
-        body_template: or(&input.body_template, stored.map(|it| &it.body_template)),
-        console_url: or(&input.console_url, stored.map(|it| &it.console_url)),
+        pace: input.pace.clone().or(existing.map(|old| old.pace.clone())).unwrap_or_default(),
+        title_template: text_or_stored(
+            &input.title_template,
+            existing.map(|old| &old.title_template),
+        ),
+        body_template: text_or_stored(&input.body_template, existing.map(|old| &old.body_template)),
+        console_url: text_or_stored(&input.console_url, existing.map(|old| &old.console_url)),
         created_at: Timestamp(0),
         last_updated: Timestamp(0),
     };
@@ -222,34 +176,33 @@ async fn drafted(
         let text = "console_url must be a URL such as https://kedge.example.com";
         return Err(AppError::invalid(text));
     }
-    // Whoever writes a template hears of its mistakes now, and not when something happens.
-    let message = Message::of(&deliveries::test(caller, cx.now(), random()?), console);
+    // Render a test message, so that template errors surface now instead of at the first event.
+    let message =
+        Message::of(&deliveries::test_delivery(caller, cx.now(), random_bytes()?), console);
     let rendered = cx.system().notifications().render(&endpoint, &message).await?;
     rendered.map_err(AppError::invalid)?;
     Ok((endpoint, secrets))
 }
 
-async fn store(
+async fn store_endpoint(
     cx: &Context,
     caller: &Identity,
-    (mut endpoint, secrets): (Endpoint, Secrets),
+    mut endpoint: Endpoint,
+    secrets: Secrets,
     before: Option<Timestamp>,
 ) -> Result<Endpoint, AppError> {
     let notifications = cx.system().notifications();
     endpoint.sealed = notifications.seal(&endpoint.account, &endpoint.id, &secrets)?;
     let change = Change::Put { endpoint: Box::new(endpoint), before };
-    let Told::Endpoint(endpoint) = notify(cx, caller, change).await? else {
+    let Answer::Endpoint(endpoint) = cx.change(caller.caller(), change).await? else {
         return Err(AppError::unexpected("a notification endpoint"));
     };
     Ok(*endpoint)
 }
 
-/// Adds an endpoint. With `is_signed`, a webhook that programs read gets a secret to sign with, which is
-/// answered now and never again.
-///
-/// # Errors
-/// 400 for a wrong setting, 403.
-pub(crate) async fn add_endpoint(
+/// Adds an endpoint. If `is_signed` is set, a webhook without a signing secret gets a generated
+/// secret, which is returned only this once.
+async fn add_endpoint(
     cx: &Context,
     caller: &Identity,
     kind: EndpointKind,
@@ -257,43 +210,28 @@ pub(crate) async fn add_endpoint(
     is_signed: bool,
 ) -> Result<(Endpoint, Option<String>), AppError> {
     cx.allow(caller, Permission::CreateNotificationEndpointConfiguration)?;
-    let (endpoint, mut secrets) = drafted(cx, caller, kind, None, input).await?;
-    global::allow_global(
-        cx,
-        caller,
-        &endpoint,
-        Permission::CreateNotificationEndpointConfiguration,
-    )?;
-    let mut made = None;
+    let (endpoint, mut secrets) = build_endpoint(cx, caller, kind, None, input).await?;
+    allow_global(cx, caller, &endpoint, Permission::CreateNotificationEndpointConfiguration)?;
+    let mut signing_secret = None;
     if is_signed && kind == EndpointKind::Webhook && secrets.signing.is_empty() {
-        secrets.signing = new_secret(random()?);
-        made = Some(secrets.signing.clone());
+        secrets.signing = new_secret(random_bytes()?);
+        signing_secret = Some(secrets.signing.clone());
     }
-    Ok((store(cx, caller, (endpoint, secrets), None).await?, made))
+    Ok((store_endpoint(cx, caller, endpoint, secrets, None).await?, signing_secret))
 }
 
-/// What an endpoint is told of when nobody says otherwise.
-///
-/// # Errors
-/// When there are no random bytes.
-pub(crate) fn default_selectors() -> Result<Vec<Selector>, AppError> {
-    usual_selectors().into_iter().map(checked).collect()
-}
-
-/// Changes an endpoint.
-///
-/// # Errors
-/// 400 for a wrong setting, 403, 404, 409 when others change it all the time.
-pub(crate) async fn update_endpoint(
+async fn update_endpoint(
     cx: &Context,
     caller: &Identity,
-    (kind, id): (Option<EndpointKind>, &str),
+    kind: Option<EndpointKind>,
+    id: &str,
     input: &EndpointInput,
 ) -> Result<Endpoint, AppError> {
     change_endpoint(cx, caller, kind, id, |_| Ok(input.clone())).await
 }
 
-/// Changes an endpoint by what it is now.
+/// Applies the input that `change` derives from the stored endpoint. Retries after a concurrent
+/// update, and fails with 409 if the conflicts persist.
 async fn change_endpoint(
     cx: &Context,
     caller: &Identity,
@@ -303,15 +241,17 @@ async fn change_endpoint(
 ) -> Result<Endpoint, AppError> {
     let permission = Permission::UpdateNotificationEndpointConfiguration;
     cx.allow(caller, permission)?;
-    for tried in 1.. {
-        let known = find_endpoint(cx, caller, kind, id)?.endpoint;
-        global::allow_global(cx, caller, &known, permission)?;
-        let input = change(&known)?;
-        let drafted = drafted(cx, caller, known.target.kind(), Some(&known), &input).await?;
-        global::allow_global(cx, caller, &drafted.0, permission)?;
-        match store(cx, caller, drafted, Some(known.last_updated)).await {
+    for attempt in 1.. {
+        let existing = find_endpoint(cx, caller, kind, id)?.endpoint;
+        allow_global(cx, caller, &existing, permission)?;
+        let input = change(&existing)?;
+        let (endpoint, secrets) =
+            build_endpoint(cx, caller, existing.target.kind(), Some(&existing), &input).await?;
+        allow_global(cx, caller, &endpoint, permission)?;
+        match store_endpoint(cx, caller, endpoint, secrets, Some(existing.last_updated)).await {
             Err(AppError::Rejected(rejection))
-                if rejection.code == RejectionCode::EndpointChanged && tried < CHANGES_TRIED =>
+                if rejection.code == RejectionCode::EndpointChanged
+                    && attempt < UPDATE_ATTEMPTS_MAX =>
             {
                 cx.confirm().await?;
             }
@@ -321,44 +261,22 @@ async fn change_endpoint(
     Err(endpoint_not_found())
 }
 
-/// Gives a webhook another secret to sign with; the one before signs too until the next change of it.
-///
-/// # Errors
-/// 403, 404.
-pub(crate) async fn renew_signing_secret(
-    cx: &Context,
-    caller: &Identity,
-    id: &str,
-) -> Result<String, AppError> {
-    let secret = new_secret(random()?);
-    let fields = EndpointFields { signing_secret: Some(secret.clone()), ..Default::default() };
-    let input = EndpointInput { fields, ..Default::default() };
-    update_endpoint(cx, caller, (Some(EndpointKind::Webhook), id), &input).await?;
-    Ok(secret)
-}
-
-/// Deletes an endpoint, with what is on its way to it.
-///
-/// # Errors
-/// 403, 404.
-pub(crate) async fn delete_endpoint(
+/// Deletes an endpoint and its pending deliveries.
+async fn delete_endpoint(
     cx: &Context,
     caller: &Identity,
     kind: Option<EndpointKind>,
     id: &str,
 ) -> Result<(), AppError> {
     cx.allow(caller, Permission::DeleteNotificationEndpointConfiguration)?;
-    let known = find_endpoint(cx, caller, kind, id)?.endpoint;
-    global::allow_global(cx, caller, &known, Permission::DeleteNotificationEndpointConfiguration)?;
-    let change = Change::Delete { account: known.account, id: known.id };
-    notify(cx, caller, change).await.map(drop)
+    let existing = find_endpoint(cx, caller, kind, id)?.endpoint;
+    allow_global(cx, caller, &existing, Permission::DeleteNotificationEndpointConfiguration)?;
+    let change = Change::Delete { account: existing.account, id: existing.id };
+    cx.change(caller.caller(), change).await.map(drop)
 }
 
-/// Adds a selector, or puts one in the place of another.
-///
-/// # Errors
-/// 400 for a wrong one, 403, 404.
-pub(crate) async fn put_selector(
+/// Adds a selector if its ID is empty, and otherwise replaces the selector with that ID.
+async fn put_selector(
     cx: &Context,
     caller: &Identity,
     kind: EndpointKind,
@@ -366,11 +284,11 @@ pub(crate) async fn put_selector(
     selector: Selector,
 ) -> Result<Selector, AppError> {
     let is_new = selector.id.is_empty();
-    let selector = checked(selector)?;
-    let change = |known: &Endpoint| {
-        let mut selectors = known.selectors.clone();
-        match selectors.iter_mut().find(|known| known.id == selector.id) {
-            Some(known) => *known = selector.clone(),
+    let selector = validate_selector(selector)?;
+    let change = |existing: &Endpoint| {
+        let mut selectors = existing.selectors.clone();
+        match selectors.iter_mut().find(|existing| existing.id == selector.id) {
+            Some(existing) => *existing = selector.clone(),
             None if is_new => selectors.push(selector.clone()),
             None => return Err(endpoint_not_found()),
         }
@@ -380,104 +298,48 @@ pub(crate) async fn put_selector(
     Ok(selector)
 }
 
-/// Deletes a selector.
-///
-/// # Errors
-/// 403, 404.
-pub(crate) async fn delete_selector(
+/// Sends a test message to the stored endpoint `id`, or to an unsaved endpoint. `input` overrides
+/// stored settings. A failed delivery is a test result, not an error.
+async fn test_endpoint(
     cx: &Context,
     caller: &Identity,
-    kind: EndpointKind,
-    id: &str,
-    selector: &str,
-) -> Result<(), AppError> {
-    let change = |known: &Endpoint| {
-        let mut selectors = known.selectors.clone();
-        selectors.retain(|known| known.id != selector);
-        if selectors.len() == known.selectors.len() {
-            return Err(endpoint_not_found());
-        }
-        Ok(EndpointInput { selectors: Some(selectors), ..Default::default() })
-    };
-    change_endpoint(cx, caller, Some(kind), id, change).await.map(drop)
-}
-
-/// Sends a test to an endpoint: to a stored one, or to one that is only described. What of a stored one
-/// is described counts instead.
-///
-/// # Errors
-/// 400 for a wrong setting, 403, 404. That an endpoint does not take it is an answer.
-pub(crate) async fn test_endpoint(
-    cx: &Context,
-    caller: &Identity,
-    (kind, id): (Option<EndpointKind>, Option<&str>),
+    kind: Option<EndpointKind>,
+    id: Option<&str>,
     input: &EndpointInput,
-) -> Result<Tested, AppError> {
+) -> Result<NotificationTestResult, AppError> {
     cx.allow(caller, Permission::CreateNotificationEndpointConfiguration)?;
-    let (endpoint, secrets) = described(cx, caller, kind, id, input).await?;
-    let delivery = deliveries::test(caller, cx.now(), random()?);
+    let (endpoint, secrets) = build_trial_endpoint(cx, caller, kind, id, input).await?;
+    let delivery = deliveries::test_delivery(caller, cx.now(), random_bytes()?);
     let mut message = Message::of(&delivery, &endpoint.console_url);
-    // A test is not kept.
-    let kept = message.url.rfind('/').unwrap_or_default();
-    message.url.truncate(kept);
-    let answer = cx.system().notifications().send(&endpoint, &secrets, &message).await?;
+    // A test message is not stored, so remove its ID from the link.
+    let parent_end = message.url.rfind('/').unwrap_or_default();
+    message.url.truncate(parent_end);
+    let response = cx.system().notifications().send(&endpoint, &secrets, &message).await?;
+    let is_delivered = response.result == SendResult::Delivered;
     let is_stored = id.is_some() && *input == EndpointInput::default();
-    if is_stored && answer.result == SendResult::Delivered {
-        // What waits for it goes now, and not when its rest ends.
+    if is_stored && is_delivered {
+        // The endpoint works, so send its pending deliveries without waiting for the backoff.
         let change = Change::Wake { account: endpoint.account, id: endpoint.id };
-        notify(cx, caller, change).await?;
+        cx.change(caller.caller(), change).await?;
     }
-    Ok(Tested { is_taken: answer.result == SendResult::Delivered, answer: answer.text })
+    let status = if is_delivered { "success" } else { "failure" };
+    Ok(NotificationTestResult { status: status.to_owned(), response: response.text })
 }
 
-async fn described(
+/// Builds the endpoint for a test or preview, from the stored endpoint `id` if there is one.
+async fn build_trial_endpoint(
     cx: &Context,
     caller: &Identity,
     kind: Option<EndpointKind>,
     id: Option<&str>,
     input: &EndpointInput,
 ) -> Result<(Endpoint, Secrets), AppError> {
-    let known = id.map(|id| find_endpoint(cx, caller, kind, id)).transpose()?;
-    let known = known.map(|known| known.endpoint);
-    if let Some(known) = &known {
-        global::allow_global(
-            cx,
-            caller,
-            known,
-            Permission::CreateNotificationEndpointConfiguration,
-        )?;
+    let existing = id.map(|id| find_endpoint(cx, caller, kind, id)).transpose()?;
+    let existing = existing.map(|existing| existing.endpoint);
+    if let Some(existing) = &existing {
+        allow_global(cx, caller, existing, Permission::CreateNotificationEndpointConfiguration)?;
     }
-    let kind = known.as_ref().map(|known| known.target.kind()).or(kind);
+    let kind = existing.as_ref().map(|existing| existing.target.kind()).or(kind);
     let kind = kind.ok_or_else(|| AppError::invalid("kind: the endpoint type is required"))?;
-    drafted(cx, caller, kind, known.as_ref(), input).await
-}
-
-/// What an endpoint would be sent for an example, and what templates have to do with.
-///
-/// # Errors
-/// 400 for a wrong setting or template, 403, 404.
-pub(crate) async fn preview_endpoint(
-    cx: &Context,
-    caller: &Identity,
-    kind: Option<EndpointKind>,
-    id: Option<&str>,
-    input: &EndpointInput,
-) -> Result<(Preview, Message), AppError> {
-    cx.allow(caller, Permission::CreateNotificationEndpointConfiguration)?;
-    let (endpoint, _) = described(cx, caller, kind, id, input).await?;
-    let delivery = deliveries::imagined(caller, cx.now());
-    let message = Message::of(&delivery, &endpoint.console_url);
-    let rendered = cx.system().notifications().render(&endpoint, &message).await?;
-    let preview = sender::preview(&endpoint, &message, rendered.map_err(AppError::invalid)?);
-    Ok((preview, message))
-}
-
-async fn notify(cx: &Context, caller: &Identity, change: Change) -> Result<Told, AppError> {
-    let command = Command::Entity(Box::new(entities::Change::Notification(change)));
-    if let Response::Entity(answer) = cx.propose(caller.caller(), command).await?
-        && let Answer::Notification(answer) = *answer
-    {
-        return Ok(answer);
-    }
-    Err(AppError::unexpected("a notification"))
+    build_endpoint(cx, caller, kind, existing.as_ref(), input).await
 }

@@ -1,8 +1,11 @@
-//! Notification endpoints in the contract's shape.
+//! The Anchore-compatible API for notification endpoints and selectors.
 
+use super::fields::EndpointFields;
+use super::{
+    EndpointInput, EndpointView, add_endpoint, change_endpoint, delete_endpoint,
+    endpoint_not_found, get_endpoint, put_selector, test_endpoint, update_endpoint,
+};
 use crate::Context;
-use crate::activity::notifications;
-use crate::activity::notifications::{EndpointFields, EndpointInput, EndpointView, Tested};
 use crate::error::AppError;
 use crate::handler::{Handlers, Request};
 use crate::identity::Identity;
@@ -20,7 +23,11 @@ use kedge_api::anchore::notifications::{
 use kedge_api::anchore::users::Secret;
 use kedge_api::kedge::notifications::TargetStatus;
 use kedge_model::event::EventLevel;
-use kedge_model::notification::{Condition, Endpoint, EndpointKind, EndpointState, Selector};
+use kedge_model::notification::{
+    Answer, Change, Condition, Endpoint, EndpointKind, EndpointState, Selector,
+};
+use kedge_model::permission::Permission;
+use kedge_state::notification;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new()
@@ -42,22 +49,21 @@ pub(crate) fn handlers() -> Handlers<Operations> {
         .add(list_selectors)
 }
 
-/// The kind in a path or body.
-pub(crate) fn kind(name: &str) -> Result<EndpointKind, AppError> {
+pub(super) fn parse_kind(name: &str) -> Result<EndpointKind, AppError> {
     EndpointKind::parse(name).ok_or_else(|| {
         let known = EndpointKind::ALL.map(EndpointKind::as_str).join(", ");
         AppError::Malformed(format!("'{name}' is not one of {known}"))
     })
 }
 
-/// The address by which the caller reaches this node: links lead there.
-pub(crate) fn console_url(request: &Request) -> Option<String> {
+/// Returns the URL at which the caller reached this node, which is the default base for links.
+pub(super) fn request_origin(request: &Request) -> Option<String> {
     let host = request.header(HOST)?;
     let scheme = if request.client.is_secure { "https" } else { "http" };
     Some(format!("{scheme}://{host}"))
 }
 
-pub(crate) fn fields(body: NotificationConfiguration) -> EndpointFields {
+pub(super) fn to_fields(body: NotificationConfiguration) -> EndpointFields {
     let NotificationConfiguration {
         uuid: _,
         description,
@@ -109,8 +115,8 @@ pub(crate) fn fields(body: NotificationConfiguration) -> EndpointFields {
     }
 }
 
-pub(crate) fn configuration(endpoint: &Endpoint) -> NotificationConfiguration {
-    let fields = EndpointFields::of_endpoint(endpoint);
+pub(super) fn to_configuration(endpoint: &Endpoint) -> NotificationConfiguration {
+    let fields = EndpointFields::from_endpoint(endpoint);
     let is_webhook = endpoint.target.kind() == EndpointKind::Webhook;
     NotificationConfiguration {
         uuid: Some(endpoint.id.clone()),
@@ -140,16 +146,15 @@ pub(crate) fn configuration(endpoint: &Endpoint) -> NotificationConfiguration {
     }
 }
 
-fn input(body: NotificationConfiguration, request: &Request) -> EndpointInput {
+fn to_input(body: NotificationConfiguration, request: &Request) -> EndpointInput {
     EndpointInput {
-        fields: fields(body),
-        console_url: console_url(request),
+        fields: to_fields(body),
+        console_url: request_origin(request),
         ..EndpointInput::default()
     }
 }
 
-/// Whether an endpoint takes messages.
-pub(crate) fn status(state: Option<&EndpointState>) -> TargetStatus {
+pub(super) fn target_status(state: Option<&EndpointState>) -> TargetStatus {
     let last = state.and_then(|state| state.last.as_ref());
     match last {
         None => TargetStatus::Unknown,
@@ -158,12 +163,7 @@ pub(crate) fn status(state: Option<&EndpointState>) -> TargetStatus {
     }
 }
 
-pub(crate) fn tested(tested: Tested) -> NotificationTestResult {
-    let status = if tested.is_taken { "success" } else { "failure" };
-    NotificationTestResult { status: status.to_owned(), response: tested.answer }
-}
-
-fn shown(endpoint: &str, selector: &Selector) -> NotificationSelector {
+fn to_api_selector(endpoint: &str, selector: &Selector) -> NotificationSelector {
     NotificationSelector {
         uuid: Some(selector.id.clone()),
         configuration_uuid: Some(endpoint.to_owned()),
@@ -176,26 +176,26 @@ fn shown(endpoint: &str, selector: &Selector) -> NotificationSelector {
     }
 }
 
-/// A selector of the contract. It keeps what the contract cannot say.
-fn selector(
+/// Parses a selector. The caller supplies `condition`, which this API cannot express.
+fn parse_selector(
     id: &str,
     body: NotificationSelector,
     condition: Condition,
 ) -> Result<Selector, AppError> {
     let NotificationSelector { uuid: _, configuration_uuid: _, scope, event } = body;
     let NotificationEventSelector { level, resource_type, event_type } = event;
-    let wrong =
+    let invalid =
         |name: &str, known: &str| AppError::Malformed(format!("'{name}' must be one of {known}"));
     let is_global = match scope.as_str() {
         "account" => false,
         "global" => true,
-        _ => return Err(wrong("scope", "account, global")),
+        _ => return Err(invalid("scope", "account, global")),
     };
     let level = match level.as_str() {
         "*" => None,
         "info" => Some(EventLevel::Info),
         "error" => Some(EventLevel::Error),
-        _ => return Err(wrong("level", "*, info, error")),
+        _ => return Err(invalid("level", "*, info, error")),
     };
     Ok(Selector {
         id: id.to_owned(),
@@ -212,22 +212,28 @@ async fn list_endpoints(
     caller: &Identity,
     _: ListEndpoints,
 ) -> Result<Vec<NotificationEndpoint>, AppError> {
-    let kinds = notifications::list_endpoint_kinds(cx, caller)?;
-    let shown = kinds.into_iter().map(|state| NotificationEndpoint {
+    cx.allow(caller, Permission::ListNotificationEndpoints)?;
+    let kinds = cx.handle().read(notification::kinds)?;
+    let endpoints = kinds.into_iter().map(|state| NotificationEndpoint {
         name: state.kind.as_str().to_owned(),
         enabled: state.is_enabled,
         last_updated: state.last_updated,
     });
-    Ok(shown.collect())
+    Ok(endpoints.collect())
 }
 
+/// Enables or disables an endpoint kind for all accounts.
 async fn update_endpoint_status(
     cx: &Context,
     caller: &Identity,
-    UpdateEndpointStatus { kind: name, body }: UpdateEndpointStatus,
+    UpdateEndpointStatus { kind, body }: UpdateEndpointStatus,
 ) -> Result<NotificationEndpointEnabledStatus, AppError> {
     let NotificationEndpointEnabledStatus { enabled, last_updated: _ } = body;
-    let state = notifications::set_endpoint_kind(cx, caller, kind(&name)?, enabled).await?;
+    let change = Change::SetKind { kind: parse_kind(&kind)?, is_enabled: enabled };
+    cx.allow_system(caller, Permission::UpdateNotificationEndpoint)?;
+    let Answer::Kind(state) = cx.change(caller.caller(), change).await? else {
+        return Err(AppError::unexpected("a kind of notification endpoint"));
+    };
     Ok(NotificationEndpointEnabledStatus {
         enabled: state.is_enabled,
         last_updated: Some(state.last_updated.to_string()),
@@ -237,154 +243,143 @@ async fn update_endpoint_status(
 async fn list_notification_configurations(
     cx: &Context,
     caller: &Identity,
-    ListNotificationConfigurations { kind: name }: ListNotificationConfigurations,
+    ListNotificationConfigurations { kind }: ListNotificationConfigurations,
 ) -> Result<Vec<NotificationConfiguration>, AppError> {
-    let found = notifications::list_endpoints(cx, caller, Some(kind(&name)?)).await?;
-    Ok(found.iter().map(|view| configuration(&view.endpoint)).collect())
+    let views = super::list_endpoints(cx, caller, Some(parse_kind(&kind)?)).await?;
+    Ok(views.iter().map(|view| to_configuration(&view.endpoint)).collect())
 }
 
 async fn add_notification_configuration(
     cx: &Context,
     mut request: Request,
-    AddNotificationConfiguration { kind: name, body }: AddNotificationConfiguration,
+    AddNotificationConfiguration { kind, body }: AddNotificationConfiguration,
 ) -> Result<NotificationConfiguration, AppError> {
     let caller = &request.take_caller()?;
-    let input = input(body, &request);
-    let added = notifications::add_endpoint(cx, caller, kind(&name)?, &input, false).await?;
-    Ok(configuration(&added.0))
+    let input = to_input(body, &request);
+    let (endpoint, _) = add_endpoint(cx, caller, parse_kind(&kind)?, &input, false).await?;
+    Ok(to_configuration(&endpoint))
 }
 
 async fn get_notification_configuration(
     cx: &Context,
     caller: &Identity,
-    GetNotificationConfiguration { kind: name, uuid: id }: GetNotificationConfiguration,
+    GetNotificationConfiguration { kind, uuid }: GetNotificationConfiguration,
 ) -> Result<NotificationConfiguration, AppError> {
-    let view = notifications::get_endpoint(cx, caller, Some(kind(&name)?), &id)?;
-    Ok(configuration(&view.endpoint))
+    let view = get_endpoint(cx, caller, Some(parse_kind(&kind)?), &uuid)?;
+    Ok(to_configuration(&view.endpoint))
 }
 
 async fn update_notification_configuration(
     cx: &Context,
     caller: &Identity,
-    UpdateNotificationConfiguration { kind: name, uuid: id, body }: UpdateNotificationConfiguration,
+    UpdateNotificationConfiguration { kind, uuid, body }: UpdateNotificationConfiguration,
 ) -> Result<NotificationConfiguration, AppError> {
-    let input = EndpointInput { fields: fields(body), ..EndpointInput::default() };
-    let named = (Some(kind(&name)?), id.as_str());
-    Ok(configuration(&notifications::update_endpoint(cx, caller, named, &input).await?))
+    let input = EndpointInput { fields: to_fields(body), ..EndpointInput::default() };
+    let endpoint = update_endpoint(cx, caller, Some(parse_kind(&kind)?), &uuid, &input).await?;
+    Ok(to_configuration(&endpoint))
 }
 
 async fn delete_notification_configuration(
     cx: &Context,
     caller: &Identity,
-    DeleteNotificationConfiguration { kind: name, uuid: id }: DeleteNotificationConfiguration,
+    DeleteNotificationConfiguration { kind, uuid }: DeleteNotificationConfiguration,
 ) -> Result<(), AppError> {
-    notifications::delete_endpoint(cx, caller, Some(kind(&name)?), &id).await?;
-    Ok(())
+    delete_endpoint(cx, caller, Some(parse_kind(&kind)?), &uuid).await
 }
 
 async fn get_notification_status(
     cx: &Context,
     caller: &Identity,
-    GetNotificationStatus { kind: name, uuid: id }: GetNotificationStatus,
+    GetNotificationStatus { kind, uuid }: GetNotificationStatus,
 ) -> Result<NotificationOperationalStatus, AppError> {
-    let EndpointView { state, .. } =
-        notifications::get_endpoint(cx, caller, Some(kind(&name)?), &id)?;
-    Ok(NotificationOperationalStatus { status: status(state.as_ref()).as_str().to_owned() })
+    let state = get_endpoint(cx, caller, Some(parse_kind(&kind)?), &uuid)?.state;
+    Ok(NotificationOperationalStatus { status: target_status(state.as_ref()).as_str().to_owned() })
 }
 
 async fn test_stored_notification_configuration(
     cx: &Context,
     caller: &Identity,
-    TestStoredNotificationConfiguration {
-        kind: name,
-        uuid: id,
-    }: TestStoredNotificationConfiguration,
+    TestStoredNotificationConfiguration { kind, uuid }: TestStoredNotificationConfiguration,
 ) -> Result<NotificationTestResult, AppError> {
-    let named = (Some(kind(&name)?), Some(id.as_str()));
-    Ok(tested(notifications::test_endpoint(cx, caller, named, &EndpointInput::default()).await?))
+    let kind = parse_kind(&kind)?;
+    test_endpoint(cx, caller, Some(kind), Some(&uuid), &EndpointInput::default()).await
 }
 
 async fn test_notification_configuration(
     cx: &Context,
     mut request: Request,
-    TestNotificationConfiguration { kind: name, body }: TestNotificationConfiguration,
+    TestNotificationConfiguration { kind, body }: TestNotificationConfiguration,
 ) -> Result<NotificationTestResult, AppError> {
     let caller = &request.take_caller()?;
-    let (named, input) = ((Some(kind(&name)?), None), input(body, &request));
-    Ok(tested(notifications::test_endpoint(cx, caller, named, &input).await?))
+    test_endpoint(cx, caller, Some(parse_kind(&kind)?), None, &to_input(body, &request)).await
 }
 
 async fn list_configuration_selectors(
     cx: &Context,
     caller: &Identity,
-    ListConfigurationSelectors { kind: name, uuid: id }: ListConfigurationSelectors,
+    ListConfigurationSelectors { kind, uuid }: ListConfigurationSelectors,
 ) -> Result<Vec<NotificationSelector>, AppError> {
-    let endpoint = notifications::get_endpoint(cx, caller, Some(kind(&name)?), &id)?.endpoint;
-    Ok(endpoint.selectors.iter().map(|selector| shown(&id, selector)).collect())
+    let endpoint = get_endpoint(cx, caller, Some(parse_kind(&kind)?), &uuid)?.endpoint;
+    Ok(endpoint.selectors.iter().map(|selector| to_api_selector(&uuid, selector)).collect())
 }
 
 async fn add_notification_selector(
     cx: &Context,
     caller: &Identity,
-    AddNotificationSelector { kind: name, uuid: id, body }: AddNotificationSelector,
+    AddNotificationSelector { kind, uuid, body }: AddNotificationSelector,
 ) -> Result<NotificationSelector, AppError> {
-    let selector = selector("", body, Condition::default())?;
-    let stored = notifications::put_selector(cx, caller, kind(&name)?, &id, selector).await?;
-    Ok(shown(&id, &stored))
+    let selector = parse_selector("", body, Condition::default())?;
+    let stored = put_selector(cx, caller, parse_kind(&kind)?, &uuid, selector).await?;
+    Ok(to_api_selector(&uuid, &stored))
 }
 
-/// One selector of an endpoint.
-fn find(
+fn find_selector(
     cx: &Context,
-    caller: &crate::identity::Identity,
-    name: &str,
-    id: &str,
-    selector: &str,
+    caller: &Identity,
+    kind: EndpointKind,
+    endpoint_id: &str,
+    selector_id: &str,
 ) -> Result<Selector, AppError> {
-    let endpoint = notifications::get_endpoint(cx, caller, Some(kind(name)?), id)?.endpoint;
-    let found = endpoint.selectors.into_iter().find(|known| known.id == selector);
-    found.ok_or_else(crate::activity::notifications::endpoint_not_found)
+    let endpoint = get_endpoint(cx, caller, Some(kind), endpoint_id)?.endpoint;
+    let selector = endpoint.selectors.into_iter().find(|selector| selector.id == selector_id);
+    selector.ok_or_else(endpoint_not_found)
 }
 
 async fn get_notification_selector(
     cx: &Context,
     caller: &Identity,
-    GetNotificationSelector {
-        kind: name,
-        uuid: id,
-        selector_uuid: selector,
-    }: GetNotificationSelector,
+    GetNotificationSelector { kind, uuid, selector_uuid }: GetNotificationSelector,
 ) -> Result<NotificationSelector, AppError> {
-    Ok(shown(&id, &find(cx, caller, &name, &id, &selector)?))
+    let selector = find_selector(cx, caller, parse_kind(&kind)?, &uuid, &selector_uuid)?;
+    Ok(to_api_selector(&uuid, &selector))
 }
 
 async fn update_notification_selector(
     cx: &Context,
     caller: &Identity,
-    UpdateNotificationSelector {
-        kind: name,
-        uuid: id,
-        selector_uuid: selector_id,
-        body,
-    }: UpdateNotificationSelector,
+    UpdateNotificationSelector { kind, uuid, selector_uuid, body }: UpdateNotificationSelector,
 ) -> Result<NotificationSelector, AppError> {
-    let known = find(cx, caller, &name, &id, &selector_id)?;
-    let selector = selector(&selector_id, body, known.condition)?;
-    let stored = notifications::put_selector(cx, caller, kind(&name)?, &id, selector).await?;
-    Ok(shown(&id, &stored))
+    let kind = parse_kind(&kind)?;
+    let existing = find_selector(cx, caller, kind, &uuid, &selector_uuid)?;
+    let selector = parse_selector(&selector_uuid, body, existing.condition)?;
+    let stored = put_selector(cx, caller, kind, &uuid, selector).await?;
+    Ok(to_api_selector(&uuid, &stored))
 }
 
 async fn delete_notification_selector(
     cx: &Context,
     caller: &Identity,
-    DeleteNotificationSelector {
-        kind: name,
-        uuid: id,
-        selector_uuid: selector,
-    }: DeleteNotificationSelector,
+    DeleteNotificationSelector { kind, uuid, selector_uuid }: DeleteNotificationSelector,
 ) -> Result<(), AppError> {
-    notifications::delete_selector(cx, caller, kind(&name)?, &id, &selector).await?;
-    Ok(())
+    let change = |endpoint: &Endpoint| {
+        let mut selectors = endpoint.selectors.clone();
+        selectors.retain(|selector| selector.id != selector_uuid);
+        if selectors.len() == endpoint.selectors.len() {
+            return Err(endpoint_not_found());
+        }
+        Ok(EndpointInput { selectors: Some(selectors), ..Default::default() })
+    };
+    change_endpoint(cx, caller, Some(parse_kind(&kind)?), &uuid, change).await.map(drop)
 }
 
 async fn list_selectors(
@@ -392,9 +387,9 @@ async fn list_selectors(
     caller: &Identity,
     _: ListSelectors,
 ) -> Result<Vec<NotificationSelector>, AppError> {
-    let found = notifications::list_endpoints(cx, caller, None).await?;
-    let selectors = found.iter().flat_map(|EndpointView { endpoint, .. }| {
-        endpoint.selectors.iter().map(|selector| shown(&endpoint.id, selector))
+    let views = super::list_endpoints(cx, caller, None).await?;
+    let selectors = views.iter().flat_map(|EndpointView { endpoint, .. }| {
+        endpoint.selectors.iter().map(|selector| to_api_selector(&endpoint.id, selector))
     });
     Ok(selectors.collect())
 }

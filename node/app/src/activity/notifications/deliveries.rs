@@ -1,17 +1,23 @@
-//! What was sent, what waits, and what was given up.
+//! The delivery history: handlers that list and resend notifications, and sample deliveries for
+//! tests and previews.
 
 use super::global::is_visible;
+use super::kedge::parse_choice;
 use crate::Context;
-use crate::activity::notifications;
 use crate::error::AppError;
+use crate::handler::unserializable;
 use crate::identity::Identity;
 use crate::limits::EVENTS_PAGE_MAX;
+use kedge_api::kedge::notifications::{
+    GetNotification, ListMessagesQuery, ListNotifications, MessageList, MessageState,
+    NotificationMessage, SendAgainRequest, SendNotificationsAgain, SentAgain,
+};
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::time::Timestamp;
 use kedge_model::event::EventLevel;
 use kedge_model::limits::{DELIVERIES_KEPT_MAX, PAGE_ROWS_MAX};
 use kedge_model::notification::{
-    Answer as Told, Change, Delivery, DeliveryState, Endpoint, Resource, Topic, Vulnerability,
+    Answer, Change, Delivery, DeliveryState, Endpoint, Resource, Topic, Vulnerability,
 };
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
@@ -19,48 +25,15 @@ use kedge_notify::message::Message;
 use kedge_state::notification;
 use kedge_state::row::StateError;
 
-/// Which messages.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct DeliveryFilter {
-    /// Only of this endpoint.
-    pub endpoint: Option<String>,
-    /// Only those that stand so.
-    pub state: Option<DeliveryState>,
-    /// Only older ones than this.
-    pub after: Option<String>,
-    /// At most so many.
-    pub limit: Option<u32>,
-}
-
-/// A message, and to whom it goes.
-#[derive(Debug, Clone)]
-pub(crate) struct DeliveryView {
-    /// The message.
-    pub delivery: Delivery,
-    /// The endpoint; `None` when it was deleted.
-    pub endpoint: Option<Endpoint>,
-    /// What it says.
-    pub message: Message,
-}
-
-/// A page of messages, newest first.
-#[derive(Debug, Clone)]
-pub(crate) struct DeliveryPage {
-    /// The messages.
-    pub deliveries: Vec<DeliveryView>,
-    /// What the next page comes after; `None` when this is the last.
-    pub next: Option<String>,
-}
-
 fn not_found() -> AppError {
     Rejection::new(RejectionCode::DeliveryNotFound, "notification not found").into()
 }
 
-fn number(key: &str) -> Result<u64, AppError> {
+fn parse_id(key: &str) -> Result<u64, AppError> {
     Delivery::number_of(key).ok_or_else(not_found)
 }
 
-fn delivery(caller: &Identity, now: Timestamp, number: u64, topic: Topic) -> Delivery {
+fn new_delivery(caller: &Identity, now: Timestamp, number: u64, topic: Topic) -> Delivery {
     Delivery {
         account: caller.account.clone(),
         number,
@@ -76,7 +49,7 @@ fn delivery(caller: &Identity, now: Timestamp, number: u64, topic: Topic) -> Del
     }
 }
 
-fn topic(event: &str, message: &str, (kind, id): (&str, &str), caller: &Identity) -> Topic {
+fn new_topic(event: &str, message: &str, kind: &str, id: &str, caller: &Identity) -> Topic {
     Topic {
         event: event.to_owned(),
         level: EventLevel::Info,
@@ -94,17 +67,15 @@ fn topic(event: &str, message: &str, (kind, id): (&str, &str), caller: &Identity
     }
 }
 
-/// What an endpoint is sent to try it.
-pub(super) fn test(caller: &Identity, now: Timestamp, random: [u8; 8]) -> Delivery {
-    let what = "test notification";
-    let about = ("account", caller.account.0.as_str());
-    let topic = topic("user.notification.test", what, about, caller);
-    delivery(caller, now, u64::from_be_bytes(random), topic)
+pub(super) fn test_delivery(caller: &Identity, now: Timestamp, random: [u8; 8]) -> Delivery {
+    let message = "test notification";
+    let topic = new_topic("user.notification.test", message, "account", &caller.account.0, caller);
+    new_delivery(caller, now, u64::from_be_bytes(random), topic)
 }
 
-/// A message that shows what templates have to do with.
-pub(super) fn imagined(caller: &Identity, now: Timestamp) -> Delivery {
-    let found = |id: &str, severity, is_exploited, image_count| Vulnerability {
+/// Returns sample data that shows the fields available to templates.
+pub(super) fn example_delivery(caller: &Identity, now: Timestamp) -> Delivery {
+    let vulnerability = |id: &str, severity, is_exploited, image_count| Vulnerability {
         id: id.to_owned(),
         severity,
         is_exploited,
@@ -112,31 +83,33 @@ pub(super) fn imagined(caller: &Identity, now: Timestamp) -> Delivery {
         image_count,
     };
     let event = "user.checks.tag.vulnerabilities.update";
-    let what = "image vulnerabilities changed after a feed update";
-    let about = ("image_tag", "registry.example.com/shop/web:1.4");
+    let message = "image vulnerabilities changed after a feed update";
+    let tag = "registry.example.com/shop/web:1.4";
     let topic = Topic {
         count: 12,
         vulnerabilities: vec![
-            found("CVE-2031-0001", SeverityRank::Critical, true, 12),
-            found("CVE-2031-0002", SeverityRank::Medium, false, 3),
+            vulnerability("CVE-2031-0001", SeverityRank::Critical, true, 12),
+            vulnerability("CVE-2031-0002", SeverityRank::Medium, false, 3),
         ],
-        ..topic(event, what, about, caller)
+        ..new_topic(event, message, "image_tag", tag, caller)
     };
-    delivery(caller, now, 1, topic)
+    new_delivery(caller, now, 1, topic)
 }
 
-/// Messages of the account's endpoints, newest first.
-///
-/// # Errors
-/// 400 for a malformed filter, 403.
-pub(crate) async fn list_deliveries(
+pub(super) async fn list_notifications(
     cx: &Context,
     identity: &Identity,
-    filter: DeliveryFilter,
-) -> Result<DeliveryPage, AppError> {
+    ListNotifications { query }: ListNotifications,
+) -> Result<MessageList, AppError> {
+    let ListMessagesQuery { state, endpoint, after, limit } = query;
+    let state = state.filter(|state| !state.is_empty());
+    let state = state
+        .map(|state| parse_choice("state", &state, &DeliveryState::ALL, DeliveryState::as_str))
+        .transpose()?;
+    let endpoint_id = endpoint.filter(|endpoint| !endpoint.is_empty());
     cx.allow(identity, Permission::ListNotificationEndpointConfigurations)?;
-    let after = filter.after.as_deref().map(number).transpose()?;
-    let limit = filter.limit.map_or(EVENTS_PAGE_MAX, |limit| limit as usize);
+    let after = after.as_deref().map(parse_id).transpose()?;
+    let limit = limit.map_or(EVENTS_PAGE_MAX, |limit| limit as usize);
     let limit = limit.clamp(1, EVENTS_PAGE_MAX);
     let (account, caller) = (identity.account.clone(), identity.clone());
     let read = move |handle: &kedge_cluster::Handle| {
@@ -147,13 +120,14 @@ pub(crate) async fn list_deliveries(
                 let page = notification::deliveries(view, &account, after, PAGE_ROWS_MAX)?;
                 let is_last = page.len() < PAGE_ROWS_MAX;
                 after = page.last().map(|delivery| delivery.number);
-                let is_wanted = |it: &Delivery| {
-                    let endpoint = endpoints.iter().find(|known| known.id == it.endpoint);
-                    is_visible(&caller, it, endpoint)
-                        && filter.state.is_none_or(|state| it.state == state)
-                        && filter.endpoint.as_ref().is_none_or(|id| it.endpoint == *id)
+                let matches = |delivery: &Delivery| {
+                    let endpoint =
+                        endpoints.iter().find(|endpoint| endpoint.id == delivery.endpoint);
+                    is_visible(&caller, delivery, endpoint)
+                        && state.is_none_or(|state| delivery.state == state)
+                        && endpoint_id.as_ref().is_none_or(|id| delivery.endpoint == *id)
                 };
-                found.extend(page.into_iter().filter(is_wanted));
+                found.extend(page.into_iter().filter(matches));
                 if is_last || found.len() > limit {
                     return Ok::<_, StateError>((found, endpoints));
                 }
@@ -164,29 +138,27 @@ pub(crate) async fn list_deliveries(
     let has_more = found.len() > limit;
     found.truncate(limit);
     let next = found.last().filter(|_| has_more).map(Delivery::key);
-    let deliveries = found.into_iter().map(|delivery| {
-        let endpoint = endpoints.iter().find(|it| it.id == delivery.endpoint).cloned();
-        shown(delivery, endpoint)
+    let messages = found.into_iter().map(|delivery| {
+        let endpoint = endpoints.iter().find(|endpoint| endpoint.id == delivery.endpoint);
+        to_api_message(delivery, endpoint)
     });
-    Ok(DeliveryPage { deliveries: deliveries.collect(), next })
+    Ok(MessageList { messages: messages.collect::<Result<_, _>>()?, next })
 }
 
-/// One message.
-///
-/// # Errors
-/// 403, 404.
-pub(crate) fn get_delivery(
+pub(super) async fn get_notification(
     cx: &Context,
     caller: &Identity,
-    key: &str,
-) -> Result<DeliveryView, AppError> {
+    GetNotification { id }: GetNotification,
+) -> Result<NotificationMessage, AppError> {
     cx.allow(caller, Permission::ListNotificationEndpointConfigurations)?;
-    let found = find_delivery(cx, caller, number(key)?)?;
-    let found = found.filter(|(it, endpoint)| is_visible(caller, it, endpoint.as_ref()));
+    let found = find_delivery(cx, caller, parse_id(&id)?)?;
+    let found =
+        found.filter(|(delivery, endpoint)| is_visible(caller, delivery, endpoint.as_ref()));
     let (delivery, endpoint) = found.ok_or_else(not_found)?;
-    Ok(shown(delivery, endpoint))
+    to_api_message(delivery, endpoint.as_ref())
 }
 
+/// Returns a delivery and its endpoint, which is `None` if the endpoint was deleted.
 fn find_delivery(
     cx: &Context,
     caller: &Identity,
@@ -203,51 +175,74 @@ fn find_delivery(
     Ok(found)
 }
 
-/// Sends messages again that were given up, or were sent: these, or all that an endpoint did not take.
-/// Answers how many.
-///
-/// # Errors
-/// 403, 404.
-pub(crate) async fn resend(
+/// Resends the listed deliveries, and all dead or held deliveries of `endpoint`.
+pub(super) async fn send_notifications_again(
     cx: &Context,
     caller: &Identity,
-    keys: &[String],
-    endpoint: Option<String>,
-) -> Result<u64, AppError> {
+    SendNotificationsAgain { body }: SendNotificationsAgain,
+) -> Result<SentAgain, AppError> {
+    let SendAgainRequest { ids, endpoint } = body;
     cx.allow(caller, Permission::UpdateNotificationEndpointConfiguration)?;
-    let mut numbers = keys.iter().map(|key| number(key)).collect::<Result<Vec<_>, _>>()?;
+    let mut numbers = ids.iter().map(|id| parse_id(id)).collect::<Result<Vec<_>, _>>()?;
     if let Some(endpoint) = endpoint {
         let account = &caller.account;
         let all = cx.handle().read(|view| {
             notification::deliveries(view, account, None, DELIVERIES_KEPT_MAX as usize)
         })?;
-        let is_undelivered = |it: &Delivery| {
-            matches!(it.state, DeliveryState::Dead | DeliveryState::Held) && it.endpoint == endpoint
+        let is_undelivered = |delivery: &Delivery| {
+            matches!(delivery.state, DeliveryState::Dead | DeliveryState::Held)
+                && delivery.endpoint == endpoint
         };
         numbers.extend(all.into_iter().filter(is_undelivered).map(|delivery| delivery.number));
     }
     if caller.account.is_admin() && !caller.reaches_all_accounts() {
         for number in &numbers {
             let found = find_delivery(cx, caller, *number)?;
-            if found.is_some_and(|(it, endpoint)| !is_visible(caller, &it, endpoint.as_ref())) {
+            if found.is_some_and(|(delivery, endpoint)| {
+                !is_visible(caller, &delivery, endpoint.as_ref())
+            }) {
                 return Err(not_found());
             }
         }
     }
-    let mut sum = 0;
+    let mut total = 0;
     for numbers in numbers.chunks(PAGE_ROWS_MAX) {
         let account = caller.account.clone();
         let change = Change::Resend { account, numbers: numbers.to_vec() };
-        let Told::Count(count) = notifications::notify(cx, caller, change).await? else {
+        let Answer::Count(count) = cx.change(caller.caller(), change).await? else {
             return Err(AppError::unexpected("a number of notifications"));
         };
-        sum += count;
+        total += count;
     }
-    Ok(sum)
+    Ok(SentAgain { count: total })
 }
 
-fn shown(delivery: Delivery, endpoint: Option<Endpoint>) -> DeliveryView {
-    let console = endpoint.as_ref().map_or("", |endpoint| &endpoint.console_url);
-    let message = Message::of(&delivery, console);
-    DeliveryView { delivery, endpoint, message }
+fn to_api_message(
+    delivery: Delivery,
+    endpoint: Option<&Endpoint>,
+) -> Result<NotificationMessage, AppError> {
+    let console_url = endpoint.map_or("", |endpoint| &endpoint.console_url);
+    let message = Message::of(&delivery, console_url);
+    let is_due = !delivery.state.is_final();
+    Ok(NotificationMessage {
+        id: message.id,
+        title: message.title,
+        endpoint_id: delivery.endpoint,
+        endpoint: endpoint.map(|endpoint| endpoint.description.clone()),
+        kind: endpoint.map(|endpoint| endpoint.target.kind().as_str().to_owned()),
+        state: match delivery.state {
+            DeliveryState::Open => MessageState::Open,
+            DeliveryState::Sending => MessageState::Sending,
+            DeliveryState::Waiting => MessageState::Waiting,
+            DeliveryState::Delivered => MessageState::Delivered,
+            DeliveryState::Dead => MessageState::Dead,
+            DeliveryState::Held => MessageState::Held,
+        },
+        attempts: delivery.attempt_count,
+        answer: delivery.last.as_ref().map(|last| last.answer.clone()),
+        answered_at: delivery.last.map(|last| last.at),
+        created_at: message.created_at,
+        due_at: is_due.then_some(delivery.due_at),
+        topics: serde_json::to_value(message.topics).map_err(unserializable)?,
+    })
 }

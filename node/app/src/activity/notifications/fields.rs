@@ -1,68 +1,55 @@
-//! The settings of endpoints under the names that the contract gives them.
+//! Endpoint settings, with the field names of the API contract.
 
 use crate::error::AppError;
 use kedge_model::notification::{Endpoint, EndpointKind, GitHub, Jira, Mail, Preset, Target};
 use kedge_notify::sender::default_url;
 use kedge_notify::{Secrets, check_hook, check_url, redact_url};
 
-/// Settings of an endpoint of any kind. What is `None` stays as it is.
+/// The settings of an endpoint of any kind. `None` keeps the stored value.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct EndpointFields {
-    /// Its name, for people.
+pub(super) struct EndpointFields {
     pub description: Option<String>,
-    /// Whether its certificate is verified.
     pub verify_tls: Option<bool>,
-    /// Its address.
     pub url: Option<String>,
-    /// Who logs in.
     pub username: Option<String>,
-    /// Password, token or key.
+    /// A password, token or key.
     pub password: Option<String>,
-    /// What a webhook's receiver wants to read.
+    /// The payload format of a webhook.
     pub preset: Option<String>,
-    /// What a webhook is signed with.
     pub signing_secret: Option<String>,
-    /// Host of a mail server.
+    /// The SMTP server.
     pub host: Option<String>,
-    /// Its port.
     pub port: Option<u16>,
-    /// Whether it speaks TLS.
     pub use_tls: Option<bool>,
-    /// Sender of mails.
     pub from: Option<String>,
-    /// Their receivers.
     pub to: Option<String>,
-    /// Key of a Jira project.
+    /// The Jira project.
     pub project_key: Option<String>,
-    /// Type of issues.
     pub issue_type: Option<String>,
-    /// Their priority.
     pub priority: Option<String>,
-    /// Who gets them in Jira.
+    /// Jira only.
     pub assignee: Option<String>,
-    /// Who gets them in GitHub.
+    /// GitHub only.
     pub assignees: Option<Vec<String>>,
-    /// Their labels.
     pub labels: Option<Vec<String>>,
-    /// Owner of a GitHub repository.
+    /// The owner of the GitHub repository.
     pub owner: Option<String>,
-    /// The repository.
     pub repository: Option<String>,
-    /// Number of a milestone.
+    /// The number of a GitHub milestone.
     pub milestone: Option<u32>,
 }
 
-/// The address of GitHub when nobody names another (contract).
-const GITHUB: &str = "https://api.github.com";
+/// The default that the API contract specifies.
+const GITHUB_API_URL: &str = "https://api.github.com";
 
-/// A setting that there must be; the contract's words when there is none.
-fn needed(name: &str, wanted: Option<String>) -> Result<String, AppError> {
-    let wanted = wanted.filter(|text| !text.trim().is_empty());
-    wanted.ok_or_else(|| AppError::invalid(format!("'{name}' is a required property")))
+/// Rejects a missing or blank value. The API contract fixes the error text.
+fn require(name: &str, requested: Option<String>) -> Result<String, AppError> {
+    let requested = requested.filter(|text| !text.trim().is_empty());
+    requested.ok_or_else(|| AppError::invalid(format!("'{name}' is a required property")))
 }
 
-/// Who is told an endpoint's password.
-fn place(target: &Target, secrets: &Secrets) -> String {
+/// Returns the origin or `host:port` that receives the endpoint's password.
+fn password_destination(target: &Target, secrets: &Secrets) -> String {
     let origin = |url: &str| {
         check_url(url).map_or_else(|_| url.to_owned(), |url| url.origin().ascii_serialization())
     };
@@ -77,8 +64,7 @@ fn place(target: &Target, secrets: &Secrets) -> String {
 }
 
 impl EndpointFields {
-    /// What is set, where this says nothing.
-    fn of(target: &Target) -> Self {
+    fn from_target(target: &Target) -> Self {
         let some = |text: &String| Some(text.clone());
         match target {
             Target::Webhook { url, user, preset } => Self {
@@ -122,33 +108,40 @@ impl EndpointFields {
         }
     }
 
-    /// The settings of a stored endpoint, without secrets.
-    pub(crate) fn of_endpoint(endpoint: &Endpoint) -> Self {
-        let mut fields = Self::of(&endpoint.target);
+    /// Returns the settings of a stored endpoint, without secrets.
+    pub(super) fn from_endpoint(endpoint: &Endpoint) -> Self {
+        let mut fields = Self::from_target(&endpoint.target);
         fields.description = Some(endpoint.description.clone());
         fields.verify_tls = Some(endpoint.verify_tls);
         fields
     }
 
-    /// Where an endpoint is with these settings, and its secrets.
+    /// Returns the target and secrets that result from applying these settings to `existing`.
     ///
     /// # Errors
-    /// What is missing or wrong; a stored password that another place would be told.
+    /// Fails if a setting is missing or invalid, or if the stored password would be sent to another
+    /// destination or with weaker TLS settings.
     pub(super) fn apply(
         &self,
         kind: EndpointKind,
-        known: Option<&Endpoint>,
+        existing: Option<&Endpoint>,
         secrets: Secrets,
     ) -> Result<(Target, Secrets), AppError> {
-        let told = known.map(|known| place(&known.target, &secrets));
-        let is_open = known.is_some_and(|known| {
-            let uses_tls = Self::of(&known.target).use_tls == Some(true);
-            known.verify_tls && self.verify_tls == Some(false)
+        let old_destination =
+            existing.map(|existing| password_destination(&existing.target, &secrets));
+        let weakens_tls = existing.is_some_and(|existing| {
+            let uses_tls = Self::from_target(&existing.target).use_tls == Some(true);
+            existing.verify_tls && self.verify_tls == Some(false)
                 || uses_tls && self.use_tls == Some(false)
         });
-        let (target, secrets) = self.set(kind, known, secrets)?;
-        let is_kept = self.password.is_none() && !secrets.password.is_empty();
-        if is_kept && (is_open || told.is_some_and(|told| told != place(&target, &secrets))) {
+        let (target, secrets) = self.merge(kind, existing, secrets)?;
+        let reuses_password = self.password.is_none() && !secrets.password.is_empty();
+        if reuses_password
+            && (weakens_tls
+                || old_destination.is_some_and(|old_destination| {
+                    old_destination != password_destination(&target, &secrets)
+                }))
+        {
             return Err(AppError::invalid(
                 "give the password again: these settings could expose the stored password",
             ));
@@ -156,59 +149,60 @@ impl EndpointFields {
         Ok((target, secrets))
     }
 
-    fn set(
+    fn merge(
         &self,
         kind: EndpointKind,
-        known: Option<&Endpoint>,
+        existing: Option<&Endpoint>,
         mut secrets: Secrets,
     ) -> Result<(Target, Secrets), AppError> {
-        let stored = known.map(|known| Self::of(&known.target)).unwrap_or_default();
+        let stored =
+            existing.map(|existing| Self::from_target(&existing.target)).unwrap_or_default();
         if let Some(password) = &self.password {
             secrets.password.clone_from(password);
         }
         if let Some(signing) = &self.signing_secret {
             secrets.signing_before = std::mem::replace(&mut secrets.signing, signing.clone());
         }
-        let or = |wanted: &Option<String>, stored: &Option<String>| {
-            wanted.clone().or_else(|| stored.clone())
+        let or = |requested: &Option<String>, stored: &Option<String>| {
+            requested.clone().or_else(|| stored.clone())
         };
         let user = or(&self.username, &stored.username);
         let target = match kind {
             EndpointKind::Webhook | EndpointKind::Slack | EndpointKind::Teams => {
                 let preset = or(&self.preset, &stored.preset).unwrap_or_default();
-                return self.hook((kind, &preset), user, stored.url.as_deref(), secrets);
+                return self.merge_webhook(kind, &preset, user, stored.url.as_deref(), secrets);
             }
             EndpointKind::Smtp => Target::Smtp(Mail {
-                host: needed("host", or(&self.host, &stored.host))?,
+                host: require("host", or(&self.host, &stored.host))?,
                 port: self.port.or(stored.port).filter(|port| *port > 0).ok_or_else(|| {
                     AppError::invalid("'port' is a required property: 587, 465 or 25")
                 })?,
                 user: user.unwrap_or_default(),
                 uses_tls: self.use_tls.or(stored.use_tls).unwrap_or(true),
-                from: needed("from", or(&self.from, &stored.from))?,
-                to: needed("to", or(&self.to, &stored.to))?,
+                from: require("from", or(&self.from, &stored.from))?,
+                to: require("to", or(&self.to, &stored.to))?,
             }),
             EndpointKind::Jira => {
-                needed("password", Some(secrets.password.clone()))?;
-                let text = |wanted, stored| or(wanted, stored).unwrap_or_default();
+                require("password", Some(secrets.password.clone()))?;
+                let text = |requested, stored| or(requested, stored).unwrap_or_default();
                 Target::Jira(Jira {
-                    url: needed("url", or(&self.url, &stored.url))?,
+                    url: require("url", or(&self.url, &stored.url))?,
                     user: user.unwrap_or_default(),
-                    project: needed("project_key", or(&self.project_key, &stored.project_key))?,
-                    issue_type: needed("issue_type", or(&self.issue_type, &stored.issue_type))?,
+                    project: require("project_key", or(&self.project_key, &stored.project_key))?,
+                    issue_type: require("issue_type", or(&self.issue_type, &stored.issue_type))?,
                     priority: text(&self.priority, &stored.priority),
                     assignee: text(&self.assignee, &stored.assignee),
                     labels: self.labels.clone().or(stored.labels).unwrap_or_default(),
                 })
             }
             EndpointKind::GitHub => {
-                needed("access_token", Some(secrets.password.clone()))?;
+                require("access_token", Some(secrets.password.clone()))?;
                 let url = or(&self.url, &stored.url).filter(|url| !url.is_empty());
                 Target::GitHub(GitHub {
-                    url: url.unwrap_or_else(|| GITHUB.to_owned()),
+                    url: url.unwrap_or_else(|| GITHUB_API_URL.to_owned()),
                     user: user.unwrap_or_default(),
-                    owner: needed("owner", or(&self.owner, &stored.owner))?,
-                    repository: needed("repository", or(&self.repository, &stored.repository))?,
+                    owner: require("owner", or(&self.owner, &stored.owner))?,
+                    repository: require("repository", or(&self.repository, &stored.repository))?,
                     milestone: self.milestone.or(stored.milestone).filter(|number| *number > 0),
                     labels: self.labels.clone().or(stored.labels).unwrap_or_default(),
                     assignees: self.assignees.clone().or(stored.assignees).unwrap_or_default(),
@@ -218,10 +212,11 @@ impl EndpointFields {
         Ok((target, secrets))
     }
 
-    /// Endpoints whose address is a secret: the row has what people may see of it.
-    fn hook(
+    /// Builds a target whose URL is a secret. The target contains only the redacted URL.
+    fn merge_webhook(
         &self,
-        (kind, preset): (EndpointKind, &str),
+        kind: EndpointKind,
+        preset: &str,
         user: Option<String>,
         stored: Option<&str>,
         mut secrets: Secrets,
@@ -229,20 +224,20 @@ impl EndpointFields {
         let preset = match preset {
             "" => Preset::default(),
             name => Preset::parse(name).ok_or_else(|| {
-                let known = Preset::ALL.map(Preset::as_str).join(", ");
-                AppError::invalid(format!("preset must be one of {known}"))
+                let existing = Preset::ALL.map(Preset::as_str).join(", ");
+                AppError::invalid(format!("preset must be one of {existing}"))
             })?,
         };
-        // Who reads an endpoint and sends it back means the same address.
-        let wanted = self.url.as_deref().filter(|url| Some(*url) != stored && !url.is_empty());
-        if let Some(wanted) = wanted {
-            wanted.clone_into(&mut secrets.url);
+        // A client may send back the redacted URL that it read, which keeps the stored URL.
+        let requested = self.url.as_deref().filter(|url| Some(*url) != stored && !url.is_empty());
+        if let Some(requested) = requested {
+            requested.clone_into(&mut secrets.url);
         }
         if secrets.url.is_empty() {
             default_url(preset).clone_into(&mut secrets.url);
         }
-        let url = check_hook(preset, &needed("url", Some(secrets.url.clone()))?);
-        let url = redact_url(&url.map_err(|what| AppError::invalid(format!("url: {what}")))?);
+        let url = check_hook(preset, &require("url", Some(secrets.url.clone()))?);
+        let url = redact_url(&url.map_err(|reason| AppError::invalid(format!("url: {reason}")))?);
         let target = match kind {
             EndpointKind::Slack => Target::Slack { url },
             EndpointKind::Teams => Target::Teams { url },
@@ -265,28 +260,32 @@ mod tests {
         EndpointFields { url: Some(url.into()), ..EndpointFields::default() }
     }
 
-    fn missing(kind: EndpointKind, fields: &EndpointFields) -> String {
+    fn error_text(kind: EndpointKind, fields: &EndpointFields) -> String {
         fields.apply(kind, None, Secrets::default()).unwrap_err().to_string()
     }
 
     #[test]
-    fn what_is_missing_is_named_as_the_contract_does() {
+    fn missing_fields_use_the_contract_message() {
         let none = EndpointFields::default();
-        assert_eq!(missing(EndpointKind::Slack, &none), "'url' is a required property");
-        assert_eq!(missing(EndpointKind::Smtp, &none), "'host' is a required property");
-        assert_eq!(missing(EndpointKind::Jira, &none), "'password' is a required property");
-        assert!(missing(EndpointKind::Webhook, &hook("siem.example")).starts_with("url: "));
+        assert_eq!(error_text(EndpointKind::Slack, &none), "'url' is a required property");
+        assert_eq!(error_text(EndpointKind::Smtp, &none), "'host' is a required property");
+        assert_eq!(error_text(EndpointKind::Jira, &none), "'password' is a required property");
+        assert!(error_text(EndpointKind::Webhook, &hook("siem.example")).starts_with("url: "));
     }
 
     #[test]
-    fn a_secret_address_is_stored_apart_from_what_people_see() {
+    fn secret_url_is_stored_apart_from_redacted_url() {
         let url = "https://hooks.slack.com/services/T01/B01/abcdefghijklmnopqrstuvwx";
         let (target, secrets) =
             hook(url).apply(EndpointKind::Slack, None, Secrets::default()).unwrap();
-        let shown = "https://hooks.slack.com/services/T01/B01/…".to_owned();
-        assert_eq!((&target, secrets.url.as_str()), (&Target::Slack { url: shown.clone() }, url));
-        let same = hook(&shown).hook((EndpointKind::Slack, ""), None, Some(&shown), secrets);
-        assert_eq!(same.unwrap().1.url, url, "what was read comes back");
+        let redacted = "https://hooks.slack.com/services/T01/B01/…".to_owned();
+        assert_eq!(
+            (&target, secrets.url.as_str()),
+            (&Target::Slack { url: redacted.clone() }, url)
+        );
+        let same =
+            hook(&redacted).merge_webhook(EndpointKind::Slack, "", None, Some(&redacted), secrets);
+        assert_eq!(same.unwrap().1.url, url, "the redacted URL keeps the stored URL");
     }
 
     fn stored(target: Target) -> Endpoint {
@@ -310,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stored_password_stays_where_it_was_given() {
+    fn stored_password_is_not_sent_to_another_destination() {
         let jira = |url: &str, password: Option<&str>| EndpointFields {
             url: Some(url.into()),
             password: password.map(Into::into),
@@ -321,27 +320,27 @@ mod tests {
         let (target, secrets) = jira("https://jira.example/a", Some("hunter2"))
             .apply(EndpointKind::Jira, None, Secrets::default())
             .unwrap();
-        let known = stored(target);
-        let again = |fields: EndpointFields| {
+        let existing = stored(target);
+        let update = |fields: EndpointFields| {
             fields
-                .apply(EndpointKind::Jira, Some(&known), secrets.clone())
-                .map(|(_, it)| it.password.clone())
+                .apply(EndpointKind::Jira, Some(&existing), secrets.clone())
+                .map(|(_, secrets)| secrets.password.clone())
         };
-        assert_eq!(again(jira("https://jira.example/b", None)).unwrap(), "hunter2");
-        assert_eq!(again(jira("https://other.example/", Some("new"))).unwrap(), "new");
-        let refused = again(jira("https://other.example/", None)).unwrap_err().to_string();
-        assert!(refused.starts_with("give the password again"), "{refused}");
-        let open =
+        assert_eq!(update(jira("https://jira.example/b", None)).unwrap(), "hunter2");
+        assert_eq!(update(jira("https://other.example/", Some("new"))).unwrap(), "new");
+        let error = update(jira("https://other.example/", None)).unwrap_err().to_string();
+        assert!(error.starts_with("give the password again"), "{error}");
+        let insecure =
             EndpointFields { verify_tls: Some(false), ..jira("https://jira.example/a", None) };
-        again(open).unwrap_err();
+        update(insecure).unwrap_err();
     }
 
     #[test]
-    fn services_have_an_address_of_their_own() {
+    fn presets_have_default_urls() {
         let fields = EndpointFields { preset: Some("pagerduty".into()), ..Default::default() };
         let (_, secrets) = fields.apply(EndpointKind::Webhook, None, Secrets::default()).unwrap();
         assert_eq!(secrets.url, "https://events.pagerduty.com/v2/enqueue");
         let fields = EndpointFields { preset: Some("x".into()), ..Default::default() };
-        assert!(missing(EndpointKind::Webhook, &fields).starts_with("preset must be one of"));
+        assert!(error_text(EndpointKind::Webhook, &fields).starts_with("preset must be one of"));
     }
 }

@@ -1,5 +1,5 @@
-//! Access to endpoints and messages that carry events of all accounts. They are stored in the account
-//! `admin`, but a role in that account does not grant access to them.
+//! Access control for endpoints and deliveries that carry events of all accounts. They are stored
+//! in the account `admin`, but a role in that account does not grant access to them.
 
 use crate::Context;
 use crate::error::AppError;
@@ -18,7 +18,7 @@ pub(super) fn allow_global(
     if is_global(endpoint) { cx.allow_system(caller, permission) } else { Ok(()) }
 }
 
-/// Returns true if the caller may read and resend a message of the account that the request acts in.
+/// Returns true if the caller may read and resend a delivery of the request's account.
 pub(super) fn is_visible(
     caller: &Identity,
     delivery: &Delivery,

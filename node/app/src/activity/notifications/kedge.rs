@@ -1,29 +1,34 @@
-//! Notifications with all that there is to set, and what became of them.
+//! The native API for notification endpoints, which exposes all of their settings.
 
+use super::anchore::{parse_kind, request_origin, target_status, to_configuration, to_fields};
+use super::deliveries::{
+    example_delivery, get_notification, list_notifications, send_notifications_again,
+};
+use super::fields::EndpointFields;
+use super::selectors::default_selectors;
+use super::{
+    EndpointInput, EndpointView, add_endpoint, build_trial_endpoint, delete_endpoint, get_endpoint,
+    list_endpoints, random_bytes, test_endpoint, update_endpoint,
+};
 use crate::Context;
 use crate::activity::event_types;
-use crate::activity::notifications;
-use crate::activity::notifications::anchore::{
-    configuration, console_url, fields, kind, status, tested,
-};
-use crate::activity::notifications::deliveries;
-use crate::activity::notifications::{DeliveryFilter, DeliveryView, EndpointInput, EndpointView};
 use crate::error::AppError;
-use crate::handler::{Handlers, Request};
+use crate::handler::{Handlers, Request, unserializable};
 use crate::identity::Identity;
 use kedge_api::anchore::notifications::NotificationTestResult;
 use kedge_api::anchore::users::Secret;
 use kedge_api::kedge::notifications::{
-    AddNotificationTarget, DeleteNotificationTarget, GetNotification, GetNotificationTarget,
-    ListMessagesQuery, ListNotificationTargets, ListNotifications, MessageList, MessageState,
-    NotificationMessage, Operations, Pace, Preview, PreviewNotification, RenewNotificationSecret,
-    Selector, SendAgainRequest, SendNotificationsAgain, SentAgain, SigningSecret, Target,
-    TargetList, TargetRequest, TestNotificationTarget, UpdateNotificationTarget,
+    AddNotificationTarget, DeleteNotificationTarget, GetNotificationTarget,
+    ListNotificationTargets, Operations, Pace, Preview, PreviewNotification,
+    RenewNotificationSecret, Selector, SigningSecret, Target, TargetList, TargetRequest,
+    TestNotificationTarget, UpdateNotificationTarget,
 };
 use kedge_artifact::advisory::SeverityRank;
 use kedge_model::event::EventLevel;
-use kedge_model::notification as model;
-use kedge_model::notification::{Condition, DeliveryState, Endpoint, Rhythm};
+use kedge_model::notification::{self as model, Condition, EndpointKind, Rhythm};
+use kedge_model::permission::Permission;
+use kedge_notify::message::Message;
+use kedge_notify::{new_secret, sender};
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new()
@@ -40,68 +45,68 @@ pub(crate) fn handlers() -> Handlers<Operations> {
         .add(send_notifications_again)
 }
 
-/// The value of a name, or which there are.
-fn named<T: Copy>(
+/// Returns the choice called `name`. The error lists the valid names.
+pub(super) fn parse_choice<T: Copy>(
     field: &str,
     name: &str,
-    all: &[T],
-    text: fn(T) -> &'static str,
+    choices: &[T],
+    name_of: fn(T) -> &'static str,
 ) -> Result<T, AppError> {
-    all.iter().copied().find(|one| text(*one) == name).ok_or_else(|| {
-        let known = all.iter().map(|one| text(*one)).collect::<Vec<_>>().join(", ");
+    choices.iter().copied().find(|choice| name_of(*choice) == name).ok_or_else(|| {
+        let known = choices.iter().map(|choice| name_of(*choice)).collect::<Vec<_>>().join(", ");
         AppError::Malformed(format!("{field}: '{name}' is not one of {known}"))
     })
 }
 
-/// `HH:MM` as minutes after midnight.
-fn minutes(field: &str, text: &str) -> Result<u16, AppError> {
-    let read = || {
+/// Parses `HH:MM` into minutes after midnight.
+fn parse_time(field: &str, text: &str) -> Result<u16, AppError> {
+    let parse = || {
         let (hours, minutes) = text.trim().split_once(':')?;
         let (hours, minutes): (u16, u16) = (hours.parse().ok()?, minutes.parse().ok()?);
         (hours < 24 && minutes < 60).then_some(hours * 60 + minutes)
     };
-    read().ok_or_else(|| {
+    parse().ok_or_else(|| {
         AppError::Malformed(format!(
             "{field}: invalid time '{text}'; expected HH:MM, such as 08:30"
         ))
     })
 }
 
-fn clock(minutes: u16) -> String {
+fn format_time(minutes: u16) -> String {
     format!("{:02}:{:02}", minutes / 60, minutes % 60)
 }
 
-fn pace(pace: &Pace) -> Result<model::Pace, AppError> {
+fn parse_pace(pace: &Pace) -> Result<model::Pace, AppError> {
     let Pace { every, at, quiet, messages_a_day } = pace;
     let rhythm = match every {
-        Some(every) => named("every", every, &Rhythm::ALL, Rhythm::as_str)?,
+        Some(every) => parse_choice("every", every, &Rhythm::ALL, Rhythm::as_str)?,
         None => Rhythm::default(),
     };
     let quiet = quiet.as_deref().filter(|quiet| !quiet.trim().is_empty());
     let quiet = quiet.map(|quiet| {
         let (from, to) = quiet.split_once('-').unwrap_or((quiet, ""));
-        Ok::<_, AppError>((minutes("quiet", from)?, minutes("quiet", to)?))
+        Ok::<_, AppError>((parse_time("quiet", from)?, parse_time("quiet", to)?))
     });
     let at = at.as_deref().filter(|at| !at.trim().is_empty());
     Ok(model::Pace {
         rhythm,
-        at_minute: at.map(|at| minutes("at", at)).transpose()?.unwrap_or(0),
+        at_minute: at.map(|at| parse_time("at", at)).transpose()?.unwrap_or(0),
         quiet: quiet.transpose()?,
         messages_a_day: *messages_a_day,
     })
 }
 
-fn shown_pace(pace: &model::Pace) -> Pace {
+fn to_api_pace(pace: &model::Pace) -> Pace {
     let has_hour = matches!(pace.rhythm, Rhythm::Day | Rhythm::Week);
     Pace {
         every: Some(pace.rhythm.as_str().to_owned()),
-        at: has_hour.then(|| clock(pace.at_minute)),
-        quiet: pace.quiet.map(|(from, to)| format!("{}-{}", clock(from), clock(to))),
+        at: has_hour.then(|| format_time(pace.at_minute)),
+        quiet: pace.quiet.map(|(from, to)| format!("{}-{}", format_time(from), format_time(to))),
         messages_a_day: pace.messages_a_day,
     }
 }
 
-fn selector(body: Selector) -> Result<model::Selector, AppError> {
+fn parse_selector(body: Selector) -> Result<model::Selector, AppError> {
     let Selector {
         id,
         all_accounts,
@@ -114,17 +119,19 @@ fn selector(body: Selector) -> Result<model::Selector, AppError> {
         running,
         labels,
     } = body;
-    // What is stored stays: clients of the contract may name types that only others have.
+    // Stored selectors are not checked, because clients of the Anchore API may have used event
+    // types that kedge does not have.
     if id.is_empty() {
         event_types::check(&event_type)
-            .map_err(|what| AppError::Malformed(format!("type: {what}")))?;
+            .map_err(|reason| AppError::Malformed(format!("type: {reason}")))?;
     }
     let level = level.filter(|level| level != "*");
     let level = level.map(|level| {
-        named("level", &level, &[EventLevel::Info, EventLevel::Error], EventLevel::as_str)
+        parse_choice("level", &level, &[EventLevel::Info, EventLevel::Error], EventLevel::as_str)
     });
-    let severity = severity
-        .map(|severity| named("severity", &severity, &SeverityRank::ALL, SeverityRank::as_str));
+    let severity = severity.map(|severity| {
+        parse_choice("severity", &severity, &SeverityRank::ALL, SeverityRank::as_str)
+    });
     Ok(model::Selector {
         id,
         is_global: all_accounts,
@@ -141,7 +148,7 @@ fn selector(body: Selector) -> Result<model::Selector, AppError> {
     })
 }
 
-fn shown_selector(selector: &model::Selector) -> Selector {
+fn to_api_selector(selector: &model::Selector) -> Selector {
     let condition = &selector.condition;
     Selector {
         id: selector.id.clone(),
@@ -157,7 +164,7 @@ fn shown_selector(selector: &model::Selector) -> Selector {
     }
 }
 
-fn target(view: &EndpointView) -> Target {
+fn to_api_target(view: &EndpointView) -> Target {
     let EndpointView { endpoint, state } = view;
     let last = state.as_ref().and_then(|state| state.last.as_ref());
     let preset = match &endpoint.target {
@@ -171,23 +178,23 @@ fn target(view: &EndpointView) -> Target {
     Target {
         id: endpoint.id.clone(),
         kind: endpoint.target.kind().as_str().to_owned(),
-        configuration: configuration(endpoint),
+        configuration: to_configuration(endpoint),
         preset,
         signing_secret: None,
         enabled: endpoint.is_enabled,
-        selectors: endpoint.selectors.iter().map(shown_selector).collect(),
-        pace: shown_pace(&endpoint.pace),
+        selectors: endpoint.selectors.iter().map(to_api_selector).collect(),
+        pace: to_api_pace(&endpoint.pace),
         title_template: endpoint.title_template.clone(),
         body_template: endpoint.body_template.clone(),
         console_url: endpoint.console_url.clone(),
-        status: status(state.as_ref()),
+        status: target_status(state.as_ref()),
         last_answer: last.map(|last| last.text.clone()),
         answered_at: last.map(|last| last.at),
         waiting: state.as_ref().map_or(0, |state| state.unsent_count),
     }
 }
 
-fn input(body: TargetRequest) -> Result<EndpointInput, AppError> {
+fn parse_input(body: TargetRequest) -> Result<EndpointInput, AppError> {
     // The handlers read `id` and `kind`, because each operation treats them differently.
     let TargetRequest {
         id: _,
@@ -197,20 +204,20 @@ fn input(body: TargetRequest) -> Result<EndpointInput, AppError> {
         signing_secret,
         enabled,
         selectors,
-        pace: given_pace,
+        pace,
         title_template,
         body_template,
         console_url,
     } = body;
-    let mut fields = fields(configuration);
+    let mut fields = to_fields(configuration);
     fields.preset = preset;
     fields.signing_secret = signing_secret.map(Secret::into_text);
-    let selectors = selectors.map(|all| all.into_iter().map(selector).collect());
+    let selectors = selectors.map(|selectors| selectors.into_iter().map(parse_selector).collect());
     Ok(EndpointInput {
         fields,
         is_enabled: enabled,
         selectors: selectors.transpose()?,
-        pace: given_pace.as_ref().map(pace).transpose()?,
+        pace: pace.as_ref().map(parse_pace).transpose()?,
         title_template,
         body_template,
         console_url,
@@ -222,8 +229,8 @@ async fn list_notification_targets(
     caller: &Identity,
     _: ListNotificationTargets,
 ) -> Result<TargetList, AppError> {
-    let found = notifications::list_endpoints(cx, caller, None).await?;
-    Ok(TargetList { endpoints: found.iter().map(target).collect() })
+    let views = list_endpoints(cx, caller, None).await?;
+    Ok(TargetList { endpoints: views.iter().map(to_api_target).collect() })
 }
 
 async fn add_notification_target(
@@ -232,16 +239,16 @@ async fn add_notification_target(
     AddNotificationTarget { body }: AddNotificationTarget,
 ) -> Result<Target, AppError> {
     let caller = &request.take_caller()?;
-    let kind = kind(body.kind.as_deref().unwrap_or_default())?;
-    let mut input = input(body)?;
-    input.console_url = input.console_url.or_else(|| console_url(&request));
+    let kind = parse_kind(body.kind.as_deref().unwrap_or_default())?;
+    let mut input = parse_input(body)?;
+    input.console_url = input.console_url.or_else(|| request_origin(&request));
     if input.selectors.is_none() {
-        input.selectors = Some(notifications::default_selectors()?);
+        input.selectors = Some(default_selectors()?);
     }
-    let (endpoint, secret) = notifications::add_endpoint(cx, caller, kind, &input, true).await?;
-    let mut shown = target(&EndpointView { endpoint, state: None });
-    shown.signing_secret = secret.map(Secret::new);
-    Ok(shown)
+    let (endpoint, secret) = add_endpoint(cx, caller, kind, &input, true).await?;
+    let mut target = to_api_target(&EndpointView { endpoint, state: None });
+    target.signing_secret = secret.map(Secret::new);
+    Ok(target)
 }
 
 async fn get_notification_target(
@@ -249,7 +256,7 @@ async fn get_notification_target(
     caller: &Identity,
     GetNotificationTarget { id }: GetNotificationTarget,
 ) -> Result<Target, AppError> {
-    Ok(target(&notifications::get_endpoint(cx, caller, None, &id)?))
+    Ok(to_api_target(&get_endpoint(cx, caller, None, &id)?))
 }
 
 async fn update_notification_target(
@@ -257,10 +264,10 @@ async fn update_notification_target(
     caller: &Identity,
     UpdateNotificationTarget { id, body }: UpdateNotificationTarget,
 ) -> Result<Target, AppError> {
-    let kind = body.kind.as_deref().map(kind).transpose()?;
-    let input = input(body)?;
-    let endpoint = notifications::update_endpoint(cx, caller, (kind, &id), &input).await?;
-    Ok(target(&EndpointView { endpoint, state: None }))
+    let kind = body.kind.as_deref().map(parse_kind).transpose()?;
+    let input = parse_input(body)?;
+    let endpoint = update_endpoint(cx, caller, kind, &id, &input).await?;
+    Ok(to_api_target(&EndpointView { endpoint, state: None }))
 }
 
 async fn delete_notification_target(
@@ -268,8 +275,7 @@ async fn delete_notification_target(
     caller: &Identity,
     DeleteNotificationTarget { id }: DeleteNotificationTarget,
 ) -> Result<(), AppError> {
-    notifications::delete_endpoint(cx, caller, None, &id).await?;
-    Ok(())
+    delete_endpoint(cx, caller, None, &id).await
 }
 
 async fn test_notification_target(
@@ -277,16 +283,19 @@ async fn test_notification_target(
     caller: &Identity,
     TestNotificationTarget { id }: TestNotificationTarget,
 ) -> Result<NotificationTestResult, AppError> {
-    let (named, input) = ((None, Some(id.as_str())), EndpointInput::default());
-    Ok(tested(notifications::test_endpoint(cx, caller, named, &input).await?))
+    test_endpoint(cx, caller, None, Some(&id), &EndpointInput::default()).await
 }
 
+/// Rotates a webhook's signing secret. The previous secret also signs until the next rotation.
 async fn renew_notification_secret(
     cx: &Context,
     caller: &Identity,
     RenewNotificationSecret { id }: RenewNotificationSecret,
 ) -> Result<SigningSecret, AppError> {
-    let secret = notifications::renew_signing_secret(cx, caller, &id).await?;
+    let secret = new_secret(random_bytes()?);
+    let fields = EndpointFields { signing_secret: Some(secret.clone()), ..Default::default() };
+    let input = EndpointInput { fields, ..Default::default() };
+    update_endpoint(cx, caller, Some(EndpointKind::Webhook), &id, &input).await?;
     Ok(SigningSecret { signing_secret: Secret::new(secret) })
 }
 
@@ -296,80 +305,20 @@ async fn preview_notification(
     PreviewNotification { body }: PreviewNotification,
 ) -> Result<Preview, AppError> {
     let caller = &request.take_caller()?;
-    let kind = body.kind.as_deref().map(kind).transpose()?;
+    let kind = body.kind.as_deref().map(parse_kind).transpose()?;
     let id = body.id.clone();
-    let mut input = input(body)?;
+    let mut input = parse_input(body)?;
     if id.is_none() {
-        input.console_url = input.console_url.or_else(|| console_url(&request));
+        input.console_url = input.console_url.or_else(|| request_origin(&request));
     }
-    let (preview, message) =
-        notifications::preview_endpoint(cx, caller, kind, id.as_deref(), &input).await?;
-    let fields = serde_json::to_value(message).map_err(crate::handler::unserializable)?;
+    cx.allow(caller, Permission::CreateNotificationEndpointConfiguration)?;
+    let (endpoint, _) = build_trial_endpoint(cx, caller, kind, id.as_deref(), &input).await?;
+    let delivery = example_delivery(caller, cx.now());
+    let message = Message::of(&delivery, &endpoint.console_url);
+    let rendered = cx.system().notifications().render(&endpoint, &message).await?;
+    let preview = sender::preview(&endpoint, &message, rendered.map_err(AppError::invalid)?);
+    let fields = serde_json::to_value(message).map_err(unserializable)?;
     Ok(Preview { title: preview.title, text: preview.text, fields })
-}
-
-fn message(view: DeliveryView) -> Result<NotificationMessage, AppError> {
-    let DeliveryView { delivery, endpoint, message } = view;
-    let is_due = !delivery.state.is_final();
-    Ok(NotificationMessage {
-        id: message.id,
-        title: message.title,
-        endpoint_id: delivery.endpoint,
-        endpoint: endpoint.as_ref().map(|it: &Endpoint| it.description.clone()),
-        kind: endpoint.map(|it| it.target.kind().as_str().to_owned()),
-        state: match delivery.state {
-            DeliveryState::Open => MessageState::Open,
-            DeliveryState::Sending => MessageState::Sending,
-            DeliveryState::Waiting => MessageState::Waiting,
-            DeliveryState::Delivered => MessageState::Delivered,
-            DeliveryState::Dead => MessageState::Dead,
-            DeliveryState::Held => MessageState::Held,
-        },
-        attempts: delivery.attempt_count,
-        answer: delivery.last.as_ref().map(|last| last.answer.clone()),
-        answered_at: delivery.last.map(|last| last.at),
-        created_at: message.created_at,
-        due_at: is_due.then_some(delivery.due_at),
-        topics: serde_json::to_value(message.topics).map_err(crate::handler::unserializable)?,
-    })
-}
-
-async fn list_notifications(
-    cx: &Context,
-    caller: &Identity,
-    ListNotifications { query }: ListNotifications,
-) -> Result<MessageList, AppError> {
-    let ListMessagesQuery { state, endpoint, after, limit } = query;
-    let state = state.filter(|state| !state.is_empty());
-    let state =
-        state.map(|state| named("state", &state, &DeliveryState::ALL, DeliveryState::as_str));
-    let filter = DeliveryFilter {
-        endpoint: endpoint.filter(|endpoint| !endpoint.is_empty()),
-        state: state.transpose()?,
-        after,
-        limit,
-    };
-    let page = deliveries::list_deliveries(cx, caller, filter).await?;
-    let messages = page.deliveries.into_iter().map(message).collect::<Result<_, _>>()?;
-    Ok(MessageList { messages, next: page.next })
-}
-
-async fn get_notification(
-    cx: &Context,
-    caller: &Identity,
-    GetNotification { id }: GetNotification,
-) -> Result<NotificationMessage, AppError> {
-    message(deliveries::get_delivery(cx, caller, &id)?)
-}
-
-async fn send_notifications_again(
-    cx: &Context,
-    caller: &Identity,
-    SendNotificationsAgain { body }: SendNotificationsAgain,
-) -> Result<SentAgain, AppError> {
-    let SendAgainRequest { ids, endpoint } = body;
-    let count = deliveries::resend(cx, caller, &ids, endpoint).await?;
-    Ok(SentAgain { count })
 }
 
 #[cfg(test)]
@@ -377,16 +326,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_read_as_people_write_them() {
+    fn times_of_day_are_parsed_and_formatted() {
         let with = |quiet: &str, every: &str| {
             let (quiet, every) = (Some(quiet.to_owned()), Some(every.to_owned()));
-            pace(&Pace { quiet, every, at: Some("8:05".into()), ..Pace::default() })
+            parse_pace(&Pace { quiet, every, at: Some("8:05".into()), ..Pace::default() })
         };
-        let read = with("22:00-06:30", "day").unwrap();
-        assert_eq!((read.quiet, read.at_minute), (Some((1_320, 390)), 485));
-        let shown = shown_pace(&read);
+        let parsed = with("22:00-06:30", "day").unwrap();
+        assert_eq!((parsed.quiet, parsed.at_minute), (Some((1_320, 390)), 485));
+        let formatted = to_api_pace(&parsed);
         assert_eq!(
-            (shown.quiet.as_deref(), shown.at.as_deref()),
+            (formatted.quiet.as_deref(), formatted.at.as_deref()),
             (Some("22:00-06:30"), Some("08:05"))
         );
         for (quiet, every) in [("22", "day"), ("25:00-01:00", "day"), ("", "month")] {

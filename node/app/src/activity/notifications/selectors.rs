@@ -1,15 +1,12 @@
-//! Validation and defaults of the selectors of an endpoint.
+//! Validation and defaults for an endpoint's selectors.
 
 use super::new_id;
 use crate::error::AppError;
 use kedge_model::event::EventLevel;
 use kedge_model::notification::{Condition, Selector};
 
-/// Checks a selector, and gives it an id when it is new.
-///
-/// # Errors
-/// What is wrong with it.
-pub(super) fn checked(mut selector: Selector) -> Result<Selector, AppError> {
+/// Validates a selector, and assigns an ID if it has none.
+pub(super) fn validate_selector(mut selector: Selector) -> Result<Selector, AppError> {
     let is_pattern = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-_.*".contains(c);
     if selector.event.is_empty() || !selector.event.chars().all(is_pattern) {
         let text = "event.type must be an event type such as user.image.analysis.failed; * matches any \
@@ -32,8 +29,8 @@ pub(super) fn checked(mut selector: Selector) -> Result<Selector, AppError> {
     Ok(selector)
 }
 
-/// The default selectors: failures, and changes of images.
-pub(super) fn usual_selectors() -> Vec<Selector> {
+/// Returns selectors for errors, changed results, alerts and upcoming expirations.
+pub(super) fn default_selectors() -> Result<Vec<Selector>, AppError> {
     let selector = |event: &str, level| Selector {
         id: String::new(),
         is_global: false,
@@ -42,11 +39,12 @@ pub(super) fn usual_selectors() -> Vec<Selector> {
         event: event.to_owned(),
         condition: Condition::default(),
     };
-    vec![
+    let selectors = [
         selector("*", Some(EventLevel::Error)),
         selector("user.checks.tag.policy_evaluation.update", None),
         selector("user.checks.tag.vulnerabilities.update", None),
         selector("user.alert.*", None),
         selector("user.*.expiring", None),
-    ]
+    ];
+    selectors.into_iter().map(validate_selector).collect()
 }

@@ -14,29 +14,31 @@ type Owner = (String, AccountName);
 #[derive(Clone, Default)]
 pub(super) struct Streams(Arc<Mutex<Vec<Owner>>>);
 
-/// One open stream. Dropping it makes room for another.
+/// A reservation for one open stream, released on drop.
 pub(super) struct Slot {
     streams: Streams,
     owner: Owner,
 }
 
 impl Streams {
-    /// An account may open a stream while it has fewer than are still free. The first account can
-    /// therefore take half of them, the next a quarter, and so on.
+    /// Reserves a slot. An account may open a stream while it holds fewer slots than remain free.
+    /// The first account can therefore take half of the slots, the next a quarter, and so on.
     pub(super) fn open(&self, identity: &Identity) -> Result<Slot, AppError> {
         let mut owners = self.0.lock();
         let free = FOLLOWERS_MAX.saturating_sub(owners.len());
-        let of_user = owners.iter().filter(|(user, _)| *user == identity.user).count();
-        let of_account = owners.iter().filter(|(_, home)| *home == identity.home).count();
+        let user_count = owners.iter().filter(|(user, _)| *user == identity.user).count();
+        let account_count = owners.iter().filter(|(_, home)| *home == identity.home).count();
         if free == 0 {
             let text = format!("this node has reached its limit of {FOLLOWERS_MAX} event streams");
             return Err(AppError::refused(503, "overloaded", text));
         }
-        let reached = if of_user >= FOLLOWERS_PER_USER_MAX {
-            format!("user {} has reached the limit of {of_user} event streams", identity.user)
-        } else if of_account >= free {
+        let reached = if user_count >= FOLLOWERS_PER_USER_MAX {
+            format!("user {} has reached the limit of {user_count} event streams", identity.user)
+        } else if account_count >= free {
             let account = &identity.home;
-            format!("account {account} has {of_account} event streams, its full share on this node")
+            format!(
+                "account {account} has {account_count} event streams, its full share on this node"
+            )
         } else {
             let owner = (identity.user.clone(), identity.home.clone());
             owners.push(owner.clone());
