@@ -1,4 +1,5 @@
-//! Reports and applications.
+//! Results that span many images: `reports` covers an account, and `applications` covers one
+//! version of a product.
 
 mod applications;
 mod reports;
@@ -8,7 +9,7 @@ use crate::handler::Handler;
 
 #[derive(Default)]
 pub(crate) struct State {
-    report_runs: reports::Runs,
+    active_runs: reports::ActiveRuns,
 }
 
 pub(crate) fn start(cx: &Context) {

@@ -1,19 +1,15 @@
-//! Applications in the contract's shape.
+//! Anchore API handlers for applications, versions and artifacts.
 
+use super::{
+    ArtifactName, Composition, Member, find_application, find_version, list_versions,
+    load_composition, put_application, put_version, results, update_members, vulnerability_report,
+};
 use crate::Context;
-use crate::assets::content::type_word;
 use crate::assets::images::anchore::analysis_status;
 use crate::assets::sources::anchore as sources;
 use crate::error::AppError;
-use crate::findings::vulnerabilities::anchore::scores;
-use crate::findings::vulnerabilities::{cvss2_scores, cvss3_scores, is_nvd};
-use crate::handler::{Handlers, Serialized, large, unknown};
+use crate::handler::{Handlers, Serialized, convert, large, unknown};
 use crate::identity::Identity;
-use crate::reporting::applications;
-use crate::reporting::applications::results;
-use crate::reporting::applications::{
-    ApplicationView, ArtifactName, ArtifactTarget, Composition, Member, VersionFindings,
-};
 use kedge_api::anchore::applications as api;
 use kedge_api::anchore::applications::{
     AddApplication, AddApplicationVersion, AddArtifactToApplicationVersion, DeleteApplication,
@@ -21,11 +17,10 @@ use kedge_api::anchore::applications::{
     GetApplicationVersionVulnerabilities, GetApplicationVersions, GetApplications, ListArtifacts,
     Operations, RemoveArtifactFromApplicationVersion, UpdateApplication, UpdateApplicationVersion,
 };
-use kedge_api::text_or_none;
-use kedge_artifact::advisory::{FixState, Severity};
-use kedge_model::application::{Application, Association, Version};
+use kedge_model::application::{Application, Association, Change, Version};
 use kedge_model::image::Image;
-use std::collections::HashMap;
+use kedge_model::permission::Permission;
+use kedge_state::application::{self as state, ArtifactTarget};
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new()
@@ -46,7 +41,7 @@ pub(crate) fn handlers() -> Handlers<Operations> {
         .add(get_application_version_vulnerabilities)
 }
 
-pub(crate) fn version(row: Version) -> api::ApplicationVersion {
+fn version_to_api(row: Version) -> api::ApplicationVersion {
     api::ApplicationVersion {
         application_version_id: row.id,
         application_id: row.application,
@@ -56,19 +51,15 @@ pub(crate) fn version(row: Version) -> api::ApplicationVersion {
     }
 }
 
-pub(crate) fn application(row: Application, versions: Option<Vec<Version>>) -> api::Application {
+fn application_to_api(row: Application, versions: Option<Vec<Version>>) -> api::Application {
     api::Application {
         application_id: row.id,
         name: row.name,
         description: row.description,
-        application_versions: versions.map(|all| all.into_iter().map(version).collect()),
+        application_versions: versions.map(|all| all.into_iter().map(version_to_api).collect()),
         created_at: row.created_at,
         last_updated: row.last_updated,
     }
-}
-
-fn view(view: ApplicationView) -> api::Application {
-    application(view.application, view.versions)
 }
 
 async fn get_applications(
@@ -78,8 +69,14 @@ async fn get_applications(
 ) -> Result<Vec<api::Application>, AppError> {
     let api::ApplicationsQuery { include_versions } = query;
     let with_versions = include_versions.unwrap_or(false);
-    let all = applications::list_applications(cx, caller, with_versions)?;
-    Ok(all.into_iter().map(view).collect())
+    cx.allow(caller, Permission::GetApplication)?;
+    let mut applications = cx.handle().read(|view| state::list(view, &caller.account))?;
+    applications.sort_by(|a, b| a.name.cmp(&b.name));
+    let to_api = |application: Application| {
+        let versions = with_versions.then(|| list_versions(cx, &application)).transpose()?;
+        Ok(application_to_api(application, versions))
+    };
+    applications.into_iter().map(to_api).collect()
 }
 
 async fn add_application(
@@ -89,12 +86,12 @@ async fn add_application(
 ) -> Result<api::Application, AppError> {
     let api::ApplicationRequest { name, description } = body;
     let name = name.ok_or_else(|| {
-        // The contract's words for a missing property.
+        // The API contract fixes this text.
         AppError::Malformed("'name' is a required property".to_owned())
     })?;
     let description = description.unwrap_or_default();
-    let made = applications::create_application(cx, caller, name, description).await?;
-    Ok(application(made, None))
+    let change = Change::Create { account: caller.account.clone(), name, description };
+    Ok(application_to_api(put_application(cx, caller, change).await?, None))
 }
 
 async fn get_application(
@@ -104,7 +101,9 @@ async fn get_application(
 ) -> Result<api::Application, AppError> {
     let api::ApplicationsQuery { include_versions } = query;
     let with_versions = include_versions.unwrap_or(false);
-    Ok(view(applications::get_application(cx, caller, &id, with_versions)?))
+    let application = find_application(cx, caller, &id)?;
+    let versions = with_versions.then(|| list_versions(cx, &application)).transpose()?;
+    Ok(application_to_api(application, versions))
 }
 
 async fn update_application(
@@ -113,8 +112,15 @@ async fn update_application(
     UpdateApplication { application_id: id, body }: UpdateApplication,
 ) -> Result<api::Application, AppError> {
     let api::ApplicationRequest { name, description } = body;
-    let change = (name, description);
-    Ok(application(applications::update_application(cx, caller, &id, change).await?, None))
+    cx.allow(caller, Permission::UpdateApplication)?;
+    let current = find_application(cx, caller, &id)?;
+    let change = Change::Update {
+        account: current.account,
+        id: current.id,
+        name: name.unwrap_or(current.name),
+        description: description.unwrap_or(current.description),
+    };
+    Ok(application_to_api(put_application(cx, caller, change).await?, None))
 }
 
 async fn delete_application(
@@ -122,7 +128,9 @@ async fn delete_application(
     caller: &Identity,
     DeleteApplication { application_id: id }: DeleteApplication,
 ) -> Result<(), AppError> {
-    applications::delete_application(cx, caller, &id).await?;
+    cx.allow(caller, Permission::DeleteApplication)?;
+    let Application { account, id, .. } = find_application(cx, caller, &id)?;
+    cx.change(caller.caller(), Change::Delete { account, id }).await?;
     Ok(())
 }
 
@@ -131,8 +139,8 @@ async fn get_application_versions(
     caller: &Identity,
     GetApplicationVersions { application_id: id }: GetApplicationVersions,
 ) -> Result<Vec<api::ApplicationVersion>, AppError> {
-    let found = applications::get_application(cx, caller, &id, true)?;
-    Ok(found.versions.unwrap_or_default().into_iter().map(version).collect())
+    let application = find_application(cx, caller, &id)?;
+    Ok(list_versions(cx, &application)?.into_iter().map(version_to_api).collect())
 }
 
 async fn add_application_version(
@@ -141,8 +149,9 @@ async fn add_application_version(
     AddApplicationVersion { application_id: id, body }: AddApplicationVersion,
 ) -> Result<api::ApplicationVersion, AppError> {
     let api::ApplicationVersionRequest { version_name } = body;
-    let made = applications::create_application_version(cx, caller, &id, version_name).await?;
-    Ok(version(made))
+    let Application { account, id, .. } = find_application(cx, caller, &id)?;
+    let change = Change::CreateVersion { account, application: id, name: version_name };
+    put_version(cx, caller, change).await.map(version_to_api)
 }
 
 async fn get_application_version(
@@ -153,7 +162,8 @@ async fn get_application_version(
         application_version_id: name,
     }: GetApplicationVersion,
 ) -> Result<api::ApplicationVersion, AppError> {
-    Ok(version(applications::get_application_version(cx, caller, (&id, &name))?.1))
+    let (_, version) = find_version(cx, caller, &id, &name)?;
+    Ok(version_to_api(version))
 }
 
 async fn update_application_version(
@@ -166,9 +176,9 @@ async fn update_application_version(
     }: UpdateApplicationVersion,
 ) -> Result<api::ApplicationVersion, AppError> {
     let api::ApplicationVersionRequest { version_name } = body;
-    let names = (id.as_str(), name.as_str());
-    let renamed = applications::rename_application_version(cx, caller, names, version_name).await?;
-    Ok(version(renamed))
+    let (_, Version { account, application, id, .. }) = find_version(cx, caller, &id, &name)?;
+    let change = Change::RenameVersion { account, application, id, name: version_name };
+    put_version(cx, caller, change).await.map(version_to_api)
 }
 
 async fn delete_application_version(
@@ -179,23 +189,24 @@ async fn delete_application_version(
         application_version_id: name,
     }: DeleteApplicationVersion,
 ) -> Result<(), AppError> {
-    applications::delete_application_version(cx, caller, (&id, &name)).await?;
+    let (_, Version { account, application, id, .. }) = find_version(cx, caller, &id, &name)?;
+    cx.change(caller.caller(), Change::DeleteVersion { account, application, id }).await?;
     Ok(())
 }
 
-fn association(row: &Association) -> api::ArtifactAssociationMetadata {
+fn association_to_api(row: &Association) -> api::ArtifactAssociationMetadata {
     let created_at = row.created_at;
     let (association_id, last_updated) = (row.id.clone(), created_at);
     api::ArtifactAssociationMetadata { association_id, created_at, last_updated }
 }
 
-fn image(row: &Image) -> api::ImageArtifact {
+fn image_to_api(row: &Image) -> api::ImageArtifact {
     let text = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
     api::ImageArtifact {
         account_name: row.account.0.clone(),
         image_digest: row.digest,
-        distro: row.result.as_ref().and_then(|made| text(&made.distro)),
-        distro_version: row.result.as_ref().and_then(|made| text(&made.distro_version)),
+        distro: row.result.as_ref().and_then(|result| text(&result.distro)),
+        distro_version: row.result.as_ref().and_then(|result| text(&result.distro_version)),
         analysis_status: analysis_status(row.analysis).as_str().to_owned(),
         image_status: "active".to_owned(),
         analyzed_at: row.analyzed_at,
@@ -204,22 +215,22 @@ fn image(row: &Image) -> api::ImageArtifact {
     }
 }
 
-/// Which kinds of artifacts a query asks for.
+/// The artifact types that a query selects. A query without types selects all types.
 #[derive(Clone, Copy)]
-struct Kinds {
+struct ArtifactTypes {
     images: bool,
     sources: bool,
 }
 
-const KINDS: [&str; 2] = ["source", "image"];
+const ARTIFACT_TYPES: [&str; 2] = ["source", "image"];
 
-impl Kinds {
-    fn read(query: &api::ArtifactsQuery) -> Result<Self, AppError> {
-        let api::ArtifactsQuery { artifact_types: asked } = query;
-        if asked.iter().any(|word| !KINDS.contains(&word.as_str())) {
-            return Err(unknown("artifact type", &KINDS));
+impl ArtifactTypes {
+    fn parse(query: &api::ArtifactsQuery) -> Result<Self, AppError> {
+        let api::ArtifactsQuery { artifact_types: names } = query;
+        if names.iter().any(|name| !ARTIFACT_TYPES.contains(&name.as_str())) {
+            return Err(unknown("artifact type", &ARTIFACT_TYPES));
         }
-        let has = |word: &str| asked.is_empty() || asked.iter().any(|known| known == word);
+        let has = |kind: &str| names.is_empty() || names.iter().any(|name| name == kind);
         Ok(Self { images: has("image"), sources: has("source") })
     }
 }
@@ -229,39 +240,38 @@ async fn list_artifacts(
     caller: &Identity,
     ListArtifacts { application_id: id, application_version_id: name, query }: ListArtifacts,
 ) -> Result<api::ArtifactListResponse, AppError> {
-    let kinds = Kinds::read(&query)?;
-    let composition = applications::composition(cx, caller, (&id, &name))?;
-    let mut answer = api::ArtifactListResponse::default();
+    let types = ArtifactTypes::parse(&query)?;
+    let composition = load_composition(cx, caller, &id, &name)?;
+    let mut response = api::ArtifactListResponse::default();
     for member in &composition.members {
-        let artifact_association_metadata = association(&member.association);
-        match &member.thing {
-            ArtifactTarget::Image(found) if kinds.images => {
-                let image = image(found);
+        let artifact_association_metadata = association_to_api(&member.association);
+        match &member.target {
+            ArtifactTarget::Image(image) if types.images => {
+                let image = image_to_api(image);
                 let row = api::AssociatedImageArtifact { artifact_association_metadata, image };
-                answer.associated_image_artifacts.push(row);
+                response.associated_image_artifacts.push(row);
             }
-            ArtifactTarget::Source(found) if kinds.sources => {
-                let source = sources::row(found);
+            ArtifactTarget::Source(source) if types.sources => {
+                let source = sources::row(source);
                 let row = api::AssociatedSourceArtifact { artifact_association_metadata, source };
-                answer.associated_source_artifacts.push(row);
+                response.associated_source_artifacts.push(row);
             }
             ArtifactTarget::Image(_) | ArtifactTarget::Source(_) | ArtifactTarget::Missing => {}
         }
     }
-    Ok(answer)
+    Ok(response)
 }
 
-/// What a request names.
-fn artifact(body: &api::ArtifactAssociationRequest) -> Result<ArtifactName, AppError> {
+fn parse_artifact_name(body: &api::ArtifactAssociationRequest) -> Result<ArtifactName, AppError> {
     let api::ArtifactAssociationRequest { artifact_type, artifact_keys } = body;
     let key = |name: &str| artifact_keys.get(name)?.as_str().map(str::to_owned);
-    let found = match artifact_type {
+    let name = match artifact_type {
         api::ArtifactType::Image => key("image_digest")
             .map(ArtifactName::Image)
             .or_else(|| key("tag").map(ArtifactName::Tag)),
         api::ArtifactType::Source => key("uuid").map(ArtifactName::Source),
     };
-    found.ok_or_else(|| {
+    name.ok_or_else(|| {
         let text = "'artifact_keys' must have the image_digest of an image or the uuid of a source";
         AppError::Malformed(text.to_owned())
     })
@@ -276,25 +286,25 @@ async fn add_artifact_to_application_version(
         body,
     }: AddArtifactToApplicationVersion,
 ) -> Result<api::ArtifactAssociationResponse, AppError> {
-    let wanted = artifact(&body)?;
-    let add = std::slice::from_ref(&wanted);
-    let composed = applications::compose(cx, caller, (&id, &name), (add, Vec::new())).await?;
-    let is_it = |member: &&Member| match &wanted {
+    let artifact = parse_artifact_name(&body)?;
+    let add = std::slice::from_ref(&artifact);
+    let composition = update_members(cx, caller, &id, &name, add, Vec::new()).await?;
+    let is_added = |member: &&Member| match &artifact {
         ArtifactName::Image(name) | ArtifactName::Source(name) => member.key() == *name,
-        ArtifactName::Tag(name) => member.name().ends_with(name.as_str()),
+        ArtifactName::Tag(name) => member.display_name().ends_with(name.as_str()),
     };
-    let member = composed.members.iter().find(is_it).or(composed.members.last());
+    let member = composition.members.iter().find(is_added).or(composition.members.last());
     let member = member.ok_or_else(|| {
         AppError::Malformed("no artifact was added to the application version".to_owned())
     })?;
-    let (mut source, mut found) = (None, None);
-    match &member.thing {
-        ArtifactTarget::Image(row) => found = Some(image(row)),
+    let (mut source, mut image) = (None, None);
+    match &member.target {
+        ArtifactTarget::Image(row) => image = Some(image_to_api(row)),
         ArtifactTarget::Source(row) => source = Some(sources::row(row)),
         ArtifactTarget::Missing => {}
     }
-    let artifact_association_metadata = association(&member.association);
-    Ok(api::ArtifactAssociationResponse { source, image: found, artifact_association_metadata })
+    let artifact_association_metadata = association_to_api(&member.association);
+    Ok(api::ArtifactAssociationResponse { source, image, artifact_association_metadata })
 }
 
 async fn remove_artifact_from_application_version(
@@ -306,7 +316,7 @@ async fn remove_artifact_from_application_version(
         association_id: association,
     }: RemoveArtifactFromApplicationVersion,
 ) -> Result<(), AppError> {
-    applications::compose(cx, caller, (&id, &name), (&[], vec![association])).await?;
+    update_members(cx, caller, &id, &name, &[], vec![association]).await?;
     Ok(())
 }
 
@@ -319,30 +329,31 @@ async fn get_application_version_sbom(
         query,
     }: GetApplicationVersionSbom,
 ) -> Result<Serialized<api::ApplicationVersionSbom>, AppError> {
-    let kinds = Kinds::read(&query)?;
-    let (composition, sboms) = results::application_sboms(cx, caller, (&id, &name)).await?;
+    let types = ArtifactTypes::parse(&query)?;
+    let composition = load_composition(cx, caller, &id, &name)?;
+    let sboms = results::load_sboms(cx, &composition).await?;
     let created_at = cx.system().now();
-    let answer = move || {
-        let Composition { application: row, version: of, members } = composition;
+    large(move || {
+        let Composition { application, version, members } = composition;
         let (mut source_sboms, mut image_sboms) = (Vec::new(), Vec::new());
         for (member, sbom) in members.iter().zip(&sboms) {
             let Some(sbom) = sbom else { continue };
-            let written = || crate::handler::convert(&**sbom);
-            match member.thing {
-                ArtifactTarget::Image(_) if kinds.images => image_sboms.push(written()?),
-                ArtifactTarget::Source(_) if kinds.sources => source_sboms.push(written()?),
+            let to_api = || convert(&**sbom);
+            match member.target {
+                ArtifactTarget::Image(_) if types.images => image_sboms.push(to_api()?),
+                ArtifactTarget::Source(_) if types.sources => source_sboms.push(to_api()?),
                 ArtifactTarget::Image(_) | ArtifactTarget::Source(_) | ArtifactTarget::Missing => {}
             }
         }
         Ok(api::ApplicationVersionSbom {
-            application: application(row, None),
-            application_version: version(of),
+            application: application_to_api(application, None),
+            application_version: version_to_api(version),
             created_at,
             source_sboms,
             image_sboms,
         })
-    };
-    large(answer).await
+    })
+    .await
 }
 
 async fn get_application_version_vulnerabilities(
@@ -355,118 +366,8 @@ async fn get_application_version_vulnerabilities(
     }: GetApplicationVersionVulnerabilities,
 ) -> Result<Serialized<api::ApplicationVersionVulnerabilityReport>, AppError> {
     let api::VersionVulnerabilitiesQuery { will_not_fix } = query;
-    let found = results::application_findings(cx, caller, (&id, &name)).await?;
-    let with_unfixed = will_not_fix.unwrap_or(false);
-    large(move || Ok(report(&found, with_unfixed))).await
-}
-
-fn artifacts(members: &[Member]) -> api::VersionVulnerabilityReportArtifacts {
-    let mut artifacts = api::VersionVulnerabilityReportArtifacts::default();
-    for member in members {
-        match &member.thing {
-            ArtifactTarget::Image(image) => {
-                let image_digest = image.digest;
-                artifacts.images.push(api::VersionVulnerabilityReportImage { image_digest });
-            }
-            ArtifactTarget::Source(source) => {
-                artifacts.sources.push(api::VersionVulnerabilityReportSource {
-                    uuid: source.id.clone(),
-                    host: source.name.host.clone(),
-                    repository_name: source.name.repository.clone(),
-                    revision: source.name.revision.clone(),
-                });
-            }
-            ArtifactTarget::Missing => {}
-        }
-    }
-    artifacts
-}
-
-fn cvss<'a>(all: impl Iterator<Item = &'a Severity> + Clone) -> api::VersionVulnerabilityCvss {
-    api::VersionVulnerabilityCvss {
-        cvss_v2: scores(all.clone().find_map(cvss2_scores)),
-        cvss_v3: scores(all.clone().find_map(cvss3_scores)),
-    }
-}
-
-fn report(
-    found: &VersionFindings,
-    with_unfixed: bool,
-) -> api::ApplicationVersionVulnerabilityReport {
-    let Composition { application, version, members } = &found.composition;
-    let mut places: HashMap<&str, usize> = HashMap::new();
-    let mut vulnerabilities: Vec<api::VersionVulnerability> = Vec::new();
-    for (member, part) in members.iter().zip(&found.parts) {
-        let kind =
-            if matches!(member.thing, ArtifactTarget::Source(_)) { "source" } else { "image" };
-        let key = member.key();
-        for finding in part.iter().flat_map(|part| &part.findings) {
-            let is_unfixed = finding.fix_state == FixState::WontFix;
-            if is_unfixed && !with_unfixed {
-                continue;
-            }
-            let known = &finding.vulnerability;
-            let place = *places.entry(&known.id).or_insert_with(|| {
-                vulnerabilities.push(vulnerability(known, is_unfixed));
-                vulnerabilities.len() - 1
-            });
-            let row = &mut vulnerabilities[place];
-            row.matches.push(api::VersionVulnerabilityMatch {
-                fix: text_or_none(&finding.fixes.join(", ")),
-                location: api::VersionVulnerabilityLocation {
-                    artifact: api::VersionVulnerabilityArtifact {
-                        id: key.clone(),
-                        kind: kind.to_owned(),
-                    },
-                    package: api::VersionVulnerabilityPackage {
-                        name: finding.package.clone(),
-                        kind: type_word(finding.kind).to_owned(),
-                        version: finding.version.clone(),
-                        location: text_or_none(&finding.path),
-                    },
-                },
-            });
-        }
-    }
-    api::ApplicationVersionVulnerabilityReport {
-        application: api::VersionVulnerabilityReportApplication {
-            id: application.id.clone(),
-            name: application.name.clone(),
-            version_name: version.name.clone(),
-            version_id: version.id.clone(),
-            artifacts: artifacts(members),
-        },
-        vulnerabilities,
-    }
-}
-
-fn vulnerability(
-    known: &crate::reporting::applications::Vulnerability,
-    will_not_fix: bool,
-) -> api::VersionVulnerability {
-    let severity = known.severity.title().to_owned();
-    let of_nvd = known.severities.iter().filter(|severity| is_nvd(severity));
-    let is_scored = of_nvd.clone().next().is_some();
-    let nvd =
-        known.cves.iter().take(usize::from(is_scored)).map(|cve| api::VersionVulnerabilityNvd {
-            id: cve.clone(),
-            cvss: cvss(of_nvd.clone()),
-            description: known.summary.clone(),
-            severity: severity.clone(),
-            url: format!("https://nvd.nist.gov/vuln/detail/{cve}"),
-        });
-    api::VersionVulnerability {
-        id: known.id.clone(),
-        nvd: nvd.collect(),
-        vendor_data: api::VersionVulnerabilityVendor {
-            cvss: cvss(known.severities.iter().filter(|severity| !is_nvd(severity))),
-            description: known.summary.clone(),
-            severity: severity.clone(),
-            url: known.url.clone(),
-            feed: "vulnerabilities".to_owned(),
-            group: known.scope.clone(),
-            will_not_fix,
-        },
-        matches: Vec::new(),
-    }
+    let composition = load_composition(cx, caller, &id, &name)?;
+    let findings = results::load_findings(cx, composition).await?;
+    let include_wont_fix = will_not_fix.unwrap_or(false);
+    large(move || Ok(vulnerability_report::build(&findings, include_wont_fix))).await
 }

@@ -1,25 +1,29 @@
-//! A version of an application as a whole.
+//! kedge API handlers for the members of an application version and their combined results.
 
-use crate::Context;
+use super::results::{self, MemberVerdict, MergedFinding, VersionFindings};
+use super::{ArtifactName, Composition, Member, load_composition, update_members};
 use crate::assets::images::anchore::analysis_status;
 use crate::error::AppError;
+use crate::findings::checks;
 use crate::handler::{Handlers, Response, Serialized, large};
 use crate::identity::Identity;
-use crate::reporting::applications;
-use crate::reporting::applications::results;
-use crate::reporting::applications::{
-    ArtifactName, ArtifactTarget, Composition, JoinedFinding, Member, MemberVerdict,
-    VersionFindings, VersionVerdict,
-};
+use crate::limits::MEMBERS_AT_A_TIME;
+use crate::{Context, blocking};
+use futures::stream::{StreamExt as _, TryStreamExt as _};
 use http::header::CONTENT_DISPOSITION;
+use kedge_actors::checks::export::openvex_of_all;
 use kedge_api::kedge::applications as api;
 use kedge_api::kedge::applications::{
     ComposeVersion, GetVersionComposition, GetVersionFindings, GetVersionPackages, GetVersionSbom,
     GetVersionVerdict, GetVersionVex, Operations,
 };
 use kedge_api::kedge::findings::convert::not_checked;
+use kedge_artifact::purl;
 use kedge_model::application::Artifact;
 use kedge_model::evaluation::Action;
+use kedge_model::permission::Permission;
+use kedge_sbom::{DocumentInfo, Format, write};
+use kedge_state::application::ArtifactTarget;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new()
@@ -32,13 +36,13 @@ pub(crate) fn handlers() -> Handlers<Operations> {
         .add(get_version_composition)
 }
 
-fn member(member: &Member) -> api::VersionMember {
+fn member_to_api(member: &Member) -> api::VersionMember {
     let kind = match member.association.artifact {
         Artifact::Image(_) => "image",
         Artifact::Tag { .. } => "tag",
         Artifact::Source(_) => "source",
     };
-    let state = match &member.thing {
+    let state = match &member.target {
         ArtifactTarget::Image(image) => analysis_status(image.analysis).as_str(),
         ArtifactTarget::Source(_) => "analyzed",
         ArtifactTarget::Missing => "missing",
@@ -46,19 +50,19 @@ fn member(member: &Member) -> api::VersionMember {
     api::VersionMember {
         association_id: member.association.id.clone(),
         kind: kind.to_owned(),
-        name: member.name(),
+        name: member.display_name(),
         id: member.key(),
         state: state.to_owned(),
     }
 }
 
-fn composition(composed: &Composition) -> api::VersionComposition {
+fn composition_to_api(composition: &Composition) -> api::VersionComposition {
     api::VersionComposition {
-        application: composed.application.name.clone(),
-        application_id: composed.application.id.clone(),
-        version: composed.version.name.clone(),
-        version_id: composed.version.id.clone(),
-        members: composed.members.iter().map(member).collect(),
+        application: composition.application.name.clone(),
+        application_id: composition.application.id.clone(),
+        version: composition.version.name.clone(),
+        version_id: composition.version.id.clone(),
+        members: composition.members.iter().map(member_to_api).collect(),
     }
 }
 
@@ -67,7 +71,7 @@ async fn get_version_composition(
     caller: &Identity,
     GetVersionComposition { application, version }: GetVersionComposition,
 ) -> Result<api::VersionComposition, AppError> {
-    Ok(composition(&applications::composition(cx, caller, (&application, &version))?))
+    Ok(composition_to_api(&load_composition(cx, caller, &application, &version)?))
 }
 
 async fn compose_version(
@@ -77,49 +81,48 @@ async fn compose_version(
 ) -> Result<api::VersionComposition, AppError> {
     let api::CompositionRequest { images, tags, sources, remove } = body;
     let images = images.into_iter().map(ArtifactName::Image);
-    let others = tags.into_iter().map(ArtifactName::Tag);
+    let tags = tags.into_iter().map(ArtifactName::Tag);
     let sources = sources.into_iter().map(ArtifactName::Source);
-    let add: Vec<ArtifactName> = images.chain(others).chain(sources).collect();
+    let add: Vec<ArtifactName> = images.chain(tags).chain(sources).collect();
     if add.is_empty() && remove.is_empty() {
         return Err(AppError::Malformed(
             "specify at least one artifact to add or remove".to_owned(),
         ));
     }
-    let names = (application.as_str(), version.as_str());
-    Ok(composition(&applications::compose(cx, caller, names, (&add, remove)).await?))
+    let composition = update_members(cx, caller, &application, &version, &add, remove).await?;
+    Ok(composition_to_api(&composition))
 }
 
-/// A place in a list of members.
-fn place(index: usize) -> u32 {
+fn index_to_api(index: usize) -> u32 {
     u32::try_from(index).unwrap_or(u32::MAX)
 }
 
-fn finding(joined: &JoinedFinding<'_>) -> api::VersionFinding {
-    let found = joined.found;
+fn finding_to_api(MergedFinding { finding, members }: &MergedFinding<'_>) -> api::VersionFinding {
     api::VersionFinding {
-        vulnerability: found.vulnerability.id.clone(),
-        severity: found.vulnerability.severity.as_str().to_owned(),
-        package: found.package.clone(),
-        package_version: found.version.clone(),
-        package_type: found.kind.as_str().to_owned(),
-        fixes: found.fixes.clone(),
-        exploited: found.vulnerability.is_exploited,
-        risk: found.risk,
-        summary: found.vulnerability.summary.clone(),
-        members: joined.members.iter().copied().map(place).collect(),
+        vulnerability: finding.vulnerability.id.clone(),
+        severity: finding.vulnerability.severity.as_str().to_owned(),
+        package: finding.package.clone(),
+        package_version: finding.version.clone(),
+        package_type: finding.kind.as_str().to_owned(),
+        fixes: finding.fixes.clone(),
+        exploited: finding.vulnerability.is_exploited,
+        risk: finding.risk,
+        summary: finding.vulnerability.summary.clone(),
+        members: members.iter().copied().map(index_to_api).collect(),
     }
 }
 
-fn findings(found: &VersionFindings) -> api::VersionFindings {
-    let gaps = found.parts.iter().enumerate().filter_map(|(index, part)| {
-        let gaps = part.as_ref().map(|part| not_checked(&part.not_checked)).unwrap_or_default();
-        let is_gap = part.is_none() || !gaps.is_empty();
-        is_gap.then(|| api::MemberGap { member: place(index), gaps })
+fn findings_to_api(findings: &VersionFindings) -> api::VersionFindings {
+    let gaps = findings.by_member.iter().enumerate().filter_map(|(index, result)| {
+        let gaps =
+            result.as_ref().map(|result| not_checked(&result.not_checked)).unwrap_or_default();
+        let is_gap = result.is_none() || !gaps.is_empty();
+        is_gap.then(|| api::MemberGap { member: index_to_api(index), gaps })
     });
     api::VersionFindings {
-        composition: composition(&found.composition),
+        composition: composition_to_api(&findings.composition),
         not_checked: gaps.collect(),
-        findings: found.joined().iter().map(finding).collect(),
+        findings: findings.merge().iter().map(finding_to_api).collect(),
     }
 }
 
@@ -128,8 +131,9 @@ async fn get_version_findings(
     caller: &Identity,
     GetVersionFindings { application, version }: GetVersionFindings,
 ) -> Result<Serialized<api::VersionFindings>, AppError> {
-    let found = results::application_findings(cx, caller, (&application, &version)).await?;
-    large(move || Ok(findings(&found))).await
+    let composition = load_composition(cx, caller, &application, &version)?;
+    let findings = results::load_findings(cx, composition).await?;
+    large(move || Ok(findings_to_api(&findings))).await
 }
 
 async fn get_version_packages(
@@ -137,9 +141,9 @@ async fn get_version_packages(
     caller: &Identity,
     GetVersionPackages { application, version }: GetVersionPackages,
 ) -> Result<Serialized<api::VersionPackages>, AppError> {
-    let names = (application.as_str(), version.as_str());
-    let (composed, mut merged) = results::application_packages(cx, caller, names).await?;
-    let answer = move || {
+    let composition = load_composition(cx, caller, &application, &version)?;
+    let mut merged = results::merge_sboms(cx, &composition).await?;
+    large(move || {
         let provenance = &mut merged.provenance;
         let packages = merged.sbom.packages.into_iter().map(|package| api::VersionPackage {
             members: provenance.remove(&package.id).unwrap_or_default(),
@@ -151,29 +155,10 @@ async fn get_version_packages(
         });
         Ok(api::VersionPackages {
             packages: packages.collect(),
-            composition: composition(&composed),
+            composition: composition_to_api(&composition),
         })
-    };
-    large(answer).await
-}
-
-fn verdict(judged: &VersionVerdict) -> api::VersionVerdict {
-    let word = |action: Action| action.as_str().to_owned();
-    let row = |(index, member): (usize, &MemberVerdict)| {
-        let (action, at) = (member.action.map(word), member.at);
-        let not_checked = not_checked(&member.not_checked);
-        api::MemberVerdict { member: place(index), action, at, not_checked }
-    };
-    let is_whole = |it: &MemberVerdict| it.action.is_some() && it.not_checked.is_empty();
-    let is_judged = judged.members.iter().all(is_whole);
-    let action = judged.action();
-    api::VersionVerdict {
-        composition: composition(&judged.composition),
-        policy_id: judged.policy_id.clone(),
-        passed: is_judged && action.is_some_and(|action| action != Action::Stop),
-        action: action.map(word),
-        verdicts: judged.members.iter().enumerate().map(row).collect(),
-    }
+    })
+    .await
 }
 
 async fn get_version_verdict(
@@ -182,9 +167,33 @@ async fn get_version_verdict(
     GetVersionVerdict { application, version, query }: GetVersionVerdict,
 ) -> Result<api::VersionVerdict, AppError> {
     let api::VersionVerdictQuery { policy_id } = query;
-    let names = (application.as_str(), version.as_str());
-    let judged = results::check_application(cx, caller, names, policy_id.as_deref()).await?;
-    Ok(verdict(&judged))
+    cx.allow(caller, Permission::GetImageEvaluation)?;
+    let composition = load_composition(cx, caller, &application, &version)?;
+    let policy_id = checks::policy_to_use(cx, caller, policy_id.as_deref()).await?;
+    let mut evaluations = Vec::new();
+    for member in &composition.members {
+        evaluations.push(results::evaluate_member(cx, member, &policy_id));
+    }
+    let evaluations = futures::stream::iter(evaluations).buffered(MEMBERS_AT_A_TIME);
+    let verdicts: Vec<MemberVerdict> = evaluations.try_collect().await?;
+
+    let action_name = |action: Action| action.as_str().to_owned();
+    let verdict_to_api = |(index, verdict): (usize, &MemberVerdict)| api::MemberVerdict {
+        member: index_to_api(index),
+        action: verdict.action.map(action_name),
+        at: verdict.at,
+        not_checked: not_checked(&verdict.not_checked),
+    };
+    let is_complete =
+        verdicts.iter().all(|verdict| verdict.action.is_some() && verdict.not_checked.is_empty());
+    let worst = verdicts.iter().filter_map(|verdict| verdict.action).max();
+    Ok(api::VersionVerdict {
+        composition: composition_to_api(&composition),
+        policy_id,
+        passed: is_complete && worst.is_some_and(|action| action != Action::Stop),
+        action: worst.map(action_name),
+        verdicts: verdicts.iter().enumerate().map(verdict_to_api).collect(),
+    })
 }
 
 async fn get_version_sbom(
@@ -193,17 +202,47 @@ async fn get_version_sbom(
     GetVersionSbom { application, version, query }: GetVersionSbom,
 ) -> Result<Response, AppError> {
     let api::VersionSbomQuery { format } = query;
-    let names = (application.as_str(), version.as_str());
     let format = format.as_deref().unwrap_or("kedge-json");
-    let (media_type, bytes) = results::application_sbom(cx, caller, names, format).await?;
-    Ok(Response::bytes(media_type, bytes).with_header(CONTENT_DISPOSITION, "attachment"))
+    let format: Format =
+        format.parse().map_err(|error| AppError::invalid(format!("format: {error}")))?;
+    let composition = load_composition(cx, caller, &application, &version)?;
+    let merged = results::merge_sboms(cx, &composition).await?;
+    let name = format!("{}:{}", composition.application.name, composition.version.name);
+    let info = DocumentInfo { name, created: Some(composition.version.created_at), digest: None };
+    let bytes = blocking(move || write(&merged.sbom, format, &info)).await?;
+    Ok(Response::bytes(format.media_type(), bytes).with_header(CONTENT_DISPOSITION, "attachment"))
 }
 
+/// Exports the members' statements as OpenVEX. Omits members that are missing or not analyzed.
 async fn get_version_vex(
     cx: &Context,
     caller: &Identity,
     GetVersionVex { application, version }: GetVersionVex,
 ) -> Result<Response, AppError> {
-    let bytes = results::application_vex(cx, caller, (&application, &version)).await?;
+    cx.allow(caller, Permission::ListVulnAnnotations)?;
+    let composition = load_composition(cx, caller, &application, &version)?;
+    let evaluator = cx.system().evaluator();
+    let mut exports = Vec::new();
+    for (member, image) in composition.members.iter().zip(results::analyzed_images(&composition)) {
+        let Some(image) = image else { continue };
+        let source_purl = match &member.target {
+            ArtifactTarget::Source(source) => {
+                let name = &source.name;
+                Some(purl::repository(&name.host, &name.repository, &name.revision))
+            }
+            ArtifactTarget::Image(_) | ArtifactTarget::Missing => None,
+        };
+        exports.push(async move {
+            let mut export = evaluator.vex_of(&image).await?;
+            if let Some(source_purl) = source_purl {
+                export.products = vec![source_purl];
+            }
+            Ok::<_, AppError>(export)
+        });
+    }
+    let exports = futures::stream::iter(exports).buffered(MEMBERS_AT_A_TIME);
+    let exports: Vec<_> = exports.try_collect().await?;
+    let author = caller.account.0.clone();
+    let bytes = blocking(move || openvex_of_all(&author, &exports)).await?;
     Ok(Response::bytes("application/json", bytes).with_header(CONTENT_DISPOSITION, "attachment"))
 }

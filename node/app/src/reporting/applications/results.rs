@@ -1,257 +1,133 @@
-//! Findings, packages and verdicts of a version as a whole: always of what it is made of now.
+//! The findings, SBOMs and verdicts of a version's current members.
 
-use super::{ArtifactTarget, Composition, Member};
-use crate::Context;
+use super::{Composition, Member};
 use crate::error::AppError;
 use crate::findings::checks;
-use crate::identity::Identity;
 use crate::limits::MEMBERS_AT_A_TIME;
-use crate::reporting::applications;
+use crate::{Context, blocking};
 use futures::stream::{StreamExt as _, TryStreamExt as _};
-use kedge_actors::checks::export::openvex_of_all;
 use kedge_actors::checks::joined::{ImageFindings, PackageFinding};
 use kedge_artifact::not_checked::NotChecked;
-use kedge_artifact::purl;
 use kedge_artifact::sbom::Sbom;
 use kedge_artifact::time::Timestamp;
 use kedge_model::application::Artifact;
 use kedge_model::evaluation::Action;
 use kedge_model::image::Image;
-use kedge_model::permission::Permission;
-use kedge_sbom::merge::merge;
-use kedge_sbom::{Document, DocumentInfo, Format, write};
+use kedge_sbom::merge::{MergedSbom, merge};
+use kedge_sbom::{Document, DocumentInfo, Format};
+use kedge_state::application::ArtifactTarget;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// What is found in a version.
-pub(crate) struct VersionFindings {
-    /// The version and what it is made of.
+pub(super) struct VersionFindings {
     pub composition: Composition,
-    /// What is said of each member; `None` for one that is missing or not analysed.
-    pub parts: Vec<Option<Arc<ImageFindings>>>,
+    /// One entry per member. `None` if the member is missing or not analyzed.
+    pub by_member: Vec<Option<Arc<ImageFindings>>>,
 }
 
-/// A vulnerability in a package, and where it is.
-pub(crate) struct JoinedFinding<'a> {
-    /// The finding in the first member that has it.
-    pub found: &'a PackageFinding,
-    /// All members that have it, by their places.
+/// A finding that one or more members share.
+pub(super) struct MergedFinding<'a> {
+    /// The finding in the first affected member.
+    pub finding: &'a PackageFinding,
+    /// The indexes of all affected members.
     pub members: Vec<usize>,
 }
 
 impl VersionFindings {
-    /// Each vulnerability in each package once, those first that deserve it most.
-    pub(crate) fn joined(&self) -> Vec<JoinedFinding<'_>> {
-        let mut places: HashMap<_, usize> = HashMap::new();
-        let mut all: Vec<JoinedFinding<'_>> = Vec::new();
-        for (member, part) in self.parts.iter().enumerate() {
-            for found in part.iter().flat_map(|part| &part.findings) {
-                let vulnerability = &found.vulnerability;
-                let key = (&vulnerability.id, found.kind, &found.package, &found.version);
-                let place = *places.entry(key).or_insert_with(|| {
-                    all.push(JoinedFinding { found, members: Vec::new() });
-                    all.len() - 1
+    /// Returns one finding per vulnerability and package version, in descending order of risk, then
+    /// severity, then number of affected members.
+    pub(super) fn merge(&self) -> Vec<MergedFinding<'_>> {
+        let mut indexes: HashMap<_, usize> = HashMap::new();
+        let mut merged: Vec<MergedFinding<'_>> = Vec::new();
+        for (member, result) in self.by_member.iter().enumerate() {
+            for finding in result.iter().flat_map(|result| &result.findings) {
+                let vulnerability = &finding.vulnerability;
+                let key = (&vulnerability.id, finding.kind, &finding.package, &finding.version);
+                let index = *indexes.entry(key).or_insert_with(|| {
+                    merged.push(MergedFinding { finding, members: Vec::new() });
+                    merged.len() - 1
                 });
-                if all[place].members.last() != Some(&member) {
-                    all[place].members.push(member);
+                if merged[index].members.last() != Some(&member) {
+                    merged[index].members.push(member);
                 }
             }
         }
-        all.sort_by(|a, b| {
-            let rank = |it: &JoinedFinding<'_>| (it.found.vulnerability.severity, it.members.len());
-            let by_risk = b.found.risk.total_cmp(&a.found.risk);
+        merged.sort_by(|a, b| {
+            let rank = |merged: &MergedFinding<'_>| {
+                (merged.finding.vulnerability.severity, merged.members.len())
+            };
+            let by_risk = b.finding.risk.total_cmp(&a.finding.risk);
             by_risk.then_with(|| rank(b).cmp(&rank(a)))
         });
-        all
-    }
-
-    /// Members of which nothing is known: missing, or not analysed.
-    pub(crate) fn unknown(&self) -> impl Iterator<Item = &Member> {
-        let all = self.composition.members.iter().zip(&self.parts);
-        all.filter(|(_, part)| part.is_none()).map(|(member, _)| member)
+        merged
     }
 }
 
-/// The verdict on one member.
-pub(crate) struct MemberVerdict {
-    /// The verdict; `None` when it is missing or not analysed.
+pub(super) struct MemberVerdict {
+    /// `None` if the member is missing or not analyzed.
     pub action: Option<Action>,
-    /// When it was reached.
     pub at: Option<Timestamp>,
-    /// What was not looked at or could not be judged: a gate does not pass while there is any.
+    /// The gaps in the evaluation. A CI gate does not pass with a gap.
     pub not_checked: Vec<NotChecked>,
 }
 
-/// The verdict on a version: the worst of those on what it is made of.
-pub(crate) struct VersionVerdict {
-    /// The version and what it is made of.
-    pub composition: Composition,
-    /// Id of the policy.
-    pub policy_id: String,
-    /// The verdict on each member.
-    pub members: Vec<MemberVerdict>,
-}
-
-impl VersionVerdict {
-    /// The worst verdict; `None` for a version without members.
-    pub(crate) fn action(&self) -> Option<Action> {
-        self.members.iter().filter_map(|member| member.action).max()
-    }
-}
-
-/// The vulnerabilities of a version.
-///
-/// # Errors
-/// 403, 404.
-pub(crate) async fn application_findings(
+pub(super) async fn load_findings(
     cx: &Context,
-    caller: &Identity,
-    names: (&str, &str),
+    composition: Composition,
 ) -> Result<VersionFindings, AppError> {
-    let composition = applications::composition(cx, caller, names)?;
-    let images: Vec<Option<Image>> = analysed(&composition);
-    let wanted = images.iter().flatten().cloned().collect();
-    let joined = cx.system().joiner().of(&composition.version.id, wanted).await?;
-    let mut found = joined.iter();
-    let parts =
-        images.iter().map(|image| image.as_ref().and_then(|_| found.next()).map(Arc::clone));
-    let parts = parts.collect();
-    Ok(VersionFindings { composition, parts })
+    let images = analyzed_images(&composition);
+    let analyzed = images.iter().flatten().cloned().collect();
+    let joined = cx.system().joiner().of(&composition.version.id, analyzed).await?;
+    let mut joined = joined.iter();
+    let by_member =
+        images.iter().map(|image| image.as_ref().and_then(|_| joined.next()).map(Arc::clone));
+    Ok(VersionFindings { composition, by_member: by_member.collect() })
 }
 
-/// The SBOMs of a version, one for each member that has one.
-///
-/// # Errors
-/// 403, 404.
-pub(crate) async fn application_sboms(
+/// Returns each member's SBOM, or `None` for a member that is missing or not analyzed.
+pub(super) async fn load_sboms(
     cx: &Context,
-    caller: &Identity,
-    names: (&str, &str),
-) -> Result<(Composition, Vec<Option<Arc<Sbom>>>), AppError> {
-    let composition = applications::composition(cx, caller, names)?;
+    composition: &Composition,
+) -> Result<Vec<Option<Arc<Sbom>>>, AppError> {
     let results = cx.system().results();
-    let mut read = Vec::new();
-    for image in analysed(&composition) {
-        read.push(async move {
+    let mut reads = Vec::new();
+    for image in analyzed_images(composition) {
+        reads.push(async move {
             match image {
                 Some(image) => results.sbom(&image).await.map(Some),
                 None => Ok(None),
             }
         });
     }
-    let read = futures::stream::iter(read).buffered(MEMBERS_AT_A_TIME);
-    let sboms = read.try_collect().await?;
-    Ok((composition, sboms))
+    Ok(futures::stream::iter(reads).buffered(MEMBERS_AT_A_TIME).try_collect().await?)
 }
 
-/// All packages of a version as one SBOM: each once, with the members that have it.
-///
-/// # Errors
-/// 400 when there are more than an SBOM may have, 403, 404.
-pub(crate) async fn application_packages(
+/// Merges the members' SBOMs, and records the members that contain each package.
+/// Fails with status 400 if together they exceed the package limit of a single SBOM.
+pub(super) async fn merge_sboms(
     cx: &Context,
-    caller: &Identity,
-    names: (&str, &str),
-) -> Result<(Composition, kedge_sbom::merge::MergedSbom), AppError> {
-    let (composition, sboms) = application_sboms(cx, caller, names).await?;
-    let names: Vec<String> = composition.members.iter().map(Member::name).collect();
-    let merged = crate::blocking(move || {
+    composition: &Composition,
+) -> Result<MergedSbom, AppError> {
+    let sboms = load_sboms(cx, composition).await?;
+    let names: Vec<String> = composition.members.iter().map(Member::display_name).collect();
+    let merged = blocking(move || {
         let named = names.into_iter().zip(sboms);
         let documents: Vec<Document> =
-            named.filter_map(|(name, sbom)| Some(document(name, sbom.as_deref()?))).collect();
+            named.filter_map(|(name, sbom)| Some(to_document(name, sbom.as_deref()?))).collect();
         merge(&documents)
     })
     .await?;
-    let merged = merged.map_err(|error| AppError::invalid(error.to_string()))?;
-    Ok((composition, merged))
+    merged.map_err(|error| AppError::invalid(error.to_string()))
 }
 
-/// The same as a document of a format, with its media type.
-///
-/// # Errors
-/// 400 for an unknown format and when there are more packages than an SBOM may have, 403, 404.
-pub(crate) async fn application_sbom(
-    cx: &Context,
-    caller: &Identity,
-    names: (&str, &str),
-    format: &str,
-) -> Result<(&'static str, Vec<u8>), AppError> {
-    let format: Format =
-        format.parse().map_err(|error| AppError::invalid(format!("format: {error}")))?;
-    let (composition, merged) = application_packages(cx, caller, names).await?;
-    let name = format!("{}:{}", composition.application.name, composition.version.name);
-    let info = DocumentInfo { name, created: Some(composition.version.created_at), digest: None };
-    let written = crate::blocking(move || write(&merged.sbom, format, &info)).await?;
-    Ok((format.media_type(), written))
-}
-
-/// All that is said about vulnerabilities of a version, as OpenVEX: each statement with the images and
-/// source repositories that it is about. Those that are missing or not analysed are not in it.
-///
-/// # Errors
-/// 403, 404.
-pub(crate) async fn application_vex(
-    cx: &Context,
-    caller: &Identity,
-    names: (&str, &str),
-) -> Result<Vec<u8>, AppError> {
-    cx.allow(caller, Permission::ListVulnAnnotations)?;
-    let composition = applications::composition(cx, caller, names)?;
-    let evaluator = cx.system().evaluator();
-    let mut said = Vec::new();
-    for (member, image) in composition.members.iter().zip(analysed(&composition)) {
-        let Some(image) = image else { continue };
-        let own = match &member.thing {
-            ArtifactTarget::Source(source) => {
-                let name = &source.name;
-                Some(purl::repository(&name.host, &name.repository, &name.revision))
-            }
-            ArtifactTarget::Image(_) | ArtifactTarget::Missing => None,
-        };
-        said.push(async move {
-            let mut export = evaluator.vex_of(&image).await?;
-            if let Some(own) = own {
-                export.products = vec![own];
-            }
-            Ok::<_, AppError>(export)
-        });
-    }
-    let said = futures::stream::iter(said).buffered(MEMBERS_AT_A_TIME);
-    let said: Vec<_> = said.try_collect().await?;
-    let author = caller.account.0.clone();
-    crate::blocking(move || openvex_of_all(&author, &said)).await
-}
-
-/// The verdict on a version by a policy, the active one when none is named.
-///
-/// # Errors
-/// 403, 404.
-pub(crate) async fn check_application(
-    cx: &Context,
-    caller: &Identity,
-    names: (&str, &str),
-    policy: Option<&str>,
-) -> Result<VersionVerdict, AppError> {
-    cx.allow(caller, Permission::GetImageEvaluation)?;
-    let composition = applications::composition(cx, caller, names)?;
-    let policy_id = checks::policy_to_use(cx, caller, policy).await?;
-    let id = policy_id.as_str();
-    let mut judged = Vec::new();
-    for member in &composition.members {
-        judged.push(judge_member(cx, member, id));
-    }
-    let judged = futures::stream::iter(judged).buffered(MEMBERS_AT_A_TIME);
-    let members = judged.try_collect().await?;
-    Ok(VersionVerdict { composition, policy_id, members })
-}
-
-async fn judge_member(
+/// Evaluates a member against a policy. Reuses the newest stored evaluation if it is current.
+pub(super) async fn evaluate_member(
     cx: &Context,
     member: &Member,
     policy: &str,
 ) -> Result<MemberVerdict, AppError> {
     let evaluator = cx.system().evaluator();
-    match &member.thing {
+    match &member.target {
         ArtifactTarget::Source(source) => {
             let verdict = evaluator.evaluate_source(source, Some(policy)).await?;
             let action = match verdict.detail.final_action {
@@ -265,14 +141,14 @@ async fn judge_member(
         }
         ArtifactTarget::Image(image) if image.result.is_some() => {
             let tag = match &member.association.artifact {
-                Artifact::Tag { .. } => Some(member.name()),
+                Artifact::Tag { .. } => Some(member.display_name()),
                 Artifact::Image(_) | Artifact::Source(_) => None,
             };
-            let newest = || image.tags.first().map(|seen| seen.full_tag());
+            let newest = || image.tags.first().map(|tag| tag.full_tag());
             let tag = tag.or_else(newest).unwrap_or_default();
             let stored = checks::stored_evaluations(cx, image, &tag, policy).await?;
             let memory = checks::verdict_memory(cx);
-            let judged = match stored.first() {
+            let verdict = match stored.first() {
                 Some(newest) if evaluator.is_current(image, newest).await? => {
                     evaluator.load_verdict(newest, &memory).await?
                 }
@@ -280,8 +156,8 @@ async fn judge_member(
                     evaluator.evaluate(image, &tag, Some(policy), true, &memory).await?
                 }
             };
-            let (action, at) = (Some(judged.evaluation.action), Some(judged.evaluation.at));
-            Ok(MemberVerdict { action, at, not_checked: judged.detail.not_checked() })
+            let (action, at) = (Some(verdict.evaluation.action), Some(verdict.evaluation.at));
+            Ok(MemberVerdict { action, at, not_checked: verdict.detail.not_checked() })
         }
         ArtifactTarget::Image(_) | ArtifactTarget::Missing => {
             Ok(MemberVerdict { action: None, at: None, not_checked: Vec::new() })
@@ -289,14 +165,14 @@ async fn judge_member(
     }
 }
 
-/// The members that have results, as images.
-fn analysed(composition: &Composition) -> Vec<Option<Image>> {
+/// Returns each member as an image, or `None` for a member that is missing or not analyzed.
+pub(super) fn analyzed_images(composition: &Composition) -> Vec<Option<Image>> {
     let image = |member: &Member| member.as_image().filter(|image| image.result.is_some());
     composition.members.iter().map(image).collect()
 }
 
-/// An SBOM of ours as a document that can be merged.
-fn document(name: String, sbom: &Sbom) -> Document {
+/// Wraps a stored SBOM as an input for `merge`.
+fn to_document(name: String, sbom: &Sbom) -> Document {
     Document {
         format: Format::Native,
         sbom: sbom.clone(),

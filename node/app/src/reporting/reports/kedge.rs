@@ -1,21 +1,23 @@
-//! Reports about all images of an account.
+//! kedge API handlers for report templates, on-demand reports and saved reports.
 
+use super::{download, not_found, open_report, open_result, schedule};
 use crate::Context;
 use crate::error::AppError;
 use crate::handler::{Handlers, Response};
 use crate::identity::Identity;
-use crate::reporting::reports;
-use crate::reporting::reports::{Download, Format, NewReport, Saved, TEMPLATES, Template};
-use http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, X_CONTENT_TYPE_OPTIONS};
+use kedge_actors::reports::{self, Format, TEMPLATES, Template};
 use kedge_api::kedge::reports as api;
 use kedge_api::kedge::reports::{
     DeleteReport, GetReportResult, KeepReport, ListReportTemplates, ListReports, Operations,
     PutReport, RunReport, RunReportQuery, RunSavedReport,
 };
-use kedge_model::report::{Definition, Outcome, Report, Run};
+use kedge_model::permission::Permission;
+use kedge_model::report::{Answer, Change, Definition, Outcome, Report, Run};
+use kedge_state::report as state;
+use kedge_state::row::StateError;
 
-/// How long results are kept when the request does not say.
-const KEEP_DAYS: u32 = 30;
+/// The default retention of stored results.
+const DEFAULT_KEEP_DAYS: u32 = 30;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new()
@@ -29,7 +31,7 @@ pub(crate) fn handlers() -> Handlers<Operations> {
         .add(get_report_result)
 }
 
-fn format(name: Option<String>) -> Result<Format, AppError> {
+fn parse_format(name: Option<String>) -> Result<Format, AppError> {
     let Some(name) = name else { return Ok(Format::default()) };
     Format::named(&name).ok_or_else(|| {
         let known = Format::ALL.map(Format::as_str).join(", ");
@@ -37,33 +39,30 @@ fn format(name: Option<String>) -> Result<Format, AppError> {
     })
 }
 
-/// Sends a report as it is made. An error in the middle breaks the connection off, so that nobody takes a part
-/// for the whole.
-fn send(download: Download) -> Response {
-    let (media, name) = (download.format.media_type(), download.file_name.clone());
-    let pieces = futures::stream::unfold(Some(download), |download| async move {
-        let mut download = download?;
-        match download.next().await? {
-            Ok(piece) => Some((Ok(bytes::Bytes::from(piece)), Some(download))),
-            Err(error) => Some((Err(std::io::Error::other(error)), None)),
-        }
-    });
-    Response::stream(media, pieces)
-        .with_header(CONTENT_DISPOSITION, format!("attachment; filename=\"{name}\""))
-        .with_header(CACHE_CONTROL, "no-store")
-        .with_header(X_CONTENT_TYPE_OPTIONS, "nosniff")
+/// Generates a report and streams it without storing the result.
+async fn stream_report(
+    cx: &Context,
+    caller: &Identity,
+    definition: Definition,
+    format: Format,
+    limit: Option<u64>,
+) -> Result<Response, AppError> {
+    cx.allow(caller, Permission::ViewReports)?;
+    let include_runtime_data = cx.allow(caller, Permission::ListRuntimeInventories).is_ok();
+    let table = open_report(cx, &caller.account, definition, include_runtime_data, limit).await?;
+    download::stream(table, format).await
 }
 
-fn template(template: &Template) -> api::ReportTemplate {
-    let texts = |names: &[&str]| names.iter().map(|&name| name.to_owned()).collect();
+fn template_to_api(template: &Template) -> api::ReportTemplate {
+    let to_strings = |names: &[&str]| names.iter().map(|&name| name.to_owned()).collect();
     let preset = template.preset.iter();
     api::ReportTemplate {
         name: template.name.to_owned(),
         title: template.title.to_owned(),
         description: template.about.to_owned(),
-        columns: texts(template.columns),
-        all_columns: texts(&template.all_columns()),
-        filters: texts(template.filters()),
+        columns: to_strings(template.columns),
+        all_columns: to_strings(&template.all_columns()),
+        filters: to_strings(template.filters()),
         preset: preset.map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect(),
     }
 }
@@ -73,7 +72,7 @@ async fn list_report_templates(
     _: &Identity,
     _: ListReportTemplates,
 ) -> Result<api::ReportTemplateList, AppError> {
-    let templates = TEMPLATES.iter().map(template).collect();
+    let templates = TEMPLATES.iter().map(template_to_api).collect();
     let formats = Format::ALL.map(|format| format.as_str().to_owned()).to_vec();
     Ok(api::ReportTemplateList { templates, formats })
 }
@@ -101,9 +100,9 @@ async fn run_report(
         fixable,
         days,
     } = query;
-    let format = format(format_name)?;
+    let format = parse_format(format_name)?;
     let flag = |value: Option<bool>| value.map(|value| value.to_string());
-    let all = [
+    let filters = [
         ("registry", registry),
         ("repository", repository),
         ("text", text),
@@ -118,19 +117,19 @@ async fn run_report(
         ("fixable", flag(fixable)),
         ("days", days.map(|days| days.to_string())),
     ];
-    // Forms send what was left empty, too.
-    let chosen = all.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
-    let filters = chosen.filter(|(_, value)| !value.is_empty()).collect();
+    // HTML forms also submit empty fields.
+    let filters = filters.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
+    let filters = filters.filter(|(_, value)| !value.is_empty()).collect();
     let definition = Definition { template, filters, columns };
-    Ok(send(reports::run_report(cx, caller, definition, (format, limit)).await?))
+    stream_report(cx, caller, definition, format, limit).await
 }
 
-fn run(run: Run) -> api::ReportRun {
+fn run_to_api(run: Run) -> api::ReportRun {
     let (state, problem, row_count) = match run.outcome {
         Outcome::Running => (api::RunState::Running, None, None),
         Outcome::Done { row_count, .. } => (api::RunState::Done, None, Some(row_count)),
-        Outcome::Failed(why) => (api::RunState::Failed, Some(why), None),
-        Outcome::Skipped(why) => (api::RunState::Skipped, Some(why), None),
+        Outcome::Failed(reason) => (api::RunState::Failed, Some(reason), None),
+        Outcome::Skipped(reason) => (api::RunState::Skipped, Some(reason), None),
     };
     api::ReportRun {
         id: run.id,
@@ -144,8 +143,8 @@ fn run(run: Run) -> api::ReportRun {
     }
 }
 
-fn saved(saved: Saved) -> api::Report {
-    let Saved { report, next_at, runs } = saved;
+fn report_to_api(report: Report, runs: Vec<Run>) -> api::Report {
+    let next_at = reports::next_run(&report);
     let Report { name, definition, schedule, keep_days, changed_at, changed_by, .. } = report;
     api::Report {
         name,
@@ -157,7 +156,7 @@ fn saved(saved: Saved) -> api::Report {
         keep_days,
         changed_at,
         changed_by,
-        runs: runs.into_iter().map(run).collect(),
+        runs: runs.into_iter().map(run_to_api).collect(),
     }
 }
 
@@ -166,8 +165,20 @@ async fn list_reports(
     caller: &Identity,
     _: ListReports,
 ) -> Result<api::ReportList, AppError> {
-    let reports = reports::list_reports(cx, caller).await?;
-    Ok(api::ReportList { reports: reports.into_iter().map(saved).collect() })
+    cx.allow(caller, Permission::ViewReports)?;
+    let account = caller.account.clone();
+    let (reports, runs) = cx
+        .read_blocking(move |handle| {
+            handle.read(|view| {
+                Ok::<_, StateError>((state::list(view, &account)?, state::runs(view, &account)?))
+            })
+        })
+        .await?;
+    let reports = reports.into_iter().map(|report| {
+        let runs = runs.iter().filter(|run| run.report == report.name).cloned().collect();
+        report_to_api(report, runs)
+    });
+    Ok(api::ReportList { reports: reports.collect() })
 }
 
 async fn put_report(
@@ -175,16 +186,29 @@ async fn put_report(
     caller: &Identity,
     PutReport { body }: PutReport,
 ) -> Result<api::Report, AppError> {
+    cx.allow(caller, Permission::UpdateReports)?;
     let api::ReportRequest { name, template, filters, columns, schedule, keep_days } = body;
     let filters = filters.into_iter().filter(|(_, value)| !value.is_empty()).collect();
     let definition = Definition { template, filters, columns };
-    let new = NewReport {
-        name,
-        definition,
-        schedule: schedule.unwrap_or_default(),
-        keep_days: keep_days.unwrap_or(KEEP_DAYS),
-    };
-    Ok(saved(reports::put_report(cx, caller, new).await?))
+    reports::check(&definition)?;
+    if reports::has_runtime_data(&definition) {
+        cx.allow(caller, Permission::ListRuntimeInventories)?;
+    }
+    let schedule = reports::schedule(&schedule.unwrap_or_default())?;
+    let schedule = schedule.map_or_else(String::new, |schedule| schedule.to_string());
+    if name.contains(['/', '\\']) || name.chars().any(char::is_control) {
+        return Err(AppError::invalid("name must not contain slashes or control characters"));
+    }
+    let (account, name) = (caller.account.clone(), name.trim().to_owned());
+    if Template::named(&name).is_some() {
+        return Err(AppError::invalid("name is reserved for a report template"));
+    }
+    let keep_days = keep_days.unwrap_or(DEFAULT_KEEP_DAYS);
+    let change = Change::Put { account, name, definition, schedule, keep_days };
+    match cx.change(caller.caller(), change).await? {
+        Answer::Report(report) => Ok(report_to_api(*report, Vec::new())),
+        Answer::Run(_) | Answer::Done => Err(AppError::unexpected("a report")),
+    }
 }
 
 async fn delete_report(
@@ -192,7 +216,8 @@ async fn delete_report(
     caller: &Identity,
     DeleteReport { name }: DeleteReport,
 ) -> Result<(), AppError> {
-    reports::delete_report(cx, caller, &name).await?;
+    cx.allow(caller, Permission::UpdateReports)?;
+    cx.change(caller.caller(), Change::Delete { account: caller.account.clone(), name }).await?;
     Ok(())
 }
 
@@ -202,8 +227,11 @@ async fn run_saved_report(
     RunSavedReport { name, query }: RunSavedReport,
 ) -> Result<Response, AppError> {
     let api::SavedReportQuery { format: format_name } = query;
-    let how = (format(format_name)?, None);
-    Ok(send(reports::run_saved_report(cx, caller, &name, how).await?))
+    let format = parse_format(format_name)?;
+    cx.allow(caller, Permission::ViewReports)?;
+    let report = cx.handle().read(|view| state::get(view, &caller.account, &name))?;
+    let report = report.ok_or_else(not_found)?;
+    stream_report(cx, caller, report.definition, format, None).await
 }
 
 async fn keep_report(
@@ -211,7 +239,9 @@ async fn keep_report(
     caller: &Identity,
     KeepReport { name }: KeepReport,
 ) -> Result<api::ReportRun, AppError> {
-    Ok(run(reports::keep_report(cx, caller, &name).await?))
+    cx.allow(caller, Permission::UpdateReports)?;
+    let begin = Change::Begin { account: caller.account.clone(), name, is_scheduled: false };
+    schedule::begin_run(cx, caller.caller(), begin).await.map(run_to_api)
 }
 
 async fn get_report_result(
@@ -220,6 +250,10 @@ async fn get_report_result(
     GetReportResult { name, id, query }: GetReportResult,
 ) -> Result<Response, AppError> {
     let api::SavedReportQuery { format: format_name } = query;
-    let format = format(format_name)?;
-    Ok(send(reports::report_result(cx, caller, &name, &id, format).await?))
+    let format = parse_format(format_name)?;
+    cx.allow(caller, Permission::ViewReports)?;
+    let run = cx.handle().read(|view| state::run(view, &caller.account, &id))?;
+    let run = run.filter(|run| run.report == name).ok_or_else(not_found)?;
+    let table = open_result(cx, caller, &run).await?;
+    download::stream(table, format).await
 }
