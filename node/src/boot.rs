@@ -248,7 +248,7 @@ async fn wait_for_leadership_or_state(handle: &Handle, starting: &Starting) -> R
         }
         return Ok(handle.wait_founded().await?);
     }
-    let has_state = || bootstrap::is_initialised(handle).unwrap_or(false);
+    let has_state = || bootstrap::is_cluster_initialized(handle).unwrap_or(false);
     if has_state() {
         return Ok(());
     }
@@ -342,7 +342,7 @@ async fn finish_start(
 
 fn open_vault(handle: &Handle) -> Result<Vault> {
     let path = handle.data_dir().keys().join("node.key");
-    let key = if handle.peer_address().is_some() || bootstrap::is_initialised(handle)? {
+    let key = if handle.peer_address().is_some() || bootstrap::is_cluster_initialized(handle)? {
         // Generating a new key would silently make existing secrets unreadable.
         NodeKey::open(&path)
     } else {

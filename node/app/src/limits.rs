@@ -26,12 +26,12 @@ pub const PASSWORDS_IN_FLIGHT_SOURCE: u32 = 8;
 pub const PASSWORDS_WAITING_SOURCE: u32 = 64;
 /// Requests that wait for the result of an identical login in progress. One user's share of all
 /// requests fits, but requests with wrong passwords cannot fill the rest.
-pub const LOGINS_FOLLOWING_MAX: usize = 512;
+pub const DUPLICATE_LOGINS_WAITING_MAX: usize = 512;
 /// How long a successful check is cached after its last use, because basic authentication sends the
 /// password with every request. A password change takes effect immediately.
-pub const LOGIN_REMEMBERED: Duration = Duration::from_secs(300);
+pub const LOGIN_CACHE_TTL: Duration = Duration::from_secs(300);
 /// Cached successful checks, one per user and network.
-pub const LOGINS_REMEMBERED_MAX: usize = 4_096;
+pub const LOGIN_CACHE_ENTRIES_MAX: usize = 4_096;
 
 /// Failed logins for one user from one address before throttling starts. Typos stay below this.
 pub const FAILURES_FREE_PAIR: u32 = 5;
@@ -40,28 +40,28 @@ pub const FAILURES_FREE_USER: u32 = 50;
 /// Failed logins from one address for all users before that address is throttled.
 pub const FAILURES_FREE_SOURCE: u32 = 100;
 /// The first delay. It doubles with each further failure.
-pub const FAILURE_PAUSE_MIN: Duration = Duration::from_millis(250);
+pub const LOGIN_BACKOFF_MIN: Duration = Duration::from_millis(250);
 /// Maximum delay for one user from one address.
-pub const FAILURE_PAUSE_MAX_PAIR: Duration = Duration::from_secs(30);
+pub const LOGIN_BACKOFF_MAX_PAIR: Duration = Duration::from_secs(30);
 /// Maximum delay for a whole user or address. It is short, because other clients can cause it.
-pub const FAILURE_PAUSE_MAX_WIDE: Duration = Duration::from_secs(2);
+pub const LOGIN_BACKOFF_MAX_SHARED: Duration = Duration::from_secs(2);
 /// How long failures count.
-pub const FAILURES_REMEMBERED: Duration = Duration::from_secs(900);
+pub const LOGIN_FAILURE_TTL: Duration = Duration::from_secs(900);
 /// Entries in the table of failures. The oldest are evicted first.
 pub const FAILURE_ROWS_MAX: usize = 10_000;
 /// How long an address counts as known after a user logged in from it.
-pub const SOURCE_KNOWN: Duration = Duration::from_secs(24 * 3_600);
+pub const KNOWN_SOURCE_TTL: Duration = Duration::from_secs(24 * 3_600);
 
 /// How often a node writes the last-used times of API keys and sessions.
-pub const KEY_USE_INTERVAL: Duration = Duration::from_secs(5);
+pub const USAGE_FLUSH_INTERVAL: Duration = Duration::from_secs(5);
 /// Minimum interval between updates of one key's last-used time, to avoid a write per request.
-pub const KEY_USE_TOLD: Duration = Duration::from_secs(600);
+pub const KEY_USAGE_REPORT_INTERVAL: Duration = Duration::from_secs(600);
 /// Minimum interval between updates of one session's last-used time.
-pub const SESSION_USE_TOLD: Duration = Duration::from_secs(300);
+pub const SESSION_USAGE_REPORT_INTERVAL: Duration = Duration::from_secs(300);
 /// Identical rejected requests within this period share one audit record.
-pub const REFUSALS_MERGED_MS: u64 = 3_600_000;
+pub const REJECTION_WINDOW_MS: u64 = 3_600_000;
 /// Rejected requests that a node audits per period. Three nodes would fill the log in two weeks.
-pub const REFUSALS_AN_HOUR_MAX: usize = 100;
+pub const REJECTIONS_PER_HOUR_MAX: usize = 100;
 /// Audit records that a node buffers while the cluster accepts no writes: days of refusals.
 pub const AUDIT_WAITING_MAX: usize = 10_000;
 /// How long a backup or a log level change waits for its audit record. Both must work without a quorum.
@@ -71,12 +71,12 @@ pub const EXPIRY_WARNING_DAYS: i64 = 30;
 /// A dead-lettered notification is reported for this many days, unless it is sent again.
 pub const DEAD_LETTER_WARNING_DAYS: i64 = 7;
 /// Metrics reuse the early warnings for this long: collecting them reads every key and message.
-pub const WARNINGS_REUSED: Duration = Duration::from_secs(60);
+pub const WARNINGS_CACHE_TTL: Duration = Duration::from_secs(60);
 pub const AUDIT_PAGE_DEFAULT: usize = 100;
 pub const AUDIT_PAGE_MAX: usize = 1_000;
-pub const ACCESS_TOKEN_LIFE: Duration = Duration::from_secs(15 * 60);
+pub const ACCESS_TOKEN_TTL: Duration = Duration::from_secs(15 * 60);
 /// Longer than a working day.
-pub const REFRESH_TOKEN_LIFE: Duration = Duration::from_secs(12 * 3_600);
+pub const REFRESH_TOKEN_TTL: Duration = Duration::from_secs(12 * 3_600);
 /// kedge's tokens have about 400 bytes.
 pub const TOKEN_BYTES_MAX: usize = 2_048;
 
@@ -95,7 +95,7 @@ pub const EVENTS_PAGE_MAX: usize = 100;
 pub const JOBS_PAGE_DEFAULT: usize = 100;
 pub const JOBS_PAGE_MAX: usize = 1_000;
 /// Jobs examined to fill one page of a filtered list. The next page continues from there.
-pub const JOBS_LOOKED_AT_MAX: usize = 20_000;
+pub const JOBS_SCANNED_MAX: usize = 20_000;
 /// Size of an uploaded generation of advisory data. All feeds together take about 1 GiB.
 pub const FEED_UPLOAD_BYTES_MAX: u64 = 4 << 30;
 /// The same limit as in the VEX parser.
@@ -128,19 +128,19 @@ pub const IMPORT_TAGS_MAX: usize = 32;
 /// Concurrent feed uploads. Each can fill a large part of the disk.
 pub const UPLOADS_MAX: usize = 2;
 /// Bytes written between two checks of the disk reserve, far less than any useful reserve.
-pub const UPLOAD_DISK_LOOK_BYTES: u64 = 4 << 20;
+pub const UPLOAD_DISK_CHECK_BYTES: u64 = 4 << 20;
 /// Total size of the documents in a list of policies. Larger policies must be fetched one by one.
 pub const POLICY_LIST_BYTES_MAX: usize = 32 << 20;
 /// Concurrent list reads. Each occupies a thread and holds all of its rows in memory.
 pub const LISTS_READ_MAX: usize = 8;
 
 /// How often a request that waits for a job polls it, in case an event was missed.
-pub const JOB_LOOK_INTERVAL: Duration = Duration::from_millis(500);
+pub const JOB_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long image and job counts are cached, so that not every scrape scans the state.
-pub const STATISTICS_REUSED: Duration = Duration::from_secs(10);
+pub const STATISTICS_CACHE_TTL: Duration = Duration::from_secs(10);
 /// They are also cached for this multiple of the time that counting took (1 s for 100,000 images), so
 /// scrapes use at most 3% of a CPU.
-pub const STATISTICS_REUSED_TIMES: u32 = 30;
+pub const STATISTICS_CACHE_TTL_FACTOR: u32 = 30;
 
 /// Users that are cached until any user changes.
 pub const CALLERS_CACHED_MAX: usize = 1_000;
@@ -159,7 +159,7 @@ pub const READY_LAG_ENTRIES: u64 = 2_000;
 /// How long a stopping node waits for a load balancer's next readiness probe.
 pub const DRAIN_WAIT: Duration = Duration::from_secs(5);
 /// A stopping node waits only if it was probed within this time.
-pub const PROBER_REMEMBERED: Duration = Duration::from_secs(30);
+pub const READINESS_PROBE_AGE_MAX: Duration = Duration::from_secs(30);
 /// How often a node publishes its own status to the cluster.
 pub const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Leases examined to count this node's jobs. A whole cluster holds a few hundred.
@@ -170,13 +170,13 @@ pub const SEARCH_PAGE_DEFAULT: usize = 100;
 pub const SEARCH_PAGE_MAX: usize = 1_000;
 
 /// Concurrent event streams. Each occupies one of the node's 600 connections.
-pub const FOLLOWERS_MAX: usize = 200;
+pub const EVENT_STREAMS_MAX: usize = 200;
 /// Event streams of one user: each browser tab has one.
-pub const FOLLOWERS_PER_USER_MAX: usize = 25;
+pub const EVENT_STREAMS_PER_USER_MAX: usize = 25;
 /// Changes buffered for clients that reconnect: seconds of a busy cluster, or hours of an idle one.
-pub const CHANGES_KEPT_MAX: usize = 4_096;
+pub const STREAM_JOURNAL_ENTRIES_MAX: usize = 4_096;
 /// Keep-alive interval of an event stream. Proxies close a connection that is idle for a minute.
-pub const FOLLOWER_INTERVAL: Duration = Duration::from_secs(15);
+pub const STREAM_KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
 
 /// How long a Harbor scan request waits for the registry. Harbor times out after five seconds, which
 /// include [`QUORUM_WAIT`]. The next request for the report continues the lookup.
@@ -188,7 +188,7 @@ pub const SCAN_LOOKUPS_MAX: usize = 1_024;
 /// How long a report request waits for an analysis. The report must fit in the same five seconds.
 pub const SCAN_REPORT_WAIT: Duration = Duration::from_millis(1_500);
 /// Seconds after which Harbor should poll again for a report. Harbor accepts at most 127.
-pub const SCAN_ASKED_AGAIN_S: std::ops::RangeInclusive<u32> = 1..=15;
+pub const SCAN_POLL_INTERVAL_S: std::ops::RangeInclusive<u32> = 1..=15;
 /// How long a scan retries an unreachable registry: enough for a restart, but not forever.
 pub const SCAN_LIFE_MS: i64 = 5 * 60_000;
 /// Size of the registry credentials in a scan request. Harbor's tokens have about 1,500 bytes.
@@ -197,7 +197,7 @@ pub const SCAN_LOGIN_BYTES_MAX: usize = 16 << 10;
 /// Subscriptions in one response, at about 300 bytes each. The contract does not paginate them.
 pub const SUBSCRIPTIONS_LISTED_MAX: usize = 100_000;
 /// Tags in one push notification. Registries send only a few.
-pub const PUSHES_TOLD_MAX: usize = 100;
+pub const NOTICE_TAGS_MAX: usize = 100;
 
 /// Timeout of an admission review that does not specify one. This is Kubernetes' default.
 pub const ADMISSION_WAIT: Duration = Duration::from_secs(30);
@@ -206,66 +206,66 @@ pub const ADMISSION_MARGIN: Duration = Duration::from_millis(1_000);
 /// Images evaluated for one object. A pod has room for a few hundred containers.
 pub const IMAGES_REVIEWED_MAX: usize = 500;
 /// Images of one object that are evaluated concurrently.
-pub const IMAGES_JUDGED_AT_ONCE: usize = 16;
+pub const ADMISSION_CONCURRENCY_MAX: usize = 16;
 /// How deeply an object is searched for pod templates. Built-in kinds have them at depth six.
 pub const OBJECT_DEPTH_MAX: usize = 32;
 /// How long a tag's digest is cached. The reviews for a workload's replicas arrive within seconds.
-pub const TAG_TRUSTED: Duration = Duration::from_secs(10);
+pub const TAG_CACHE_TTL: Duration = Duration::from_secs(10);
 /// Image references that are cached for admission.
 pub const ADMISSION_NAMES_MAX: usize = 10_000;
 /// Memory for one account's admission reviews in progress: 1,000 usual ones, or five of the largest.
 pub const ADMISSION_ACCOUNT_BYTES_MAX: usize = 64 << 20;
 /// Locks that serialize policy evaluation for admission. Two images may share a lock.
-pub const ADMISSION_TURNS: usize = 64;
+pub const ADMISSION_LOCK_COUNT: usize = 64;
 /// Length of one denial reason that Kubernetes shows to users.
 pub const REASON_CHARS_MAX: usize = 160;
 /// Findings that a denial reason lists.
-pub const REASONS_TOLD_MAX: usize = 2;
+pub const REASON_FINDINGS_MAX: usize = 2;
 /// How often admission decisions are written to the event log.
 pub const DECISION_INTERVAL: Duration = Duration::from_secs(1);
 /// The same decision about the same object is recorded once in this period.
-pub const DECISION_TOLD: Duration = Duration::from_secs(3_600);
+pub const DECISION_DEDUP_WINDOW: Duration = Duration::from_secs(3_600);
 /// Decisions that are cached to detect duplicates.
-pub const DECISIONS_KNOWN_MAX: usize = 10_000;
+pub const DECISIONS_CACHED_MAX: usize = 10_000;
 /// Decisions queued for writing: as many as a node makes during an election.
 pub const DECISIONS_WAITING_MAX: usize = 10_000;
 /// Total text size of the decisions in one command. The rest of the entry holds their lengths.
 pub const DECISIONS_BYTES_MAX: usize = kedge_cluster::limits::ENTRY_BYTES_MAX / 4 * 3;
 
 /// How long a successful LDAP password check is cached.
-pub const DIRECTORY_LOGIN_REMEMBERED: Duration = Duration::from_secs(60);
+pub const DIRECTORY_LOGIN_CACHE_TTL: Duration = Duration::from_secs(60);
 pub const PROVIDER_NAME_BYTES_MAX: usize = 32;
 /// Length of the label on a provider's login button.
 pub const PROVIDER_LABEL_CHARS_MAX: usize = 64;
 /// Size of an OIDC client secret or an LDAP bind password.
 pub const PROVIDER_SECRET_BYTES_MAX: usize = 4_096;
 /// How long a user may take to log in at a provider.
-pub const SIGN_ON_LIFE_MS: i64 = 10 * 60_000;
+pub const SIGN_ON_TTL_MS: i64 = 10 * 60_000;
 
 /// Cached inventory documents, enough for a large cluster.
 pub const INVENTORY_DOCUMENTS_CACHED: usize = 1_000;
 /// Images remembered as having run in one namespace. Each report rewrites them, at 200 bytes each.
 pub const INVENTORY_ENDED_MAX: usize = 1_000;
 /// Hours until a Kubernetes node that no longer appears in any report is removed.
-pub const NODE_FORGOTTEN_H: i64 = 24;
+pub const INVENTORY_NODE_RETENTION_H: i64 = 24;
 pub use kedge_actors::limits::INVENTORY_CURRENT_MS;
 /// Inventory reports that are parsed concurrently. Each may have 100 MB.
 pub const REPORTS_READ_MAX: usize = 2;
 /// How long counts of running containers are cached. Every image list needs them.
-pub const RUNNING_REUSED: Duration = Duration::from_secs(5);
+pub const RUNNING_COUNTS_TTL: Duration = Duration::from_secs(5);
 /// Accounts whose counts of running containers are cached.
 pub const ACCOUNTS_COUNTED_MAX: usize = 100;
 
 /// Images that one request archives. Each needs a lookup and a check for running containers.
-pub const ARCHIVED_AT_ONCE_MAX: usize = 1_000;
+pub const ARCHIVE_REQUEST_IMAGES_MAX: usize = 1_000;
 
 /// Images and sources of an application version that are read or evaluated concurrently.
-pub const MEMBERS_AT_A_TIME: usize = 4;
+pub const VERSION_MEMBER_CONCURRENCY: usize = 4;
 
 /// How often the scheduler checks for due reports. Schedules have a resolution of one minute.
-pub const REPORT_LOOK_INTERVAL: Duration = Duration::from_secs(15);
+pub const REPORT_SCHEDULE_POLL_INTERVAL: Duration = Duration::from_secs(15);
 /// Timeout of a report whose result is stored. Ten million rows take minutes.
-pub const REPORT_RUN_MAX: Duration = Duration::from_secs(3_600);
+pub const REPORT_RUN_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 /// Size of a STIG evaluation. One for a whole operating system has about 5 MiB.
 pub const STIG_FILE_BYTES_MAX: usize = 32 << 20;

@@ -10,7 +10,7 @@ use crate::error::AppError;
 use crate::identity::Identity;
 use crate::limits::{
     FEED_UPLOAD_BYTES_MAX, IMPORT_CONTENTS_BYTES_MAX, INVENTORY_UPLOAD_BYTES_MAX,
-    SBOM_UPLOAD_BYTES_MAX, UPLOAD_DISK_LOOK_BYTES, VEX_UPLOAD_BYTES_MAX,
+    SBOM_UPLOAD_BYTES_MAX, UPLOAD_DISK_CHECK_BYTES, VEX_UPLOAD_BYTES_MAX,
 };
 use kedge_artifact::digest::Digest;
 use kedge_model::permission::Permission;
@@ -130,7 +130,7 @@ impl Upload {
         let path = directory.join(name);
         std::fs::create_dir_all(directory).map_err(|error| failed(directory, &error))?;
         let file = std::fs::File::create_new(&path).map_err(|error| failed(&path, &error))?;
-        let (hash, next_disk_check) = (Sha256::new(), UPLOAD_DISK_LOOK_BYTES);
+        let (hash, next_disk_check) = (Sha256::new(), UPLOAD_DISK_CHECK_BYTES);
         let file = File::from_std(file);
         Ok(Self { path, file, hash, bytes: 0, kind, disk, next_disk_check, _slot: slot })
     }
@@ -140,7 +140,7 @@ impl Upload {
         self.bytes = self.bytes.saturating_add(chunk.len() as u64);
         self.kind.check(self.bytes)?;
         if self.bytes >= self.next_disk_check {
-            self.next_disk_check = self.bytes.saturating_add(UPLOAD_DISK_LOOK_BYTES);
+            self.next_disk_check = self.bytes.saturating_add(UPLOAD_DISK_CHECK_BYTES);
             if (self.disk)() {
                 return Err(disk_full());
             }
@@ -248,7 +248,7 @@ mod tests {
         upload.write(&chunk).await.unwrap();
         is_low.store(true, Ordering::Relaxed);
         let mut outcome = Ok(());
-        for _ in 0..UPLOAD_DISK_LOOK_BYTES >> 20 {
+        for _ in 0..UPLOAD_DISK_CHECK_BYTES >> 20 {
             outcome = outcome.and(upload.write(&chunk).await);
         }
         let error = outcome.unwrap_err();

@@ -10,7 +10,7 @@ pub const REQUESTS_MAX: usize = 1_024;
 /// The limits for reads and writes never fall below this, which is enough to saturate the CPUs.
 pub const REQUESTS_MIN: usize = 48;
 /// Interval between samples of the scheduling delay.
-pub const LOAD_LOOK: Duration = Duration::from_millis(20);
+pub const LOAD_SAMPLE_INTERVAL: Duration = Duration::from_millis(20);
 /// A longer scheduling delay lowers the limits. A request is scheduled several times, so more requests
 /// would only make all of them slower.
 pub const LOAD_LATE_MAX: Duration = Duration::from_millis(100);

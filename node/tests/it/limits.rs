@@ -1,6 +1,6 @@
 //! One client can neither stop a node nor lock others out.
 
-use kedge_app::limits::{FOLLOWERS_MAX, FOLLOWERS_PER_USER_MAX};
+use kedge_app::limits::{EVENT_STREAMS_MAX, EVENT_STREAMS_PER_USER_MAX};
 use kedge_testkit::node::{PASSWORD, TestNode};
 use kedge_web::limits::{PAGES_AT_ONCE, PENDING_SIGN_INS_MAX};
 use serde_json::{Value, json};
@@ -99,7 +99,7 @@ async fn a_user_and_an_account_get_a_share_of_the_event_streams() {
     let open =
         async |user: &str| client.get(&url).basic_auth(user, Some(PASSWORD)).send().await.unwrap();
     let mut streams = Vec::new();
-    let full_users = FOLLOWERS_MAX / 2 / FOLLOWERS_PER_USER_MAX;
+    let full_users = EVENT_STREAMS_MAX / 2 / EVENT_STREAMS_PER_USER_MAX;
     for index in 0..=full_users {
         let user = format!("user{index}");
         let body = json!({"username": user, "password": PASSWORD});
@@ -107,7 +107,7 @@ async fn a_user_and_an_account_get_a_share_of_the_event_streams() {
         let grant = json!({"username": user, "for_account": "team"});
         node.admin.post("/v2/rbac-manager/roles/read-only/members", &grant).await;
         let (allowed, limit) = match index < full_users {
-            true => (FOLLOWERS_PER_USER_MAX, "has reached the limit of"),
+            true => (EVENT_STREAMS_PER_USER_MAX, "has reached the limit of"),
             false => (0, "its full share on this node"),
         };
         for _ in 0..allowed {

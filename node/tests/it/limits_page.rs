@@ -101,7 +101,7 @@ fn objects() -> String {
         ("Lifetime of an API key", time(model::KEY_MS_MAX)),
         ("Lifetime of a console session", time(model::SESSION_MS_MAX)),
         ("User groups", count(model::GROUPS_OF_USER_MAX)),
-        ("Open event streams", count(app::FOLLOWERS_PER_USER_MAX)),
+        ("Open event streams", count(app::EVENT_STREAMS_PER_USER_MAX)),
         ("Characters in a password", count(app::PASSWORD_CHARS_MAX)),
     ];
     let cluster = [

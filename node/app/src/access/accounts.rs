@@ -41,12 +41,11 @@ async fn get_users_account(
 
 async fn list_accounts(
     cx: &Context,
-    caller: &Identity,
+    _: &Identity,
     ListAccounts { query }: ListAccounts,
 ) -> Result<Vec<Account>, AppError> {
     let ListAccountsQuery { state } = query;
     let state = state.map(state_from_api);
-    cx.allow_system(caller, Permission::ListAccounts)?;
     let list = |handle: &Handle| handle.read(account::list);
     let mut accounts = cx.read_blocking(list).await?;
     accounts.retain(|account| state.is_none_or(|state| account.state == state));
@@ -59,7 +58,6 @@ async fn create_account(
     CreateAccount { body }: CreateAccount,
 ) -> Result<Account, AppError> {
     let AccountCreationRequest { name, email } = body;
-    cx.allow_system(caller, Permission::CreateAccount)?;
     check_account_name(&name)?;
     let email = email.filter(|email| !email.is_empty());
     email.as_deref().map_or(Ok(()), check_email)?;
@@ -87,7 +85,6 @@ async fn update_account(
     UpdateAccount { account_name: name, body }: UpdateAccount,
 ) -> Result<Account, AppError> {
     let AccountInfo { email } = body;
-    cx.allow_system(caller, Permission::UpdateAccount)?;
     let account = AccountName(name);
     let Some(email) = email else { return existing_account(cx, &account).await.map(to_api) };
     if !email.is_empty() {
@@ -102,7 +99,6 @@ async fn delete_account(
     caller: &Identity,
     DeleteAccount { account_name: name }: DeleteAccount,
 ) -> Result<(), AppError> {
-    cx.allow_system(caller, Permission::DeleteAccount)?;
     let (account, state) = (AccountName(name), model::AccountState::Deleting);
     cx.propose(caller.caller(), Command::SetAccountState { account, state }).await?;
     Ok(())
@@ -115,7 +111,6 @@ async fn update_account_state(
 ) -> Result<AccountStatus, AppError> {
     let AccountStatus { state } = body;
     let state = state_from_api(state);
-    cx.allow_system(caller, Permission::UpdateAccount)?;
     if state == model::AccountState::Deleting {
         return Err(AppError::invalid(
             "state must be enabled or disabled; use DELETE to delete an account",

@@ -12,8 +12,8 @@ use crate::error::AppError;
 use crate::handler::Handlers;
 use crate::identity::Identity;
 use crate::limits::{
-    AUDIT_PAGE_DEFAULT, AUDIT_PAGE_MAX, AUDIT_WAITING_MAX, AUDIT_WRITE_WAIT, REFUSALS_AN_HOUR_MAX,
-    REFUSALS_MERGED_MS,
+    AUDIT_PAGE_DEFAULT, AUDIT_PAGE_MAX, AUDIT_WAITING_MAX, AUDIT_WRITE_WAIT, REJECTION_WINDOW_MS,
+    REJECTIONS_PER_HOUR_MAX,
 };
 use kedge_api::kedge::audit::{
     AuditPage, AuditQuery, AuditRecord, GetRetention, ListAuditRecords, Operations, Retention,
@@ -24,7 +24,6 @@ use kedge_artifact::time::Timestamp;
 use kedge_model::audit::{self, Attempt, Audited, Origin, RETENTION_SINCE};
 use kedge_model::command::Command;
 use kedge_model::limits::{ATTEMPTS_MAX, AUDIT_TEXT_BYTES_MAX};
-use kedge_model::permission::Permission;
 use kedge_model::tokens::{AccountName, Caller};
 use kedge_state::{audit as state, version};
 use parking_lot::Mutex;
@@ -51,11 +50,10 @@ pub(crate) fn handlers() -> Handlers<Operations> {
 /// so it omits the older access changes that an export includes.
 async fn list_audit_records(
     cx: &Context,
-    caller: &Identity,
+    _: &Identity,
     ListAuditRecords { query }: ListAuditRecords,
 ) -> Result<AuditPage, AppError> {
     let AuditQuery { after, limit } = query;
-    cx.allow_system(caller, Permission::ListAuditRecords)?;
     let limit = limit.map_or(AUDIT_PAGE_DEFAULT, |limit| limit as usize);
     let limit = limit.clamp(1, AUDIT_PAGE_MAX);
     let records = cx.read_blocking(move |handle| {
@@ -67,12 +65,7 @@ async fn list_audit_records(
     Ok(AuditPage { records: records.await?.into_iter().map(record_to_api).collect() })
 }
 
-async fn get_retention(
-    cx: &Context,
-    caller: &Identity,
-    _: GetRetention,
-) -> Result<Retention, AppError> {
-    cx.allow_system(caller, Permission::GetSystemConfig)?;
+async fn get_retention(cx: &Context, _: &Identity, _: GetRetention) -> Result<Retention, AppError> {
     Ok(retention_to_api(cx.handle().read(state::retention)?))
 }
 
@@ -96,7 +89,6 @@ async fn update_retention(
         admission_decisions,
         breakglass_decisions,
     };
-    cx.allow_system(caller, Permission::UpdateSystemConfig)?;
     let change = audit::Change::SetRetention(update);
     let audit::Answer::Retention(retention) = cx.change(caller.caller(), change).await? else {
         return Err(AppError::unexpected("the retention settings"));
@@ -166,7 +158,7 @@ struct QueueState {
 impl QueueState {
     /// Queues a rejection, unless this hour already has an equal one or has reached its limit.
     fn push_rejection(&mut self, attempt: Attempt) {
-        if attempt.at.0.abs_diff(self.window_start.0) > REFUSALS_MERGED_MS {
+        if attempt.at.0.abs_diff(self.window_start.0) > REJECTION_WINDOW_MS {
             (self.window_start, self.seen, self.has_overflowed) =
                 (attempt.at, HashSet::new(), false);
         }
@@ -177,7 +169,7 @@ impl QueueState {
         if self.seen.contains(&key) {
             return;
         }
-        if self.seen.len() < REFUSALS_AN_HOUR_MAX {
+        if self.seen.len() < REJECTIONS_PER_HOUR_MAX {
             self.seen.insert(key);
             self.push(attempt, "");
         } else if !std::mem::replace(&mut self.has_overflowed, true) {
@@ -189,7 +181,7 @@ impl QueueState {
                 outcome: "dropped".to_owned(),
             };
             let subject = format!(
-                "more than {REFUSALS_AN_HOUR_MAX} distinct rejected requests in one hour; \
+                "more than {REJECTIONS_PER_HOUR_MAX} distinct rejected requests in one hour; \
                  further rejections in this hour are not recorded"
             );
             self.push(notice, &subject);
@@ -222,7 +214,7 @@ pub(crate) fn audited(cx: &Context, command: Command) -> Result<Command, AppErro
 
 /// Queues a record of a rejected request. Equal rejections are recorded once per hour, and their
 /// total is limited, so that they cannot push changes out of the log.
-pub fn note_refusal(
+pub fn record_rejected_request(
     cx: &Context,
     caller: Option<(String, AccountName)>,
     origin: Origin,
@@ -234,11 +226,11 @@ pub fn note_refusal(
 }
 
 /// Queues a record of a failed login with this user name, under the limits for rejections.
-pub fn note_failed_login(cx: &Context, name: &str, origin: Origin, code: &str) {
+pub fn record_failed_login(cx: &Context, name: &str, origin: Origin, code: &str) {
     let is_known =
         name == KEY_USER || authentication::login(cx, name).is_ok_and(|login| login.is_some());
     let user = if is_known { name } else { UNKNOWN_USER };
-    note_refusal(cx, Some((user.to_owned(), AccountName(String::new()))), origin, code);
+    record_rejected_request(cx, Some((user.to_owned(), AccountName(String::new()))), origin, code);
 }
 
 /// Records a request that changes no replicated state, such as a backup. Without a quorum, the
@@ -303,12 +295,12 @@ mod tests {
             queue.push_rejection(attempt(1, "ann", 1, operation));
         }
         assert_eq!(queue.pending.len(), 3, "anonymous once, and ann once per operation");
-        for address in 0..2 * REFUSALS_AN_HOUR_MAX {
+        for address in 0..2 * REJECTIONS_PER_HOUR_MAX {
             queue.push_rejection(attempt(2, "", address, "get_user"));
         }
-        assert_eq!(queue.pending.len(), REFUSALS_AN_HOUR_MAX + 1);
+        assert_eq!(queue.pending.len(), REJECTIONS_PER_HOUR_MAX + 1);
         assert_eq!(queue.pending.back().unwrap().0.origin.operation, "drop_refusals");
         queue.push_rejection(attempt(90, "", 1, "get_user"));
-        assert_eq!(queue.pending.len(), REFUSALS_AN_HOUR_MAX + 2);
+        assert_eq!(queue.pending.len(), REJECTIONS_PER_HOUR_MAX + 2);
     }
 }

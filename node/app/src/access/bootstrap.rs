@@ -20,7 +20,7 @@ pub const ADMIN: &str = "admin";
 ///
 /// # Errors
 /// Fails if the state cannot be read.
-pub fn is_initialised(handle: &Handle) -> Result<bool, AppError> {
+pub fn is_cluster_initialized(handle: &Handle) -> Result<bool, AppError> {
     let admin = AccountName::from(AccountName::ADMIN);
     Ok(handle.read(|view| account::get(view, &admin))?.is_some())
 }
@@ -47,7 +47,7 @@ pub async fn bootstrap(
     vault: &Vault,
     password: Option<String>,
 ) -> Result<Option<String>, AppError> {
-    if is_initialised(handle)? {
+    if is_cluster_initialized(handle)? {
         return Ok(None);
     }
     let (password, generated) = match password {

@@ -52,11 +52,10 @@ async fn list_my_user_groups(
 
 async fn list_user_groups(
     cx: &Context,
-    caller: &Identity,
+    _: &Identity,
     ListUserGroups { query }: ListUserGroups,
 ) -> Result<Vec<UserGroup>, AppError> {
     let UserGroupsQuery { contains_user, user_group_name, contains_account } = query;
-    cx.allow_system(caller, Permission::ListUserGroups)?;
     let membership = contains_user.map(|user| cx.handle().read(|view| state::of_user(view, &user)));
     let membership = membership.transpose()?;
     let mut groups = cx.handle().read(state::list)?;
@@ -77,7 +76,6 @@ async fn create_user_group(
     CreateUserGroup { body }: CreateUserGroup,
 ) -> Result<UserGroup, AppError> {
     let UserGroupPost { name, description } = body;
-    cx.allow_system(caller, Permission::CreateUserGroup)?;
     // The API contract has the same pattern for group names and user names.
     check_user_name(&name)?;
     let id = new_id()?;
@@ -98,7 +96,6 @@ async fn update_user_group(
     UpdateUserGroup { group_uuid: id, body }: UpdateUserGroup,
 ) -> Result<UserGroup, AppError> {
     let UserGroupPatch { description } = body;
-    cx.allow_system(caller, Permission::UpdateUserGroup)?;
     let id = find_group(cx, &id)?.id;
     change_group(cx, caller, Change::Describe { id, description }).await.map(to_api)
 }
@@ -108,7 +105,6 @@ async fn delete_user_group(
     caller: &Identity,
     DeleteUserGroup { group_uuid: id }: DeleteUserGroup,
 ) -> Result<(), AppError> {
-    cx.allow_system(caller, Permission::DeleteUserGroup)?;
     let id = find_group(cx, &id)?.id;
     cx.change(caller.caller(), Change::Delete { id }).await?;
     Ok(())
@@ -131,7 +127,6 @@ async fn add_user_group_roles(
     let missing = || AppError::Malformed("'domain_name' is a required property".to_owned());
     let account = AccountName(domain_name.or(for_account).ok_or_else(missing)?);
     let roles = names.into_iter().map(|RoleName { role }| role).collect();
-    cx.allow_system(caller, Permission::AddUserGroupRole)?;
     let id = find_group(cx, &id)?.id;
     let group = change_group(cx, caller, Change::AddRoles { id, account, roles }).await?;
     Ok(roles_to_api(&group))
@@ -148,7 +143,6 @@ async fn delete_user_group_role(
     let ids = membership_id.iter().map(|id| id.parse::<u64>());
     let roles = ids.collect::<Result<Vec<_>, _>>().map_err(invalid)?;
     let accounts: Vec<_> = all_roles_for_account.into_iter().map(AccountName).collect();
-    cx.allow_system(caller, Permission::DeleteUserGroupRole)?;
     if roles.is_empty() && accounts.is_empty() {
         return Err(AppError::invalid("membership_id or all_roles_for_account is required"));
     }
@@ -172,7 +166,6 @@ async fn add_user_group_users(
 ) -> Result<UserGroupUsers, AppError> {
     let UserGroupUsersPost { usernames } = body;
     let users = usernames.into_iter().map(|MemberName { username }| username).collect();
-    cx.allow_system(caller, Permission::AddUserGroupUser)?;
     let change = Change::AddUsers { id: find_group(cx, &id)?.id, users };
     cx.change(caller.caller(), change).await?;
     list_members(cx, caller, &id).await
@@ -185,7 +178,6 @@ async fn delete_user_group_users(
     DeleteUserGroupUsers { group_uuid: id, query }: DeleteUserGroupUsers,
 ) -> Result<(), AppError> {
     let UserGroupUsersQuery { username } = query;
-    cx.allow_system(caller, Permission::DeleteUserGroupUser)?;
     let id = find_group(cx, &id)?.id;
     cx.change(caller.caller(), Change::RemoveUsers { id, users: username }).await?;
     Ok(())

@@ -13,7 +13,7 @@ use crate::access::users;
 use crate::callers::KeyLogin;
 use crate::error::AppError;
 use crate::identity::{Identity, Need, Scope};
-use crate::limits::KEY_USE_TOLD;
+use crate::limits::KEY_USAGE_REPORT_INTERVAL;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use kedge_api::anchore::keys::ApiKeyStatus;
@@ -58,7 +58,7 @@ fn status_at(key: &ApiKey, now: Timestamp) -> ApiKeyStatus {
 }
 
 /// Returns `prefix` followed by 256 random bits in base64url.
-pub(crate) fn fresh_secret(prefix: &str) -> Result<String, AppError> {
+pub(crate) fn generate_secret(prefix: &str) -> Result<String, AppError> {
     let mut bytes = [0; 32];
     getrandom::fill(&mut bytes)
         .map_err(|error| AppError::internal(format!("failed to generate random bytes: {error}")))?;
@@ -161,7 +161,7 @@ async fn create_key(
     new: NewKey,
 ) -> Result<(ApiKey, String), AppError> {
     let user = authorize_owner(cx, caller, owner, Permission::CreateApiKey)?;
-    let value = fresh_secret(KEY_PREFIX)?;
+    let value = generate_secret(KEY_PREFIX)?;
     let hash = hash(&value);
     let NewKey { name, description, expires_at, scope, is_account_only } = new;
     let change = match (is_account_only, scope) {
@@ -239,7 +239,7 @@ impl KeyUsage {
     /// ten minutes.
     fn take_due(&self) -> Vec<(String, String, Timestamp)> {
         let mut entries = self.0.lock();
-        let interval_ms = i64::try_from(KEY_USE_TOLD.as_millis()).unwrap_or(i64::MAX);
+        let interval_ms = i64::try_from(KEY_USAGE_REPORT_INTERVAL.as_millis()).unwrap_or(i64::MAX);
         let is_due = |used: &LastUse| {
             used.reported_at.is_none_or(|reported_at| reported_at.plus_ms(interval_ms) < used.at)
         };
@@ -276,7 +276,8 @@ mod tests {
 
     #[test]
     fn values_are_long_and_differ() {
-        let (one, other) = (fresh_secret(KEY_PREFIX).unwrap(), fresh_secret(KEY_PREFIX).unwrap());
+        let (one, other) =
+            (generate_secret(KEY_PREFIX).unwrap(), generate_secret(KEY_PREFIX).unwrap());
         assert_ne!(one, other);
         assert_eq!(one.len(), KEY_PREFIX.len() + 43);
     }

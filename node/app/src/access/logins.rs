@@ -17,7 +17,7 @@ use crate::error::AppError;
 use crate::handler::{Handlers, JSON, Request, Response};
 use crate::identity::{Identity, Scope};
 use crate::limits::{
-    ACCESS_TOKEN_LIFE, FORM_BYTES_MAX, NAME_BYTES_MAX, REFRESH_TOKEN_LIFE, TOKEN_BYTES_MAX,
+    ACCESS_TOKEN_TTL, FORM_BYTES_MAX, NAME_BYTES_MAX, REFRESH_TOKEN_TTL, TOKEN_BYTES_MAX,
 };
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -114,7 +114,7 @@ async fn get_oauth_token(
     exchange(cx, request, |tokens| {
         Response::json(&TokenResponse {
             access_token: Secret::new(tokens.access),
-            expires_in: ACCESS_TOKEN_LIFE.as_secs(),
+            expires_in: ACCESS_TOKEN_TTL.as_secs(),
             token_type: "Bearer".to_owned(),
             refresh_token: Secret::new(tokens.refresh),
         })
@@ -314,7 +314,7 @@ async fn issue_tokens(
             return Err(AppError::Unauthenticated);
         }
     };
-    let refresh = seal_token(cx, &origin, REFRESH_TOKEN_LIFE, true)?;
+    let refresh = seal_token(cx, &origin, REFRESH_TOKEN_TTL, true)?;
     with_access_token(cx, &origin, refresh)
 }
 
@@ -334,7 +334,7 @@ fn is_revoked(cx: &Context, token: &str) -> Result<bool, AppError> {
 }
 
 fn with_access_token(cx: &Context, origin: &Origin, refresh: String) -> Result<Tokens, AppError> {
-    let access = seal_token(cx, origin, ACCESS_TOKEN_LIFE, false)?;
+    let access = seal_token(cx, origin, ACCESS_TOKEN_TTL, false)?;
     Ok(Tokens { access, refresh })
 }
 

@@ -28,7 +28,7 @@ mod users;
 use crate::Context;
 use crate::error::AppError;
 use crate::handler::Handler;
-use crate::limits::KEY_USE_INTERVAL;
+use crate::limits::USAGE_FLUSH_INTERVAL;
 
 pub(crate) struct State {
     passwords: passwords::Passwords,
@@ -49,7 +49,7 @@ impl State {
 }
 
 pub(crate) fn start(cx: &Context) {
-    cx.every(KEY_USE_INTERVAL, |cx| {
+    cx.every(USAGE_FLUSH_INTERVAL, |cx| {
         Box::pin(async move {
             keys::flush_usage(cx).await;
             sessions::flush_usage(cx).await;

@@ -9,8 +9,8 @@ use crate::blocking;
 use crate::error::{AppError, seconds};
 use crate::identity::Identity;
 use crate::limits::{
-    DIRECTORY_LOGIN_REMEMBERED, LOGIN_REMEMBERED, LOGINS_FOLLOWING_MAX, LOGINS_REMEMBERED_MAX,
-    PASSWORD_BYTES_MAX, PASSWORD_CHARS_MAX, PASSWORD_CHARS_MIN, PASSWORD_WAIT,
+    DIRECTORY_LOGIN_CACHE_TTL, DUPLICATE_LOGINS_WAITING_MAX, LOGIN_CACHE_ENTRIES_MAX,
+    LOGIN_CACHE_TTL, PASSWORD_BYTES_MAX, PASSWORD_CHARS_MAX, PASSWORD_CHARS_MIN, PASSWORD_WAIT,
     PASSWORDS_WAITING_MAX,
 };
 use argon2::Argon2;
@@ -149,8 +149,8 @@ impl Passwords {
         let _guard = if let Ok(guard) = lock.try_lock() {
             guard
         } else {
-            let _queued =
-                QueuePermit::acquire(&self.lock_waiters, LOGINS_FOLLOWING_MAX).ok_or_else(busy)?;
+            let _queued = QueuePermit::acquire(&self.lock_waiters, DUPLICATE_LOGINS_WAITING_MAX)
+                .ok_or_else(busy)?;
             timeout_at(deadline, lock.lock()).await.map_err(|_| busy())?
         };
         if self.renew_cached(&tag, Instant::now()) {
@@ -167,7 +167,7 @@ impl Passwords {
         if !is_correct {
             return Err(AppError::Unauthenticated);
         }
-        self.insert_cached(tag, now + LOGIN_REMEMBERED);
+        self.insert_cached(tag, now + LOGIN_CACHE_TTL);
         Ok(())
     }
 
@@ -195,7 +195,7 @@ impl Passwords {
         let identity = identity.ok_or(AppError::Unauthenticated)?;
         // Some directories accept other spellings of a name, but a cache hit needs the exact name.
         if identity.user == user {
-            self.insert_cached(tag, Instant::now() + DIRECTORY_LOGIN_REMEMBERED);
+            self.insert_cached(tag, Instant::now() + DIRECTORY_LOGIN_CACHE_TTL);
         }
         Ok(Some(identity))
     }
@@ -302,14 +302,14 @@ impl Passwords {
         let Some(until) = cache.get_mut(tag).filter(|until| now < **until) else {
             return false;
         };
-        *until = now + LOGIN_REMEMBERED;
+        *until = now + LOGIN_CACHE_TTL;
         true
     }
 
     /// Caches a login. If the cache is full, evicts the entry that expires first.
     fn insert_cached(&self, tag: Tag, until: Instant) {
         let mut cache = self.cache.lock();
-        if cache.len() >= LOGINS_REMEMBERED_MAX && !cache.contains_key(&tag) {
+        if cache.len() >= LOGIN_CACHE_ENTRIES_MAX && !cache.contains_key(&tag) {
             let oldest = cache.iter().min_by_key(|(_, until)| **until);
             if let Some(oldest) = oldest.map(|(tag, _)| *tag) {
                 cache.remove(&oldest);
@@ -396,10 +396,10 @@ mod tests {
         let tag = passwords.tag("bob", "secret", &stored, None);
         let mut now = Instant::now();
         for _ in 0..3 {
-            now += LOGIN_REMEMBERED * 2 / 3;
+            now += LOGIN_CACHE_TTL * 2 / 3;
             assert!(passwords.renew_cached(&tag, now));
         }
-        now += LOGIN_REMEMBERED;
+        now += LOGIN_CACHE_TTL;
         assert!(!passwords.renew_cached(&tag, now));
     }
 
@@ -407,8 +407,8 @@ mod tests {
     async fn a_full_cache_evicts_the_least_recently_used_login() {
         let passwords = Passwords::new().unwrap();
         let begin = Instant::now();
-        let until = |step: usize| begin + LOGIN_REMEMBERED + Duration::from_secs(step as u64);
-        let tags: Vec<Tag> = (0..=LOGINS_REMEMBERED_MAX)
+        let until = |step: usize| begin + LOGIN_CACHE_TTL + Duration::from_secs(step as u64);
+        let tags: Vec<Tag> = (0..=LOGIN_CACHE_ENTRIES_MAX)
             .map(|user| passwords.tag(&user.to_string(), "secret", "", None))
             .collect();
         let (new, old) = tags.split_last().unwrap();
@@ -482,7 +482,7 @@ mod tests {
 
     // The clock is paused, so that no backoff expires during hashing.
     #[tokio::test(start_paused = true)]
-    async fn a_login_is_not_remembered_for_a_stranger() {
+    async fn a_cached_login_is_valid_only_for_its_source() {
         let passwords = Passwords::new().unwrap();
         let stored = hash_password("secret").unwrap();
         let home = Some("192.0.2.1".parse().unwrap());

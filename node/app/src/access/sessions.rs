@@ -2,12 +2,12 @@
 
 use crate::Context;
 use crate::access::credentials::LoginAttempt;
-use crate::access::keys::{fresh_secret, hash};
+use crate::access::keys::{generate_secret, hash};
 use crate::access::{authentication, cookie, users};
 use crate::error::AppError;
 use crate::handler::{Client, Handlers, Request, Response};
 use crate::identity::{Identity, Need};
-use crate::limits::SESSION_USE_TOLD;
+use crate::limits::SESSION_USAGE_REPORT_INTERVAL;
 use http::header::{SET_COOKIE, USER_AGENT};
 use kedge_api::anchore::users::Secret;
 use kedge_api::kedge::sessions::{
@@ -126,7 +126,7 @@ pub(super) async fn start_session(
     identity: Identity,
 ) -> Result<Response, AppError> {
     let login = authentication::login(cx, &identity.user)?.ok_or(AppError::Unauthenticated)?;
-    let cookie = fresh_secret("")?;
+    let cookie = generate_secret("")?;
     let change = row::Change::Begin {
         hash: hash(&cookie),
         password: login.password_tag(),
@@ -149,7 +149,7 @@ pub(super) fn authenticate_session(cx: &Context, cookie: &str) -> Result<Identit
         return Err(AppError::Unauthenticated);
     }
     let now = cx.now();
-    let interval_ms = i64::try_from(SESSION_USE_TOLD.as_millis()).unwrap_or(i64::MAX);
+    let interval_ms = i64::try_from(SESSION_USAGE_REPORT_INTERVAL.as_millis()).unwrap_or(i64::MAX);
     if session.used_at.plus_ms(interval_ms) < now {
         cx.access.session_usage.0.lock().insert(session.hash, now);
     }

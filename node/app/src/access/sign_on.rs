@@ -11,7 +11,7 @@ use crate::access::throttle::network;
 use crate::error::AppError;
 use crate::handler::{Request, Response};
 use crate::identity::Identity;
-use crate::limits::SIGN_ON_LIFE_MS;
+use crate::limits::SIGN_ON_TTL_MS;
 use crate::text::check_user_name;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -107,7 +107,7 @@ pub(super) async fn begin_sign_on(
             }
             Source::Ldap(_) => return Err(provider_not_found()),
         };
-    let expires_at_ms = cx.now().plus_ms(SIGN_ON_LIFE_MS).0;
+    let expires_at_ms = cx.now().plus_ms(SIGN_ON_TTL_MS).0;
     let pending = PendingLogin { provider: provider.name, begun, expires_at_ms };
     let plain = serde_json::to_vec(&pending)
         .map_err(|error| AppError::internal(format!("failed to encode login state: {error}")))?;

@@ -8,9 +8,10 @@
 //! Otherwise, a whole burst would pass before its first failure is counted.
 
 use crate::limits::{
-    FAILURE_PAUSE_MAX_PAIR, FAILURE_PAUSE_MAX_WIDE, FAILURE_PAUSE_MIN, FAILURE_ROWS_MAX,
-    FAILURES_FREE_PAIR, FAILURES_FREE_SOURCE, FAILURES_FREE_USER, FAILURES_REMEMBERED,
-    PASSWORDS_IN_FLIGHT_PAIR, PASSWORDS_IN_FLIGHT_SOURCE, PASSWORDS_WAITING_SOURCE, SOURCE_KNOWN,
+    FAILURE_ROWS_MAX, FAILURES_FREE_PAIR, FAILURES_FREE_SOURCE, FAILURES_FREE_USER,
+    KNOWN_SOURCE_TTL, LOGIN_BACKOFF_MAX_PAIR, LOGIN_BACKOFF_MAX_SHARED, LOGIN_BACKOFF_MIN,
+    LOGIN_FAILURE_TTL, PASSWORDS_IN_FLIGHT_PAIR, PASSWORDS_IN_FLIGHT_SOURCE,
+    PASSWORDS_WAITING_SOURCE,
 };
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::HashMap;
@@ -161,8 +162,8 @@ impl Counter {
 
     fn backoff_max(&self) -> Duration {
         match self {
-            Self::Pair(..) => FAILURE_PAUSE_MAX_PAIR,
-            Self::User(_) | Self::Source(_) => FAILURE_PAUSE_MAX_WIDE,
+            Self::Pair(..) => LOGIN_BACKOFF_MAX_PAIR,
+            Self::User(_) | Self::Source(_) => LOGIN_BACKOFF_MAX_SHARED,
         }
     }
 }
@@ -193,7 +194,7 @@ impl Tables {
         let known = self
             .known
             .get(&(user.to_owned(), source))
-            .is_some_and(|at| now.duration_since(*at) < SOURCE_KNOWN);
+            .is_some_and(|at| now.duration_since(*at) < KNOWN_SOURCE_TTL);
         counters(user, source)
             .iter()
             .filter(|counter| !(known && matches!(counter, Counter::User(_))))
@@ -251,13 +252,13 @@ impl Throttle {
             }
             let fresh = Failures { failures: 0, last: now, until: now };
             let row = tables.failures.entry(counter.clone()).or_insert(fresh);
-            if now.duration_since(row.last) > FAILURES_REMEMBERED {
+            if now.duration_since(row.last) > LOGIN_FAILURE_TTL {
                 *row = fresh;
             }
             row.failures = row.failures.saturating_add(1);
             row.last = now;
             if let Some(over) = row.failures.checked_sub(counter.free_failures() + 1) {
-                let backoff = FAILURE_PAUSE_MIN.saturating_mul(1 << over.min(16));
+                let backoff = LOGIN_BACKOFF_MIN.saturating_mul(1 << over.min(16));
                 row.until = now + backoff.min(counter.backoff_max());
             }
         }
@@ -356,16 +357,16 @@ mod tests {
             assert_eq!(throttle.backoff("bob", ip(1), now), None);
         }
         throttle.record_failure("bob", ip(1), now);
-        assert_eq!(throttle.backoff("bob", ip(1), now), Some(FAILURE_PAUSE_MIN));
+        assert_eq!(throttle.backoff("bob", ip(1), now), Some(LOGIN_BACKOFF_MIN));
         throttle.record_failure("bob", ip(1), now);
-        assert_eq!(throttle.backoff("bob", ip(1), now), Some(FAILURE_PAUSE_MIN * 2));
+        assert_eq!(throttle.backoff("bob", ip(1), now), Some(LOGIN_BACKOFF_MIN * 2));
         assert_eq!(throttle.backoff("bob", ip(2), now), None, "another source is not slowed");
         assert_eq!(throttle.backoff("eve", ip(1), now), None, "another user is not slowed");
         for _ in 0..40 {
             throttle.record_failure("bob", ip(1), now);
         }
-        assert_eq!(throttle.backoff("bob", ip(1), now), Some(FAILURE_PAUSE_MAX_PAIR));
-        let later = now + FAILURE_PAUSE_MAX_PAIR;
+        assert_eq!(throttle.backoff("bob", ip(1), now), Some(LOGIN_BACKOFF_MAX_PAIR));
+        let later = now + LOGIN_BACKOFF_MAX_PAIR;
         assert_eq!(throttle.backoff("bob", ip(1), later), None, "the lockout is temporary");
     }
 
@@ -378,7 +379,7 @@ mod tests {
             throttle.record_failure("bob", ip(100 + number % 50), now);
         }
         assert_eq!(throttle.backoff("bob", ip(9), now), None);
-        assert_eq!(throttle.backoff("bob", ip(8), now), Some(FAILURE_PAUSE_MAX_WIDE));
+        assert_eq!(throttle.backoff("bob", ip(8), now), Some(LOGIN_BACKOFF_MAX_SHARED));
     }
 
     #[test]
@@ -393,7 +394,7 @@ mod tests {
         for _ in 0..10 {
             throttle.record_failure("bob", ip(1), now);
         }
-        let later = now + FAILURES_REMEMBERED + Duration::from_secs(1);
+        let later = now + LOGIN_FAILURE_TTL + Duration::from_secs(1);
         throttle.record_failure("bob", ip(1), later);
         assert_eq!(throttle.backoff("bob", ip(1), later), None);
     }

@@ -17,7 +17,6 @@ use kedge_artifact::time::Timestamp;
 use kedge_model::command::{Command, Response};
 use kedge_model::event::{EventLevel, EventRecord};
 use kedge_model::limits::PAGE_ROWS_MAX;
-use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_state::event::{self, Borrowed};
 use serde_json::{Map, Value};
@@ -44,7 +43,6 @@ async fn list_events(
     caller: &Identity,
     ListEvents { query }: ListEvents,
 ) -> Result<EventsList, AppError> {
-    cx.allow(caller, Permission::ListEvents)?;
     let query = EventQuery::parse(query)?;
     let (page, offset, limit) = page_bounds(query.page, query.limit);
     // The extra event shows whether there is another page.
@@ -62,7 +60,6 @@ async fn delete_events(
     DeleteEvents { query }: DeleteEvents,
 ) -> Result<Vec<String>, AppError> {
     let DeleteEventsQuery { before, since, level } = query;
-    cx.allow(caller, Permission::DeleteEvents)?;
     let query = EventQuery::parse(ListEventsQuery { before, since, level, ..Default::default() })?;
     let events = find_events(cx, caller, query, 0, usize::MAX).await?;
     let ids: Vec<String> = events.into_iter().map(|event| event.id).collect();
@@ -78,7 +75,6 @@ async fn get_event(
     caller: &Identity,
     GetEvent { event_id }: GetEvent,
 ) -> Result<EventResponse, AppError> {
-    cx.allow(caller, Permission::GetEvent)?;
     let record = cx.handle().read(|view| event::get(view, &caller.account, &event_id))?;
     Ok(to_response(record.ok_or_else(event_not_found)?, &cx.options().base_url))
 }
@@ -88,7 +84,6 @@ async fn delete_event(
     caller: &Identity,
     DeleteEvent { event_id }: DeleteEvent,
 ) -> Result<(), AppError> {
-    cx.allow(caller, Permission::DeleteEvents)?;
     match remove_events(cx, caller, vec![event_id]).await?.is_empty() {
         true => Err(event_not_found()),
         false => Ok(()),

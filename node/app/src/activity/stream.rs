@@ -20,7 +20,7 @@ use crate::assets::images::anchore::analysis_status;
 use crate::error::AppError;
 use crate::handler::{Handlers, Request, Response};
 use crate::identity::{Identity, Need};
-use crate::limits::{CHANGES_KEPT_MAX, FOLLOWER_INTERVAL};
+use crate::limits::{STREAM_JOURNAL_ENTRIES_MAX, STREAM_KEEP_ALIVE_INTERVAL};
 use crate::system::jobs::kedge::job;
 use crate::system::probes;
 use bytes::Bytes;
@@ -179,7 +179,7 @@ impl Buffer {
             Entry::Job(..) | Entry::Data => {}
         }
         self.entries.push_back((index, change));
-        if self.entries.len() > CHANGES_KEPT_MAX
+        if self.entries.len() > STREAM_JOURNAL_ENTRIES_MAX
             && let Some((index, _)) = self.entries.pop_front()
         {
             self.first_index = index + 1;
@@ -329,7 +329,7 @@ impl EventStream {
         if let Some(update) = self.initial.pop() {
             return Some((None, update));
         }
-        let keep_alive_at = Instant::now() + FOLLOWER_INTERVAL;
+        let keep_alive_at = Instant::now() + STREAM_KEEP_ALIVE_INTERVAL;
         loop {
             if probes::is_draining(&self.cx) || !self.may_continue().await {
                 return None;
@@ -449,11 +449,11 @@ mod tests {
     #[test]
     fn oldest_entries_are_evicted() {
         let mut changes = Buffer::default();
-        for index in 0..=CHANGES_KEPT_MAX as u64 {
+        for index in 0..=STREAM_JOURNAL_ENTRIES_MAX as u64 {
             changes.add(index, Entry::Data);
         }
-        assert_eq!((changes.entries.len(), changes.first_index), (CHANGES_KEPT_MAX, 1));
-        assert_eq!(changes.count(), CHANGES_KEPT_MAX as u64 + 1);
+        assert_eq!((changes.entries.len(), changes.first_index), (STREAM_JOURNAL_ENTRIES_MAX, 1));
+        assert_eq!(changes.count(), STREAM_JOURNAL_ENTRIES_MAX as u64 + 1);
         assert_eq!((changes.resume_position(0), changes.resume_position(1)), (None, Some(1)));
     }
 }

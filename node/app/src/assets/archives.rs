@@ -8,7 +8,7 @@ pub(super) mod anchore;
 pub(super) mod kedge;
 
 use crate::Context;
-use crate::assets::images::{ImageView, read_digest};
+use crate::assets::images::{ImageView, parse_image_digest};
 use crate::error::AppError;
 use crate::identity::Identity;
 use kedge_model::archive::{Answer, Change};
@@ -21,7 +21,7 @@ pub(crate) async fn restore_image(
     digest: &str,
 ) -> Result<ImageView, AppError> {
     cx.allow(caller, Permission::CreateImage)?;
-    let (account, digest) = (caller.account.clone(), read_digest(digest)?);
+    let (account, digest) = (caller.account.clone(), parse_image_digest(digest)?);
     match cx.change(caller.caller(), Change::Restore { account, digest }).await? {
         Answer::Image(image) => Ok(ImageView::whole(*image)),
         Answer::Moved(_) | Answer::Rule(_) | Answer::Done => Err(AppError::unexpected("an image")),

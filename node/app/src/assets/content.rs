@@ -22,7 +22,7 @@ use kedge_policy::gates::vulnerabilities::package_type;
 use std::sync::Arc;
 
 /// Returns the Anchore API's name for a package kind, such as `dpkg` or `python`.
-pub(crate) fn type_word(kind: PackageKind) -> &'static str {
+pub(crate) fn package_type_name(kind: PackageKind) -> &'static str {
     package_type(kind)
 }
 
@@ -74,6 +74,6 @@ mod tests {
         for other in ["deb", "files", "", "OS"] {
             assert_eq!(package_kinds(other), None, "{other}");
         }
-        assert_eq!(type_word(Deb), "dpkg");
+        assert_eq!(package_type_name(Deb), "dpkg");
     }
 }

@@ -95,7 +95,7 @@ pub(crate) async fn existing_image(
     permission: Permission,
 ) -> Result<Image, AppError> {
     cx.allow(caller, permission)?;
-    let digest = read_digest(digest)?;
+    let digest = parse_image_digest(digest)?;
     let account = &caller.account;
     match image_by_digest(cx, account, &digest)? {
         Some(image) => Ok(image),
@@ -182,6 +182,6 @@ pub(crate) async fn analyzed_image(
     })
 }
 
-pub(crate) fn read_digest(text: &str) -> Result<Digest, AppError> {
+pub(crate) fn parse_image_digest(text: &str) -> Result<Digest, AppError> {
     text.parse().map_err(|error| AppError::invalid(format!("image_digest: {error}")))
 }

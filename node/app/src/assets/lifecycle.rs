@@ -110,10 +110,9 @@ async fn put_policy(
 
 async fn list_artifact_lifecycle_policies(
     cx: &Context,
-    caller: &Identity,
+    _: &Identity,
     _: ListArtifactLifecyclePolicies,
 ) -> Result<ArtifactLifecyclePolicyList, AppError> {
-    cx.allow_system(caller, Permission::GetLifecyclePolicy)?;
     let mut policies = cx.handle().read(lifecycle::list)?;
     policies.sort_by(|a, b| a.settings.name.cmp(&b.settings.name));
     Ok(ArtifactLifecyclePolicyList { items: policies.into_iter().map(to_api_policy).collect() })
@@ -171,7 +170,6 @@ async fn delete_artifact_lifecycle_policy(
     caller: &Identity,
     DeleteArtifactLifecyclePolicy { policy_uuid: id }: DeleteArtifactLifecyclePolicy,
 ) -> Result<(), AppError> {
-    cx.allow_system(caller, Permission::DeleteLifecyclePolicy)?;
     cx.change(caller.caller(), Change::Delete { id }).await?;
     Ok(())
 }

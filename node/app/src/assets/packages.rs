@@ -1,10 +1,10 @@
 //! Package search across all images of an account.
 
 use crate::Context;
-use crate::assets::content::type_word;
+use crate::assets::content::package_type_name;
 use crate::cursor;
 use crate::error::AppError;
-use crate::findings::search::anchore::looked_at;
+use crate::findings::search::anchore::to_search_coverage;
 use crate::handler::Handlers;
 use crate::identity::Identity;
 use crate::limits::{SEARCH_PAGE_DEFAULT, SEARCH_PAGE_MAX};
@@ -13,7 +13,6 @@ use kedge_api::kedge::packages::{
     Operations, PackageInImages, PackageList, SearchPackages, SearchPackagesQuery,
 };
 use kedge_artifact::package::PackageKind;
-use kedge_model::permission::Permission;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new().add(search_packages)
@@ -44,7 +43,7 @@ pub(super) fn parse_package_filter(
     }
     let is_kind = |kind: &PackageKind| {
         let type_name = package_type.unwrap_or_default();
-        type_name == type_word(*kind) || type_name.eq_ignore_ascii_case(kind.as_str())
+        type_name == package_type_name(*kind) || type_name.eq_ignore_ascii_case(kind.as_str())
     };
     let kinds: Vec<PackageKind> = PackageKind::ALL.into_iter().filter(is_kind).collect();
     if let Some(type_name) = package_type
@@ -69,7 +68,7 @@ fn package_in_images(found: DistinctPackage) -> PackageInImages {
     PackageInImages {
         name: found.name,
         version: found.version,
-        kind: type_word(found.kind).to_owned(),
+        kind: package_type_name(found.kind).to_owned(),
         licenses: found.licenses,
         image_count: found.image_count,
     }
@@ -81,7 +80,6 @@ async fn search_packages(
     SearchPackages { query }: SearchPackages,
 ) -> Result<PackageList, AppError> {
     let SearchPackagesQuery { package, kind, license, limit, after } = query;
-    cx.allow(caller, Permission::ListImages)?;
     let filter = parse_package_filter(package.as_deref(), kind.as_deref(), license)?;
     let after = after.as_deref().map(cursor::read).transpose()?;
     let estate = cx.system().estate();
@@ -89,7 +87,7 @@ async fn search_packages(
     Ok(PackageList {
         packages: page.items.into_iter().map(package_in_images).collect(),
         next: page.next.as_ref().map(cursor::write),
-        looked_at: looked_at(page.indexed),
+        looked_at: to_search_coverage(page.indexed),
     })
 }
 

@@ -6,7 +6,7 @@ use crate::Context;
 use crate::error::AppError;
 use crate::handler::{Request, parse_json};
 use crate::identity::Identity;
-use crate::limits::{NOTICE_BODY_BYTES_MAX, PUSHES_TOLD_MAX};
+use crate::limits::{NOTICE_BODY_BYTES_MAX, NOTICE_TAGS_MAX};
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use http::header::AUTHORIZATION;
@@ -18,7 +18,6 @@ use kedge_api::kedge::repositories::{
 use kedge_artifact::digest::Digest;
 use kedge_artifact::reference::{Reference, repository_is_valid, tag_is_valid};
 use kedge_model::account::AccountState;
-use kedge_model::permission::Permission;
 use kedge_model::subscription::Change;
 use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
@@ -120,7 +119,6 @@ pub(super) async fn create_registry_hook(
     caller: &Identity,
     _: CreateRegistryHook,
 ) -> Result<RegistryHook, AppError> {
-    cx.allow(caller, Permission::CreateRepository)?;
     let mut random = [0; 32];
     getrandom::fill(&mut random).map_err(|error| AppError::internal(error.to_string()))?;
     let account = URL_SAFE_NO_PAD.encode(&caller.account.0);
@@ -138,7 +136,6 @@ pub(super) async fn delete_registry_hook(
     caller: &Identity,
     _: DeleteRegistryHook,
 ) -> Result<(), AppError> {
-    cx.allow(caller, Permission::CreateRepository)?;
     let account = caller.account.clone();
     cx.change(caller.caller(), Change::DeleteHook { account }).await?;
     Ok(())
@@ -191,8 +188,8 @@ pub(super) async fn registry_notice(
     let notice: Value = parse_json(&body)?;
     let account = authenticate_hook(cx, &secret.unwrap_or_default())?;
     let pushes = parse_pushes(&notice);
-    if pushes.len() > PUSHES_TOLD_MAX {
-        let text = format!("too many tags in one push notification (limit: {PUSHES_TOLD_MAX})");
+    if pushes.len() > NOTICE_TAGS_MAX {
+        let text = format!("too many tags in one push notification (limit: {NOTICE_TAGS_MAX})");
         return Err(AppError::invalid(text));
     }
     let mut response = NoticeAnswer::default();
@@ -249,7 +246,7 @@ mod tests {
         let ecr = json!({"source": "aws.ecr", "account": "123456789012", "region": "eu-west-1",
             "detail": {"repository-name": "app", "image-tag": "1", "action-type": "PUSH"}});
         assert_eq!(pushed_tags(&ecr), ["123456789012.dkr.ecr.eu-west-1.amazonaws.com/app:1"]);
-        let payload = r#"{"action":"INSERT","tag":"europe-docker.pkg.dev/p/r/cx:1"}"#;
+        let payload = r#"{"action":"INSERT","tag":"europe-docker.pkg.dev/p/r/app:1"}"#;
         let google = json!({"message": {"data": STANDARD.encode(payload)}, "subscription": "s"});
         assert_eq!(pushed_tags(&google), ["europe-docker.pkg.dev/p/r/app:1"]);
     }

@@ -88,7 +88,6 @@ async fn list_repositories(
     caller: &Identity,
     _: ListRepositories,
 ) -> Result<RepositoryList, AppError> {
-    cx.allow(caller, Permission::ListSubscriptions)?;
     let account = caller.account.clone();
     let read = move |handle: &Handle| {
         handle.read(|view| {

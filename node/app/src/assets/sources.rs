@@ -22,7 +22,7 @@ pub(crate) fn find_source(cx: &Context, caller: &Identity, id: &str) -> Result<S
 }
 
 /// Returns a source with its SBOM.
-pub(crate) async fn source_packages(
+pub(crate) async fn load_source_sbom(
     cx: &Context,
     caller: &Identity,
     id: &str,

@@ -17,7 +17,6 @@ use kedge_api::anchore::subscriptions::{
     SubscriptionUpdate, UpdateSubscription,
 };
 use kedge_artifact::reference::Reference;
-use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::subscription::{Answer, Change, SubscriptionKind, SubscriptionTarget, Watch};
 use kedge_state::row::StateError;
@@ -185,7 +184,6 @@ async fn list_subscriptions(
     ListSubscriptions { query }: ListSubscriptions,
 ) -> Result<Vec<Subscription>, AppError> {
     let ListSubscriptionsQuery { subscription_key, subscription_type } = query;
-    cx.allow(caller, Permission::ListSubscriptions)?;
     let kind = subscription_type.as_deref().map(parse_kind).transpose()?;
     let account = caller.account.clone();
     let found = if let Some(key) = &subscription_key {
@@ -220,7 +218,6 @@ async fn get_subscription(
     caller: &Identity,
     GetSubscription { subscription_id: id }: GetSubscription,
 ) -> Result<Vec<Subscription>, AppError> {
-    cx.allow(caller, Permission::GetSubscription)?;
     let Some((kind, place)) = parse_id(&id) else { return Ok(Vec::new()) };
     let account = &caller.account;
     let found = cx.handle().read(|view| subscription::of_place(view, account, kind, &place))?;
@@ -234,7 +231,6 @@ async fn add_subscription(
     AddSubscription { body }: AddSubscription,
 ) -> Result<Vec<Subscription>, AppError> {
     let SubscriptionRequest { subscription_key, subscription_value, subscription_type } = body;
-    cx.allow(caller, Permission::CreateSubscription)?;
     let kind = parse_kind(&subscription_type)?;
     let place = parse_key(kind, &subscription_key)?;
     let follows_tags = parse_value(kind, subscription_value.as_deref())?.unwrap_or_default();
@@ -252,7 +248,6 @@ async fn update_subscription(
     UpdateSubscription { subscription_id: id, body }: UpdateSubscription,
 ) -> Result<Vec<Subscription>, AppError> {
     let SubscriptionUpdate { subscription_value, active } = body;
-    cx.allow(caller, Permission::UpdateSubscription)?;
     let (kind, place) = parse_id(&id).ok_or_else(not_found)?;
     let account = caller.account.clone();
     let stored = cx.handle().read(|view| subscription::of_place(view, &account, kind, &place))?;
@@ -286,7 +281,6 @@ async fn delete_subscription(
     caller: &Identity,
     DeleteSubscription { subscription_id: id }: DeleteSubscription,
 ) -> Result<(), AppError> {
-    cx.allow(caller, Permission::DeleteSubscription)?;
     let (kind, place) = parse_id(&id).ok_or_else(not_found)?;
     let account = caller.account.clone();
     cx.change(caller.caller(), Change::Delete { account, kind, place }).await?;

@@ -16,7 +16,6 @@ use kedge_model::event::EventLevel;
 use kedge_model::notification::{
     Delivery, DeliveryState, EndpointKind, Resource, SendResult, Topic,
 };
-use kedge_model::permission::Permission;
 use kedge_notify::message::Message;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
@@ -29,7 +28,6 @@ async fn get_action_plans(
     GetActionPlans { query }: GetActionPlans,
 ) -> Result<Vec<ActionPlan>, AppError> {
     let ActionPlansQuery { image_tag, image_digest, created_after } = query;
-    cx.allow(caller, Permission::GetActions)?;
     let after = created_after.as_deref().map(|text| time("created_after", text)).transpose()?;
     let account = caller.account.clone();
     let read =
@@ -51,7 +49,6 @@ async fn add_action_plan(
     AddActionPlan { body }: AddActionPlan,
 ) -> Result<ActionPlan, AppError> {
     let draft = to_draft(body);
-    cx.allow(caller, Permission::AddAction)?;
     let has_content = draft.resolutions.iter().any(|it| !it.content.trim().is_empty());
     if draft.message.trim().is_empty() && !has_content {
         let text = "an action plan requires a message or a resolution with content";

@@ -2,10 +2,10 @@
 //! image's statements as a VEX document.
 
 use crate::Context;
-use crate::assets::content::type_word;
+use crate::assets::content::package_type_name;
 use crate::assets::images;
 use crate::error::AppError;
-use crate::findings::alerts::anchore::one_of;
+use crate::findings::alerts::anchore::invalid_choice;
 use crate::handler::{Handlers, Response, time};
 use crate::identity::Identity;
 use kedge_actors::checks::annotations::is_named;
@@ -228,7 +228,7 @@ async fn resolve_package(
     let strip_qualifiers = |purl: &str| purl.split(['?', '#']).next().unwrap_or(purl).to_owned();
     let packages = sbom.packages.iter().filter(|it| is_named(it, (&name, &version, &kind)));
     // Store the canonical type name, regardless of the spelling in the request.
-    let word = packages.clone().next().map(|it| type_word(it.kind).to_owned());
+    let word = packages.clone().next().map(|it| package_type_name(it.kind).to_owned());
     let purls: BTreeSet<String> =
         packages.map(|it| strip_qualifiers(&it.purl)).filter(|purl| !purl.is_empty()).collect();
     if purls.is_empty() {
@@ -295,10 +295,11 @@ fn parse_statement(body: VulnerabilityAnnotation) -> Result<Statement, AppError>
         kedge_expires_at,
         kedge_carried_from: _,
     } = body;
-    let status = parse_status(&word).ok_or_else(|| one_of("status", ANNOTATION_STATUSES))?;
+    let status =
+        parse_status(&word).ok_or_else(|| invalid_choice("status", ANNOTATION_STATUSES))?;
     let justification = justification.unwrap_or_default();
     if !justification.is_empty() && !ANNOTATION_JUSTIFICATIONS.contains(&justification.as_str()) {
-        return Err(one_of("justification", ANNOTATION_JUSTIFICATIONS));
+        return Err(invalid_choice("justification", ANNOTATION_JUSTIFICATIONS));
     }
     let end = kedge_expires_at.filter(|end| !end.is_empty());
     Ok(Statement {

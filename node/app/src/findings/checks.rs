@@ -43,7 +43,7 @@ pub(crate) struct CheckInput {
 }
 
 /// Evaluations of an image, newest first.
-pub(crate) struct Checked {
+pub(crate) struct ImageEvaluations {
     pub image: Image,
     /// The evaluated tag: `registry/repository:tag`.
     pub tag: String,
@@ -54,7 +54,7 @@ pub(crate) struct Checked {
     pub base: Option<Verdict>,
 }
 
-impl Checked {
+impl ImageEvaluations {
     /// Returns, for each evaluation, the inputs that changed since the previous evaluation. The
     /// oldest evaluation has `None`.
     fn changes(&self) -> Vec<Option<Vec<String>>> {
@@ -82,7 +82,7 @@ fn invalid_tag() -> AppError {
 
 /// Returns the tag under which a policy evaluates an image, preferring the reference as written.
 /// Mappings and lists match on names, and another tag of the image may have less strict rules.
-pub(crate) fn name_to_judge(
+pub(crate) fn evaluation_tag(
     tags: &[ImageTag],
     digest: &Digest,
     reference: Option<&Reference>,
@@ -104,7 +104,7 @@ fn tag_to_check(image: &Image, reference: &Reference) -> Result<String, AppError
     if reference.digest.is_some_and(is_other) {
         return Err(AppError::invalid("tag contains the digest of a different image"));
     }
-    name_to_judge(&image.tags, &image.digest, Some(reference)).ok_or_else(invalid_tag)
+    evaluation_tag(&image.tags, &image.digest, Some(reference)).ok_or_else(invalid_tag)
 }
 
 fn evaluation_not_found() -> AppError {
@@ -127,17 +127,23 @@ pub(crate) async fn check_image(
     digest: &str,
     input: &CheckInput,
     memory: &MemoryBudget,
-) -> Result<Checked, AppError> {
+) -> Result<ImageEvaluations, AppError> {
     let reference = parse_tag(&input.tag)?;
     let image = images::analyzed_image(cx, caller, digest, Permission::GetImageEvaluation).await?;
     let tag = tag_to_check(&image, &reference)?;
-    let policy_id = policy_to_use(cx, caller, input.policy_id.as_deref()).await?;
-    let base = match ancestors::base_to_compare(cx, &image, input.base.as_deref()).await? {
+    let policy_id = resolve_policy_id(cx, caller, input.policy_id.as_deref()).await?;
+    let base = match ancestors::resolve_base_digest(cx, &image, input.base.as_deref()).await? {
         Some(base) => Some(evaluate_base(cx, caller, &base, &tag, &policy_id, memory).await?),
         None => None,
     };
     let checked = |image, evaluations| {
-        Ok(Checked { image, tag: tag.clone(), policy_id: policy_id.clone(), evaluations, base })
+        Ok(ImageEvaluations {
+            image,
+            tag: tag.clone(),
+            policy_id: policy_id.clone(),
+            evaluations,
+            base,
+        })
     };
     if input.interactive {
         let verdict =
@@ -178,7 +184,7 @@ async fn evaluate_base(
 }
 
 /// Returns the ID of the requested policy, or of the active policy if `id` is `None`.
-pub(crate) async fn policy_to_use(
+pub(crate) async fn resolve_policy_id(
     cx: &Context,
     caller: &Identity,
     id: Option<&str>,
@@ -223,12 +229,12 @@ mod tests {
         let digest = Digest::of(b"image");
         let name = |reference: &str| {
             let reference: Reference = reference.parse().unwrap();
-            name_to_judge(&tags, &digest, Some(&reference)).unwrap()
+            evaluation_tag(&tags, &digest, Some(&reference)).unwrap()
         };
         assert_eq!(name("prod.io/app:1"), "prod.io/app:1");
         assert_eq!(name(&format!("prod.io/app@{digest}")), "prod.io/app:2");
         assert!(name(&format!("other.io/app@{digest}")).starts_with("other.io/app:sha256-"));
-        assert_eq!(name_to_judge(&tags, &digest, None).unwrap(), "sandbox.io/app:1");
+        assert_eq!(evaluation_tag(&tags, &digest, None).unwrap(), "sandbox.io/app:1");
     }
 
     #[test]

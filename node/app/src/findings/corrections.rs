@@ -4,7 +4,7 @@
 
 use crate::Context;
 use crate::error::AppError;
-use crate::findings::alerts::anchore::one_of;
+use crate::findings::alerts::anchore::invalid_choice;
 use crate::findings::exceptions::queue_remaining_evaluations;
 use crate::handler::Handlers;
 use crate::identity::Identity;
@@ -17,7 +17,6 @@ use kedge_api::anchore::corrections::{
 };
 use kedge_artifact::digest::Digest;
 use kedge_model::correction::{self, Answer, Change, Rule};
-use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_state::correction as state;
 use std::collections::BTreeSet;
@@ -38,7 +37,6 @@ async fn get_corrections(
 ) -> Result<Vec<Correction>, AppError> {
     let CorrectionsQuery { correction_type } = query;
     correction_type.as_deref().map_or(Ok(()), check_type)?;
-    cx.allow(caller, Permission::GetCorrection)?;
     let corrections = cx.handle().read(|view| state::list(view, &caller.account))?;
     Ok(corrections.into_iter().map(to_api).collect())
 }
@@ -48,7 +46,6 @@ async fn get_correction_by_uuid(
     caller: &Identity,
     GetCorrectionByUuid { uuid }: GetCorrectionByUuid,
 ) -> Result<Correction, AppError> {
-    cx.allow(caller, Permission::GetCorrection)?;
     existing_correction(cx, caller, &uuid).map(to_api)
 }
 
@@ -68,7 +65,6 @@ async fn add_correction(
     AddCorrection { body }: AddCorrection,
 ) -> Result<Correction, AppError> {
     let rule = parse_rule(body)?;
-    cx.allow(caller, Permission::AddCorrection)?;
     to_matcher_rule(&rule).check().map_err(AppError::invalid)?;
     let OutdatedImages { first: images, rest } = affected_images(cx, caller, &[&rule]).await?;
     let account = caller.account.clone();
@@ -84,7 +80,6 @@ async fn update_correction_by_uuid(
     UpdateCorrectionByUuid { uuid, body }: UpdateCorrectionByUuid,
 ) -> Result<Correction, AppError> {
     let rule = parse_rule(body)?;
-    cx.allow(caller, Permission::UpdateCorrection)?;
     let stored = existing_correction(cx, caller, &uuid)?;
     to_matcher_rule(&rule).check().map_err(AppError::invalid)?;
     let OutdatedImages { first: images, rest } =
@@ -100,7 +95,6 @@ async fn delete_correction_by_uuid(
     caller: &Identity,
     DeleteCorrectionByUuid { uuid }: DeleteCorrectionByUuid,
 ) -> Result<(), AppError> {
-    cx.allow(caller, Permission::DeleteCorrection)?;
     let stored = existing_correction(cx, caller, &uuid)?;
     let OutdatedImages { first: images, rest } =
         affected_images(cx, caller, &[&stored.rule]).await?;
@@ -137,7 +131,7 @@ async fn save_correction(
 }
 
 fn check_type(kind: &str) -> Result<(), AppError> {
-    if kind == CORRECTION_TYPE { Ok(()) } else { Err(one_of("type", &[CORRECTION_TYPE])) }
+    if kind == CORRECTION_TYPE { Ok(()) } else { Err(invalid_choice("type", &[CORRECTION_TYPE])) }
 }
 
 fn to_api(correction: correction::Correction) -> Correction {

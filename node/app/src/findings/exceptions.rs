@@ -3,7 +3,7 @@
 use crate::Context;
 use crate::error::AppError;
 use crate::findings::search;
-use crate::findings::search::anchore::looked_at;
+use crate::findings::search::anchore::to_search_coverage;
 use crate::findings::search::kedge::vulnerable_image;
 use crate::handler::{Handlers, time};
 use crate::identity::Identity;
@@ -14,7 +14,6 @@ use kedge_api::kedge::exceptions::{
 };
 use kedge_artifact::digest::Digest;
 use kedge_model::exception::{Answer, Change, Exception, Scope, Subject};
-use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_state::exception as state;
 
@@ -31,7 +30,6 @@ async fn list_exceptions(
     caller: &Identity,
     _: ListExceptions,
 ) -> Result<api::ExceptionList, AppError> {
-    cx.allow(caller, Permission::ListVulnAnnotations)?;
     let mut rows = cx.handle().read(|view| state::list(view, &caller.account))?;
     rows.sort_by_cached_key(|it| {
         (it.expires_at.is_none(), it.expires_at, it.subject.vulnerability.clone())
@@ -49,7 +47,6 @@ async fn put_exception(
     let api::ExceptionRequest { subject, reason, owner, expires_at } = body;
     let subject = parse_subject(subject)?;
     let expires_at = expires_at.map(|text| time("expires_at", &text)).transpose()?;
-    cx.allow(caller, Permission::CreateVulnAnnotation)?;
     check_package(&subject.package)?;
     let OutdatedImages { first: images, rest } =
         cx.system().estate().affected_by(&caller.account, &subject).await?;
@@ -75,14 +72,13 @@ async fn preview_exception(
     PreviewException { body }: PreviewException,
 ) -> Result<api::ExceptionPreview, AppError> {
     let subject = parse_subject(body)?;
-    cx.allow(caller, Permission::ListImages)?;
     check_package(&subject.package)?;
     let found = cx.system().estate().covered(&caller.account, &subject).await?;
     let found = search::with_tags(cx, found).await?;
     Ok(api::ExceptionPreview {
         images: found.images.iter().map(vulnerable_image).collect(),
         has_more: found.has_more,
-        looked_at: looked_at(found.indexed),
+        looked_at: to_search_coverage(found.indexed),
     })
 }
 
@@ -91,7 +87,6 @@ async fn delete_exception(
     caller: &Identity,
     DeleteException { id }: DeleteException,
 ) -> Result<(), AppError> {
-    cx.allow(caller, Permission::DeleteVulnAnnotation)?;
     let found = cx.handle().read(|view| state::get(view, &caller.account, &id))?;
     let missing = || Rejection::new(RejectionCode::ExceptionNotFound, "exception not found");
     let subject = found.ok_or_else(missing)?.subject;

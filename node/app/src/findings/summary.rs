@@ -2,7 +2,7 @@
 
 use crate::Context;
 use crate::error::AppError;
-use crate::findings::search::anchore::looked_at;
+use crate::findings::search::anchore::to_search_coverage;
 use crate::handler::Handlers;
 use crate::identity::Identity;
 use kedge_actors::estate::Tally;
@@ -15,7 +15,6 @@ use kedge_artifact::time::Timestamp;
 use kedge_model::day::Day;
 use kedge_model::evaluation::Action;
 use kedge_model::image::AnalysisState;
-use kedge_model::permission::Permission;
 
 const DAY_MS: i64 = 86_400_000;
 
@@ -24,7 +23,6 @@ pub(crate) fn handlers() -> Handlers<Operations> {
 }
 
 async fn get_summary(cx: &Context, caller: &Identity, _: GetSummary) -> Result<Summary, AppError> {
-    cx.allow(caller, Permission::ListImages)?;
     let summary = cx.system().estate().summary(&caller.account).await?;
     let state = |state: AnalysisState| count_of(&summary.by_state, &state);
     let verdict = |action: Action| count_of(&summary.by_verdict, &action);
@@ -44,12 +42,11 @@ async fn get_summary(cx: &Context, caller: &Identity, _: GetSummary) -> Result<S
         findings: to_finding_counts(&summary.findings, summary.has_kev_data),
         known_exploited_images: summary.has_kev_data.then_some(summary.exploited_images),
         generation: summary.generation,
-        looked_at: looked_at(summary.indexed),
+        looked_at: to_search_coverage(summary.indexed),
     })
 }
 
 async fn list_days(cx: &Context, caller: &Identity, _: ListDays) -> Result<DayList, AppError> {
-    cx.allow(caller, Permission::ListImages)?;
     let mut days = cx.handle().read(|view| kedge_state::day::list(view, &caller.account))?;
     // Days in the future were recorded by a clock that was ahead.
     days.retain(|day| i64::from(day.day) <= cx.now().0 / DAY_MS);

@@ -69,7 +69,7 @@ pub(crate) struct Report {
     /// The matcher's unfiltered result.
     pub matches: Arc<Matches>,
     /// The selected findings, in the matcher's order.
-    pub chosen: Vec<Chosen>,
+    pub chosen: Vec<SelectedFinding>,
     /// The base image of the comparison.
     pub base_digest: Option<String>,
     /// The reason why the comparison with the base image failed.
@@ -82,7 +82,7 @@ pub(crate) struct Report {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Chosen {
+pub(crate) struct SelectedFinding {
     /// The position in [`Matches::findings`].
     pub index: usize,
     /// True if the base image has the same finding.
@@ -152,19 +152,19 @@ fn finding_key(finding: &Finding) -> FindingKey<'_> {
     (&finding.vulnerability, &finding.package_name, &finding.package_version)
 }
 
-pub(crate) fn choose(
+pub(crate) fn select_findings(
     image: &Image,
     matches: &Matches,
     base: &Matches,
     selection: &Selection,
-) -> Vec<Chosen> {
+) -> Vec<SelectedFinding> {
     let inherited: HashSet<FindingKey<'_>> = base.findings.iter().map(finding_key).collect();
     let analyzed = image.analyzed_at.unwrap_or(image.created_at);
     let findings = matches.findings.iter().enumerate();
     findings
         .filter(|(_, finding)| selection.class.contains(finding))
         .filter(|(_, finding)| !(selection.vendor_only && finding.fix.state == FixState::WontFix))
-        .map(|(index, finding)| Chosen {
+        .map(|(index, finding)| SelectedFinding {
             index,
             inherited: inherited.contains(&finding_key(finding)),
             detected_at: finding.published.map_or(analyzed, |published| published.max(analyzed)),
@@ -180,7 +180,7 @@ pub(crate) async fn vulnerabilities(
     selection: &Selection,
 ) -> Result<Report, AppError> {
     let (Inventory { image, sbom }, matches) = findings(cx, caller, digest).await?;
-    let base_digest = ancestors::base_to_compare(cx, &image, selection.base.as_deref()).await?;
+    let base_digest = ancestors::resolve_base_digest(cx, &image, selection.base.as_deref()).await?;
     let (base, base_problem) = match &base_digest {
         None if selection.base.is_some() => {
             let text = "no base image was found in the account";
@@ -196,7 +196,7 @@ pub(crate) async fn vulnerabilities(
     let (selection, now) = (selection.clone(), cx.now());
     let data = cx.system().matcher().dataset().await?;
     crate::blocking(move || {
-        let chosen = choose(&image, &matches, &base, &selection);
+        let chosen = select_findings(&image, &matches, &base, &selection);
         let not_checked = not_checked(&matches.gaps(&sbom));
         let scopes: Vec<String> = matches.coverage.iter().map(|it| it.scope.clone()).collect();
         let data = data.filter(|_| !scopes.is_empty());

@@ -36,7 +36,7 @@ async fn open_report(
 ) -> Result<Table, AppError> {
     let (containers, not_added) = match include_runtime_data {
         true => {
-            let (counts, not_added) = running::running_counts_of(cx, account).await?;
+            let (counts, not_added) = running::count_running_containers(cx, account).await?;
             (Some(Arc::new(counts)), not_added)
         }
         false => (None, Vec::new()),

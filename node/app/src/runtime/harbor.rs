@@ -29,7 +29,7 @@ use crate::findings::checks;
 use crate::findings::checks::{CheckInput, MemoryBudget};
 use crate::findings::vulnerabilities;
 use crate::identity::Identity;
-use crate::limits::{SCAN_ASKED_AGAIN_S, SCAN_LIFE_MS, SCAN_REPORT_WAIT};
+use crate::limits::{SCAN_LIFE_MS, SCAN_POLL_INTERVAL_S, SCAN_REPORT_WAIT};
 use kedge_actors::registries::lookup::ResolvedImage;
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::digest::Digest;
@@ -243,7 +243,7 @@ async fn await_analysis(
 fn poll_interval_s(cx: &Context, images: &[Image]) -> u32 {
     let since = images.iter().map(|image| image.created_at.0).min().unwrap_or_default();
     let interval_s = cx.now().0.saturating_sub(since).max(0) / 5_000;
-    let (min, max) = (*SCAN_ASKED_AGAIN_S.start(), *SCAN_ASKED_AGAIN_S.end());
+    let (min, max) = (*SCAN_POLL_INTERVAL_S.start(), *SCAN_POLL_INTERVAL_S.end());
     u32::try_from(interval_s).unwrap_or(max).clamp(min, max)
 }
 

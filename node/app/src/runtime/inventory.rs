@@ -11,7 +11,7 @@ mod ended;
 pub(super) mod kedge;
 pub(crate) mod running;
 
-pub(crate) use running::Counts;
+pub(crate) use running::ContainerCounts;
 
 use crate::Context;
 use crate::blocking;
@@ -35,7 +35,7 @@ pub(super) struct Caches {
     /// Entries never expire, because documents are immutable.
     documents: Cache<Digest, Arc<Document>>,
     /// Each account's container counts, and the time when they were computed.
-    counts: Cache<AccountKey, (Instant, Arc<Counts>)>,
+    counts: Cache<AccountKey, (Instant, Arc<ContainerCounts>)>,
 }
 
 impl Default for Caches {

@@ -118,7 +118,6 @@ async fn run_backup(
     caller: &Identity,
     _: RunBackup,
 ) -> Result<ScheduledBackups, AppError> {
-    cx.allow_system(caller, Permission::ManageCluster)?;
     tracing::info!(user = caller.user, "scheduled backup requested");
     let name = cx.system().backups().make().await?;
     audit::record_action(cx, caller, &name).await;
@@ -130,7 +129,6 @@ async fn test_backup(
     caller: &Identity,
     _: TestBackup,
 ) -> Result<ScheduledBackups, AppError> {
-    cx.allow_system(caller, Permission::ManageCluster)?;
     cx.system().backups().restore_newest().await?;
     audit::record_action(cx, caller, "test restore of the newest backup").await;
     scheduled_backups(cx, caller).await

@@ -229,19 +229,17 @@ fn check_quorum_without(cx: &Context, caller: &Identity, name: &str) -> Result<(
 
 async fn get_cluster_status(
     cx: &Context,
-    caller: &Identity,
+    _: &Identity,
     _: GetClusterStatus,
 ) -> Result<api::ClusterStatus, AppError> {
-    cx.allow_system(caller, Permission::GetClusterStatus)?;
     Ok(api_cluster_status(cx.handle().cluster_status()))
 }
 
 async fn list_members(
     cx: &Context,
-    caller: &Identity,
+    _: &Identity,
     _: ListMembers,
 ) -> Result<api::MemberList, AppError> {
-    cx.allow_system(caller, Permission::GetClusterStatus)?;
     let mut nodes = cx.handle().read(node::nodes)?;
     nodes.sort_by_key(|node| (node.state == NodeState::Removed, node.id));
     Ok(api::MemberList { members: nodes.into_iter().map(api_member).collect() })
@@ -249,10 +247,9 @@ async fn list_members(
 
 async fn get_member(
     cx: &Context,
-    caller: &Identity,
+    _: &Identity,
     GetMember { node }: GetMember,
 ) -> Result<api::Member, AppError> {
-    cx.allow_system(caller, Permission::GetClusterStatus)?;
     Ok(api_member(find_node(cx, &node)?))
 }
 
@@ -322,7 +319,6 @@ async fn create_join_token(
     CreateJoinToken { body }: CreateJoinToken,
 ) -> Result<api::NewJoinToken, AppError> {
     let api::JoinTokenRequest { role, replaces, valid_minutes } = body;
-    cx.allow_system(caller, Permission::ManageCluster)?;
     let role = role.map_or(NodeRole::Voter, model_role);
     let valid_ms = i64::from(valid_minutes.unwrap_or(api::TOKEN_MINUTES_DEFAULT)) * 60_000;
     if !(1..=JOIN_TOKEN_MS_MAX).contains(&valid_ms) {
@@ -375,11 +371,10 @@ async fn revoke_join_token(
 
 async fn transfer_leadership(
     cx: &Context,
-    caller: &Identity,
+    _: &Identity,
     TransferLeadership { body }: TransferLeadership,
 ) -> Result<api::Leader, AppError> {
     let api::TransferRequest { to } = body;
-    cx.allow_system(caller, Permission::ManageCluster)?;
     let to = to.map(|name| find_node(cx, &name)).transpose()?;
     if let Some(node) = &to
         && (node.role != NodeRole::Voter || node.state != NodeState::Active)
@@ -403,7 +398,6 @@ async fn finalize_upgrade(
     caller: &Identity,
     _: FinalizeUpgrade,
 ) -> Result<api::ClusterLevel, AppError> {
-    cx.allow_system(caller, Permission::ManageCluster)?;
     let mut level = cx.handle().read(version::level)?;
     while let Some(next) = cx.handle().next_level(level).await.map_err(admission_error)? {
         cx.propose(caller.caller(), Command::SetClusterLevel { level: next }).await?;
@@ -417,7 +411,6 @@ async fn rotate_authority(
     caller: &Identity,
     _: RotateAuthority,
 ) -> Result<api::Accepted, AppError> {
-    cx.allow_system(caller, Permission::ManageCluster)?;
     let unreachable = cx.handle().rotate_authority().await.map_err(admission_error)?;
     audit::record_action(cx, caller, "rotation of the cluster CA").await;
     let message = match unreachable.join(", ").as_str() {
@@ -435,10 +428,9 @@ async fn rotate_authority(
 
 async fn make_snapshot(
     cx: &Context,
-    caller: &Identity,
+    _: &Identity,
     _: MakeSnapshot,
 ) -> Result<api::Snapshot, AppError> {
-    cx.allow_system(caller, Permission::ManageCluster)?;
     let index = cx.handle().snapshot_now().await.map_err(|error| snapshot_error(&error))?;
     Ok(api::Snapshot { node: cx.system().node().to_string(), index })
 }

@@ -9,7 +9,7 @@ pub(crate) mod kedge;
 use crate::Context;
 use crate::error::AppError;
 use crate::identity::{Identity, Need};
-use crate::limits::JOB_LOOK_INTERVAL;
+use crate::limits::JOB_POLL_INTERVAL;
 use crate::repeat;
 use crate::system::generations::has_synced;
 use kedge_actors::feeds::FeedGroup;
@@ -232,7 +232,7 @@ async fn sync_feeds(
             });
         }
         // Events can be lost, so the job is also polled.
-        let interval = JOB_LOOK_INTERVAL.min(until - now);
+        let interval = JOB_POLL_INTERVAL.min(until - now);
         let _ = tokio::time::timeout(interval, events.recv()).await;
     }
 }

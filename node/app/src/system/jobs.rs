@@ -4,7 +4,7 @@
 pub(crate) mod kedge;
 
 use crate::error::AppError;
-use crate::limits::{JOBS_LOOKED_AT_MAX, JOBS_PAGE_DEFAULT, JOBS_PAGE_MAX};
+use crate::limits::{JOBS_PAGE_DEFAULT, JOBS_PAGE_MAX, JOBS_SCANNED_MAX};
 use kedge_api::kedge::jobs::{self as api, ListJobsQuery};
 use kedge_model::job::{Job, JobKind, JobState, Task};
 use kedge_model::tokens::JobId;
@@ -94,7 +94,7 @@ impl JobFilter {
             if is_last {
                 return Ok(JobPage { jobs, next: None });
             }
-            if scanned_count >= JOBS_LOOKED_AT_MAX {
+            if scanned_count >= JOBS_SCANNED_MAX {
                 return Ok(JobPage { jobs, next: before.map(|id| id.to_string()) });
             }
         }
@@ -150,7 +150,7 @@ mod tests {
 
     #[test]
     fn a_bounded_scan_continues_on_the_next_page() {
-        let count = JOBS_LOOKED_AT_MAX as u64 + 500;
+        let count = JOBS_SCANNED_MAX as u64 + 500;
         let mut jobs = jobs(count);
         for job in &mut jobs {
             job.state = JobState::Done;

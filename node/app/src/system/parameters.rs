@@ -93,11 +93,10 @@ fn parameter_not_found() -> AppError {
 
 async fn list_parameters(
     cx: &Context,
-    caller: &Identity,
+    _: &Identity,
     ListParameters { query }: ListParameters,
 ) -> Result<api::ParameterList, AppError> {
     let api::ListParametersQuery { prefix, limit, after } = query;
-    cx.allow_system(caller, Permission::GetSystemConfig)?;
     let limit = limit.map_or(PAGE_ROWS_MAX, |limit| limit as usize).clamp(1, PAGE_ROWS_MAX);
     let prefix = prefix.unwrap_or_default();
     let page = cx.read_blocking(move |handle| {
@@ -131,10 +130,9 @@ async fn list_parameters(
 
 async fn get_parameter(
     cx: &Context,
-    caller: &Identity,
+    _: &Identity,
     GetParameter { name }: GetParameter,
 ) -> Result<Response, AppError> {
-    cx.allow_system(caller, Permission::GetSystemConfig)?;
     let found = cx.handle().read(|view| parameter::parameter(view, &name))?;
     let parameter = found.ok_or_else(parameter_not_found)?;
     Ok(Response::bytes(BINARY, parameter.value)

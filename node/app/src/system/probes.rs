@@ -2,7 +2,7 @@
 //! connections.
 
 use crate::Context;
-use crate::limits::{DRAIN_WAIT, PROBER_REMEMBERED};
+use crate::limits::{DRAIN_WAIT, READINESS_PROBE_AGE_MAX};
 use parking_lot::Mutex;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -26,7 +26,7 @@ impl Probes {
     /// Waits up to `timeout` for a failed probe. Returns immediately if there was no recent probe.
     async fn wait_for_failure(&self, timeout: Duration) {
         let last = *self.last_probe_at.lock();
-        if last.is_none_or(|last| last.elapsed() > PROBER_REMEMBERED) {
+        if last.is_none_or(|last| last.elapsed() > READINESS_PROBE_AGE_MAX) {
             return;
         }
         // The shutdown continues after a timeout too.
@@ -59,10 +59,13 @@ mod tests {
         let (probes, start) = (Probes::default(), Instant::now());
         probes.wait_for_failure(Duration::from_secs(5)).await;
         probes.record(true);
-        tokio::time::advance(PROBER_REMEMBERED * 2).await;
+        tokio::time::advance(READINESS_PROBE_AGE_MAX * 2).await;
         let later = Instant::now();
         probes.wait_for_failure(Duration::from_secs(5)).await;
-        assert_eq!((start.elapsed(), later.elapsed()), (PROBER_REMEMBERED * 2, Duration::ZERO));
+        assert_eq!(
+            (start.elapsed(), later.elapsed()),
+            (READINESS_PROBE_AGE_MAX * 2, Duration::ZERO)
+        );
     }
 
     #[tokio::test(start_paused = true)]

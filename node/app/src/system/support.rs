@@ -27,7 +27,6 @@ use kedge_api::kedge::support::{
     GetDiagnosis, GetLogFilters, GetSupportBundle, Operations, SetLogFilter,
 };
 use kedge_cluster::{NodeId, NodeQueryHandler};
-use kedge_model::permission::Permission;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use subject::Subject;
@@ -162,7 +161,6 @@ async fn get_support_bundle(
 ) -> Result<Response, AppError> {
     let api::SupportBundleQuery { scan, job } = query;
     let subject = Subject::parse(scan.as_deref(), job.as_deref())?;
-    cx.allow_system(caller, Permission::ManageCluster)?;
     let records = match subject {
         Some(subject) => Some(subject::read_records(cx, subject).await?),
         None => None,
@@ -200,10 +198,9 @@ fn api_filters(responses: Vec<NodeResponse<LogFilter>>) -> api::LogFilterList {
 
 async fn get_log_filters(
     cx: &Context,
-    caller: &Identity,
+    _: &Identity,
     _: GetLogFilters,
 ) -> Result<api::LogFilterList, AppError> {
-    cx.allow_system(caller, Permission::UpdateLoggingLevel)?;
     Ok(api_filters(query_nodes(cx, &NodeQuery::LogFilter, None).await))
 }
 

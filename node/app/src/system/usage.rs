@@ -11,7 +11,6 @@ use kedge_api::anchore::usage::{
 };
 use kedge_artifact::time::Timestamp;
 use kedge_model::image::AnalysisState;
-use kedge_model::permission::Permission;
 use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
 use kedge_state::{account, image, inventory, policy, report, source, user, version};
@@ -100,7 +99,6 @@ async fn get_resource_limits(
     caller: &Identity,
     _: GetResourceLimits,
 ) -> Result<SystemResourceLimitsList, AppError> {
-    cx.allow_system(caller, Permission::GetSystemConfig)?;
     let usage = count_usage(cx, caller).await?;
     let items = [
         ("sbom_inventory", usage.images + usage.sources),

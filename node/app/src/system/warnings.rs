@@ -3,7 +3,7 @@
 
 use crate::Context;
 use crate::error::AppError;
-use crate::limits::{DEAD_LETTER_WARNING_DAYS, EXPIRY_WARNING_DAYS, WARNINGS_REUSED};
+use crate::limits::{DEAD_LETTER_WARNING_DAYS, EXPIRY_WARNING_DAYS, WARNINGS_CACHE_TTL};
 use kedge_artifact::time::Timestamp;
 use kedge_cluster::Handle;
 use kedge_identity::certificates::{expiry_ms, pem_expiries_ms};
@@ -112,7 +112,7 @@ fn next_expiry(bundle: Vec<Option<i64>>, now: Timestamp) -> Option<Timestamp> {
     next.or(all.iter().max()).copied().map(Timestamp)
 }
 
-/// Returns warnings that are at most [`WARNINGS_REUSED`] old.
+/// Returns warnings that are at most [`WARNINGS_CACHE_TTL`] old.
 ///
 /// # Errors
 /// Fails if the state cannot be read.
@@ -122,7 +122,7 @@ pub async fn recent_warnings(cx: &Context) -> Result<Arc<Warnings>, AppError> {
 
 pub(crate) async fn load(cx: &Context, may_reuse: bool) -> Result<Arc<Warnings>, AppError> {
     let mut cache = cx.monitoring.warnings.lock().await;
-    let recent = cache.as_ref().filter(|(at, _)| may_reuse && at.elapsed() < WARNINGS_REUSED);
+    let recent = cache.as_ref().filter(|(at, _)| may_reuse && at.elapsed() < WARNINGS_CACHE_TTL);
     if let Some((_, warnings)) = recent {
         return Ok(Arc::clone(warnings));
     }

@@ -93,15 +93,17 @@ pub(crate) async fn guard(endpoint: Arc<Endpoint>, request: Request) -> Response
     );
     let (app, origin) = (&endpoint.server.app, || origin(endpoint.route, path));
     match (status, context::login()) {
-        (_, LoginAttempt::Refused) if is_refusal => audit::note_refusal(app, None, origin(), code),
+        (_, LoginAttempt::Refused) if is_refusal => {
+            audit::record_rejected_request(app, None, origin(), code)
+        }
         (_, LoginAttempt::RefusedUser(name)) if is_refusal => {
-            audit::note_failed_login(app, &name, origin(), code)
+            audit::record_failed_login(app, &name, origin(), code)
         }
         // Forbidden reads are not audited, because the console and agents cause them routinely.
         (StatusCode::FORBIDDEN, LoginAttempt::Known(user, account))
             if endpoint.route.method != Method::Get =>
         {
-            audit::note_refusal(app, Some((user, account)), origin(), code);
+            audit::record_rejected_request(app, Some((user, account)), origin(), code);
         }
         // Includes requests without credentials, which clients send before they authenticate.
         _ => {}
@@ -295,7 +297,7 @@ fn check_media_type(route: &Route, headers: &HeaderMap) -> Result<(), Failure> {
     if media_type(headers).eq_ignore_ascii_case(expected) {
         return Ok(());
     }
-    Err(AppError::MediaType { expected: expected }.into())
+    Err(AppError::MediaType { expected }.into())
 }
 
 /// Returns the request's media type without parameters.

@@ -5,7 +5,7 @@
 //! limit, and a short delay raises it up to the configured value. Admitted requests keep their latency,
 //! and the others are rejected immediately with `Retry-After`.
 
-use crate::limits::{LOAD_LATE_MAX, LOAD_LOOK, REQUESTS_MIN};
+use crate::limits::{LOAD_LATE_MAX, LOAD_SAMPLE_INTERVAL, REQUESTS_MIN};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -33,7 +33,7 @@ impl Load {
         kedge_task::spawn(async move {
             let mut late = Duration::ZERO;
             loop {
-                let due = Instant::now() + LOAD_LOOK;
+                let due = Instant::now() + LOAD_SAMPLE_INTERVAL;
                 tokio::time::sleep_until(due).await;
                 // The runtime's timer has millisecond resolution. The average smooths out single late samples.
                 late = (late * 3 + due.elapsed()) / 4;
@@ -80,7 +80,7 @@ mod tests {
             share = next(share, Duration::ZERO);
             share < WHOLE
         });
-        let time = LOAD_LOOK * u32::try_from(looks.count()).unwrap();
+        let time = LOAD_SAMPLE_INTERVAL * u32::try_from(looks.count()).unwrap();
         assert!(time < Duration::from_secs(10), "all are let in again after {time:?}");
     }
 }

@@ -3,7 +3,10 @@
 use crate::world::{ADMIN, ALICE, BOB, World};
 use axum::body::Body;
 use kedge_rest::Options;
-use kedge_rest::limits::{ACCOUNT_SHARE, JSON_BODY_BYTES_MAX, POLICY_BODY_BYTES_MAX};
+use kedge_app::limits::{JSON_BODY_BYTES_MAX, POLICY_BODY_BYTES_MAX};
+use kedge_app::system::probes::{drain, drained};
+use kedge_app::system::status::statistics;
+use kedge_rest::limits::ACCOUNT_SHARE;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::task::Poll;
@@ -33,10 +36,10 @@ async fn what_needs_no_login() {
     open("/health/ready").await.expect(200);
     let verbose = open("/readyz/write?verbose").await.expect(200).text;
     assert!(verbose.contains("[+] quorum 1 of 1") && verbose.contains("[+] disk"), "{verbose}");
-    world.app.drain();
+    drain(&world.app);
     open("/readyz/write").await.expect(503);
     open("/health/ready").await.expect(503);
-    world.app.drained().await;
+    drained(&world.app).await;
     let draining = open("/readyz?verbose").await.expect(503).text;
     assert!(draining.contains("[-] draining"), "{draining}");
     open("/livez").await.expect(200);
@@ -237,9 +240,9 @@ async fn too_many_requests_are_turned_away_and_health_is_not() {
 /// A body that never ends. It signals when the server waits for more.
 fn endless() -> (Body, tokio::sync::oneshot::Receiver<()>) {
     let (signal, waiting) = tokio::sync::oneshot::channel();
-    let mut signal = Some(tell);
+    let mut signal = Some(signal);
     let pieces = futures::stream::poll_fn(move |_| {
-        if let Some(signal) = tell.take() {
+        if let Some(signal) = signal.take() {
             signal.send(()).unwrap();
         }
         Poll::<Option<Result<Vec<u8>, std::io::Error>>>::Pending
@@ -277,7 +280,7 @@ async fn slow_requests_of_one_account_leave_room_for_others() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_state_is_counted_by_one_for_all() {
     let world = World::start().await;
-    let all = futures::future::join_all((0..8).map(|_| world.app.statistics())).await;
+    let all = futures::future::join_all((0..8).map(|_| statistics(&world.app))).await;
     let first = all[0].as_ref().unwrap();
     assert!(all.iter().all(|counted| Arc::ptr_eq(counted.as_ref().unwrap(), first)));
 }

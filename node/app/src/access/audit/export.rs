@@ -13,7 +13,6 @@ use kedge_api::kedge::audit::{
     AuditCheckpoint, AuditExportPage, AuditExportQuery, AuditKey, ExportAuditRecords, GetAuditKey,
 };
 use kedge_model::audit::{Checkpoint, hash};
-use kedge_model::permission::Permission;
 use kedge_model::tokens::AccountName;
 use kedge_state::audit as state;
 use kedge_state::row::StateError;
@@ -29,22 +28,20 @@ fn audit_signing_key(cx: &Context) -> Result<SigningKey, AppError> {
 
 pub(super) async fn get_audit_key(
     cx: &Context,
-    caller: &Identity,
+    _: &Identity,
     _: GetAuditKey,
 ) -> Result<AuditKey, AppError> {
-    cx.allow_system(caller, Permission::ListAuditRecords)?;
     let key = audit_signing_key(cx)?.public();
     Ok(AuditKey { id: key.id(), public_key: key.to_pem() })
 }
 
 pub(super) async fn export_audit_records(
     cx: &Context,
-    caller: &Identity,
+    _: &Identity,
     ExportAuditRecords { query }: ExportAuditRecords,
 ) -> Result<AuditExportPage, AppError> {
     let AuditExportQuery { after } = query;
     let after = after.unwrap_or(0);
-    cx.allow_system(caller, Permission::ListAuditRecords)?;
     // The time is taken before the read, so that no record older than the checkpoint is missing.
     let at = cx.now().to_string();
     let read = cx.read_blocking(move |handle| {

@@ -147,7 +147,6 @@ async fn put_role(
     PutRole { role_name: name, body }: PutRole,
 ) -> Result<RoleReport, AppError> {
     let RoleRequest { description, permissions } = body;
-    cx.allow_system(caller, Permission::ManageRoles)?;
     check_user_name(&name)?;
     let change = own_role::Change::Put { name, description, permissions };
     let own_role::Answer::Role(role) = cx.change(caller.caller(), change).await? else {
@@ -166,7 +165,6 @@ async fn delete_role(
     caller: &Identity,
     DeleteRole { role_name: name }: DeleteRole,
 ) -> Result<(), AppError> {
-    cx.allow_system(caller, Permission::ManageRoles)?;
     cx.change(caller.caller(), own_role::Change::Delete { name }).await?;
     Ok(())
 }

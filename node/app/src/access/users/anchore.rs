@@ -113,10 +113,9 @@ async fn add_credential(
 
 async fn list_all_system_users(
     cx: &Context,
-    caller: &Identity,
+    _: &Identity,
     _: ListAllSystemUsers,
 ) -> Result<Users, AppError> {
-    cx.allow_system(caller, Permission::ListAllUsers)?;
     let now = cx.now();
     cx.read_blocking(move |handle| {
         handle.read(|view| role::show(view, user::all_users(view)?, None, now))

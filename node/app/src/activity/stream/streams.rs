@@ -2,7 +2,7 @@
 
 use crate::error::AppError;
 use crate::identity::Identity;
-use crate::limits::{FOLLOWERS_MAX, FOLLOWERS_PER_USER_MAX};
+use crate::limits::{EVENT_STREAMS_MAX, EVENT_STREAMS_PER_USER_MAX};
 use kedge_model::tokens::AccountName;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -25,14 +25,15 @@ impl Streams {
     /// The first account can therefore take half of the slots, the next a quarter, and so on.
     pub(super) fn open(&self, identity: &Identity) -> Result<Slot, AppError> {
         let mut owners = self.0.lock();
-        let free = FOLLOWERS_MAX.saturating_sub(owners.len());
+        let free = EVENT_STREAMS_MAX.saturating_sub(owners.len());
         let user_count = owners.iter().filter(|(user, _)| *user == identity.user).count();
         let account_count = owners.iter().filter(|(_, home)| *home == identity.home).count();
         if free == 0 {
-            let text = format!("this node has reached its limit of {FOLLOWERS_MAX} event streams");
+            let text =
+                format!("this node has reached its limit of {EVENT_STREAMS_MAX} event streams");
             return Err(AppError::refused(503, "overloaded", text));
         }
-        let reached = if user_count >= FOLLOWERS_PER_USER_MAX {
+        let reached = if user_count >= EVENT_STREAMS_PER_USER_MAX {
             format!("user {} has reached the limit of {user_count} event streams", identity.user)
         } else if account_count >= free {
             let account = &identity.home;

@@ -1,11 +1,11 @@
 //! Handlers for archived images and archive rules.
 
 use crate::Context;
-use crate::assets::images::read_digest;
+use crate::assets::images::parse_image_digest;
 use crate::error::AppError;
 use crate::handler::Handlers;
 use crate::identity::Identity;
-use crate::limits::ARCHIVED_AT_ONCE_MAX;
+use crate::limits::ARCHIVE_REQUEST_IMAGES_MAX;
 use kedge_api::anchore::archives::{
     AnalysisArchiveAddResult, AnalysisArchiveRulesSummary, AnalysisArchiveSummary,
     AnalysisArchiveTransitionRule, AnalysisArchiveTransitionRuleExclude, ArchiveAddStatus,
@@ -199,7 +199,6 @@ async fn list_archives(
     caller: &Identity,
     _: ListArchives,
 ) -> Result<ArchiveSummary, AppError> {
-    cx.allow(caller, Permission::ListArchives)?;
     let account = caller.account.clone();
     let count = move |handle: &Handle| {
         handle.read(|view| {
@@ -226,7 +225,6 @@ async fn list_analysis_archive(
     caller: &Identity,
     _: ListAnalysisArchive,
 ) -> Result<Vec<ArchivedAnalysis>, AppError> {
-    cx.allow(caller, Permission::ListArchivedImages)?;
     let account = caller.account.clone();
     let read = move |handle: &Handle| handle.read(|view| archive::list(view, &account));
     let mut images = cx.read_blocking(read).await?;
@@ -241,10 +239,9 @@ async fn archive_image_analysis(
     ArchiveImageAnalysis { body }: ArchiveImageAnalysis,
 ) -> Result<Vec<AnalysisArchiveAddResult>, AppError> {
     let ImageAnalysisReferences(texts) = body;
-    cx.allow(caller, Permission::CreateArchivedImage)?;
-    if texts.len() > ARCHIVED_AT_ONCE_MAX {
+    if texts.len() > ARCHIVE_REQUEST_IMAGES_MAX {
         return Err(AppError::invalid(format!(
-            "too many images in one request (limit: {ARCHIVED_AT_ONCE_MAX})"
+            "too many images in one request (limit: {ARCHIVE_REQUEST_IMAGES_MAX})"
         )));
     }
     let (account, archives) = (&caller.account, cx.system().archives());
@@ -293,8 +290,7 @@ async fn get_archived_analysis(
     caller: &Identity,
     GetArchivedAnalysis { image_digest: digest }: GetArchivedAnalysis,
 ) -> Result<ArchivedAnalysis, AppError> {
-    cx.allow(caller, Permission::GetArchivedImage)?;
-    Ok(to_api_image(&find_archived(cx, caller, &read_digest(&digest)?)?))
+    Ok(to_api_image(&find_archived(cx, caller, &parse_image_digest(&digest)?)?))
 }
 
 async fn delete_archived_analysis(
@@ -303,9 +299,8 @@ async fn delete_archived_analysis(
     DeleteArchivedAnalysis { image_digest: digest, query }: DeleteArchivedAnalysis,
 ) -> Result<(), AppError> {
     let DeleteArchivedQuery { force } = query;
-    cx.allow(caller, Permission::DeleteArchivedImage)?;
     let force = force.unwrap_or_default();
-    let (account, digest) = (caller.account.clone(), read_digest(&digest)?);
+    let (account, digest) = (caller.account.clone(), parse_image_digest(&digest)?);
     let archived = find_archived(cx, caller, &digest)?;
     if !force && cx.system().archives().running(&account).await?.has(&archived.image) {
         let text = "the image is running; restore it, or delete it with force";
@@ -327,7 +322,6 @@ async fn list_analysis_archive_rules(
     ListAnalysisArchiveRules { query }: ListAnalysisArchiveRules,
 ) -> Result<Vec<AnalysisArchiveTransitionRule>, AppError> {
     let ListArchiveRulesQuery { system_global } = query;
-    cx.allow(caller, Permission::ListArchiveRules)?;
     let mut rules = cx.system().archives().rules(&caller.account)?;
     rules.retain(|rule| system_global.unwrap_or(true) || !rule.terms.is_global);
     rules.sort_by_key(|rule| rule.created_at);
@@ -341,7 +335,6 @@ async fn create_analysis_archive_rule(
     CreateAnalysisArchiveRule { body }: CreateAnalysisArchiveRule,
 ) -> Result<AnalysisArchiveTransitionRule, AppError> {
     let terms = parse_terms(&body)?;
-    cx.allow(caller, Permission::CreateArchiveRule)?;
     if terms.is_global {
         cx.allow_system(caller, Permission::CreateArchiveRule)?;
     }
@@ -357,7 +350,6 @@ async fn get_analysis_archive_rule(
     caller: &Identity,
     GetAnalysisArchiveRule { rule_id: id }: GetAnalysisArchiveRule,
 ) -> Result<AnalysisArchiveTransitionRule, AppError> {
-    cx.allow(caller, Permission::GetArchiveRule)?;
     let rules = cx.system().archives().rules(&caller.account)?;
     rules.into_iter().find(|rule| rule.id == id).map(to_api_rule).ok_or_else(|| {
         Rejection::new(RejectionCode::ArchiveRuleNotFound, "archive rule not found").into()
@@ -370,7 +362,6 @@ async fn delete_analysis_archive_rule(
     caller: &Identity,
     DeleteAnalysisArchiveRule { rule_id: id }: DeleteAnalysisArchiveRule,
 ) -> Result<(), AppError> {
-    cx.allow(caller, Permission::DeleteArchiveRule)?;
     let rules = cx.handle().read(|view| archive::rules(view, &caller.account))?;
     if rules.iter().any(|rule| rule.id == id && rule.terms.is_global) {
         cx.allow_system(caller, Permission::DeleteArchiveRule)?;

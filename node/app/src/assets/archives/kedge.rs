@@ -13,7 +13,6 @@ use kedge_api::kedge::archives::{
 use kedge_model::account::AccountState;
 use kedge_model::archive::Transition;
 use kedge_model::image::ImageTag;
-use kedge_model::permission::Permission;
 use kedge_state::account;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
@@ -28,7 +27,6 @@ async fn preview_archive(
 ) -> Result<ArchivePreview, AppError> {
     let ArchivePreviewRequest { rule } = body;
     let terms = rule.as_ref().map(parse_terms).transpose()?;
-    cx.allow(caller, Permission::ListArchiveRules)?;
     let planned = cx.system().archives().preview(&caller.account, terms).await?;
     let count = |transition| planned.iter().filter(|it| it.transition == transition).count() as u64;
     let (archive_count, delete_count) = (count(Transition::Archive), count(Transition::Delete));
@@ -44,10 +42,9 @@ async fn preview_archive(
 
 async fn preview_lifecycle(
     cx: &Context,
-    caller: &Identity,
+    _: &Identity,
     PreviewLifecycle { body }: PreviewLifecycle,
 ) -> Result<LifecyclePreview, AppError> {
-    cx.allow_system(caller, Permission::GetLifecyclePolicy)?;
     let accounts = cx.handle().read(account::list)?;
     let policies = [parse_conditions(&body)];
     let mut expired = Vec::new();

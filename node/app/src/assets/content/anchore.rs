@@ -1,6 +1,6 @@
 //! Packages, files, metadata and SBOM documents of an image in the Anchore API.
 
-use super::{inventory, load_extras, package_kinds, type_word};
+use super::{inventory, load_extras, package_kinds, package_type_name};
 use crate::assets::images::{self, analyzed_image};
 use crate::assets::sboms::{self, SbomFormat};
 use crate::error::AppError;
@@ -209,7 +209,7 @@ fn license_review(packages: &[Package]) -> LicenseReviewResponse {
         package: LicenseReviewPackage {
             name: package.name.clone(),
             version: package.version.clone(),
-            kind: type_word(package.kind).to_owned(),
+            kind: package_type_name(package.kind).to_owned(),
             purl: package.purl.clone(),
         },
         licenses: package.licenses.iter().map(license).collect(),
@@ -229,7 +229,7 @@ pub(crate) fn package_content(found: &Package) -> PackageContent {
         package: found.name.clone(),
         version: found.version.clone(),
         size: found.size.map_or_else(|| NOT_AVAILABLE.to_owned(), |size| size.to_string()),
-        kind: type_word(found.kind).to_owned(),
+        kind: package_type_name(found.kind).to_owned(),
         origin: or_not_available(found.origin.as_deref().unwrap_or_default()),
         licenses: found.licenses.clone(),
         location: first_location(found),

@@ -7,7 +7,7 @@ use kedge_model::image::Image;
 
 /// Returns the digest of the base image to compare with, if any. `requested` is a digest, or `auto`
 /// to select the base image from the image's ancestors.
-pub(crate) async fn base_to_compare(
+pub(crate) async fn resolve_base_digest(
     cx: &Context,
     image: &Image,
     requested: Option<&str>,

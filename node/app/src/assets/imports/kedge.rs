@@ -72,7 +72,7 @@ async fn prepare_vex(
 ) -> Result<PutVex, AppError> {
     let turn = document::document_turn(cx, bytes.len()).await;
     let bytes = blocking(move || check_shape(&bytes).map(|()| bytes)).await??;
-    Ok(vex::read_vex(cx, caller, name, &turn, bytes).await?.0)
+    Ok(vex::store_vex_document(cx, caller, name, &turn, bytes).await?.0)
 }
 
 async fn import_image(

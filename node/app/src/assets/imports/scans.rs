@@ -4,9 +4,9 @@
 use super::{check_size, searches};
 use crate::error::AppError;
 use crate::findings::checks::anchore::{evaluation, requires_feeds};
-use crate::findings::checks::{self, Checked, full_tag};
-use crate::findings::vulnerabilities::anchore::{unchecked, vulnerability};
-use crate::findings::vulnerabilities::{Chosen, Class, Selection, choose};
+use crate::findings::checks::{self, ImageEvaluations, full_tag};
+use crate::findings::vulnerabilities::anchore::{not_checked_placeholder, vulnerability};
+use crate::findings::vulnerabilities::{Class, SelectedFinding, Selection, select_findings};
 use crate::handler::{Handlers, Request, Serialized, check_length, large};
 use crate::identity::Identity;
 use crate::limits::{SBOM_UPLOAD_BYTES_MAX, SCAN_PART_BYTES_MAX};
@@ -39,7 +39,7 @@ struct ScanResult {
     image: Image,
     matches: Arc<Matches>,
     /// The findings to report, in the matcher's order.
-    selected: Vec<Chosen>,
+    selected: Vec<SelectedFinding>,
     not_checked: Vec<NotChecked>,
 }
 
@@ -104,11 +104,13 @@ async fn receive_upload(
 
 fn report(result: &ScanResult, with_descriptions: bool) -> SbomVulnerabilitiesResponse {
     let all = &result.matches.findings;
-    let item =
-        |selected: &Chosen| vulnerability(&all[selected.index], *selected, with_descriptions);
+    let item = |selected: &SelectedFinding| {
+        vulnerability(&all[selected.index], *selected, with_descriptions)
+    };
     let mut vulnerabilities: Vec<_> = result.selected.iter().map(item).collect();
     if vulnerabilities.is_empty() {
-        vulnerabilities.extend(unchecked(&result.not_checked, result.image.created_at));
+        vulnerabilities
+            .extend(not_checked_placeholder(&result.not_checked, result.image.created_at));
     }
     SbomVulnerabilitiesResponse {
         sbom_id: result.image.digest.to_string(),
@@ -130,7 +132,7 @@ async fn stateless_scan(
     let requires_feeds = requires_feeds(cx, None)?;
     cx.allow(caller, Permission::GetImageEvaluation)?;
     let tag = full_tag(&tag)?;
-    let policy_id = checks::policy_to_use(cx, caller, policy_id.as_deref()).await?;
+    let policy_id = checks::resolve_policy_id(cx, caller, policy_id.as_deref()).await?;
     let Received { bytes, digest, turn } = upload.finish().await?;
     let (sbom, contents) = turn.run(blocking(move || split_body(bytes))).await??;
     let attachments = ImportAttachments {
@@ -147,7 +149,8 @@ async fn stateless_scan(
         verdict.detail.stop_if_feeds_are_missing();
     }
     let image = result.image.clone();
-    let checked = Checked { image, tag, policy_id, evaluations: vec![verdict], base: None };
+    let checked =
+        ImageEvaluations { image, tag, policy_id, evaluations: vec![verdict], base: None };
     large(move || {
         let vuln_scan = report(&result, false);
         Ok(ScanResponse { vuln_scan, policy_scan: evaluation(checked, true)? })
@@ -213,7 +216,7 @@ async fn scan(
     let sbom = cx.system().results().sbom(&image).await?;
     let matches = cx.system().matcher().of_image(&image, Arc::clone(&sbom)).await?;
     let selection = Selection { class: Class::All, vendor_only: false, base: None };
-    let selected = choose(&image, &matches, &Matches::default(), &selection);
+    let selected = select_findings(&image, &matches, &Matches::default(), &selection);
     let not_checked = not_checked(&matches.gaps(&sbom));
     Ok(ScanResult { image, matches, selected, not_checked })
 }

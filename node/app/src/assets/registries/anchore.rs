@@ -19,7 +19,6 @@ use kedge_api::anchore::registries::{
 };
 use kedge_api::anchore::users::Secret;
 use kedge_model::command::{Command, PutRegistry};
-use kedge_model::permission::Permission;
 use kedge_model::reach::Reach;
 use kedge_model::registry::{Registry, RegistryKind};
 use kedge_model::rejection::{Rejection, RejectionCode};
@@ -69,7 +68,6 @@ async fn list_registries(
     caller: &Identity,
     _: ListRegistries,
 ) -> Result<Vec<RegistryConfiguration>, AppError> {
-    cx.allow(caller, Permission::ListRegistries)?;
     let account = caller.account.clone();
     let entries = cx.read_blocking(move |handle| {
         handle.read(|view| {
@@ -99,7 +97,6 @@ async fn create_registry(
         registry_mirrors: mirrors,
         registry_proxy: proxy,
     } = body;
-    cx.allow(caller, Permission::CreateRegistry)?;
     let Some(registry) = registry.filter(|name| !name.is_empty()) else {
         return Err(AppError::invalid("'registry' is a required property"));
     };
@@ -162,7 +159,6 @@ async fn update_registry(
         registry_mirrors: mirrors,
         registry_proxy: proxy,
     } = body;
-    cx.allow(caller, Permission::UpdateRegistry)?;
     let Some(RegistryEntry { row: stored, reach, .. }) = find_registry(cx, caller, &name)? else {
         return Err(registry_not_found("could not find existing registry to update"));
     };
@@ -236,7 +232,6 @@ async fn delete_registry(
     caller: &Identity,
     DeleteRegistry { registry: name }: DeleteRegistry,
 ) -> Result<(), AppError> {
-    cx.allow(caller, Permission::DeleteRegistry)?;
     let registry =
         check_registry_name(&name).map_err(|_| registry_not_found("registry not found in DB"))?;
     let account = caller.account.clone();

@@ -67,8 +67,8 @@ mod tests {
     #[test]
     fn images_are_named_with_or_without_their_host() {
         let parse = |image: &str| parse_image("q.io:5000", image).unwrap().to_string();
-        assert_eq!(parse("team/cx:1"), "q.io:5000/team/cx:1");
-        assert_eq!(parse("q.io:5000/team/cx:1"), "q.io:5000/team/cx:1");
+        assert_eq!(parse("team/app:1"), "q.io:5000/team/app:1");
+        assert_eq!(parse("q.io:5000/team/app:1"), "q.io:5000/team/app:1");
         assert!(parse_image("q.io", "a b").is_err());
     }
 }

@@ -1,13 +1,13 @@
 //! Source operations of the Anchore API.
 
-use super::{find_source, source_packages};
+use super::{find_source, load_source_sbom};
 use crate::assets::content::anchore::{display_name, package_content};
 use crate::assets::content::package_kinds;
 use crate::assets::sboms::SbomFormat;
 use crate::error::AppError;
 use crate::findings::checks::anchore::{action, findings, requires_feeds};
-use crate::findings::vulnerabilities::anchore::{unchecked, vulnerability};
-use crate::findings::vulnerabilities::{Chosen, Class, Selection, choose};
+use crate::findings::vulnerabilities::anchore::{not_checked_placeholder, vulnerability};
+use crate::findings::vulnerabilities::{Class, SelectedFinding, Selection, select_findings};
 use crate::handler::{Handlers, JSON, Response, Serialized, convert, large, unknown};
 use crate::identity::Identity;
 use crate::{Context, blocking};
@@ -28,7 +28,6 @@ use kedge_api::kedge::findings::convert::not_checked;
 use kedge_artifact::advisory::FixState;
 use kedge_artifact::finding::Matches;
 use kedge_cluster::Handle;
-use kedge_model::permission::Permission;
 use kedge_model::source;
 use kedge_model::tokens::uuid_of;
 use kedge_sbom::{DocumentInfo, Format, write};
@@ -88,7 +87,6 @@ async fn list_sources(
     caller: &Identity,
     _: ListSources,
 ) -> Result<Serialized<SourcesList>, AppError> {
-    cx.allow(caller, Permission::ListSources)?;
     let account = caller.account.clone();
     let read = move |handle: &Handle| {
         let mut all = handle.read(|view| state::list(view, &account))?;
@@ -125,7 +123,6 @@ async fn get_source_policy_check(
 ) -> Result<Serialized<SourcePolicyEvaluation>, AppError> {
     let CheckSourceQuery { policy_id, kedge_allow_incomplete } = query;
     let requires_feeds = requires_feeds(cx, kedge_allow_incomplete)?;
-    cx.allow(caller, Permission::GetSourceEvaluation)?;
     let source = find_source(cx, caller, &id)?;
     let mut verdict =
         cx.system().evaluator().evaluate_source(&source, policy_id.as_deref()).await?;
@@ -201,7 +198,7 @@ async fn get_source_content_by_type(
 ) -> Result<Serialized<SourceContentPackageResponse>, AppError> {
     let types: Vec<&str> = package_types().collect();
     let kinds = package_kinds(&content_type).ok_or_else(|| unknown("content type", &types))?;
-    let (source, sbom) = source_packages(cx, caller, &id).await?;
+    let (source, sbom) = load_source_sbom(cx, caller, &id).await?;
     let response = move || {
         let packages = sbom.packages.iter().filter(|found| kinds.contains(&found.kind));
         let content = packages.map(package_content).collect();
@@ -216,7 +213,7 @@ async fn sbom_response(
     id: &str,
     format: SbomFormat,
 ) -> Result<Response, AppError> {
-    let (source, sbom) = source_packages(cx, caller, id).await?;
+    let (source, sbom) = load_source_sbom(cx, caller, id).await?;
     let format = match format {
         SbomFormat::Native => Format::Native,
         SbomFormat::CycloneDx => Format::CYCLONEDX,
@@ -273,21 +270,24 @@ async fn get_source_vulnerabilities(
     let class = Class::parse(&vuln_type)
         .ok_or_else(|| unknown("vulnerability type", VULNERABILITY_TYPES))?;
     let selection = Selection { class, vendor_only: false, base: None };
-    let (source, sbom) = source_packages(cx, caller, &id).await?;
+    let (source, sbom) = load_source_sbom(cx, caller, &id).await?;
     let image = source.as_image();
     let matches = cx.system().matcher().of_image(&image, Arc::clone(&sbom)).await?;
     let gaps = kedge_artifact::not_checked::not_checked(&matches.gaps(&sbom));
-    let selected = choose(&image, &matches, &Matches::default(), &selection);
+    let selected = select_findings(&image, &matches, &Matches::default(), &selection);
     let with_descriptions = include_vuln_description.unwrap_or(false);
     let response = move || {
         let all = &matches.findings;
-        let item =
-            |finding: &Chosen| vulnerability(&all[finding.index], *finding, with_descriptions);
-        let is_wont_fix = |finding: &Chosen| all[finding.index].fix.state == FixState::WontFix;
-        let is_match = |finding: &&Chosen| will_not_fix.is_none_or(|it| it == is_wont_fix(finding));
+        let item = |finding: &SelectedFinding| {
+            vulnerability(&all[finding.index], *finding, with_descriptions)
+        };
+        let is_wont_fix =
+            |finding: &SelectedFinding| all[finding.index].fix.state == FixState::WontFix;
+        let is_match =
+            |finding: &&SelectedFinding| will_not_fix.is_none_or(|it| it == is_wont_fix(finding));
         let mut vulnerabilities: Vec<_> = selected.iter().filter(is_match).map(item).collect();
         if vulnerabilities.is_empty() {
-            vulnerabilities.extend(unchecked(&gaps, source.last_updated));
+            vulnerabilities.extend(not_checked_placeholder(&gaps, source.last_updated));
         }
         Ok(SourcePackageVulnerabilityResponse {
             source_id: source.id,

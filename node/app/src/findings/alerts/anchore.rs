@@ -28,7 +28,7 @@ const SYSTEM: &str = "system";
 const STATES: [&str; 3] = ["all", "open", "closed"];
 
 /// Returns the error for a query or body value that is not in `known`.
-pub(crate) fn one_of(name: &str, known: &[&str]) -> AppError {
+pub(crate) fn invalid_choice(name: &str, known: &[&str]) -> AppError {
     AppError::Malformed(format!("'{name}' must be one of {}", known.join(", ")))
 }
 
@@ -46,7 +46,7 @@ const fn state(alert: &Alert) -> &'static str {
 fn parse_state(word: Option<&str>) -> Result<AlertState, AppError> {
     let Some(word) = word else { return Ok(AlertState::Open) };
     let known = STATES.contains(&word).then(|| AlertState::parse(word)).flatten();
-    known.ok_or_else(|| one_of("state", &STATES))
+    known.ok_or_else(|| invalid_choice("state", &STATES))
 }
 
 fn to_violation(view: AlertView) -> ComplianceViolationAlert {
@@ -144,7 +144,7 @@ async fn update_compliance_violation_alert_state(
     let edit = match state.as_str() {
         "open" => Edit::Open,
         "closed" => Edit::Close("closed manually".to_owned()),
-        _ => return Err(one_of("state", &STATES[1..])),
+        _ => return Err(invalid_choice("state", &STATES[1..])),
     };
     Ok(to_violation(alerts::update_alert(cx, caller, &uuid, vec![edit]).await?))
 }
@@ -164,7 +164,7 @@ async fn get_alert_summaries(
         resource_label,
     } = query;
     if kind.as_deref().is_some_and(|kind| !["all", ALERT_TYPE].contains(&kind)) {
-        return Err(one_of("type", &["all", ALERT_TYPE]));
+        return Err(invalid_choice("type", &["all", ALERT_TYPE]));
     }
     let label = |text: &String| {
         let parts = text.split_once('=').map(|(key, value)| (key.to_owned(), value.to_owned()));

@@ -3,7 +3,7 @@
 use crate::Context;
 use crate::error::AppError;
 use crate::findings::alerts;
-use crate::findings::alerts::anchore::{closed_by_and_reason, one_of};
+use crate::findings::alerts::anchore::{closed_by_and_reason, invalid_choice};
 use crate::findings::alerts::{AlertFilter, AlertState, AlertView};
 use crate::handler::{Handlers, time};
 use crate::identity::Identity;
@@ -52,7 +52,7 @@ async fn list_alerts(
     let word = state.as_deref().unwrap_or("due");
     let digest = image_digest.map(|digest| ("image_digest".to_owned(), digest));
     let filter = AlertFilter {
-        state: AlertState::parse(word).ok_or_else(|| one_of("state", ALERT_STATES))?,
+        state: AlertState::parse(word).ok_or_else(|| invalid_choice("state", ALERT_STATES))?,
         text,
         assignee,
         labels: digest.into_iter().collect(),
@@ -88,7 +88,7 @@ fn parse_edits(update: AlertUpdate) -> Result<Vec<Edit>, AppError> {
             let text = "reason is only valid with state 'closed'";
             return Err(AppError::Malformed(text.to_owned()));
         }
-        (Some(_), _) => return Err(one_of("state", &["open", "closed"])),
+        (Some(_), _) => return Err(invalid_choice("state", &["open", "closed"])),
     }
     edits.extend(assignee.map(Edit::Assign));
     if let Some(text) = snoozed_until {
@@ -134,7 +134,7 @@ mod tests {
             read(None, None, Some("tomorrow")),
             read(None, None, None),
         ] {
-            assert!(matches!(bad, Err(AppError::Malformed(_) | _)), "{bad:?}");
+            assert!(matches!(bad, Err(AppError::Malformed(_))), "{bad:?}");
         }
         let assigned = AlertUpdate { assignee: text(""), ..AlertUpdate::default() };
         assert_eq!(parse_edits(assigned).unwrap(), [Edit::Assign(String::new())]);

@@ -3,7 +3,7 @@
 use crate::Context;
 use crate::error::AppError;
 use crate::findings::checks;
-use crate::findings::checks::{CheckInput, Checked, PolicyFinding, Verdict};
+use crate::findings::checks::{CheckInput, ImageEvaluations, PolicyFinding, Verdict};
 use crate::handler::{Handlers, Serialized, convert, large};
 use crate::identity::Identity;
 use crate::system::generations;
@@ -124,7 +124,7 @@ fn to_result(
 }
 
 pub(crate) fn evaluation(
-    checked: Checked,
+    checked: ImageEvaluations,
     with_details: bool,
 ) -> Result<PolicyEvaluation, AppError> {
     let base = checked.base.as_ref();

@@ -72,7 +72,6 @@ async fn list_policies(
     ListPolicies { query }: ListPolicies,
 ) -> Result<Response, AppError> {
     let PolicyDetailQuery { detail } = query;
-    cx.allow(caller, Permission::ListPolicies)?;
     let account = caller.account.clone();
     let list = move |handle: &Handle| handle.read(|view| policy::list(view, &account));
     let (mut views, mut budget) = (Vec::new(), ResponseBudget::default());
@@ -109,7 +108,6 @@ async fn get_policy(
     GetPolicy { policy_id: id, query }: GetPolicy,
 ) -> Result<Response, AppError> {
     let PolicyDetailQuery { detail } = query;
-    cx.allow(caller, Permission::GetPolicy)?;
     let policy = existing_policy(cx, caller, &id)?;
     respond(policy_view(cx, policy, detail.unwrap_or(true)).await?)
 }
@@ -165,7 +163,6 @@ async fn delete_policy(
     caller: &Identity,
     DeletePolicy { policy_id: id }: DeletePolicy,
 ) -> Result<(), AppError> {
-    cx.allow(caller, Permission::DeletePolicy)?;
     let account = caller.account.clone();
     cx.propose(caller.caller(), Command::DeletePolicy { account, id }).await?;
     Ok(())

@@ -9,7 +9,6 @@ use crate::findings::policies::versions::{
 use crate::handler::{Handlers, Response};
 use crate::identity::Identity;
 use kedge_api::kedge::policies::{ListPolicyPacks, Operations};
-use kedge_model::permission::Permission;
 use kedge_policy::packs::{self, PACKS};
 use serde::Serialize;
 use serde_json::Value;
@@ -38,11 +37,10 @@ struct Packs {
 }
 
 async fn list_policy_packs(
-    cx: &Context,
-    caller: &Identity,
+    _: &Context,
+    _: &Identity,
     _: ListPolicyPacks,
 ) -> Result<Response, AppError> {
-    cx.allow(caller, Permission::ListPolicies)?;
     let to_api = |pack: &'static packs::Pack| {
         let policy = serde_json::to_value(pack.document())
             .map_err(|error| AppError::internal(format!("policy document: {error}")))?;

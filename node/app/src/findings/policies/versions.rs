@@ -65,7 +65,6 @@ pub(super) async fn restore_policy_version(
     caller: &Identity,
     RestorePolicyVersion { policy_id: id, version: number }: RestorePolicyVersion,
 ) -> Result<Response, AppError> {
-    cx.allow(caller, Permission::UpdatePolicy)?;
     let (policy, version) = find_version(cx, caller, &id, number).await?;
     let document = parse_stored(&version, &cx.system().get_blob(version.document).await?)?;
     let seed = PolicySeed {

@@ -1,7 +1,7 @@
 //! Search handlers of the Anchore API.
 
 use crate::Context;
-use crate::assets::content::type_word;
+use crate::assets::content::package_type_name;
 use crate::assets::images::ImageView;
 use crate::error::AppError;
 use crate::findings::search;
@@ -18,7 +18,6 @@ use kedge_api::kedge::findings::convert::not_checked;
 use kedge_api::text_or_none;
 use kedge_artifact::advisory::{Affected, FixState, Range, SeverityRank, Verdict};
 use kedge_artifact::package::Package;
-use kedge_model::permission::Permission;
 
 /// The maximum number of records for one query, far more than the allowed number of IDs can match.
 const RECORDS_MAX: usize = 10_000;
@@ -74,7 +73,7 @@ pub(super) fn to_image_reference(view: &ImageView) -> api::ImageReference {
     }
 }
 
-pub(crate) const fn looked_at(indexed: IndexCoverage) -> api::LookedAt {
+pub(crate) const fn to_search_coverage(indexed: IndexCoverage) -> api::LookedAt {
     api::LookedAt { indexed: indexed.indexed, images: indexed.images }
 }
 
@@ -85,7 +84,6 @@ async fn query_images_by_package(
 ) -> Result<api::PaginatedImageList, AppError> {
     let api::QueryByPackageQuery { name, package_type, version, page, limit } = query;
     let page = Page::new(page, limit);
-    cx.allow(caller, Permission::ListImages)?;
     // No version starts with a range operator.
     let (range, version) = match version {
         Some(text) if text.starts_with(['<', '>', '=', '!', '~', '^']) => (Some(text), None),
@@ -95,7 +93,8 @@ async fn query_images_by_package(
     let matches = move |package: &Package| {
         // Accept both the contract's name for the type and kedge's own.
         let is_kind = |word: &String| {
-            word == type_word(package.kind) || word.eq_ignore_ascii_case(package.kind.as_str())
+            word == package_type_name(package.kind)
+                || word.eq_ignore_ascii_case(package.kind.as_str())
         };
         package_type.as_ref().is_none_or(is_kind)
             && version.as_ref().is_none_or(|it| *it == package.version)
@@ -106,7 +105,7 @@ async fn query_images_by_package(
     let package = |package: &Package| api::PackageReference {
         name: package.name.clone(),
         version: package.version.clone(),
-        kind: type_word(package.kind).to_owned(),
+        kind: package_type_name(package.kind).to_owned(),
         will_not_fix: None,
     };
     let images = found.images.iter().map(|(row, packages)| api::ImageWithPackages {
@@ -118,7 +117,7 @@ async fn query_images_by_package(
         images: images.collect(),
         next_page: page.next(found.has_more),
         page: page.number.to_string(),
-        kedge_looked_at: looked_at(found.indexed),
+        kedge_looked_at: to_search_coverage(found.indexed),
     })
 }
 

@@ -1,13 +1,13 @@
 //! Search handlers of the kedge API.
 
 use crate::Context;
-use crate::assets::content::type_word;
+use crate::assets::content::package_type_name;
 use crate::assets::images::ImageView;
 use crate::assets::images::kedge::{action, verdict};
 use crate::error::AppError;
 use crate::findings::search;
 use crate::findings::search::anchore::{
-    Page, affected_versions, check_ids, looked_at, parse_severity, to_image_reference,
+    Page, affected_versions, check_ids, parse_severity, to_image_reference, to_search_coverage,
 };
 use crate::handler::{Handlers, Serialized, large};
 use crate::identity::Identity;
@@ -21,7 +21,6 @@ use kedge_api::kedge::search::{Operations, QueryImagesByVulnerability, SearchVul
 use kedge_artifact::advisory::{Affected, FixState, Verdict, VulnerabilityStatus};
 use kedge_artifact::finding::Finding;
 use kedge_artifact::time::Timestamp;
-use kedge_model::permission::Permission;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new().add(query_images_by_vulnerability).add(search_vulnerabilities)
@@ -53,7 +52,6 @@ async fn query_images_by_vulnerability(
     let (exploited_only, running_only) =
         (known_exploited.unwrap_or(false), running.unwrap_or(false));
     let verdict_filter = verdict_filter.map(action);
-    cx.allow(caller, Permission::ListImages)?;
     let matches = move |finding: &Finding| {
         namespace.as_ref().is_none_or(|scope| *scope == finding.scope.label())
             && affected_package.as_ref().is_none_or(|name| *name == finding.package_name)
@@ -100,7 +98,7 @@ async fn query_images_by_vulnerability(
         images: found.images.iter().map(to_api).collect(),
         next_page: page.next(found.has_more),
         page: page.number.to_string(),
-        looked_at: looked_at(found.indexed),
+        looked_at: to_search_coverage(found.indexed),
     })
 }
 
@@ -125,7 +123,7 @@ pub(crate) fn vulnerable_image(
         vulnerability_id: finding.vulnerability.clone(),
         name: finding.package_name.clone(),
         version: finding.package_version.clone(),
-        kind: type_word(finding.package_kind).to_owned(),
+        kind: package_type_name(finding.package_kind).to_owned(),
         namespace: finding.scope.label(),
         severity: finding.severity.title().to_owned(),
         fix: finding.fix.versions.clone(),

@@ -1,7 +1,7 @@
 //! Vulnerability handlers of the Anchore API. Items are complete: missing text is sent as `None`.
 
 use crate::Context;
-use crate::assets::content::type_word;
+use crate::assets::content::package_type_name;
 use crate::assets::images;
 use crate::assets::images::is_outdated;
 use crate::assets::sboms;
@@ -9,7 +9,7 @@ use crate::assets::sboms::FindingDetails;
 use crate::error::AppError;
 use crate::findings::vulnerabilities;
 use crate::findings::vulnerabilities::{
-    Chosen, Class, Scores, Selection, cvss2_scores, cvss3_scores, is_nvd,
+    Class, Scores, SelectedFinding, Selection, cvss2_scores, cvss3_scores, is_nvd,
 };
 use crate::handler::{Handlers, Response, Serialized, large, unknown};
 use crate::identity::Identity;
@@ -133,7 +133,7 @@ pub(crate) fn to_vendor_data(ratings: &Ratings<'_>) -> Vec<VendorDataObject> {
 
 pub(crate) fn vulnerability(
     finding: &Finding,
-    chosen: Chosen,
+    chosen: SelectedFinding,
     with_description: bool,
 ) -> ImagePackageVulnerability {
     let description = || {
@@ -152,7 +152,7 @@ pub(crate) fn vulnerability(
         feed_group: finding.scope.label(),
         package_name: finding.package_name.clone(),
         package_version: finding.package_version.clone(),
-        package_type: type_word(finding.package_kind).to_owned(),
+        package_type: package_type_name(finding.package_kind).to_owned(),
         package_cpe: NONE_TEXT.to_owned(),
         package_path: text_or_none(&finding.path),
         purl: finding.purl.clone(),
@@ -184,7 +184,7 @@ const MAJOR_GAP_CODES: [&str; 4] = [
 
 /// Returns a placeholder for an empty list if a whole distribution or ecosystem was not checked.
 /// Clients that only implement the contract, such as Harbor, treat an empty list as a clean image.
-pub(crate) fn unchecked(
+pub(crate) fn not_checked_placeholder(
     gaps: &[NotChecked],
     detected_at: Timestamp,
 ) -> Option<ImagePackageVulnerability> {
@@ -309,12 +309,13 @@ async fn get_image_vulnerabilities_by_digest(
     };
     let response = move || {
         let findings = &report.matches.findings;
-        let item =
-            |chosen: &Chosen| vulnerability(&findings[chosen.index], *chosen, with_description);
+        let item = |chosen: &SelectedFinding| {
+            vulnerability(&findings[chosen.index], *chosen, with_description)
+        };
         let mut vulnerabilities: Vec<_> = report.chosen.iter().map(item).collect();
         if vulnerabilities.is_empty() {
             let analyzed = report.image.analyzed_at.unwrap_or(report.image.created_at);
-            vulnerabilities.extend(unchecked(&report.not_checked, analyzed));
+            vulnerabilities.extend(not_checked_placeholder(&report.not_checked, analyzed));
         }
         Ok(ImagePackageVulnerabilityResponse {
             image_digest: report.image.digest,

@@ -19,7 +19,6 @@ use kedge_api::anchore::applications::{
 };
 use kedge_model::application::{Application, Association, Change, Version};
 use kedge_model::image::Image;
-use kedge_model::permission::Permission;
 use kedge_state::application::{self as state, ArtifactTarget};
 
 pub(crate) fn handlers() -> Handlers<Operations> {
@@ -69,7 +68,6 @@ async fn get_applications(
 ) -> Result<Vec<api::Application>, AppError> {
     let api::ApplicationsQuery { include_versions } = query;
     let with_versions = include_versions.unwrap_or(false);
-    cx.allow(caller, Permission::GetApplication)?;
     let mut applications = cx.handle().read(|view| state::list(view, &caller.account))?;
     applications.sort_by(|a, b| a.name.cmp(&b.name));
     let to_api = |application: Application| {
@@ -112,7 +110,6 @@ async fn update_application(
     UpdateApplication { application_id: id, body }: UpdateApplication,
 ) -> Result<api::Application, AppError> {
     let api::ApplicationRequest { name, description } = body;
-    cx.allow(caller, Permission::UpdateApplication)?;
     let current = find_application(cx, caller, &id)?;
     let change = Change::Update {
         account: current.account,
@@ -128,7 +125,6 @@ async fn delete_application(
     caller: &Identity,
     DeleteApplication { application_id: id }: DeleteApplication,
 ) -> Result<(), AppError> {
-    cx.allow(caller, Permission::DeleteApplication)?;
     let Application { account, id, .. } = find_application(cx, caller, &id)?;
     cx.change(caller.caller(), Change::Delete { account, id }).await?;
     Ok(())

@@ -7,7 +7,7 @@ use crate::error::AppError;
 use crate::findings::checks;
 use crate::handler::{Handlers, Response, Serialized, large};
 use crate::identity::Identity;
-use crate::limits::MEMBERS_AT_A_TIME;
+use crate::limits::VERSION_MEMBER_CONCURRENCY;
 use crate::{Context, blocking};
 use futures::stream::{StreamExt as _, TryStreamExt as _};
 use http::header::CONTENT_DISPOSITION;
@@ -169,12 +169,12 @@ async fn get_version_verdict(
     let api::VersionVerdictQuery { policy_id } = query;
     cx.allow(caller, Permission::GetImageEvaluation)?;
     let composition = load_composition(cx, caller, &application, &version)?;
-    let policy_id = checks::policy_to_use(cx, caller, policy_id.as_deref()).await?;
+    let policy_id = checks::resolve_policy_id(cx, caller, policy_id.as_deref()).await?;
     let mut evaluations = Vec::new();
     for member in &composition.members {
         evaluations.push(results::evaluate_member(cx, member, &policy_id));
     }
-    let evaluations = futures::stream::iter(evaluations).buffered(MEMBERS_AT_A_TIME);
+    let evaluations = futures::stream::iter(evaluations).buffered(VERSION_MEMBER_CONCURRENCY);
     let verdicts: Vec<MemberVerdict> = evaluations.try_collect().await?;
 
     let action_name = |action: Action| action.as_str().to_owned();
@@ -240,7 +240,7 @@ async fn get_version_vex(
             Ok::<_, AppError>(export)
         });
     }
-    let exports = futures::stream::iter(exports).buffered(MEMBERS_AT_A_TIME);
+    let exports = futures::stream::iter(exports).buffered(VERSION_MEMBER_CONCURRENCY);
     let exports: Vec<_> = exports.try_collect().await?;
     let author = caller.account.0.clone();
     let bytes = blocking(move || openvex_of_all(&author, &exports)).await?;

@@ -3,7 +3,7 @@
 use super::{Composition, Member};
 use crate::error::AppError;
 use crate::findings::checks;
-use crate::limits::MEMBERS_AT_A_TIME;
+use crate::limits::VERSION_MEMBER_CONCURRENCY;
 use crate::{Context, blocking};
 use futures::stream::{StreamExt as _, TryStreamExt as _};
 use kedge_actors::checks::joined::{ImageFindings, PackageFinding};
@@ -99,7 +99,7 @@ pub(super) async fn load_sboms(
             }
         });
     }
-    Ok(futures::stream::iter(reads).buffered(MEMBERS_AT_A_TIME).try_collect().await?)
+    Ok(futures::stream::iter(reads).buffered(VERSION_MEMBER_CONCURRENCY).try_collect().await?)
 }
 
 /// Merges the members' SBOMs, and records the members that contain each package.

@@ -37,7 +37,6 @@ async fn get_query_result(
     caller: &Identity,
     GetQueryResult { result_uuid: id, query }: GetQueryResult,
 ) -> Result<Value, AppError> {
-    cx.allow(caller, Permission::ViewReports)?;
     read_page(cx, caller, std::slice::from_ref(&caller.account), &id, query).await
 }
 

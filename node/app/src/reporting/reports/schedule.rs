@@ -3,7 +3,7 @@
 use super::{not_found, open_report};
 use crate::Context;
 use crate::error::AppError;
-use crate::limits::{REPORT_LOOK_INTERVAL, REPORT_RUN_MAX};
+use crate::limits::{REPORT_RUN_TIMEOUT, REPORT_SCHEDULE_POLL_INTERVAL};
 use kedge_actors::reports;
 use kedge_model::account::AccountState;
 use kedge_model::report::{Answer, Change, Outcome, Run};
@@ -19,7 +19,7 @@ pub(crate) type ActiveRuns = Mutex<HashSet<String>>;
 
 /// Starts the task that runs scheduled reports.
 pub(crate) fn start(cx: &Context) {
-    cx.every(REPORT_LOOK_INTERVAL, |cx| {
+    cx.every(REPORT_SCHEDULE_POLL_INTERVAL, |cx| {
         Box::pin(async move {
             if let Err(error) = check_schedules(cx).await {
                 tracing::warn!(%error, "failed to check scheduled reports, retrying");
@@ -67,7 +67,7 @@ async fn fail_interrupted_runs(
     let (active, node) = (cx.reporting.active_runs.lock().await, cx.system().node());
     let runs = cx.handle().read(|view| state::runs(view, account))?;
     let (now, guarded) = (cx.now(), cx.system().guarded_now()?);
-    let cutoff = guarded.plus_ms(-i64::try_from(REPORT_RUN_MAX.as_millis()).unwrap_or(0));
+    let cutoff = guarded.plus_ms(-i64::try_from(REPORT_RUN_TIMEOUT.as_millis()).unwrap_or(0));
     let is_interrupted = |run: &Run| {
         let is_lost = run.node == node && !active.contains(&run.id);
         let is_overdue = run.begun_at < cutoff || is_future(run.begun_at, now);
@@ -107,7 +107,7 @@ pub(super) async fn begin_run(
 }
 
 async fn execute_run(cx: &Context, run: Run) {
-    let result = tokio::time::timeout(REPORT_RUN_MAX, generate_result(cx, &run)).await;
+    let result = tokio::time::timeout(REPORT_RUN_TIMEOUT, generate_result(cx, &run)).await;
     let outcome = match result {
         Ok(Ok(outcome)) => outcome,
         Ok(Err(error)) => Outcome::Failed(error.to_string()),

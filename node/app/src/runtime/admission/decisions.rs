@@ -3,7 +3,7 @@
 use crate::Context;
 use crate::access::keys::hash;
 use crate::limits::{
-    DECISION_INTERVAL, DECISION_TOLD, DECISIONS_BYTES_MAX, DECISIONS_KNOWN_MAX,
+    DECISION_DEDUP_WINDOW, DECISION_INTERVAL, DECISIONS_BYTES_MAX, DECISIONS_CACHED_MAX,
     DECISIONS_WAITING_MAX,
 };
 use kedge_artifact::time::Timestamp;
@@ -22,7 +22,7 @@ pub(super) struct DecisionQueue {
 
 impl Default for DecisionQueue {
     fn default() -> Self {
-        Self { pending: Mutex::default(), recent: Cache::new(DECISIONS_KNOWN_MAX) }
+        Self { pending: Mutex::default(), recent: Cache::new(DECISIONS_CACHED_MAX) }
     }
 }
 
@@ -38,7 +38,7 @@ impl DecisionQueue {
         let details = details.iter().map(|(_, value)| value.as_str());
         let key = hash(&parts.into_iter().chain(details).collect::<Vec<_>>().join("\0"));
         let now = Instant::now();
-        if self.recent.get(&key).is_some_and(|queued_at| now < queued_at + DECISION_TOLD) {
+        if self.recent.get(&key).is_some_and(|queued_at| now < queued_at + DECISION_DEDUP_WINDOW) {
             return;
         }
         let mut pending = self.pending.lock();

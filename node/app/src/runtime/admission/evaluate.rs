@@ -3,8 +3,8 @@
 use crate::Context;
 use crate::error::AppError;
 use crate::findings::checks;
-use crate::findings::checks::name_to_judge;
-use crate::limits::{ADMISSION_NAMES_MAX, ADMISSION_TURNS, TAG_TRUSTED};
+use crate::findings::checks::evaluation_tag;
+use crate::limits::{ADMISSION_LOCK_COUNT, ADMISSION_NAMES_MAX, TAG_CACHE_TTL};
 use crate::runtime::admission::images;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::reference::Reference;
@@ -82,7 +82,7 @@ impl Default for Caches {
         Self {
             tags: Cache::new(ADMISSION_NAMES_MAX),
             summaries: Cache::new(ADMISSION_NAMES_MAX),
-            locks: (0..ADMISSION_TURNS).map(|_| Mutex::default()).collect(),
+            locks: (0..ADMISSION_LOCK_COUNT).map(|_| Mutex::default()).collect(),
         }
     }
 }
@@ -219,7 +219,7 @@ async fn evaluate_platforms(
         let result = match analyzed {
             Ok(image) => {
                 // All platforms are evaluated under the same name.
-                name = name.or_else(|| name_to_judge(&image.tags, &digest, reference.as_ref()));
+                name = name.or_else(|| evaluation_tag(&image.tags, &digest, reference.as_ref()));
                 let result = apply_rule(cx, review, rule, &image, name.as_deref()).await?;
                 if members.is_index { result.with_platform(&image) } else { result }
             }
@@ -294,7 +294,7 @@ pub(super) async fn resolve_digest(
     let tags = &cx.runtime.admission.caches.tags;
     let key = (cx.account_key(account)?, reference.to_string());
     if let Some((digest, at)) = tags.get(&key)
-        && at.elapsed() < TAG_TRUSTED
+        && at.elapsed() < TAG_CACHE_TTL
     {
         return Ok(digest);
     }

@@ -7,7 +7,7 @@ use crate::assets::images;
 use crate::assets::images::is_single_manifest;
 use crate::assets::images::submission;
 use crate::error::AppError;
-use crate::limits::{ADMISSION_NAMES_MAX, ADMISSION_WAIT, JOB_LOOK_INTERVAL};
+use crate::limits::{ADMISSION_NAMES_MAX, ADMISSION_WAIT, JOB_POLL_INTERVAL};
 use crate::runtime::admission::evaluate::resolve_digest;
 use crate::text::untagged;
 use kedge_actors::registries::lookup::ResolvedImage;
@@ -232,6 +232,6 @@ pub(super) async fn wait_for_analysis(
             return Ok(Err(format!("image analysis failed: {reason}")));
         }
         // Events can be missed, so also poll.
-        let _ = timeout(JOB_LOOK_INTERVAL, events.recv()).await;
+        let _ = timeout(JOB_POLL_INTERVAL, events.recv()).await;
     }
 }

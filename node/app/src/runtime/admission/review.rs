@@ -3,7 +3,8 @@
 use crate::Context;
 use crate::error::AppError;
 use crate::limits::{
-    ADMISSION_MARGIN, ADMISSION_WAIT, IMAGES_JUDGED_AT_ONCE, IMAGES_REVIEWED_MAX, OBJECT_DEPTH_MAX,
+    ADMISSION_CONCURRENCY_MAX, ADMISSION_MARGIN, ADMISSION_WAIT, IMAGES_REVIEWED_MAX,
+    OBJECT_DEPTH_MAX,
 };
 use crate::runtime::admission::authenticate_webhook;
 use crate::runtime::admission::evaluate::{
@@ -177,7 +178,7 @@ pub(super) async fn evaluate_review(
         futures.push(evaluate_image(cx, &context, image).boxed());
     }
     let results: Vec<ImageResult> =
-        stream::iter(futures).buffered(IMAGES_JUDGED_AT_ONCE).collect().await;
+        stream::iter(futures).buffered(ADMISSION_CONCURRENCY_MAX).collect().await;
     let mut combined = combine(&results, &review);
     let is_pinning = matches!(review, Review::Object { is_pinning: true, .. });
     if is_pinning {

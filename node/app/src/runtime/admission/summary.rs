@@ -1,6 +1,6 @@
 //! Summarizes a policy verdict in a message that is short enough for Kubernetes to display.
 
-use crate::limits::{REASON_CHARS_MAX, REASONS_TOLD_MAX};
+use crate::limits::{REASON_CHARS_MAX, REASON_FINDINGS_MAX};
 use kedge_policy::{Action, Evaluation};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,7 +24,7 @@ pub(super) fn summarize(verdict: &Evaluation) -> VerdictSummary {
     };
     let count = deciding().count() as u64 + verdict.unlisted_finding_count;
     let first: Vec<String> = deciding()
-        .take(REASONS_TOLD_MAX)
+        .take(REASON_FINDINGS_MAX)
         .map(|finding| shorten_message(&finding.message, &finding.trigger_id))
         .collect();
     let reason = match (action, count) {

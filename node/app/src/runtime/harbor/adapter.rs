@@ -7,7 +7,7 @@ use crate::error::AppError;
 use crate::findings::checks;
 use crate::handler::{Handlers, Request, Response, large, parse_json};
 use crate::identity::Identity;
-use crate::limits::{JSON_BODY_BYTES_MAX, SCAN_ASKED_AGAIN_S, SCAN_WAIT};
+use crate::limits::{JSON_BODY_BYTES_MAX, SCAN_POLL_INTERVAL_S, SCAN_WAIT};
 use crate::runtime::harbor::report::{sbom_report, vulnerability_report};
 use crate::runtime::harbor::{self, ScanId, target};
 use http::HeaderMap;
@@ -37,13 +37,13 @@ pub(crate) fn handlers() -> Handlers<Operations> {
 
 /// Returns the response for a report that is not ready. Harbor polls again after `seconds`.
 #[must_use]
-pub fn later(seconds: u32) -> Response {
+pub fn retry_later_response(seconds: u32) -> Response {
     Response::empty(302).with_header(HeaderName::from_static("refresh-after"), seconds)
 }
 
 /// Returns an error in Harbor's format, which Harbor shows in the scan log.
 #[must_use]
-pub fn refusal(status: u16, message: String) -> Response {
+pub fn harbor_error_response(status: u16, message: String) -> Response {
     let body = ScannerError { error: ScannerErrorMessage { message } };
     let response = Response::json(&body).expect("the error contains only a string");
     response.with_status(status).with_header(CONTENT_TYPE, ERROR)
@@ -115,7 +115,7 @@ async fn accept_scan_request(
     let bytes = request.read_body(JSON_BODY_BYTES_MAX, "JSON requests").await?;
     let ScanRequest { registry, artifact } = match parse_json(&bytes) {
         Ok(body) => body,
-        Err(AppError::Malformed(message)) => return Ok(refusal(400, message)),
+        Err(AppError::Malformed(message)) => return Ok(harbor_error_response(400, message)),
         Err(other) => return Err(other),
     };
     let ScanRegistry { url, authorization } = registry;
@@ -166,7 +166,7 @@ fn negotiate_report(
             }
             Some(_) | None => {
                 let text = format!("sbom_media_type must be {spdx} or {cyclonedx}");
-                Err(Box::new(refusal(400, text)))
+                Err(Box::new(harbor_error_response(400, text)))
             }
         };
     }
@@ -176,7 +176,10 @@ fn negotiate_report(
     if accepted.is_empty() || accepted.contains("*/*") || accepts(VULNERABILITIES) {
         return Ok(ReportKind::Vulnerabilities(VULNERABILITIES));
     }
-    Err(Box::new(refusal(501, "the report type in the Accept header is not supported".to_owned())))
+    Err(Box::new(harbor_error_response(
+        501,
+        "the report type in the Accept header is not supported".to_owned(),
+    )))
 }
 
 async fn get_scan_report(
@@ -190,7 +193,7 @@ async fn get_scan_report(
         Err(response) => return Ok(*response),
     };
     let Some(id) = ScanId::parse(&id) else {
-        return Ok(refusal(404, "scan not found".to_owned()));
+        return Ok(harbor_error_response(404, "scan not found".to_owned()));
     };
     cx.allow(caller, Permission::GetImage)?;
     let account = &caller.account;
@@ -201,13 +204,13 @@ async fn get_scan_report(
         let scan =
             pending.ok_or_else(|| AppError::not_found("scan_not_found", "scan not found"))?;
         harbor::advance_scan(cx, caller, &scan, Instant::now() + SCAN_WAIT).await?;
-        return Ok(later(*SCAN_ASKED_AGAIN_S.start()));
+        return Ok(retry_later_response(*SCAN_POLL_INTERVAL_S.start()));
     };
     if let Some(message) = images.iter().find_map(harbor::failure_message) {
         return Err(AppError::refused(500, "analysis_failed", message));
     }
     if images.iter().any(|image| image.result.is_none()) {
-        return Ok(later(harbor::poll_interval_s(cx, &images)));
+        return Ok(retry_later_response(harbor::poll_interval_s(cx, &images)));
     }
     report_response(cx, caller, id, &images, kind).await
 }
@@ -233,7 +236,7 @@ async fn report_response(
         ReportKind::Sbom(media, format) => {
             let [image] = images else {
                 let text = "an image index has no SBOM; scan its images instead".to_owned();
-                return Ok(refusal(400, text));
+                return Ok(harbor_error_response(400, text));
             };
             let digest = image.digest.to_string();
             let document = sboms::sbom_document(cx, caller, &digest, format).await?;

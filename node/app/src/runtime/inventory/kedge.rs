@@ -11,7 +11,6 @@ use kedge_api::kedge::running::{
     RunningImageList, RunningPlace, RunningQuery, SetRunningAnalysis,
 };
 use kedge_model::inventory::Change;
-use kedge_model::permission::Permission;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new().add(list_running_images).add(get_running_analysis).add(set_running_analysis)
@@ -54,7 +53,6 @@ async fn list_running_images(
         digest: image_digest.map(|text| text.parse()).transpose().map_err(malformed)?,
         history: history.unwrap_or_default(),
     };
-    cx.allow(caller, Permission::ListRuntimeInventories)?;
     let usages = list_running(cx, &caller.account, &filter).await?;
     large(move || Ok(RunningImageList { images: usages.into_iter().map(to_api_image).collect() }))
         .await
@@ -65,7 +63,6 @@ async fn get_running_analysis(
     caller: &Identity,
     _: GetRunningAnalysis,
 ) -> Result<RunningAnalysis, AppError> {
-    cx.allow(caller, Permission::ListRuntimeInventories)?;
     let settings = cx.system().watches().running_analysis(&caller.account)?;
     Ok(RunningAnalysis { enabled: settings.is_on, images_an_hour: settings.images_an_hour })
 }
@@ -76,7 +73,6 @@ async fn set_running_analysis(
     SetRunningAnalysis { body }: SetRunningAnalysis,
 ) -> Result<RunningAnalysis, AppError> {
     let RunningAnalysis { enabled: is_on, images_an_hour } = body;
-    cx.allow(caller, Permission::UpdateSubscription)?;
     let change = Change::SetAnalysis { account: caller.account.clone(), is_on, images_an_hour };
     cx.propose(caller.caller(), change.into()).await?;
     trigger_analysis(cx);

@@ -4,7 +4,7 @@ use super::ContextReport;
 use crate::Context;
 use crate::error::AppError;
 use crate::identity::Identity;
-use crate::limits::{INVENTORY_CURRENT_MS, RUNNING_REUSED};
+use crate::limits::{INVENTORY_CURRENT_MS, RUNNING_COUNTS_TTL};
 use crate::runtime::inventory;
 use kedge_actors::reports::NotAdded;
 use kedge_actors::watches::Machines;
@@ -129,7 +129,7 @@ async fn load_node_platforms(
 pub(crate) async fn running_counts(
     cx: &Context,
     caller: &Identity,
-) -> Result<Arc<Counts>, AppError> {
+) -> Result<Arc<ContainerCounts>, AppError> {
     if cx.allow(caller, Permission::ListRuntimeInventories).is_err() {
         return Ok(Arc::default());
     }
@@ -137,23 +137,23 @@ pub(crate) async fn running_counts(
     let cache = &cx.runtime.inventories.counts;
     let key = cx.account_key(account)?;
     if let Some((at, counts)) = cache.get(&key)
-        && at.elapsed() < RUNNING_REUSED
+        && at.elapsed() < RUNNING_COUNTS_TTL
     {
         return Ok(counts);
     }
-    let counts = Arc::new(running_counts_of(cx, account).await?.0);
+    let counts = Arc::new(count_running_containers(cx, account).await?.0);
     cache.insert(key, (Instant::now(), Arc::clone(&counts)));
     Ok(counts)
 }
 
 /// Returns the current container counts, and the running images that have not been added to the
 /// account. Does not check permissions.
-pub(crate) async fn running_counts_of(
+pub(crate) async fn count_running_containers(
     cx: &Context,
     account: &AccountName,
-) -> Result<(Counts, Vec<NotAdded>), AppError> {
+) -> Result<(ContainerCounts, Vec<NotAdded>), AppError> {
     let usages = list_running(cx, account, &RunningFilter::default()).await?;
-    let (mut counts, mut not_added) = (Counts::new(), Vec::new());
+    let (mut counts, mut not_added) = (ContainerCounts::new(), Vec::new());
     for ImageUsage { image, container_count, tag, digest, .. } in usages {
         match image {
             Some(image) => *counts.entry(image.digest).or_default() += container_count,
@@ -178,7 +178,7 @@ fn matches_alias(reported: &str, names: &[String]) -> bool {
 }
 
 /// The number of running containers by image digest.
-pub(crate) type Counts = HashMap<Digest, u64>;
+pub(crate) type ContainerCounts = HashMap<Digest, u64>;
 
 /// An image's usage on the nodes of one platform, if the platform is known.
 type PlatformUsage = (Option<Platform>, ImageUsage);

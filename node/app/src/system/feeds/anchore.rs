@@ -15,7 +15,6 @@ use kedge_api::anchore::feeds::{
 };
 use kedge_artifact::time::Timestamp;
 use kedge_model::command::{Command, PutDriver};
-use kedge_model::permission::Permission;
 use kedge_state::driver;
 
 /// The generation format version that the datasets report.
@@ -89,7 +88,6 @@ async fn toggle_feed_enabled(
     let ToggleFeedQuery { enabled } = query;
     let missing = || AppError::Malformed("Missing query parameter 'enabled'".to_owned());
     let enabled = enabled.ok_or_else(missing)?;
-    cx.allow_system(caller, Permission::UpdateFeeds)?;
     let dataset =
         Dataset::ALL.into_iter().find(|set| [set.feed(), set.name()].contains(&feed.as_str()));
     // The API contract declares no 404 for this operation.
@@ -121,7 +119,6 @@ async fn get_system_feed(
     if !DATASETS.contains(&name.as_str()) {
         return Err(unknown("feed", DATASETS));
     }
-    cx.allow(caller, Permission::ListFeeds)?;
     let datasets = list_datasets(cx, caller).await?;
     let found = datasets.into_iter().find(|status| status.dataset.name() == name);
     // The API contract declares no 404 for this operation.

@@ -18,7 +18,6 @@ use kedge_api::kedge::feeds::{
     ReadFeedSegment, ReadSegmentQuery, SetFeedDriverRequest, SyncDriversQuery, SyncFeedDrivers,
 };
 use kedge_model::command::Command;
-use kedge_model::permission::Permission;
 use tokio_util::io::ReaderStream;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
@@ -131,7 +130,6 @@ async fn put_feed_driver(
         token: token.map(Secret::into_text),
         expect: version,
     };
-    cx.allow_system(caller, Permission::UpdateFeeds)?;
     let command = cx.system().feeds().driver_command(&name, update)?;
     cx.propose(caller.caller(), Command::PutDriver(Box::new(command))).await?;
     find_driver(cx, caller, &name).await

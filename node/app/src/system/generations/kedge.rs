@@ -13,7 +13,6 @@ use kedge_api::kedge::generations::{
 };
 use kedge_model::command::Command;
 use kedge_model::feed_sync;
-use kedge_model::permission::Permission;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new()
@@ -85,7 +84,6 @@ async fn roll_back_feeds(
     RollBackFeeds { body: request }: RollBackFeeds,
 ) -> Result<FeedStatus, AppError> {
     let RollBackRequest { generation } = request;
-    cx.allow_system(caller, Permission::UpdateFeeds)?;
     let from = read_state(cx, caller)?.select(&generation)?.id.clone();
     cx.propose(caller.caller(), Command::RollBackFeeds { from }).await?;
     read_state(cx, caller).map(api_status)
@@ -96,7 +94,6 @@ async fn release_feeds(
     caller: &Identity,
     _: ReleaseFeeds,
 ) -> Result<FeedStatus, AppError> {
-    cx.allow_system(caller, Permission::UpdateFeeds)?;
     cx.propose(caller.caller(), Command::ReleaseFeeds).await?;
     read_state(cx, caller).map(api_status)
 }

@@ -12,7 +12,6 @@ use kedge_api::kedge::jobs::{
 use kedge_model::command::{Command, Response};
 use kedge_model::job as model;
 use kedge_model::limits::JOB_ATTEMPTS_MAX;
-use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::tokens::JobId;
 
@@ -75,7 +74,6 @@ async fn list_jobs(
     caller: &Identity,
     ListJobs { query }: ListJobs,
 ) -> Result<JobList, AppError> {
-    cx.allow(caller, Permission::ListJobs)?;
     let account = caller.account.clone();
     let filter = JobFilter::parse(query)?;
     let page = cx.read_blocking(move |handle| {
@@ -92,7 +90,6 @@ async fn get_job(
     caller: &Identity,
     GetJob { job_id: id }: GetJob,
 ) -> Result<Job, AppError> {
-    cx.allow(caller, Permission::GetJob)?;
     let row = find_job(cx, caller, &id)?;
     let ahead = cx.handle().read(|view| kedge_state::job::ahead(view, &row))?;
     let queued_before = ahead.map(|ahead| u32::try_from(ahead).unwrap_or(u32::MAX));
@@ -104,7 +101,6 @@ async fn retry_job(
     caller: &Identity,
     RetryJob { job_id: id }: RetryJob,
 ) -> Result<Job, AppError> {
-    cx.allow(caller, Permission::UpdateJob)?;
     let job = find_job(cx, caller, &id)?.id;
     change_job(cx, caller, Command::RetryJob { job }).await
 }
@@ -114,7 +110,6 @@ async fn cancel_job(
     caller: &Identity,
     CancelJob { job_id: id }: CancelJob,
 ) -> Result<Job, AppError> {
-    cx.allow(caller, Permission::UpdateJob)?;
     let job = find_job(cx, caller, &id)?.id;
     change_job(cx, caller, Command::CancelJob { job }).await
 }
