@@ -19,7 +19,8 @@ impl Probes {
     pub(crate) fn record(&self, ready: bool) {
         *self.last_probe_at.lock() = Some(Instant::now());
         if !ready {
-            self.failed.notify_one();
+            // Stores no permit: a probe that failed during startup must not end a later wait.
+            self.failed.notify_waiters();
         }
     }
 
@@ -71,6 +72,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn waits_for_a_failed_probe_or_the_timeout() {
         let probes = Probes::default();
+        // A failure before the wait does not count.
+        probes.record(false);
         probes.record(true);
         let start = Instant::now();
         let waiter = probes.wait_for_failure(Duration::from_secs(5));
