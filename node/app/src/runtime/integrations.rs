@@ -51,18 +51,21 @@ fn derive_uuid(registration: &str, instance: &str) -> String {
 
 /// Masks the secrets in an agent's settings, which must not be stored in plaintext.
 fn mask_secrets(settings: Map<String, Value>) -> Map<String, Value> {
-    let is_secret = |name: &str| {
-        let name = name.to_ascii_lowercase();
-        SECRET_WORDS.iter().any(|word| name.contains(word))
+    let mask_setting = |(name, value): (String, Value)| {
+        let lowercase = name.to_ascii_lowercase();
+        (name, mask(value, SECRET_WORDS.iter().any(|word| lowercase.contains(word))))
     };
-    let clean = |(name, value): (String, Value)| match value {
-        Value::Object(inner) => (name, Value::Object(mask_secrets(inner))),
-        Value::String(text) if !text.is_empty() && is_secret(&name) => (name, "******".into()),
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) | Value::Array(_) => {
-            (name, value)
-        }
-    };
-    settings.into_iter().map(clean).collect()
+    settings.into_iter().map(mask_setting).collect()
+}
+
+/// The JSON parser limits the recursion depth.
+fn mask(value: Value, is_secret: bool) -> Value {
+    match value {
+        Value::Object(settings) => Value::Object(mask_secrets(settings)),
+        Value::Array(items) => items.into_iter().map(|item| mask(item, is_secret)).collect(),
+        Value::String(text) if is_secret && !text.is_empty() => "******".into(),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => value,
+    }
 }
 
 fn reported_status(stored: &StoredIntegration) -> Option<IntegrationState> {
@@ -265,12 +268,15 @@ mod tests {
     fn secrets_in_settings_are_masked() {
         let settings = json!({
             "anchore": {"user": "a", "password": "hunter2", "http": {"insecure": true}},
-            "apiToken": "x", "token": "",
+            "apiToken": "x", "token": "", "tokens": ["x"],
+            "registries": [{"host": "q.io", "password": "x"}],
         });
         let Value::Object(settings) = settings else { panic!("it is an object") };
         let clean = Value::Object(mask_secrets(settings));
         assert_eq!(clean["anchore"]["password"], "******");
         assert_eq!((&clean["apiToken"], &clean["token"]), (&json!("******"), &json!("")));
+        assert_eq!(clean["tokens"], json!(["******"]));
+        assert_eq!(clean["registries"], json!([{"host": "q.io", "password": "******"}]));
         assert_eq!(clean["anchore"]["http"]["insecure"], true);
     }
 }
