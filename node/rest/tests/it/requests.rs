@@ -2,10 +2,10 @@
 
 use crate::world::{ADMIN, ALICE, BOB, World};
 use axum::body::Body;
-use kedge_rest::Options;
 use kedge_app::limits::{JSON_BODY_BYTES_MAX, POLICY_BODY_BYTES_MAX};
 use kedge_app::system::probes::{drain, drained};
 use kedge_app::system::status::statistics;
+use kedge_rest::Options;
 use kedge_rest::limits::ACCOUNT_SHARE;
 use serde_json::{Value, json};
 use std::sync::Arc;
