@@ -98,6 +98,16 @@ async fn an_event_reaches_a_webhook_and_what_it_refused_is_sent_again() {
 }
 
 #[tokio::test]
+async fn an_endpoint_with_the_default_selectors_can_be_edited() {
+    let node = TestNode::start().await;
+    let body = json!({"kind": "webhook", "configuration": {"url": "http://127.0.0.1:9/hook"}});
+    let added = node.admin.post("/kedge/v1/notifications/endpoints", &body).await.json();
+    let id = added["id"].as_str().unwrap();
+    let page = node.admin.get(&format!("/console/notifications?edit={id}")).await;
+    assert!(page.status == 200 && page.text.contains("Filter vulnerabilities"), "{}", page.text);
+}
+
+#[tokio::test]
 async fn the_routes_of_the_contract_serve_the_same_endpoints() {
     let node = TestNode::start().await;
     let admin = &node.admin;

@@ -263,6 +263,9 @@ async fn two_agents_of_one_cluster_count_nothing_twice() {
     }
     let agents = node.admin.get("/v2/system/integrations").await.json();
     assert_eq!(agents["items"].as_array().unwrap().len(), 2);
+    // Neither agent has sent a health report yet.
+    let page = node.admin.get("/console/running").await;
+    assert_eq!(page.status, StatusCode::OK, "{}", page.text);
 }
 
 #[tokio::test]
