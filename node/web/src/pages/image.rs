@@ -80,15 +80,18 @@ async fn first_sync(visit: &Visit) -> Option<FeedStatus> {
     status.is_first_sync.then_some(status)
 }
 
-/// Returns the latest evaluation of an analyzed image, under the requested tag or else its newest
-/// tag.
+/// Returns the requested tag, or else the image's newest tag.
+fn evaluated_tag<'a>(visit: &'a Visit, image: &'a AnchoreImage) -> Option<&'a str> {
+    visit.query("tag").or(image.image_detail.first().map(|detail| detail.full_tag.as_str()))
+}
+
+/// Returns the latest evaluation of an analyzed image under [`evaluated_tag`].
 async fn evaluation(
     visit: &Visit,
     image: &AnchoreImage,
     detail: bool,
 ) -> Result<Option<PolicyEvaluationResult>, PageError> {
-    let newest = image.image_detail.first().map(|detail| detail.full_tag.as_str());
-    let Some(tag) = visit.query("tag").or(newest) else { return Ok(None) };
+    let Some(tag) = evaluated_tag(visit, image) else { return Ok(None) };
     if image.analysis_status != AnalysisStatus::Analyzed {
         return Ok(None);
     }
@@ -222,7 +225,8 @@ pub(super) async fn policy(visit: Visit) -> Content {
     let evaluation = evaluation.ok_or_else(|| {
         PageError::new(StatusCode::NOT_FOUND, "This image has not been evaluated yet.")
     })?;
-    Ok(context! { evaluation => Serde(evaluation), ..head })
+    let evaluated_tag = evaluated_tag(&visit, &image);
+    Ok(context! { evaluation => Serde(evaluation), evaluated_tag, ..head })
 }
 
 pub(super) async fn layers(visit: Visit) -> Content {
