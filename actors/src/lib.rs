@@ -2,7 +2,7 @@
 //!
 //! The crates under `actors/` compute results; this crate decides when to run them and stores the
 //! results. A *job*, such as an analysis, is leased by one node at a time and retried on failure. A
-//! *periodic task* runs on a timer. A *service* handles calls from the node's use cases. `runtime`
+//! *periodic task* runs on a timer. A *service* handles calls from the node's handlers. `runtime`
 //! supervises the actors that run jobs and tasks.
 //!
 //! [`system::System::start`] starts the actors, and the rest of the node accesses them through

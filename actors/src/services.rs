@@ -1,4 +1,4 @@
-//! The services that a node's actors, periodic tasks and use cases call.
+//! The services that a node's actors, periodic tasks and handlers call.
 
 use crate::archives::Archives;
 use crate::backups::Backups;

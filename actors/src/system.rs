@@ -158,7 +158,7 @@ impl System {
     }
 }
 
-/// Services for the use cases.
+/// Services for the API's handlers.
 impl System {
     fn shared(&self) -> &Shared {
         &self.inner.services.shared

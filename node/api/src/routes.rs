@@ -53,7 +53,7 @@ pub enum Access {
     InAccount(Permission),
     /// Requires the permission in the account given in the path (`{account_name}`).
     InPathAccount(Permission),
-    /// Requires the permission in the accounts given in the query or body. The use case checks
+    /// Requires the permission in the accounts given in the query or body. The handler checks
     /// this.
     InNamedAccount(Permission),
     /// Requires the permission in the `system` domain.

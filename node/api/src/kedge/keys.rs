@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 // Managing another user's keys requires `listApiKeys` or `createApiKey` in that user's account. The
-// use case checks this.
+// handler checks this.
 operations! {
     ApiFamily::Kedge;
 

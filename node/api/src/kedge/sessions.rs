@@ -18,7 +18,7 @@ const CSRF: &[Header] = &[Header {
 }];
 
 // Managing another user's sessions requires `getUser` or `updateUser` in that user's account. The
-// use case checks this.
+// handler checks this.
 operations! {
     ApiFamily::Kedge;
 
