@@ -110,6 +110,10 @@ pub const INVENTORY_INTERVAL: Duration = Duration::from_secs(3_600);
 /// How long a query waits for unindexed images. Recently added images are indexed almost
 /// immediately. If the whole index was lost, responses state how many images they cover.
 pub const INDEX_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long background matching keeps an account's findings locked before it lets queries run.
+pub const MATCHING_TURN: Duration = Duration::from_millis(500);
+/// Length of a vulnerability's title in a list of findings: about one line.
+pub const TITLE_CHARS_MAX: usize = 120;
 /// Bytes of a segment that one request may read.
 pub const SEGMENT_READ_BYTES_MAX: u64 = 4 << 20;
 /// Last-resort timeout for a feed sync. Each download times out separately when it stalls.

@@ -32,6 +32,17 @@ const IMAGES_AT_ONCE: usize = 2;
 /// Problem codes for packages that were not matched against any data.
 const GAPS: [&str; 3] = ["advisory_data_missing", "distro_unknown", "nvd_data_missing"];
 
+/// Describes a problem if it means that packages were not matched against any data.
+pub(super) fn gap_text(problem: &Problem) -> Option<String> {
+    GAPS.contains(&problem.code.as_str()).then(|| {
+        match (problem.code.as_str(), problem.place.as_str()) {
+            ("nvd_data_missing", _) => "no NVD data".to_owned(),
+            (_, "") => "unknown distribution".to_owned(),
+            (_, place) => format!("no vulnerability data for {place}"),
+        }
+    })
+}
+
 /// A finding without its image-specific details. Equal hits share one allocation.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Hit {
@@ -127,12 +138,7 @@ impl Interner {
         hit
     }
 
-    fn gap(&mut self, problem: &Problem) -> Arc<str> {
-        let text = match (problem.code.as_str(), problem.place.as_str()) {
-            ("nvd_data_missing", _) => "no NVD data".to_owned(),
-            (_, "") => "unknown distribution".to_owned(),
-            (_, place) => format!("no vulnerability data for {place}"),
-        };
+    fn gap(&mut self, text: String) -> Arc<str> {
         if let Some(known) = self.gaps.get(text.as_str()) {
             return Arc::clone(known);
         }
@@ -196,8 +202,8 @@ impl Search<'_> {
         let mut gaps: BTreeMap<System, BTreeSet<Arc<str>>> = BTreeMap::new();
         let known = &mut self.known;
         let mut on_problem = |system: &System, problem: &Problem| {
-            if GAPS.contains(&problem.code.as_str()) {
-                gaps.entry(system.clone()).or_default().insert(known.gap(problem));
+            if let Some(text) = gap_text(problem) {
+                gaps.entry(system.clone()).or_default().insert(known.gap(text));
             }
         };
         let source = Source { data: self.data, subject: None };
@@ -235,7 +241,7 @@ impl Search<'_> {
 }
 
 /// The findings and gaps of an individually matched image.
-type IndividualResult = (Vec<Hit>, Vec<Problem>);
+type IndividualResult = (Vec<Hit>, Vec<String>);
 
 /// Results from the index; `None` for images that must be matched individually.
 type IndexResults = (Vec<Option<ImageHits>>, Interner);
@@ -319,7 +325,7 @@ impl Estate {
             all.push(image_hits.map(
                 |(mut image_hits, (own, gaps)): (ImageHits, IndividualResult)| {
                     image_hits.hits.extend(own.into_iter().map(|hit| known.hit(hit)));
-                    image_hits.gaps.extend(gaps.iter().map(|problem| known.gap(problem)));
+                    image_hits.gaps.extend(gaps.into_iter().map(|text| known.gap(text)));
                     image_hits.hits.sort_unstable();
                     image_hits.hits.dedup();
                     image_hits
@@ -342,7 +348,6 @@ impl Estate {
         let sbom = self.results.sbom(&image).await.map_err(text)?;
         let matches = self.matcher.of_image(&image, sbom).await.map_err(text)?;
         let hits = matches.findings.iter().filter(|finding| filter(finding)).map(Hit::of).collect();
-        let gaps = matches.problems.iter().filter(|it| GAPS.contains(&it.code.as_str()));
-        Ok((hits, gaps.cloned().collect()))
+        Ok((hits, matches.problems.iter().filter_map(gap_text).collect()))
     }
 }

@@ -4,7 +4,7 @@
 use super::facts::Facts;
 use super::inventory::{IndexCoverage, Inventory};
 use super::row;
-use super::tallies::Tallies;
+use super::scopes::Scopes;
 use crate::images::results::Results;
 use crate::limits::{
     IMAGES_AT_A_TIME, INDEX_RETRY, INDEX_WRITE_INTERVAL, INDEXED_AT_A_TIME, INVENTORY_INTERVAL,
@@ -33,9 +33,8 @@ pub(super) struct Indexer {
     pub(super) index: Index,
     pub(super) inventory: RwLock<Inventory>,
     pending: Mutex<PendingChanges>,
-    pub(super) tallies: RwLock<Tallies>,
-    /// Held while findings are counted.
-    pub(super) counting: Mutex<()>,
+    pub(super) scopes: RwLock<Scopes>,
+    pub(super) updating_scopes: Mutex<()>,
 }
 
 /// Changes that are not yet applied to the inventory.
@@ -93,8 +92,16 @@ impl Indexer {
         let (last_full_read, written) = (Instant::now(), Instant::now());
         let pending =
             PendingChanges { events, changed, is_all: true, unreadable, last_full_read, written };
-        let (inventory, tallies, counting) = Default::default();
-        Self { shared, results, index, inventory, pending: Mutex::new(pending), tallies, counting }
+        let (inventory, scopes, updating_scopes) = Default::default();
+        Self {
+            shared,
+            results,
+            index,
+            inventory,
+            pending: Mutex::new(pending),
+            scopes,
+            updating_scopes,
+        }
     }
 
     /// Applies state changes to the inventory. Blocks; the first call reads all images, which takes

@@ -2,6 +2,7 @@
 //! account's own images, and shows which documents are still in use.
 
 use super::facts::{Facts, ImageFilter};
+use super::finding_list::Asset;
 use super::lists::{ImageCursor, Listing, Lists, Order, WALK_SHARE};
 use kedge_artifact::digest::Digest;
 use kedge_estate::{Index, Numbers};
@@ -9,6 +10,7 @@ use kedge_model::image::Image;
 use kedge_model::tokens::AccountName;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Bound;
+use std::sync::Arc;
 
 /// The images of all accounts.
 #[derive(Debug, Default)]
@@ -32,6 +34,7 @@ pub(super) struct Images {
     /// Members of multi-platform images, as pairs of index digest and image digest.
     families: BTreeSet<(Digest, Digest)>,
     pub(super) lists: Lists,
+    pub(super) assets: HashMap<Digest, Arc<Asset>>,
     /// ID of the policy whose verdicts are in `lists`.
     pub(super) policy: String,
 }
@@ -64,6 +67,7 @@ impl Inventory {
     pub(super) fn put(&mut self, image: &Image, facts: &Facts, index: &Index) {
         let images = self.accounts.entry(image.account.clone()).or_default();
         images.lists.put(facts);
+        images.assets.insert(image.digest, Arc::new(Asset::of_image(image, facts)));
         let content = image.result.as_ref().map(|result| result.sbom_content);
         let (parent, known) = (image.parent_digest, images.by_digest.get(&image.digest));
         let is_same = |known: &ImageEntry| known.content == content && known.parent == parent;
@@ -96,6 +100,7 @@ impl Inventory {
         if let Some(images) = self.accounts.get_mut(account) {
             images.remove(digest);
             images.lists.remove(digest);
+            images.assets.remove(digest);
         }
     }
 
@@ -191,12 +196,6 @@ impl Images {
         let lowest = Digest::from_bytes([0; 32]);
         let same = self.by_number.range((number, lowest)..).map(|(key, _)| *key);
         same.take_while(move |(other, _)| *other == number).map(|(_, digest)| digest)
-    }
-
-    /// Maps images' list numbers to their document numbers.
-    pub(super) fn documents<'a>(&'a self, wanted: &'a Numbers) -> impl Iterator<Item = u32> + 'a {
-        let numbers = self.by_number.iter().filter(|(_, own)| wanted.contains(**own));
-        numbers.map(|((number, _), _)| *number)
     }
 
     /// Returns the list numbers of the images with any of these documents.

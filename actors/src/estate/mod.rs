@@ -9,12 +9,13 @@
 //! In the index, a *document* is an SBOM and is identified by a number. A *row* is a distinct
 //! package, and a *term* is a key that leads to rows. `indexer` adds new SBOMs, `inventory` maps
 //! each account's images to document numbers, `lookup` reads rows, and `vulnerable` matches them
-//! against advisories.
+//! against advisories. `finding_list` lists and counts the findings of all assets.
 
 mod affected;
 mod corrected;
 mod covered;
 mod facts;
+pub mod finding_list;
 mod findings;
 mod indexer;
 mod inventory;
@@ -23,9 +24,9 @@ mod lookup;
 mod packages;
 mod pattern;
 mod row;
+mod scopes;
 mod subjects;
 mod summary;
-mod tallies;
 mod vulnerable;
 
 pub(crate) use affected::AffectedDocuments;
@@ -37,7 +38,6 @@ pub use lists::{ImageCursor as ImagePlace, Order};
 pub use packages::{DistinctPackage, PackageCursor as PackagePlace, PackageFilter};
 pub(crate) use subjects::ReportImage;
 pub use summary::Summary;
-pub use tallies::Tally;
 
 use crate::checks::matcher::Matcher;
 use crate::checks::{annotations, corrections, exceptions};
@@ -133,6 +133,7 @@ pub struct Estate {
     results: Arc<Results>,
     matcher: Arc<Matcher>,
     indexer: Arc<Indexer>,
+    caches: finding_list::Caches,
     _listener: AbortOnDrop<()>,
 }
 
@@ -161,7 +162,7 @@ impl Estate {
     ) -> Self {
         let indexer = Arc::new(Indexer::new(shared, Arc::clone(&results), index));
         let _listener = AbortOnDrop(kedge_task::spawn(indexer::listen(Arc::clone(&indexer))));
-        Self { results, matcher, indexer, _listener }
+        Self { results, matcher, indexer, caches: finding_list::Caches::default(), _listener }
     }
 
     /// Indexes new images and writes the index to disk. Returns the number of images added.

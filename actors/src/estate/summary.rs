@@ -1,9 +1,8 @@
 //! Counts of an account's images and findings.
 
 use super::Estate;
-use super::indexer::Indexer;
+use super::finding_list::{AssetFilter, FindingQuery, Tally};
 use super::inventory::IndexCoverage;
-use super::tallies::Tally;
 use crate::feeds::age::{self, FeedAge};
 use crate::limits::INDEX_WAIT_TIMEOUT;
 use crate::runtime::fault::Fault;
@@ -16,7 +15,7 @@ use kedge_model::tokens::AccountName;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// Counts for the images that a tag currently points to.
+/// Counts of the images that a tag currently points to, and of the findings of current assets.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Summary {
     /// Images by analysis state.
@@ -25,7 +24,7 @@ pub struct Summary {
     pub by_verdict: Vec<(Action, u64)>,
     /// Images without a verdict.
     pub unevaluated: u64,
-    /// Findings of all images.
+    /// Open findings.
     pub findings: Tally,
     /// Images with a known exploited vulnerability.
     pub exploited_images: u64,
@@ -74,11 +73,12 @@ const SEVERITIES: [SeverityRank; 6] = [
 ];
 
 impl Estate {
-    /// Counts the findings of images not yet counted with the active generation.
+    /// Examines new assets, or all assets after a new generation, so that queries need not wait.
     pub(crate) async fn count_findings(&self) -> Result<(), Fault> {
         let Some(data) = self.matcher.dataset().await? else { return Ok(()) };
         let keeper = Arc::clone(&self.indexer);
-        super::off_thread(move || keeper.count_findings(&data)).await
+        super::off_thread(move || keeper.update_scopes(&data)).await?;
+        self.update_findings().await
     }
 
     /// Returns the oldest feed needed by the images of one account, or of all accounts.
@@ -100,48 +100,40 @@ impl Estate {
         self.indexer.catch_up(account, Instant::now() + INDEX_WAIT_TIMEOUT).await?;
         let (keeper, account) = (Arc::clone(&self.indexer), account.cloned());
         let find = move || {
-            keeper.count_findings(&data)?;
+            keeper.update_scopes(&data)?;
             let documents = match &account {
                 Some(account) => keeper.own(account),
                 None => keeper.inventory.read().numbers(),
             };
-            Ok(keeper.tallies.read().scopes_of(&documents))
+            Ok(keeper.scopes.read().of(&documents))
         };
         super::off_thread(find).await
     }
 
-    pub async fn summary(&self, account: &AccountName) -> Result<Summary, Fault> {
-        self.ready(account).await?;
-        self.count_findings().await?;
-        let (keeper, account) = (Arc::clone(&self.indexer), account.clone());
-        let count = move || {
-            keeper.refresh_policy(&account)?;
-            Ok(keeper.summary(&account))
-        };
-        super::off_thread(count).await
-    }
-}
-
-impl Indexer {
-    fn summary(&self, account: &AccountName) -> Summary {
-        let (inventory, tallies) = (self.inventory.read(), self.tallies.read());
+    /// Counts the account's tagged images, and the findings of the selected assets.
+    pub async fn summary(
+        &self,
+        account: &AccountName,
+        assets: AssetFilter,
+    ) -> Result<Summary, Fault> {
+        let list =
+            self.findings(account, FindingQuery { assets, ..FindingQuery::default() }).await?;
         let mut summary = Summary {
-            generation: tallies.generation.clone(),
-            has_kev_data: tallies.has_kev_data,
+            findings: list.page.tally,
+            exploited_images: list.page.exploited_images,
+            has_kev_data: list.has_kev_data,
+            generation: list.generation.unwrap_or_default(),
+            indexed: list.coverage.images,
             ..Summary::default()
         };
-        let Some(images) = inventory.of(account) else { return summary };
-        summary.by_state = STATES.map(|state| (state, images.lists.in_state(state).len())).to_vec();
-        let count_with = |verdict| images.lists.with_verdict(verdict).len();
-        summary.by_verdict = VERDICTS.map(|verdict| (verdict, count_with(Some(verdict)))).to_vec();
-        summary.unevaluated = count_with(None);
-        let analyzed = images.lists.in_state(AnalysisState::Analyzed);
-        summary.indexed.images = analyzed.len();
-        for tally in images.documents(&analyzed).filter_map(|number| tallies.of(number)) {
-            summary.indexed.indexed += 1;
-            summary.findings.add(&tally);
-            summary.exploited_images += u64::from(tally.exploited > 0);
+        if let Some(images) = self.indexer.inventory.read().of(account) {
+            summary.by_state =
+                STATES.map(|state| (state, images.lists.in_state(state).len())).to_vec();
+            let count_with = |verdict| images.lists.with_verdict(verdict).len();
+            summary.by_verdict =
+                VERDICTS.map(|verdict| (verdict, count_with(Some(verdict)))).to_vec();
+            summary.unevaluated = count_with(None);
         }
-        summary
+        Ok(summary)
     }
 }

@@ -9,7 +9,7 @@ use kedge_artifact::advisory::{
     Advisory, AdvisorySource, Candidate, EndOfLife, Epss, Kev, Scope, SourceError, Vulnerability,
 };
 use kedge_artifact::enrichment::Enrichment;
-use kedge_artifact::finding::Finding;
+use kedge_artifact::finding::{Finding, Suppressed};
 use kedge_artifact::image::Platform;
 use kedge_artifact::package::{Package, PackageDetails, PackageId, PackageKind};
 use kedge_artifact::problem::Problem;
@@ -29,7 +29,7 @@ const IDS_MAX: usize = 256;
 /// Problem codes that mean findings may be missing: too many findings, too many advisory rows,
 /// unreadable data, or too many problems. A truncated list of problems can hide the other three
 /// codes.
-const GAPS: [&str; 4] = [
+pub(super) const GAPS: [&str; 4] = [
     "findings_truncated",
     "advisory_rows_truncated",
     "advisory_data_unreadable",
@@ -40,6 +40,7 @@ const GAPS: [&str; 4] = [
 #[derive(Debug, Clone, Default)]
 pub(super) struct RowMatches {
     pub(super) findings: Vec<Finding>,
+    pub(super) suppressed: Vec<Suppressed>,
     /// False if findings may be missing.
     pub(super) is_complete: bool,
     /// Labels of the scopes that the rows of the same system were matched against.
@@ -130,7 +131,7 @@ pub(super) fn rows(
     Ok(found)
 }
 
-/// Returns each row's findings, excluding suppressed matches.
+/// Returns each row's findings and suppressed matches.
 pub(super) fn find(rows: &[Row], source: &dyn AdvisorySource) -> Vec<RowMatches> {
     find_with_problems(rows, source, &mut |_, _| ())
 }
@@ -170,10 +171,17 @@ pub(super) fn find_with_problems(
         matches.problems.iter().for_each(|problem| on_problem(system, problem));
         let scopes: Arc<[String]> = matches.coverage.into_iter().map(|part| part.scope).collect();
         numbers.iter().for_each(|number| found[*number].scopes = Arc::clone(&scopes));
+        let row_of = |finding: &Finding| {
+            finding.package.0.parse::<usize>().ok().filter(|number| *number < rows.len())
+        };
         for finding in matches.findings {
-            let number = finding.package.0.parse::<usize>().ok();
-            if let Some(found) = number.and_then(|number| found.get_mut(number)) {
-                found.findings.push(finding);
+            if let Some(number) = row_of(&finding) {
+                found[number].findings.push(finding);
+            }
+        }
+        for suppressed in matches.suppressed {
+            if let Some(number) = row_of(&suppressed.finding) {
+                found[number].suppressed.push(suppressed);
             }
         }
     }
@@ -335,7 +343,7 @@ pub(super) mod tests {
     fn only_packages_with_unreadable_data_are_incomplete() {
         let row = |name| {
             let package = package(name, PackageKind::Python);
-            Row { package, owner: None, system: System::default() }
+            Row { package, owner: None, system: System::default(), copy: 0 }
         };
         let rows: Vec<Row> = ["a", "b", "torn", "c", "d"].map(row).into();
         let whole: Vec<bool> =

@@ -1,5 +1,6 @@
 //! Records each account's counts for today, for trends. The last counts of a day are retained.
 
+use crate::estate::finding_list::AssetFilter;
 use crate::limits::DAY_INTERVAL;
 use crate::runtime::fault::Fault;
 use crate::runtime::periodic::{RunsOn, Task};
@@ -34,7 +35,7 @@ async fn record(services: Arc<Services>) -> Result<u64, Fault> {
     let today = u32::try_from(now.0 / DAY_MS).unwrap_or_default();
     let mut days = Vec::new();
     for account in accounts.into_iter().filter(|it| it.state != AccountState::Deleting) {
-        let day = services.estate.summary(&account.name).await?.day(today);
+        let day = services.estate.summary(&account.name, AssetFilter::default()).await?.day(today);
         // An account without images has no trend.
         if day != (Day { day: today, ..Day::default() }) {
             days.push((account.name, day));

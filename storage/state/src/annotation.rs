@@ -30,6 +30,11 @@ pub fn list(view: &dyn View, account: &AccountName, digest: &Digest) -> Read<Vec
     row::all(view, &at::annotations(account, digest))
 }
 
+/// Returns the annotations of all images in an account, including expired annotations.
+pub fn of_account(view: &dyn View, account: &AccountName) -> Read<Vec<Annotation>> {
+    row::all(view, &at::account_annotations(account))
+}
+
 pub fn get(
     view: &dyn View,
     account: &AccountName,

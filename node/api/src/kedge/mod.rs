@@ -12,6 +12,7 @@ pub mod changes;
 pub mod cluster;
 pub mod exceptions;
 pub mod feeds;
+pub mod finding_list;
 pub mod findings;
 pub mod generations;
 pub mod images;
@@ -45,6 +46,7 @@ join_operations!(
     images,
     packages,
     summary,
+    finding_list,
     vex,
     exceptions,
     alerts,

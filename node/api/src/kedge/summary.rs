@@ -18,7 +18,7 @@ operations! {
     ListDays: GET "/kedge/v1/summary/days", InAccount(Permission::ListImages) => DayList;
 }
 
-/// Counts for the images that a tag currently points to.
+/// Counts of the images that a tag currently points to, and of the findings of current assets.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct Summary {
@@ -26,7 +26,7 @@ pub struct Summary {
     pub analysis: AnalysisCounts,
     /// Image counts by the active policy's latest verdict.
     pub verdicts: VerdictCounts,
-    /// Finding counts across all images. VEX documents are not applied.
+    /// Open findings of all current assets, as in `GET /kedge/v1/findings` without filters.
     pub findings: FindingCounts,
     /// Number of images with a known exploited vulnerability. Null while the `kev` feed has no
     /// data.

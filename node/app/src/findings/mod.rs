@@ -1,7 +1,8 @@
 //! Vulnerabilities, policies, evaluations, exceptions and alerts.
 //!
-//! `vulnerabilities` reports the findings of one image, and `search` and `summary` cover a whole
-//! account. `corrections` change packages before matching, and `annotations`, `exceptions` and
+//! `vulnerabilities` reports the findings of one image, and `list`, `search` and `summary` cover a
+//! whole account.
+//! `corrections` change packages before matching, and `annotations`, `exceptions` and
 //! `vex` can suppress the resulting findings. `checks` evaluates images against `policies`.
 //! `alerts` and `actions` track the response to a `stop` verdict.
 
@@ -11,6 +12,7 @@ mod annotations;
 pub(crate) mod checks;
 mod corrections;
 mod exceptions;
+mod list;
 pub(crate) mod policies;
 pub(crate) mod search;
 mod summary;
@@ -28,6 +30,7 @@ pub(crate) fn handlers() -> Vec<Handler> {
         checks::anchore::handlers().into_vec(),
         corrections::handlers().into_vec(),
         exceptions::handlers().into_vec(),
+        list::handlers().into_vec(),
         policies::anchore::handlers().into_vec(),
         policies::kedge::handlers().into_vec(),
         search::anchore::handlers().into_vec(),

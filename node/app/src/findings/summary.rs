@@ -2,15 +2,13 @@
 
 use crate::Context;
 use crate::error::AppError;
+use crate::findings::list::{current_assets, to_finding_counts};
 use crate::findings::search::anchore::to_search_coverage;
 use crate::handler::Handlers;
 use crate::identity::Identity;
-use kedge_actors::estate::Tally;
 use kedge_api::kedge::summary::{
-    AnalysisCounts, DayList, DaySummary, FindingCounts, GetSummary, ListDays, Operations, Summary,
-    VerdictCounts,
+    AnalysisCounts, DayList, DaySummary, GetSummary, ListDays, Operations, Summary, VerdictCounts,
 };
-use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::time::Timestamp;
 use kedge_model::day::Day;
 use kedge_model::evaluation::Action;
@@ -23,7 +21,8 @@ pub(crate) fn handlers() -> Handlers<Operations> {
 }
 
 async fn get_summary(cx: &Context, caller: &Identity, _: GetSummary) -> Result<Summary, AppError> {
-    let summary = cx.system().estate().summary(&caller.account).await?;
+    let assets = current_assets(cx, caller).await?;
+    let summary = cx.system().estate().summary(&caller.account, assets).await?;
     let state = |state: AnalysisState| count_of(&summary.by_state, &state);
     let verdict = |action: Action| count_of(&summary.by_verdict, &action);
     Ok(Summary {
@@ -51,20 +50,6 @@ async fn list_days(cx: &Context, caller: &Identity, _: ListDays) -> Result<DayLi
     // Days in the future were recorded by a clock that was ahead.
     days.retain(|day| i64::from(day.day) <= cx.now().0 / DAY_MS);
     Ok(DayList { days: days.iter().map(to_day_summary).collect() })
-}
-
-fn to_finding_counts(tally: &Tally, has_kev_data: bool) -> FindingCounts {
-    let count = |severity: SeverityRank| tally.of_severity(severity);
-    FindingCounts {
-        critical: count(SeverityRank::Critical),
-        high: count(SeverityRank::High),
-        medium: count(SeverityRank::Medium),
-        low: count(SeverityRank::Low),
-        negligible: count(SeverityRank::Negligible),
-        unknown: count(SeverityRank::Unknown),
-        fixable: tally.fixable,
-        known_exploited: has_kev_data.then_some(tally.exploited),
-    }
 }
 
 fn count_of<K: PartialEq>(counts: &[(K, u64)], key: &K) -> u64 {

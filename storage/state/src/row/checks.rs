@@ -41,8 +41,13 @@ pub fn action_plan(account: &AccountName, number: u64) -> Key {
 }
 
 #[must_use]
+pub fn account_annotations(account: &AccountName) -> Key {
+    Key::new(Keyspace::Annotations).text(&account.0)
+}
+
+#[must_use]
 pub fn annotations(account: &AccountName, digest: &Digest) -> Key {
-    Key::new(Keyspace::Annotations).text(&account.0).fixed(digest.as_bytes())
+    account_annotations(account).fixed(digest.as_bytes())
 }
 
 #[must_use]

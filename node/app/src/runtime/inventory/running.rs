@@ -19,7 +19,7 @@ use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
 use kedge_state::{image, inventory as state};
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -144,6 +144,18 @@ pub(crate) async fn running_counts(
     let counts = Arc::new(count_running_containers(cx, account).await?.0);
     cache.insert(key, (Instant::now(), Arc::clone(&counts)));
     Ok(counts)
+}
+
+/// Returns the account's images that run in a cluster or namespace. Does not check permissions.
+pub(crate) async fn images_running_in(
+    cx: &Context,
+    account: &AccountName,
+    cluster: Option<String>,
+    namespace: Option<String>,
+) -> Result<HashSet<Digest>, AppError> {
+    let filter = RunningFilter { cluster, namespace, ..RunningFilter::default() };
+    let usages = list_running(cx, account, &filter).await?;
+    Ok(usages.into_iter().filter_map(|usage| Some(usage.image?.digest)).collect())
 }
 
 /// Returns the current container counts, and the running images that have not been added to the

@@ -1,0 +1,144 @@
+//! Assets: images, sources and uploaded SBOMs, with the attributes that findings are filtered by.
+
+use crate::checks::vex::EXTENDED_SUPPORT;
+use crate::estate::facts::Facts;
+use crate::images::results::gap_count;
+use kedge_artifact::digest::Digest;
+use kedge_artifact::text::wildcard;
+use kedge_model::evaluation::Action;
+use kedge_model::exception::Scope;
+use kedge_model::image::Image;
+use kedge_model::source::Source;
+use std::collections::{BTreeSet, HashMap};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AssetKind {
+    Image,
+    Source,
+    Sbom,
+}
+
+/// Anything that has an SBOM, or an image that is about to have one.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Asset {
+    pub kind: AssetKind,
+    /// For a source or SBOM, the digest of [`Source::as_image`].
+    pub digest: Digest,
+    /// The UUID of a source or SBOM.
+    pub(super) source_id: Option<String>,
+    /// The name of a source or SBOM without its version.
+    repository: Option<String>,
+    /// Whether a tag points to the image, or this is the newest version of the source or SBOM.
+    pub is_latest: bool,
+    pub verdict: Option<Action>,
+    pub(super) has_unread_files: bool,
+    pub(super) inputs: AssetInputs,
+}
+
+/// The properties of an asset that affect its findings.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct AssetInputs {
+    /// Digest of the SBOM; `None` before analysis.
+    pub(super) content: Option<Digest>,
+    /// Current names, then former names. Exceptions and VEX statements may refer to either.
+    names: Vec<String>,
+    /// VEX statements may refer to an image by its index.
+    parent: Digest,
+    /// The value of the annotation [`EXTENDED_SUPPORT`].
+    pub(super) extended_support: Option<String>,
+}
+
+impl Asset {
+    pub(in crate::estate) fn of_image(image: &Image, facts: &Facts) -> Self {
+        let names = facts.tags.iter().chain(&facts.old_tags).cloned().collect();
+        Self { is_latest: facts.is_current(), verdict: facts.verdict, ..Self::new(image, names) }
+    }
+
+    /// Converts all sources and SBOMs of an account. The most recent upload of each name is its
+    /// latest version.
+    pub(super) fn of_sources(sources: &[Source]) -> Vec<Self> {
+        let mut newest = HashMap::new();
+        for source in sources {
+            let age = (source.last_updated, &source.id);
+            let known = newest.entry((&source.name.host, &source.name.repository)).or_insert(age);
+            *known = age.max(*known);
+        }
+        let latest: BTreeSet<&String> = newest.into_values().map(|(_, id)| id).collect();
+        let convert = |source: &Source| Self {
+            kind: if source.name.is_repository() { AssetKind::Source } else { AssetKind::Sbom },
+            source_id: Some(source.id.clone()),
+            is_latest: latest.contains(&source.id),
+            repository: Some(repository_of(source)),
+            ..Self::new(&source.as_image(), vec![source.name.to_string()])
+        };
+        sources.iter().map(convert).collect()
+    }
+
+    fn new(image: &Image, names: Vec<String>) -> Self {
+        let support = image.annotations.iter().find(|(key, _)| key == EXTENDED_SUPPORT);
+        Self {
+            kind: AssetKind::Image,
+            digest: image.digest,
+            source_id: None,
+            repository: None,
+            is_latest: false,
+            verdict: None,
+            has_unread_files: image.result.as_ref().is_some_and(|result| gap_count(result) > 0),
+            inputs: AssetInputs {
+                content: image.result.as_ref().map(|result| result.sbom_content),
+                names,
+                parent: image.parent_digest,
+                extended_support: support.map(|(_, value)| value.clone()),
+            },
+        }
+    }
+
+    /// Returns the image's digest, or the UUID of the source or SBOM.
+    #[must_use]
+    pub fn id(&self) -> String {
+        self.source_id.clone().unwrap_or_else(|| self.digest.to_string())
+    }
+
+    #[must_use]
+    pub fn name(&self) -> &str {
+        self.inputs.names.first().map_or("", String::as_str)
+    }
+
+    /// Returns true if any name contains `text`, which must be lowercase.
+    pub(super) fn has_name_with(&self, text: &str) -> bool {
+        self.inputs.names.iter().any(|name| name.to_lowercase().contains(text))
+    }
+
+    fn repositories(&self) -> impl Iterator<Item = &str> {
+        let tags = self.inputs.names.iter().filter(|_| self.repository.is_none());
+        let of_tags = tags.filter_map(|tag| Some(tag.rsplit_once(':')?.0));
+        of_tags.chain(self.repository.as_deref())
+    }
+
+    /// Returns true if a repository, with or without its host, matches the lowercase pattern.
+    pub(super) fn is_in_repository(&self, pattern: &str) -> bool {
+        self.repositories().map(str::to_lowercase).any(|name| {
+            let path = name.split_once('/').filter(|_| self.kind != AssetKind::Sbom);
+            wildcard(pattern, &name) || path.is_some_and(|(_, path)| wildcard(pattern, path))
+        })
+    }
+
+    /// Returns false if an exception with this scope cannot apply to the asset.
+    pub(super) fn may_be_in(&self, scope: &Scope) -> bool {
+        match scope {
+            Scope::Account => true,
+            Scope::Image(digest) => *digest == self.digest,
+            Scope::Repository(name) => {
+                self.repositories().any(|own| own == name || name.strip_prefix('/') == Some(own))
+            }
+        }
+    }
+}
+
+fn repository_of(source: &Source) -> String {
+    let name = &source.name;
+    match name.is_repository() {
+        true => format!("{}/{}", name.host, name.repository),
+        false => name.repository.clone(),
+    }
+}

@@ -1,0 +1,43 @@
+//! Finding counts by severity and by state.
+
+use super::record::{Record, State};
+use kedge_artifact::advisory::SeverityRank;
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Tally {
+    by_severity: [u64; SeverityRank::ALL.len()],
+    by_state: [u64; State::ALL.len()],
+    /// Findings with a fixed version.
+    pub fixable: u64,
+    /// Findings for known exploited vulnerabilities.
+    pub exploited: u64,
+}
+
+impl Tally {
+    /// Adds findings. Those in a state that the query did not select count only by state.
+    pub(super) fn add(&mut self, record: &Record, count: u64, is_selected: bool) {
+        self.by_state[record.state as usize] += count;
+        if is_selected {
+            self.by_severity[record.severity as usize] += count;
+            self.fixable += count * u64::from(record.is_fixable);
+            self.exploited += count * u64::from(record.is_exploited);
+        }
+    }
+
+    /// Returns the number of findings in the selected states.
+    #[must_use]
+    pub fn total(&self) -> u64 {
+        self.by_severity.iter().sum()
+    }
+
+    #[must_use]
+    pub const fn of_severity(&self, severity: SeverityRank) -> u64 {
+        self.by_severity[severity as usize]
+    }
+
+    /// Returns the number of findings in a state, whether or not the query selected it.
+    #[must_use]
+    pub const fn of_state(&self, state: State) -> u64 {
+        self.by_state[state as usize]
+    }
+}

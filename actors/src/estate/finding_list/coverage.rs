@@ -1,0 +1,56 @@
+//! Reports which of the selected assets a result does not fully cover.
+
+use super::asset::AssetKind;
+use super::cache::Cache;
+use crate::estate::IndexCoverage;
+use kedge_estate::Numbers;
+
+/// Counts of the assets that a query selected.
+#[derive(Debug, Clone, Default)]
+pub struct AssetCoverage {
+    pub assets: u64,
+    pub checked: u64,
+    /// Checked, except for some files or packages.
+    pub incomplete: u64,
+    /// Analyzed, but not matched yet.
+    pub pending: u64,
+    pub not_analyzed: u64,
+    pub failed: u64,
+    /// Why assets are incomplete, with the number of assets for each cause.
+    pub gaps: Vec<(String, u64)>,
+    /// The name and error of one failed asset.
+    pub failure: Option<(String, String)>,
+    /// How many of the analyzed images are checked.
+    pub images: IndexCoverage,
+}
+
+impl AssetCoverage {
+    pub(super) fn new(cache: &Cache, scope: &Numbers) -> Self {
+        let table = &cache.table;
+        let checked = scope & &table.checked;
+        let analyzed = table.subset(scope, |asset| asset.inputs.content.is_some());
+        let images = table.subset(&analyzed, |asset| asset.kind == AssetKind::Image);
+        let unread = table.subset(&checked, |asset| asset.has_unread_files);
+        let gaps = table.gaps.iter().map(|(gap, assets)| (gap.clone(), assets & &checked));
+        let mut gaps: Vec<_> = gaps.chain([("incomplete analysis".to_owned(), unread)]).collect();
+        gaps.retain(|(_, assets)| !assets.is_empty());
+        let failed: Vec<_> = table.failed.iter().filter(|(it, _)| scope.contains(**it)).collect();
+        let describe = |(number, error): &(&u32, &String)| {
+            (table.asset(**number).name().to_owned(), (*error).clone())
+        };
+        Self {
+            assets: scope.len(),
+            checked: checked.len(),
+            incomplete: gaps.iter().fold(Numbers::new(), |all, (_, assets)| all | assets).len(),
+            pending: cache.pending(scope).len(),
+            not_analyzed: scope.len() - analyzed.len(),
+            failed: failed.len() as u64,
+            gaps: gaps.into_iter().map(|(gap, assets)| (gap, assets.len())).collect(),
+            failure: failed.first().map(describe),
+            images: IndexCoverage {
+                indexed: images.intersection_len(&checked),
+                images: images.len(),
+            },
+        }
+    }
+}

@@ -1,0 +1,99 @@
+//! The filters of a findings query.
+
+use super::asset::{Asset, AssetKind};
+use super::record::{Record, State};
+use super::table::Table;
+use kedge_artifact::advisory::SeverityRank;
+use kedge_artifact::digest::Digest;
+use kedge_estate::Numbers;
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+
+/// Selects assets. The default selects all current assets.
+#[derive(Debug, Clone, Default)]
+pub struct AssetFilter {
+    /// The number of running containers of each image. A running image is current even if no tag
+    /// points to it.
+    pub containers: Arc<HashMap<Digest, u64>>,
+    pub include_older: bool,
+    /// Excludes sources and SBOMs, for a caller who may not list them.
+    pub images_only: bool,
+    pub kind: Option<AssetKind>,
+    pub running: Option<bool>,
+    /// Restricts the result to these images.
+    pub among: Option<HashSet<Digest>>,
+    /// A name with or without its host, in which `*` matches any text.
+    pub repository: Option<String>,
+    /// See [`Asset::id`]. The asset need not be current.
+    pub id: Option<String>,
+}
+
+/// Selects findings by their vulnerability and package. The default selects all open findings.
+#[derive(Debug, Clone, Default)]
+pub struct FindingFilter {
+    /// Any part of an ID, a package name or an asset name.
+    pub text: Option<String>,
+    /// An ID or alias.
+    pub vulnerability: Option<String>,
+    pub package: Option<String>,
+    pub package_version: Option<String>,
+    pub package_type: Option<String>,
+    /// Empty matches all.
+    pub severities: Vec<SeverityRank>,
+    pub min_severity: Option<SeverityRank>,
+    pub exploited: Option<bool>,
+    pub min_epss: Option<f64>,
+    pub fixable: Option<bool>,
+    /// Empty matches open findings.
+    pub states: Vec<State>,
+}
+
+impl AssetFilter {
+    pub(super) fn select(&self, table: &Table) -> Numbers {
+        let repository = self.repository.as_deref().map(str::to_lowercase);
+        let digest = self.id.as_deref().and_then(|id| id.parse::<Digest>().ok());
+        let has_id = |asset: &Asset, id: &str| match &asset.source_id {
+            Some(own) => own.eq_ignore_ascii_case(id),
+            None => digest == Some(asset.digest),
+        };
+        table.select(|asset| {
+            let is_in_scope = match &self.id {
+                Some(id) => has_id(asset, id),
+                None => self.include_older || asset.is_latest || self.is_running(asset),
+            };
+            is_in_scope
+                && (!self.images_only || asset.kind == AssetKind::Image)
+                && self.kind.is_none_or(|kind| kind == asset.kind)
+                && self.running.is_none_or(|running| running == self.is_running(asset))
+                && self.among.as_ref().is_none_or(|images| images.contains(&asset.digest))
+                && repository.as_ref().is_none_or(|pattern| asset.is_in_repository(pattern))
+        })
+    }
+
+    fn is_running(&self, asset: &Asset) -> bool {
+        self.containers.contains_key(&asset.digest)
+    }
+
+    pub(super) fn running_assets(&self, table: &Table) -> Numbers {
+        self.containers.keys().filter_map(|digest| table.number(digest)).collect()
+    }
+}
+
+impl FindingFilter {
+    /// Applies all conditions except `text` and `states`.
+    pub(super) fn matches(&self, record: &Record) -> bool {
+        self.exploited.is_none_or(|exploited| exploited == record.is_exploited)
+            && self.fixable.is_none_or(|fixable| fixable == record.is_fixable)
+            && (self.severities.is_empty() || self.severities.contains(&record.severity))
+            && self.min_severity.is_none_or(|minimum| record.ranked_severity() >= minimum)
+            && self.min_epss.is_none_or(|minimum| record.epss().is_some_and(|it| it >= minimum))
+            && self.vulnerability.as_ref().is_none_or(|id| record.is_about(id))
+            && self.package.as_ref().is_none_or(|name| *name == record.package)
+            && self.package_version.as_ref().is_none_or(|version| *version == record.version)
+            && self.package_type.as_ref().is_none_or(|kind| kind == record.kind.as_str())
+    }
+
+    pub(super) fn selects(&self, state: State) -> bool {
+        if self.states.is_empty() { state == State::Open } else { self.states.contains(&state) }
+    }
+}

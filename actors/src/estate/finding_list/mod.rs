@@ -1,0 +1,216 @@
+//! The findings of all assets in an account: one query that filters, groups, sorts and counts.
+//!
+//! Each node has an in-memory `table` for each account. The table stores every distinct `record`
+//! once, with the set of assets that have it, so a count is a set intersection. Before a query,
+//! `cache` drops the findings that new assets, `decisions` or feed data have outdated. `bulk` then
+//! refills the table from the package index, and the remaining assets are matched individually.
+//! See `docs/decisions/032-findings-table.md`.
+
+mod asset;
+mod bulk;
+mod cache;
+mod counts;
+mod coverage;
+mod decisions;
+mod filter;
+mod query;
+mod record;
+mod table;
+
+pub use asset::{Asset, AssetKind};
+pub use counts::Tally;
+pub use coverage::AssetCoverage;
+pub use filter::{AssetFilter, FindingFilter};
+pub use query::{FindingQuery, FindingRow, FindingRows, Grouping, RowOrder};
+pub use record::{Record, State};
+
+use super::{Estate, off_thread, unreadable};
+use crate::limits::{INDEX_WAIT_TIMEOUT, MATCHING_TURN, TITLE_CHARS_MAX};
+use crate::runtime::fault::Fault;
+use cache::Cache;
+use kedge_artifact::advisory::AdvisorySource;
+use kedge_artifact::finding::Matches;
+use kedge_feeds::dataset::Dataset;
+use kedge_model::image::Image;
+use kedge_model::tokens::AccountName;
+use kedge_state::{account, source};
+use std::collections::HashMap;
+use std::sync::Arc;
+use tokio::sync::{Mutex, OwnedMutexGuard};
+use tokio::time::Instant;
+
+/// The result of a findings query.
+#[derive(Debug)]
+pub struct FindingList {
+    pub page: FindingRows,
+    pub coverage: AssetCoverage,
+    /// `None` if there is no feed data, in which case no asset is checked.
+    pub generation: Option<String>,
+    pub has_kev_data: bool,
+    /// Whether any record has the ID that the query filters by.
+    pub is_vulnerability_known: Option<bool>,
+}
+
+/// The cached findings of all accounts.
+#[derive(Default)]
+pub(super) struct Caches(parking_lot::Mutex<HashMap<AccountName, Arc<Mutex<Cache>>>>);
+
+/// An up-to-date cache, and the generation that it reflects.
+type Updated = (OwnedMutexGuard<Cache>, Option<Arc<Dataset>>);
+
+impl Estate {
+    /// Runs a findings query. Waits briefly for assets that are not matched yet, and reports those
+    /// that remain in the coverage.
+    pub async fn findings(
+        &self,
+        account: &AccountName,
+        query: FindingQuery,
+    ) -> Result<FindingList, Fault> {
+        let until = Instant::now() + INDEX_WAIT_TIMEOUT;
+        self.indexer.catch_up(Some(account), until).await?;
+        let (cache, data) = self.updated(account, &query.assets, until).await?;
+        let (grouping, dataset) = (query.grouping, data.clone());
+        let run = move || {
+            let scope = query.assets.select(&cache.table);
+            let page = query::run(&cache.table, &query, &scope);
+            let coverage = AssetCoverage::new(&cache, &scope);
+            drop(cache);
+            describe(page, coverage, &query, dataset.as_deref())
+        };
+        let mut list = off_thread(run).await?;
+        if grouping == Grouping::Finding {
+            for row in &mut list.page.rows {
+                // The asset may have been deleted since the query. Its row then has no path.
+                let matches = self.match_asset(account, &row.asset, data.clone()).await.ok();
+                let path = matches.as_ref().and_then(|it| row.record.path_in(it, row.copy));
+                row.path = path.unwrap_or_default().to_owned();
+            }
+        }
+        Ok(list)
+    }
+
+    /// Matches the current assets of all accounts, so that queries need not wait.
+    pub(crate) async fn update_findings(&self) -> Result<(), Fault> {
+        let accounts = self.indexer.shared.handle.read(account::list)?;
+        self.caches.0.lock().retain(|name, _| accounts.iter().any(|it| it.name == *name));
+        let mut result = Ok(());
+        for account in accounts {
+            // An unreadable document in one account must not keep the others from being updated.
+            result = result.and(self.update_account(&account.name).await);
+        }
+        result
+    }
+
+    /// Works in short turns, between which queries can read the table.
+    async fn update_account(&self, account: &AccountName) -> Result<(), Fault> {
+        let (filter, mut earlier) = (AssetFilter::default(), u64::MAX);
+        loop {
+            let (cache, _) = self.updated(account, &filter, Instant::now() + MATCHING_TURN).await?;
+            let pending = cache.pending(&filter.select(&cache.table)).len();
+            if pending == 0 || pending >= std::mem::replace(&mut earlier, pending) {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Updates the account's cache, and matches the selected assets until `until`.
+    async fn updated(
+        &self,
+        account: &AccountName,
+        filter: &AssetFilter,
+        until: Instant,
+    ) -> Result<Updated, Fault> {
+        let shared = Arc::clone(self.caches.0.lock().entry(account.clone()).or_default());
+        let mut cache = shared.lock_owned().await;
+        loop {
+            let (data, vex) = (self.matcher.dataset().await?, self.matcher.vex(account).await?);
+            let (indexer, owner) = (Arc::clone(&self.indexer), account.clone());
+            let (dataset, filter) = (data.clone(), filter.clone());
+            let update = move || {
+                indexer.refresh()?;
+                cache.update(&indexer, &owner, dataset.as_deref(), vex)?;
+                let next = dataset.map(|data| cache.fill(&indexer, &data, &filter)).transpose()?;
+                Ok((cache, next.unwrap_or_default()))
+            };
+            let next;
+            (cache, next) = off_thread(update).await?;
+            if next.is_empty() || Instant::now() >= until {
+                return Ok((cache, data));
+            }
+            // A decision that changes meanwhile is found by the next iteration's update.
+            for asset in next {
+                let matches = self.match_asset(account, &asset, data.clone()).await;
+                cache.insert(&asset, matches.as_deref());
+                if Instant::now() >= until {
+                    break;
+                }
+            }
+        }
+    }
+
+    /// Matches one asset, applying all its statements.
+    async fn match_asset(
+        &self,
+        account: &AccountName,
+        asset: &Asset,
+        data: Option<Arc<Dataset>>,
+    ) -> Result<Arc<Matches>, Fault> {
+        let image: Option<Image> = match &asset.source_id {
+            Some(id) => {
+                let source = self.indexer.shared.handle.read(|it| source::get(it, account, id))?;
+                source.map(|source| source.as_image())
+            }
+            None => self.indexer.read(account, [asset.digest])?.pop(),
+        };
+        let deleted = || Fault::permanent("image_not_found", 404, "the asset was just deleted");
+        let image = image.ok_or_else(deleted)?;
+        let content = crate::images::results::result(&image)?.sbom_content;
+        let statements = self.matcher.statements(&image).await?;
+        self.matcher.matches_in(data, content, self.results.sbom(&image).await?, statements).await
+    }
+}
+
+/// Completes a result with facts from the advisories.
+fn describe(
+    mut page: FindingRows,
+    coverage: AssetCoverage,
+    query: &FindingQuery,
+    data: Option<&Dataset>,
+) -> Result<FindingList, Fault> {
+    let mut is_vulnerability_known = None;
+    if let Some(data) = data {
+        let mut titles: HashMap<String, String> = HashMap::new();
+        for row in &mut page.rows {
+            let advisory = &row.record.advisory;
+            if !titles.contains_key(advisory) {
+                titles.insert(advisory.clone(), title(data, &row.record)?);
+            }
+            row.title.clone_from(&titles[advisory]);
+        }
+        if let Some(id) = &query.findings.vulnerability {
+            is_vulnerability_known = Some(!data.search(id).map_err(unreadable)?.is_empty());
+        }
+    }
+    Ok(FindingList {
+        page,
+        coverage,
+        generation: data.map(|data| data.manifest().generation.clone()),
+        has_kev_data: data.is_some_and(|data| data.enrichment().kev),
+        is_vulnerability_known,
+    })
+}
+
+/// Returns the summary of the matched advisory, or else the start of its description.
+fn title(data: &Dataset, record: &Record) -> Result<String, Fault> {
+    let advisories = data.search(&record.id).map_err(unreadable)?;
+    let mut records: Vec<_> = advisories.iter().map(|it| &it.vulnerability).collect();
+    records.retain(|it| it.id == record.advisory || it.id == record.id);
+    records.sort_by_key(|it| it.id != record.advisory);
+    let summaries = records.iter().map(|it| &it.summary);
+    let mut texts = summaries.chain(records.iter().map(|it| &it.details));
+    let line = texts.find_map(|text| text.trim().lines().next()).unwrap_or_default();
+    Ok(match line.char_indices().nth(TITLE_CHARS_MAX) {
+        Some((end, _)) => format!("{}…", line[..end].trim_end()),
+        None => line.to_owned(),
+    })
+}

@@ -1,0 +1,175 @@
+//! The in-memory findings of one account: each distinct record, with the set of its assets.
+
+use super::asset::Asset;
+use super::record::Record;
+use kedge_artifact::digest::Digest;
+use kedge_artifact::package::PackageKind;
+use kedge_estate::Numbers;
+use kedge_model::exception::Scope;
+use std::collections::{BTreeMap, HashMap};
+use std::hash::Hash;
+use std::sync::Arc;
+
+/// Each asset has a number, and freed numbers are reused.
+#[derive(Debug, Default)]
+pub(super) struct Table {
+    assets: Vec<Option<Arc<Asset>>>,
+    numbers: HashMap<Digest, u32>,
+    free: Vec<u32>,
+    pub(super) entries: Vec<Entry>,
+    positions: HashMap<Arc<Record>, usize>,
+    vulnerabilities: HashMap<String, usize>,
+    packages: HashMap<(String, String, PackageKind), usize>,
+    /// The assets whose findings are in `entries`.
+    pub(super) checked: Numbers,
+    /// The checked assets with packages that were not matched, by cause.
+    pub(super) gaps: BTreeMap<String, Numbers>,
+    /// The assets that could not be matched, with the error.
+    pub(super) failed: BTreeMap<u32, String>,
+}
+
+#[derive(Debug)]
+pub(super) struct Entry {
+    pub(super) record: Arc<Record>,
+    /// The record's IDs and package name in lowercase, one per line.
+    pub(super) text: String,
+    /// Equal for the records of one vulnerability.
+    pub(super) vulnerability: usize,
+    /// Equal for the records of one package version.
+    pub(super) package: usize,
+    /// An asset can have a package at several paths. The set at index `n` has the assets with more
+    /// than `n` copies.
+    pub(super) copies: Vec<Numbers>,
+}
+
+impl Entry {
+    /// Returns the number of findings in these assets.
+    pub(super) fn count_in(&self, assets: &Numbers) -> u64 {
+        self.copies.iter().map(|set| set.intersection_len(assets)).sum()
+    }
+
+    pub(super) fn is_in_any(&self, assets: &Numbers) -> bool {
+        self.copies.first().is_some_and(|set| !set.is_disjoint(assets))
+    }
+}
+
+impl Table {
+    /// Returns the asset with a number that came from this table.
+    pub(super) fn asset(&self, number: u32) -> &Arc<Asset> {
+        self.assets[number as usize].as_ref().expect("the sets contain only numbers in use")
+    }
+
+    pub(super) fn number(&self, digest: &Digest) -> Option<u32> {
+        self.numbers.get(digest).copied()
+    }
+
+    pub(super) fn asset_count(&self) -> u64 {
+        self.numbers.len() as u64
+    }
+
+    /// Returns the numbers of the assets that pass `accept`.
+    pub(super) fn select(&self, accept: impl Fn(&Asset) -> bool) -> Numbers {
+        let numbered = (0..).zip(&self.assets);
+        numbered.filter(|(_, it)| it.as_deref().is_some_and(&accept)).map(|(it, _)| it).collect()
+    }
+
+    /// Returns the subset of `assets` that passes `accept`.
+    pub(super) fn subset(&self, assets: &Numbers, accept: impl Fn(&Asset) -> bool) -> Numbers {
+        assets.iter().filter(|number| accept(self.asset(*number))).collect()
+    }
+
+    /// Replaces the assets, and drops the findings of those that were changed or deleted.
+    pub(super) fn set_assets<'a>(&mut self, assets: impl Iterator<Item = &'a Arc<Asset>>) {
+        let (mut is_present, mut outdated) = (vec![false; self.assets.len()], Numbers::new());
+        let mut added = Vec::new();
+        for asset in assets {
+            let Some(number) = self.number(&asset.digest) else {
+                added.push(Arc::clone(asset));
+                continue;
+            };
+            is_present[number as usize] = true;
+            let known = self.asset(number);
+            if !Arc::ptr_eq(known, asset) {
+                outdated.extend((known.inputs != asset.inputs).then_some(number));
+                self.assets[number as usize] = Some(Arc::clone(asset));
+            }
+        }
+        for (number, _) in (0..).zip(is_present).filter(|(_, is_present)| !is_present) {
+            if let Some(asset) = self.assets[number as usize].take() {
+                self.numbers.remove(&asset.digest);
+                self.free.push(number);
+                outdated.insert(number);
+            }
+        }
+        self.invalidate(&outdated);
+        added.into_iter().for_each(|asset| self.add_asset(asset));
+    }
+
+    fn add_asset(&mut self, asset: Arc<Asset>) {
+        let number = self.free.pop().unwrap_or_else(|| {
+            self.assets.push(None);
+            u32::try_from(self.assets.len() - 1).expect("the assets would not fit in memory")
+        });
+        self.numbers.insert(asset.digest, number);
+        self.assets[number as usize] = Some(asset);
+    }
+
+    /// Drops the findings of these assets, so that they are matched again.
+    pub(super) fn invalidate(&mut self, assets: &Numbers) {
+        self.failed.retain(|number, _| !assets.contains(*number));
+        let assets = assets & &self.checked;
+        if assets.is_empty() {
+            return;
+        }
+        self.checked -= &assets;
+        self.gaps.values_mut().for_each(|set| *set -= &assets);
+        for entry in &mut self.entries {
+            entry.copies.iter_mut().for_each(|set| *set -= &assets);
+            entry.copies.retain(|set| !set.is_empty());
+        }
+    }
+
+    /// Returns the assets whose findings an exception for this vulnerability and scope may change.
+    pub(super) fn affected_by(&self, vulnerability: &str, scope: &Scope) -> Numbers {
+        let about = self.entries.iter().filter(|entry| entry.record.is_about(vulnerability));
+        let sets = about.filter_map(|entry| entry.copies.first());
+        let assets = sets.fold(Numbers::new(), |all, set| all | set);
+        self.subset(&assets, |asset| asset.may_be_in(scope))
+    }
+
+    /// Adds one finding to each of the assets.
+    pub(super) fn insert(&mut self, record: Record, mut assets: Numbers) {
+        let position = match self.positions.get(&record) {
+            Some(position) => *position,
+            None => self.add_entry(Arc::new(record)),
+        };
+        let copies = &mut self.entries[position].copies;
+        for set in copies.iter_mut() {
+            let repeated = &*set & &assets;
+            *set |= &assets;
+            assets = repeated;
+        }
+        if !assets.is_empty() {
+            copies.push(assets);
+        }
+    }
+
+    fn add_entry(&mut self, record: Arc<Record>) -> usize {
+        let words: Vec<&str> = record.ids().chain([&record.package]).map(String::as_str).collect();
+        let package = (record.package.clone(), record.version.clone(), record.kind);
+        self.entries.push(Entry {
+            text: words.join("\n").to_lowercase(),
+            vulnerability: intern(&mut self.vulnerabilities, record.id.clone()),
+            package: intern(&mut self.packages, package),
+            copies: Vec::new(),
+            record: Arc::clone(&record),
+        });
+        self.positions.insert(record, self.entries.len() - 1);
+        self.entries.len() - 1
+    }
+}
+
+fn intern<K: Eq + Hash>(known: &mut HashMap<K, usize>, key: K) -> usize {
+    let next = known.len();
+    *known.entry(key).or_insert(next)
+}

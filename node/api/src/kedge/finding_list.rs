@@ -1,0 +1,270 @@
+//! The findings of all assets in an account: filtered, grouped, sorted and counted.
+
+use crate::anchore::images::VerdictAction;
+use crate::kedge::summary::FindingCounts;
+use crate::query::{flag, list};
+use crate::routes::Access::InAccount;
+use crate::routes::ApiFamily;
+use kedge_model::permission::Permission;
+use serde::{Deserialize, Serialize};
+#[cfg(test)]
+use utoipa::{IntoParams, ToSchema};
+
+operations! {
+    ApiFamily::Kedge;
+
+    /// List and count the findings of all images, sources and uploaded SBOMs
+    ListFindings: GET "/kedge/v1/findings", InAccount(Permission::ListImages),
+        query: ListFindingsQuery => FindingPage;
+}
+
+/// Default number of rows on a page.
+pub const FINDING_PAGE_DEFAULT: usize = 50;
+/// Maximum number of rows on a page. Each row of an ungrouped list may read one SBOM.
+pub const FINDING_PAGE_MAX: usize = 500;
+/// The value of `state` that selects every state.
+pub const ALL_STATES: &str = "all";
+
+/// Query of `GET /kedge/v1/findings`. A finding must match every filter that is set.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
+#[serde(deny_unknown_fields)]
+pub struct ListFindingsQuery {
+    /// Any part of a vulnerability ID, alias, package name or asset name, ignoring case.
+    pub text: Option<String>,
+    /// A vulnerability ID or alias.
+    pub vulnerability: Option<String>,
+    /// A package name, exactly as in a row.
+    pub package: Option<String>,
+    /// An installed package version.
+    pub package_version: Option<String>,
+    /// A package type, exactly as in a row.
+    pub package_type: Option<String>,
+    /// Comma-separated severities.
+    #[serde(default, deserialize_with = "list")]
+    #[cfg_attr(test, param(value_type = Option<String>))]
+    pub severity: Vec<String>,
+    /// Minimum severity. Known exploited and malicious findings without a rating also match.
+    pub min_severity: Option<String>,
+    /// Filter by whether the vulnerability is in CISA's KEV catalog.
+    #[serde(default, deserialize_with = "flag")]
+    pub exploited: Option<bool>,
+    /// Minimum EPSS probability, from 0 to 1.
+    pub min_epss: Option<f64>,
+    /// Filter by whether a fixed version exists.
+    #[serde(default, deserialize_with = "flag")]
+    pub fixable: Option<bool>,
+    /// Comma-separated states (`open`, `accepted`, `not_affected`, `suppressed`), or `all`
+    /// (default: `open`).
+    #[serde(default, deserialize_with = "list")]
+    #[cfg_attr(test, param(value_type = Option<String>))]
+    pub state: Vec<String>,
+    /// Filter by whether agents report the asset as running.
+    #[serde(default, deserialize_with = "flag")]
+    pub running: Option<bool>,
+    /// Return only images that run in this cluster.
+    pub cluster: Option<String>,
+    /// Return only images that run in this Kubernetes namespace.
+    pub namespace: Option<String>,
+    /// A repository with or without its host, or the name of an uploaded SBOM. `*` matches any text.
+    pub repository: Option<String>,
+    /// The ID of one asset, current or not: an image digest, or the UUID of a source or SBOM.
+    pub asset: Option<String>,
+    /// Filter by kind of asset.
+    #[cfg_attr(test, param(inline))]
+    pub kind: Option<AssetKind>,
+    /// Whether to include older digests and versions (default: `current`).
+    #[cfg_attr(test, param(inline))]
+    pub assets: Option<AssetScope>,
+    /// The unit of a row (default: `vulnerability`).
+    #[cfg_attr(test, param(inline))]
+    pub group: Option<FindingGrouping>,
+    /// The order of the rows (default: `priority`).
+    #[cfg_attr(test, param(inline))]
+    pub sort: Option<FindingOrder>,
+    /// Number of rows to skip.
+    pub offset: Option<u64>,
+    /// Page size (default: 50, maximum: 500). With 0, the response has only counts.
+    pub limit: Option<usize>,
+}
+
+states! {
+    /// The kind of an asset.
+    AssetKind { Image = "image", Source = "source", Sbom = "sbom" }
+}
+
+states! {
+    /// `current` selects images that are tagged or running, and the newest version of each source
+    /// and SBOM.
+    AssetScope { Current = "current", All = "all" }
+}
+
+states! {
+    /// The unit of a row. An `upgrade` is one installed version of a package.
+    FindingGrouping {
+        Vulnerability = "vulnerability",
+        Upgrade = "upgrade",
+        Asset = "asset",
+        Finding = "finding",
+    }
+}
+
+states! {
+    /// `priority` ranks by known exploited or malicious, then running, then severity, then EPSS.
+    /// `name` is ascending, and all other orders are descending.
+    FindingOrder {
+        Priority = "priority",
+        Severity = "severity",
+        Epss = "epss",
+        Findings = "findings",
+        Name = "name",
+    }
+}
+
+states! {
+    /// An exception makes a finding `accepted`, a VEX statement or an annotation makes it
+    /// `not_affected`, and a matching rule makes it `suppressed`.
+    FindingState {
+        Open = "open",
+        Accepted = "accepted",
+        NotAffected = "not_affected",
+        Suppressed = "suppressed",
+    }
+}
+
+/// A page of findings, with the counts of all pages.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct FindingPage {
+    pub rows: Vec<FindingRow>,
+    /// Number of rows on all pages.
+    pub row_count: u64,
+    /// The `offset` of the next page. Null on the last page.
+    pub next_offset: Option<u64>,
+    /// Number of matching findings.
+    pub finding_count: u64,
+    /// The matching findings by severity.
+    pub findings: FindingCounts,
+    /// The findings that match all filters except `state`, by state.
+    pub states: StateCounts,
+    /// Whether the feeds have a record of `vulnerability`. Null without that filter.
+    pub vulnerability_known: Option<bool>,
+    pub coverage: AssetCoverage,
+    /// Reasons why the result may be incomplete or unexpectedly empty. Show them with the rows.
+    pub warnings: Vec<String>,
+    /// Generation that the findings are based on. Empty if there is no feed data.
+    pub generation: String,
+}
+
+/// Finding counts by state.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct StateCounts {
+    pub open: u64,
+    pub accepted: u64,
+    pub not_affected: u64,
+    pub suppressed: u64,
+}
+
+/// How many of the selected assets the result covers.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct AssetCoverage {
+    /// Number of assets that match the asset filters.
+    pub assets: u64,
+    /// Number of assets whose findings are included.
+    pub checked: u64,
+    /// Number of checked assets with packages or files that could not be checked.
+    pub incomplete: u64,
+    /// Number of assets that the node is still matching. Repeat the request to include them.
+    pub pending: u64,
+    /// Number of images that are waiting for analysis, or whose analysis failed.
+    pub not_analyzed: u64,
+    /// Number of assets that could not be matched.
+    pub failed: u64,
+}
+
+/// A group of findings. `vulnerability`, `package`, `asset` and `state` describe the group's
+/// finding with the highest priority.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct FindingRow {
+    pub vulnerability: RowVulnerability,
+    pub package: RowPackage,
+    pub asset: RowAsset,
+    #[cfg_attr(test, schema(inline))]
+    pub state: FindingState,
+    /// Why the finding is not open. Empty if it is open.
+    pub reason: String,
+    /// Number of matching findings in the group.
+    pub finding_count: u64,
+    /// The group's matching findings by severity.
+    pub findings: FindingCounts,
+    /// The group's findings that match all filters except `state`, by state.
+    pub states: StateCounts,
+    /// Number of distinct vulnerabilities in the group.
+    pub vulnerability_count: u64,
+    /// Number of distinct package versions in the group.
+    pub package_count: u64,
+    /// Number of distinct assets in the group.
+    pub asset_count: u64,
+    /// Number of the group's assets that are running.
+    pub running_asset_count: u64,
+}
+
+/// The vulnerability of a finding.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct RowVulnerability {
+    /// The CVE ID if the advisory has exactly one, and otherwise the advisory's ID.
+    pub id: String,
+    /// ID of the advisory that matched, as in the findings of one asset.
+    pub advisory: String,
+    /// All other IDs, sorted.
+    pub aliases: Vec<String>,
+    /// One-line summary. Empty if no feed has a summary.
+    pub title: String,
+    /// Severity, in lowercase.
+    pub severity: String,
+    /// Whether the vulnerability is in CISA's KEV catalog.
+    pub exploited: bool,
+    /// Whether the package is known malware.
+    pub malicious: bool,
+    /// Probability of exploitation within 30 days, from 0 to 1. Null without a score.
+    pub epss: Option<f64>,
+}
+
+/// The package of a finding.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct RowPackage {
+    pub name: String,
+    pub version: String,
+    /// Package type, such as `deb` or `python`.
+    #[serde(rename = "type")]
+    pub kind: String,
+    /// The lowest later version that fixes the finding. In an `upgrade` row, the highest of those
+    /// versions among the group's findings. Empty if there is no fix.
+    pub fixed_in: String,
+    /// The package's location in the asset. Set only in `finding` rows.
+    pub path: String,
+}
+
+/// An image, a source or an uploaded SBOM.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct RowAsset {
+    /// An image digest, or the UUID of a source or SBOM.
+    pub id: String,
+    #[cfg_attr(test, schema(inline))]
+    pub kind: AssetKind,
+    /// `REGISTRY/REPOSITORY:TAG`, `HOST/REPOSITORY@REVISION` or `NAME@VERSION`.
+    pub name: String,
+    /// False for an older digest or version.
+    pub current: bool,
+    /// Number of running containers. 0 if the caller may not list the inventory.
+    pub containers: u64,
+    /// Latest verdict of the active policy. Null for sources, SBOMs and images without a verdict.
+    #[cfg_attr(test, schema(inline))]
+    pub verdict: Option<VerdictAction>,
+}
