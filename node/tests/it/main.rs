@@ -18,6 +18,7 @@ mod exceptions;
 mod extras;
 mod family;
 mod feeds;
+mod finding_list;
 mod first_sync;
 mod harbor;
 mod images;
