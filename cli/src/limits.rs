@@ -16,6 +16,9 @@ pub(crate) const CELL_CHARS_MAX: usize = 4000;
 /// Links printed per vulnerability; the rest are counted.
 pub(crate) const LINKS_SHOWN: usize = 5;
 
+/// Sources or uploaded SBOMs named after a list of affected images; the rest are counted.
+pub(crate) const ASSETS_SHOWN: usize = 5;
+
 /// Validation errors printed per rejected document; the rest are counted.
 pub(crate) const DETAILS_SHOWN: usize = 50;
 

@@ -23,6 +23,7 @@ pub(crate) mod event;
 pub(crate) mod exception;
 pub(crate) mod explain;
 pub(crate) mod feed;
+pub(crate) mod finding;
 pub(crate) mod group;
 pub(crate) mod image;
 pub(crate) mod install;
@@ -99,6 +100,8 @@ pub(crate) enum Command {
     Policy(policy::PolicyCommand),
     #[command(subcommand, visible_alias = "feeds")]
     Feed(feed::FeedCommand),
+    #[command(subcommand, visible_alias = "findings")]
+    Finding(finding::FindingCommand),
     #[command(subcommand)]
     Vuln(vuln::VulnCommand),
     #[command(subcommand)]
@@ -191,6 +194,7 @@ pub(crate) async fn run(session: &Session, command: Command) -> Result<Exit, Fai
         Command::Application(command) => application::run(session, command).await,
         Command::Policy(command) => policy::run(session, command).await,
         Command::Feed(command) => feed::run(session, command).await,
+        Command::Finding(command) => finding::run(session, command).await,
         Command::Vuln(command) => vuln::run(session, command).await,
         Command::Vex(command) => vex::run(session, command).await,
         Command::Exception(command) => exception::run(session, command).await,

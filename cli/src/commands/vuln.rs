@@ -1,6 +1,7 @@
 //! `kedgectl vuln`: queries a node's vulnerability data and finds affected images.
 
 use crate::Session;
+use crate::commands::finding::other_assets;
 use crate::commands::package::{next_page, report_index_coverage};
 use crate::commands::report::{ExportArgs, export};
 use crate::commands::scan::severity;
@@ -123,6 +124,10 @@ pub(crate) async fn run(session: &Session, command: VulnCommand) -> Result<Exit,
         VulnCommand::Export(args) => export(session, *args).await?,
         VulnCommand::Images(args) => {
             images(session, args.id.as_deref(), &args.choice(), &args.output).await?;
+            // Only images run or have a verdict, so those filters exclude the other assets.
+            if args.output.has_table() && !args.running && args.verdict.is_none() {
+                other_assets::report(session, args.id.as_deref(), args.kev).await?;
+            }
         }
     }
     Ok(Exit::Ok)
@@ -312,7 +317,7 @@ fn status(package: &VulnerablePackage) -> &'static str {
     }
 }
 
-fn verdict(action: Option<VerdictAction>) -> Cell {
+pub(crate) fn verdict(action: Option<VerdictAction>) -> Cell {
     match action {
         Some(VerdictAction::Stop) => Cell::toned("stop", Tone::Bad),
         Some(VerdictAction::Warn) => Cell::toned("warn", Tone::Warn),

@@ -28,6 +28,7 @@ pub(crate) const GROUPS: [(&str, &[&str]); 8] = [
     (
         "Vulnerabilities and policies",
         &[
+            "finding",
             "vuln",
             "policy",
             "alert",

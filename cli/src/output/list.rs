@@ -134,6 +134,11 @@ impl ListOutput {
         self.output.is_empty()
     }
 
+    /// Returns true if any output is a table for a person to read.
+    pub(crate) fn has_table(&self) -> bool {
+        self.specs().iter().any(|spec| matches!(spec.format, Format::Table | Format::Wide))
+    }
+
     /// Like [`ListOutput::list`], but JSON output is the whole object that contains the items.
     pub(crate) fn list_in<T: Serialize, W: Serialize>(
         &self,

@@ -6,6 +6,7 @@ mod access;
 mod audit;
 mod backup;
 mod cluster;
+mod finding;
 mod first_sync;
 mod fixtures;
 mod help;

@@ -1,0 +1,92 @@
+//! The totals and warnings that follow a list of findings.
+
+use super::columns::state_name;
+use crate::text;
+use crate::ui::Ui;
+use kedge_api::kedge::finding_list::{
+    ALL_STATES, FindingPage, FindingState, ListFindingsQuery, StateCounts,
+};
+
+pub(super) fn report(ui: Ui, query: &ListFindingsQuery, page: &FindingPage) {
+    let is_unknown = page.vulnerability_known == Some(false) && page.rows.is_empty();
+    match query.vulnerability.as_deref().filter(|_| is_unknown) {
+        Some(id) => ui.warn(&format!(
+            "no feed has a record of {id}, so no asset was checked for it; check the ID"
+        )),
+        None => ui.note(&totals(&query.state, page)),
+    }
+    if page.next_offset.is_some() {
+        let (shown, all) = (page.rows.len(), page.row_count);
+        ui.note(&format!("showing {shown} of {all} rows; add a filter or raise --limit"));
+    }
+    for warning in &page.warnings {
+        ui.warn(warning);
+    }
+    // The node's warnings give the causes. This line does not depend on them, and `--quiet` does
+    // not hide it.
+    if let Some(cause) = incompleteness(page) {
+        ui.warn(&format!("the result is incomplete: {cause}"));
+    }
+}
+
+/// Describes the part of the selected assets that the result does not cover.
+pub(super) fn incompleteness(page: &FindingPage) -> Option<String> {
+    let coverage = page.coverage;
+    if page.generation.is_empty() && coverage.assets > 0 {
+        return Some("the node has no feed data; see 'kedgectl feed status'".to_owned());
+    }
+    let causes = [
+        (coverage.incomplete, "with gaps"),
+        (coverage.pending, "still being matched"),
+        (coverage.not_analyzed, "not analyzed"),
+        (coverage.failed, "failed"),
+    ];
+    let causes = causes.into_iter().filter(|(count, _)| *count > 0);
+    let mut parts: Vec<String> = causes.map(|(count, cause)| format!("{count} {cause}")).collect();
+    if parts.is_empty() && coverage.checked >= coverage.assets {
+        return None;
+    }
+    let assets = text::count_u64(coverage.assets, "asset");
+    parts.insert(0, format!("{} of {assets} checked", coverage.checked));
+    Some(parts.join(", "))
+}
+
+pub(super) fn by_state(counts: StateCounts) -> [(FindingState, u64); 4] {
+    [
+        (FindingState::Open, counts.open),
+        (FindingState::Accepted, counts.accepted),
+        (FindingState::NotAffected, counts.not_affected),
+        (FindingState::Suppressed, counts.suppressed),
+    ]
+}
+
+/// `12 open findings. 4 are hidden: 4 accepted (use --state all)`.
+fn totals(selected: &[String], page: &FindingPage) -> String {
+    let is_selected = |state: FindingState| match selected {
+        [] => state == FindingState::Open,
+        names => names.iter().any(|name| name == ALL_STATES || name == state.as_str()),
+    };
+    let present = by_state(page.states).into_iter().filter(|(_, count)| *count > 0);
+    let (shown, hidden): (Vec<_>, Vec<_>) = present.partition(|(state, _)| is_selected(*state));
+    let list = |counts: &[(FindingState, u64)]| {
+        let parts = counts.iter().map(|(state, count)| format!("{count} {}", state_name(*state)));
+        parts.collect::<Vec<_>>().join(", ")
+    };
+    let is_open_only = selected.iter().all(|name| name == FindingState::Open.as_str());
+    let findings = match (is_open_only, shown.is_empty()) {
+        (true, _) => text::count_u64(page.finding_count, "open finding"),
+        (false, true) => text::count_u64(page.finding_count, "finding"),
+        (false, false) => {
+            format!("{} ({})", text::count_u64(page.finding_count, "finding"), list(&shown))
+        }
+    };
+    let total = match page.finding_count {
+        0 => format!("{findings} in {}.", text::count_u64(page.coverage.checked, "checked asset")),
+        _ => format!("{findings}."),
+    };
+    match hidden.iter().map(|(_, count)| count).sum::<u64>() {
+        0 => total,
+        1 => format!("{total} 1 is hidden: {} (use --state all)", list(&hidden)),
+        count => format!("{total} {count} are hidden: {} (use --state all)", list(&hidden)),
+    }
+}

@@ -1,0 +1,170 @@
+//! `finding list`, and the sources and SBOMs that `vuln images` reports.
+
+use crate::node::{DIGEST, home, image};
+use crate::stub::Stub;
+use serde_json::{Value, json};
+
+const FINDINGS: &str = "GET /kedge/v1/findings";
+
+fn counts() -> Value {
+    json!({"critical": 2, "high": 0, "medium": 0, "low": 0, "negligible": 0, "unknown": 0,
+        "fixable": 2, "known_exploited": 2})
+}
+
+fn states(open: u64, accepted: u64) -> Value {
+    json!({"open": open, "accepted": accepted, "not_affected": 0, "suppressed": 0})
+}
+
+fn row(id: &str, asset: &str) -> Value {
+    json!({
+        "vulnerability": {"id": id, "advisory": id, "aliases": [], "title": "", "epss": 0.94,
+            "severity": "critical", "exploited": true, "malicious": false},
+        "package": {"name": "log4j-core", "version": "2.14.1", "type": "java",
+            "fixed_in": "2.15.0", "path": ""},
+        "asset": {"id": DIGEST, "kind": "image", "name": asset, "current": true, "containers": 3,
+            "verdict": "stop"},
+        "state": "open", "reason": "", "finding_count": 2, "findings": counts(),
+        "states": states(2, 4), "vulnerability_count": 1, "package_count": 1, "asset_count": 2,
+        "running_asset_count": 1
+    })
+}
+
+fn page(rows: &[Value]) -> Value {
+    let count = rows.len() as u64;
+    json!({
+        "rows": rows, "row_count": count, "next_offset": null, "finding_count": 2 * count,
+        "findings": counts(), "states": states(2 * count, 4 * count), "vulnerability_known": null,
+        "coverage": {"assets": 5, "checked": 5, "incomplete": 0, "pending": 0, "not_analyzed": 0,
+            "failed": 0},
+        "warnings": [], "generation": "g1"
+    })
+}
+
+fn node(page: &Value) -> Stub {
+    Stub::new(vec![
+        (FINDINGS, 200, page.to_string()),
+        ("GET /v2/images?", 200, json!({"items": [image("analyzed")]}).to_string()),
+    ])
+}
+
+/// Returns the sorted query parameters of the last request.
+fn parameters(stub: &Stub) -> String {
+    let line = stub.requests().pop().unwrap().line;
+    let mut pairs: Vec<&str> = line.split_once('?').unwrap().1.split('&').collect();
+    pairs.sort_unstable();
+    pairs.join(" ")
+}
+
+#[test]
+fn each_grouping_has_a_table_and_hidden_findings_are_counted() {
+    let stub = node(&page(&[row("CVE-2030-1000", "q.io/app:1")]));
+    let home = home(&stub);
+    for (group, expected) in [
+        (
+            "vulnerability",
+            "CVE-2030-1000 Critical KEV log4j-core 2.14.1 2.15.0 2 1 2 open, 4 accepted",
+        ),
+        ("upgrade", "log4j-core 2.14.1 2.15.0 java 2 1 2 2 0 2 2"),
+        ("asset", "q.io/app:1 image 3 stop 2 2 0 2 2 open, 4 accepted"),
+        ("finding", "CVE-2030-1000 Critical KEV log4j-core 2.14.1 2.15.0 q.io/app:1 3 open"),
+    ] {
+        let run = home.ok(&["finding", "list", "--group", group]);
+        let cells: Vec<&str> = run.stdout.lines().nth(1).unwrap().split_whitespace().collect();
+        assert_eq!(cells.join(" "), expected);
+        assert_eq!(run.stderr, "2 open findings. 4 are hidden: 4 accepted (use --state all)\n");
+    }
+    assert!(!home.ok(&["finding", "list", "--state", "all"]).stderr.contains("hidden"));
+    let document = home.ok(&["finding", "list", "-o", "json"]).json();
+    assert_eq!(document["kind"], "FindingList");
+    assert_eq!(document["coverage"]["checked"], 5);
+}
+
+#[test]
+fn arguments_become_query_parameters() {
+    let stub = node(&page(&[]));
+    let home = home(&stub);
+    let uuid = "0b9f3c1e-7a52-4d1b-9c3e-5f6a7b8c9d0e";
+    for (arguments, expected) in [
+        ("log4j", "text=log4j"),
+        ("cve-2030-1000", "vulnerability=CVE-2030-1000"),
+        ("--text CVE-2030-1000", "text=CVE-2030-1000"),
+        ("--running log4j", "running=true text=log4j"),
+        ("--exploited=false", "exploited=false"),
+        ("--severity High,critical", "severity=high%2Ccritical"),
+        ("--state open,all", "state=all"),
+        ("--asset q.io/app:1", &format!("asset={}", DIGEST.replace(':', "%3A"))),
+        (&format!("--asset {uuid}"), &format!("asset={uuid}")),
+    ] {
+        let words: Vec<&str> =
+            ["finding", "list"].into_iter().chain(arguments.split(' ')).collect();
+        home.ok(&words);
+        let sent = parameters(&stub).replace("group=vulnerability limit=500", "");
+        assert_eq!(sent.trim(), expected);
+    }
+    for bad in ["--min-epss=NaN", "--min-epss=94", "--state=fixed", "--group=team", "--limit=0"] {
+        assert_eq!(home.run(&["finding", "list", bad]).code, 64, "{bad}");
+    }
+}
+
+#[test]
+fn pages_are_read_up_to_the_limit() {
+    let (mut first, mut second) = (page(&[row("CVE-1", "a")]), page(&[row("CVE-2", "a")]));
+    (first["next_offset"], first["row_count"]) = (1.into(), 3.into());
+    (second["next_offset"], second["row_count"]) = (2.into(), 4.into());
+    let stub = Stub::new(vec![
+        ("GET /kedge/v1/findings?group=vulnerability&limit=1&offset=1", 200, second.to_string()),
+        (FINDINGS, 200, first.to_string()),
+    ]);
+    let run = home(&stub).ok(&["finding", "list", "--limit", "2", "-o", "name"]);
+    assert_eq!(run.stdout, "CVE-1\nCVE-2\n");
+    assert!(run.stderr.contains("showing 2 of 3 rows"), "{run:?}");
+    assert!(run.stderr.contains("the findings changed while they were listed"), "{run:?}");
+}
+
+#[test]
+fn an_unknown_id_or_an_incomplete_result_is_not_reported_as_clean() {
+    let mut unknown = page(&[]);
+    unknown["vulnerability_known"] = false.into();
+    let run = home(&node(&unknown)).ok(&["finding", "list", "CVE-2030-1000"]);
+    assert!(run.stderr.contains("no feed has a record of CVE-2030-1000"), "{run:?}");
+    assert!(!run.stderr.contains("0 open findings"), "{run:?}");
+
+    let mut partial = page(&[]);
+    (partial["coverage"]["checked"], partial["coverage"]["pending"]) = (3.into(), 2.into());
+    let run = home(&node(&partial)).ok(&["finding", "list", "--quiet"]);
+    assert!(run.stderr.contains("3 of 5 assets checked, 2 still being matched"), "{run:?}");
+}
+
+#[test]
+fn control_characters_do_not_reach_the_terminal() {
+    let mut page = page(&[row("CVE-1", "app\u{1b}[2J")]);
+    page["warnings"] = json!(["no data\u{1b}[2J"]);
+    let run = home(&node(&page)).ok(&["finding", "list", "--group", "asset"]);
+    assert!(run.stdout.contains("app\u{fffd}[2J"), "{run:?}");
+    assert!(run.stderr.contains("warning: no data\u{fffd}[2J"), "{run:?}");
+}
+
+#[test]
+fn a_search_of_images_names_the_affected_sboms() {
+    let empty = json!({"page": "1", "next_page": "", "returned_count": 0, "images": []});
+    let images = ("GET /kedge/v1/query/images/by-vulnerability", 200, empty.to_string());
+    let mut sboms = page(&[row("CVE-1", "gateway@7.3.1")]);
+    sboms["row_count"] = 3.into();
+    let stub = Stub::new(vec![
+        images.clone(),
+        ("GET /kedge/v1/findings?group=asset&kind=sbom", 200, sboms.to_string()),
+        (FINDINGS, 200, page(&[]).to_string()),
+    ]);
+    let run = home(&stub).ok(&["vuln", "images", "CVE-1"]);
+    assert!(run.stderr.contains("found in 3 uploaded SBOMs: gateway@7.3.1, and 2 more"), "{run:?}");
+    assert!(run.stderr.contains("finding list --vulnerability CVE-1 --kind sbom"), "{run:?}");
+    assert!(!run.stderr.contains("source"), "{run:?}");
+    for flags in [&["-o", "json"][..], &["--running"]] {
+        let run = home(&stub).ok(&[&["vuln", "images", "CVE-1"], flags].concat());
+        assert!(!run.stderr.contains("SBOM"), "{run:?}");
+    }
+
+    let older = Stub::new(vec![images]);
+    let run = home(&older).ok(&["vuln", "images", "CVE-1"]);
+    assert_eq!(run.stderr, "CVE-1 was not found in any analyzed image\n");
+}
