@@ -2,7 +2,7 @@
 
 use super::summary::by_state;
 use crate::commands::vuln::verdict;
-use crate::output::list::{Column, column, spare, whole, wide};
+use crate::output::list::{Column, column, spare, whole, wide, wraps};
 use crate::output::table::{Cell, Tone};
 use kedge_api::kedge::finding_list::{FindingGrouping, FindingRow, FindingState};
 use kedge_artifact::advisory::SeverityRank;
@@ -81,7 +81,7 @@ fn finding_columns() -> Vec<Column<FindingRow>> {
         spare("RISK", risk),
         column("PACKAGE", |row| format!("{} {}", row.package.name, row.package.version).into()),
         column("FIXED IN", fixed_in),
-        column("ASSET", asset_name),
+        wraps("ASSET", asset_name),
         spare("CONTAINERS", |row| count(row.asset.containers)),
         whole("STATE", |row| state_name(row.state).into()),
         wide("EPSS", epss),
