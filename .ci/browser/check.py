@@ -51,17 +51,31 @@ def first_steps(visitor: Visitor, password: str, registry: str) -> str:
 
 
 def find(visitor: Visitor) -> None:
-    """Which images have a vulnerability, and which of them may run."""
+    """Shows the assets that have a vulnerability, with their verdicts."""
     visitor.search(VULNERABILITY.lower())
-    visitor.sees("Images that have it", "team/app:1", "blocked by your policy")
+    visitor.sees("Affected assets", "team/app:1", "Blocked")
     visitor.inspect("vulnerability")
-    visitor.press("Allowed")
-    visitor.sees("None of these. Others may have it.")
+
+
+def filter_findings(visitor: Visitor) -> None:
+    """Groups and filters the list of findings."""
+    visitor.press("Findings")
+    visitor.sees("open finding", VULNERABILITY, "kedgectl finding list")
+    visitor.inspect("findings")
+    for group in ("Upgrade", "Asset", "None"):
+        visitor.press(group)
+        visitor.sees(f"--group {'finding' if group == 'None' else group.lower()}")
+        visitor.inspect(f"findings-{group.lower()}")
+    visitor.visible("//input[@name='text']").send_keys("no-such-package")
+    visitor.sees("No findings match these filters.", "--text no-such-package")
+    visitor.press("State: Open")
+    visitor.press("Accepted")
+    visitor.sees("--state accepted --text no-such-package")
 
 
 def accept(visitor: Visitor, image: str) -> None:
     """From a vulnerability's page to an exception, after which the finding does not count."""
-    visitor.press("All")
+    visitor.search(VULNERABILITY)
     visitor.press("Why?")
     visitor.sees("Affected versions", "Source")
     visitor.inspect("why")
@@ -240,6 +254,7 @@ def main() -> None:
             with visitor.path(f"from the dashboard to {question}"):
                 visitor.open("/")
                 find(visitor)
+            filter_findings(visitor)
             accept(visitor, image)
             add_document(visitor)
             change_policy(visitor)

@@ -1,5 +1,7 @@
 //! The console, as used by a browser.
 
+mod findings;
+
 use kedge_testkit::image::{ImageBuilder, debian_layers};
 use kedge_testkit::node::{Client, TestNode, TestResponse};
 use kedge_testkit::registry::FakeRegistry;

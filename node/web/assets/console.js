@@ -51,6 +51,7 @@ addEventListener("keydown", (event) => {
     if (way && step(".found a", way)) event.preventDefault();
     return;
   }
+  if (event.key === "Escape") each("details.menu[open]", (menu) => menu.removeAttribute("open"));
   if (isTyping(target)) return;
   if (event.key === "/") /** @type {HTMLElement | null} */ (document.querySelector("[data-focus='/']"))?.focus();
   else if (event.key === "j") step("#main tbody td:not(.select) a:first-of-type", 1);
@@ -82,6 +83,7 @@ search?.addEventListener("input", suggest);
 addEventListener("click", async (event) => {
   const target = /** @type {HTMLElement} */ (event.target);
   if (!target.closest(".search")) document.querySelector(".found")?.remove();
+  each("details.menu[open]", (menu) => menu.toggleAttribute("open", menu.contains(target)));
   const copy = /** @type {HTMLElement | null} */ (target.closest("[data-copy]"));
   if (copy) {
     await navigator.clipboard?.writeText(copy.dataset.copy ?? "");
@@ -120,7 +122,8 @@ addEventListener("submit", (event) => {
 // Filters apply as they are changed.
 each("form[data-auto]", (form) => {
   const apply = later(200, () => update(form));
-  form.addEventListener("change", () => /** @type {HTMLFormElement} */ (form).requestSubmit());
+  // A search field changes when it loses the focus, and a reload would then discard the click.
+  if (form.dataset.auto !== "input") form.addEventListener("change", () => /** @type {HTMLFormElement} */ (form).requestSubmit());
   form.addEventListener("input", (event) => {
     if (event.target instanceof HTMLInputElement && event.target.type === "search") apply();
   });
@@ -202,7 +205,7 @@ async function refresh(address) {
   if (here.children.length !== there.children.length) here.replaceWith(there);
   else {
     // The rest stays, and with it what somebody is typing.
-    const parts = ":scope > .head, :scope > .note, :scope > .card, :scope > .grid";
+    const parts = ":scope > .head, :scope > .note, :scope > .card, :scope > .grid, [data-part]";
     const cards = there.querySelectorAll(parts);
     here.querySelectorAll(parts).forEach((card, index) => {
       if (cards[index]) card.replaceWith(cards[index]);
@@ -319,6 +322,7 @@ async function download(table) {
     const next = part.closest(".card")?.querySelector("a[rel=next]")?.getAttribute("href");
     part = next ? ((await read(next)).page.querySelectorAll("#main table")[place] ?? null) : null;
   }
+  if (part) alert(`The file has only the first ${lines.length - 1} rows. Use the command below the table to get all rows.`);
   const file = new Blob([`${lines.join("\r\n")}\r\n`], { type: "text/csv" });
   const link = /** @type {HTMLAnchorElement} */ (make("a", { download: `${document.title.split(" · ")[0].replace(/[^\w.-]+/g, "-")}.csv` }));
   link.href = URL.createObjectURL(file);
@@ -359,10 +363,12 @@ function complete() {
   });
   each("#main table.cards:not(.plain-rows)", (table) => {
     const card = table.closest(".card");
-    if (!table.querySelector("thead") || !card || table.nextElementSibling?.matches(".csv")) return;
+    const place = card?.querySelector("[data-export]");
+    if (!table.querySelector("thead") || !card || place?.firstChild || table.nextElementSibling?.matches(".csv")) return;
     const button = make("button", { class: "button small", type: "button" }, "Download CSV");
     button.addEventListener("click", () => download(/** @type {HTMLTableElement} */ (table)));
-    table.after(make("div", { class: "csv" }, button));
+    if (place) place.append(button);
+    else table.after(make("div", { class: "csv" }, button));
   });
   drawProgress();
   each("[data-views]", showViews);

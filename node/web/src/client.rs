@@ -124,6 +124,18 @@ impl Client {
         self.parse(operation.encode())
     }
 
+    /// Sends an operation with a query from the browser, which the API validates.
+    pub(crate) fn call_with_query<O>(
+        &self,
+        operation: O,
+        query: Vec<(String, String)>,
+    ) -> Reply<'_, O::Response>
+    where
+        O: Operation<Response: DeserializeOwned>,
+    {
+        self.parse(Request { query, ..operation.encode() })
+    }
+
     /// Sends an operation and parses its response as `T` instead of the declared type.
     pub(crate) fn call_as<T>(&self, operation: impl Operation) -> Reply<'_, T>
     where

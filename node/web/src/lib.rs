@@ -26,6 +26,7 @@ mod severity;
 mod sign_in;
 mod sign_on;
 mod stream;
+mod table;
 mod templates;
 mod upload;
 mod words;

@@ -1,4 +1,4 @@
-//! Template functions that build links from API operations.
+//! Template functions that build links to pages and API operations.
 
 use crate::client::target;
 use crate::download::link;
@@ -14,9 +14,12 @@ use kedge_api::kedge::reports::{GetReportResult, SavedReportQuery};
 use kedge_api::kedge::support::{GetSupportBundle, SupportBundleQuery};
 use kedge_api::kedge::vex::GetVexDocument;
 use kedge_api::operation::Operation as _;
-use minijinja::{Environment, Error, ErrorKind};
+use minijinja::value::Rest;
+use minijinja::{Environment, Error, ErrorKind, Value};
+use std::collections::BTreeMap;
 
 pub(crate) fn add_functions(environment: &mut Environment<'_>) {
+    environment.add_function("page_link", page_with_queries);
     environment.add_function("openapi_link", || target(&GetOpenapi {}.encode()));
     environment.add_function("feed_upload_link", upload::link);
     environment.add_function("support_bundle_link", || {
@@ -34,6 +37,25 @@ pub(crate) fn add_functions(environment: &mut Environment<'_>) {
     environment.add_function("report_result_link", |name: String, id: String, format: String| {
         link(GetReportResult { name, id, query: SavedReportQuery { format: Some(format) } })
     });
+}
+
+/// Returns a link to a path below `/console`. Omits parameters with an empty value.
+pub(crate) fn page(path: &str, query: &BTreeMap<String, String>) -> String {
+    let pairs = query.iter().filter(|(_, value)| !value.is_empty());
+    let query = url::form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish();
+    let mark = if query.is_empty() { "" } else { "?" };
+    format!("{}{path}{mark}{query}", crate::BASE)
+}
+
+/// Merges maps of query parameters into one link. Later maps override earlier maps.
+fn page_with_queries(path: &str, Rest(queries): Rest<Value>) -> Result<String, Error> {
+    let mut merged = BTreeMap::new();
+    for query in queries {
+        for name in query.try_iter()? {
+            merged.insert(name.to_string(), query.get_item(&name)?.to_string());
+        }
+    }
+    Ok(page(path, &merged))
 }
 
 fn image_document(image_digest: String, name: &str) -> Result<String, Error> {

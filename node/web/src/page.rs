@@ -208,6 +208,11 @@ impl Visit {
         self.query(name).map(|text| parse(name, text)).transpose()
     }
 
+    /// Returns all query parameters, for an API operation that has the same parameters.
+    pub(crate) const fn parameters(&self) -> &BTreeMap<String, String> {
+        &self.query
+    }
+
     /// Returns all query parameters, for forms and links that preserve them.
     pub(crate) fn queries(&self) -> Value {
         Fields::value(self.query.clone().into_iter())
@@ -216,13 +221,14 @@ impl Visit {
     /// Returns a link to this page with one query parameter changed, or removed if `value` is
     /// empty.
     pub(crate) fn link(&self, name: &str, value: &str) -> String {
+        self.link_with(&[(name, value)])
+    }
+
+    /// Like [`Self::link`], for several parameters.
+    pub(crate) fn link_with(&self, changes: &[(&str, &str)]) -> String {
         let mut query = self.query.clone();
-        query.insert(name.to_owned(), value.to_owned());
-        let pairs = query.iter().filter(|(_, value)| !value.is_empty());
-        let query =
-            url::form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish();
-        let mark = if query.is_empty() { "" } else { "?" };
-        format!("{}{}{mark}{query}", crate::BASE, self.place)
+        query.extend(changes.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())));
+        crate::links::page(&self.place, &query)
     }
 
     /// Returns the requested table page, starting at 1.

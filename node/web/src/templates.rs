@@ -10,17 +10,19 @@ use std::borrow::Cow;
 use std::path::Path;
 
 /// Shared layouts, partials and the error page.
-const SHARED: [(&str, &str); 6] = [
+const SHARED: [(&str, &str); 8] = [
     ("access_tabs.html", include_str!("../templates/access_tabs.html")),
     ("base.html", include_str!("../templates/base.html")),
+    ("finding_parts.html", include_str!("../templates/finding_parts.html")),
     ("image_frame.html", include_str!("../templates/image_frame.html")),
     ("parts.html", include_str!("../templates/parts.html")),
     ("policy_preview.html", include_str!("../templates/policy_preview.html")),
     ("refused.html", include_str!("../templates/refused.html")),
+    ("table.html", include_str!("../templates/table.html")),
 ];
 
 /// Stroke-only 16-pixel icons.
-const ICONS: [(&str, &str); 24] = [
+const ICONS: [(&str, &str); 29] = [
     ("home", "M2.5 7 8 2.5 13.5 7v6.5h-4v-4h-3v4h-4z"),
     ("image", "M2 4.5 8 1.5l6 3v7l-6 3-6-3zM2 4.5l6 3 6-3M8 7.5v7"),
     (
@@ -57,6 +59,14 @@ const ICONS: [(&str, &str); 24] = [
     ("menu", "M2 4h12M2 8h12M2 12h12"),
     ("code", "M5.5 4.5 2 8l3.5 3.5M10.5 4.5 14 8l-3.5 3.5"),
     ("out", "M6 2.5H2.5v11H6M6.5 8h7M10.5 5l3 3-3 3"),
+    ("down", "M4 6l4 4 4-4"),
+    (
+        "flame",
+        "M8.5 1.5c.3 3 4 4.3 4 8a4.5 4.5 0 0 1-9 0c0-1.5.7-2.6 1.6-3.5.2 1 .7 1.6 1.4 2 0-2.5.3-4.7 2-6.5z",
+    ),
+    ("sort", "M5 6l3-3 3 3M5 10l3 3 3-3"),
+    ("ascending", "M8 13V3M4.5 6.5 8 3l3.5 3.5"),
+    ("descending", "M8 3v10M4.5 9.5 8 13l3.5-3.5"),
 ];
 
 /// All templates.
@@ -82,6 +92,10 @@ impl Templates {
         environment.add_filter("length_of_time", words::length);
         environment.add_filter("size", words::size);
         environment.add_filter("number", words::number);
+        environment.add_filter("percent", words::percent);
+        environment.add_filter("name_parts", |name: &str, has_host: bool| {
+            Value::from(words::name_parts(name, has_host).map(Value::from).to_vec())
+        });
         environment.add_filter("short", |text: &str| words::short(text));
         environment.add_filter("shell", |text: &str| words::shell(text).into_owned());
         environment.add_filter("segment", |text: &str| crate::client::encode(text));

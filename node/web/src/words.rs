@@ -67,6 +67,24 @@ pub(crate) fn number(count: u64) -> String {
     text
 }
 
+/// Formats a probability from 0 to 1. Rounding never shows it as impossible or certain.
+pub(crate) fn percent(probability: f64) -> String {
+    match probability * 100.0 {
+        percent if percent < 0.1 => "<0.1%".to_owned(),
+        percent if percent > 99.9 => ">99.9%".to_owned(),
+        percent => format!("{percent:.1}%"),
+    }
+}
+
+/// Splits an asset's name into its host, its repository, and its tag or version with the separator.
+pub(crate) fn name_parts(name: &str, has_host: bool) -> [&str; 3] {
+    let (host, rest) = name.split_once('/').filter(|_| has_host).unwrap_or(("", name));
+    // A leading `@` starts an npm scope.
+    let version = rest.rfind('@').filter(|index| *index > 0).or_else(|| rest.rfind(':'));
+    let (repository, version) = rest.split_at(version.unwrap_or(rest.len()));
+    [host, repository, version]
+}
+
 /// Shortens a digest to a prefix that is long enough to distinguish images.
 pub(crate) fn short(digest: &str) -> String {
     let (kind, hex) = digest.split_once(':').unwrap_or(("", digest));
@@ -137,7 +155,16 @@ mod tests {
     }
 
     #[test]
+    fn asset_names() {
+        assert_eq!(name_parts("host:5000/team/app:1", true), ["host:5000", "team/app", ":1"]);
+        assert_eq!(name_parts("host/app@sha256:ab", true), ["host", "app", "@sha256:ab"]);
+        assert_eq!(name_parts("@team/app@1", false), ["", "@team/app", "@1"]);
+        assert_eq!(name_parts("", true), ["", "", ""]);
+    }
+
+    #[test]
     fn numbers() {
+        assert_eq!([0.0004, 0.25, 0.9999].map(percent), ["<0.1%", "25.0%", ">99.9%"]);
         assert_eq!([0, 999, 1_000, 1_234_567].map(number), ["0", "999", "1,000", "1,234,567"]);
         assert_eq!([7, 1_500, 142_000_000].map(size), ["7 B", "1.5 kB", "142 MB"]);
         assert_eq!(short("sha256:0123456789abcdef"), "sha256:0123456789ab");

@@ -2,14 +2,13 @@
 
 use crate::chart;
 use crate::page::{Content, Visit, if_allowed};
-use crate::severity::Counts;
 use futures::join;
 use kedge_api::anchore::events::{ListEvents, ListEventsQuery};
 use kedge_api::kedge::cluster::GetClusterStatus;
 use kedge_api::kedge::generations::GetFeedStatus;
 use kedge_api::kedge::images::{SearchImages, SearchImagesQuery};
 use kedge_api::kedge::jobs::{JobState, ListJobs, ListJobsQuery};
-use kedge_api::kedge::summary::{GetSummary, ListDays, Summary};
+use kedge_api::kedge::summary::{GetSummary, ListDays};
 use minijinja::context;
 use minijinja::value::Serde;
 
@@ -36,19 +35,10 @@ pub(super) async fn show(visit: Visit) -> Content {
     let summary = if_allowed(summary)?.unwrap_or_default();
     let days = if_allowed(days)?.unwrap_or_default().days;
     let newest = if_allowed(newest)?.unwrap_or_default();
-    let Summary { analysis, findings, .. } = &summary;
-    let counts = Counts {
-        critical: findings.critical,
-        high: findings.high,
-        medium: findings.medium,
-        low: findings.low,
-        negligible: findings.negligible,
-        unknown: findings.unknown,
-    };
+    let analysis = summary.analysis;
     Ok(context! {
         image_count => newest.total,
         running => analysis.not_analyzed + analysis.analyzing,
-        counts => Serde(counts),
         finding_trend => chart::trend(&days, chart::FINDINGS),
         image_trend => chart::trend(&days, chart::IMAGES),
         oldest_day => days.get(chart::DAYS - 1).or(days.last()).map(Serde),

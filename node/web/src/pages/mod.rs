@@ -12,6 +12,7 @@ mod dashboard;
 mod events;
 mod exceptions;
 mod feeds;
+mod findings;
 mod image;
 mod images;
 mod inventory;
@@ -67,6 +68,13 @@ pub(crate) const PAGES: &[Page] = &[
         show: |visit| search::show(visit).boxed(),
         act: None,
         menu: None,
+    },
+    Page {
+        path: "/findings",
+        template: template!("findings.html"),
+        show: |visit| findings::show(visit).boxed(),
+        act: None,
+        menu: entry(Group::Observe, "Findings", "bug"),
     },
     Page {
         path: "/images",
@@ -206,7 +214,7 @@ pub(crate) const PAGES: &[Page] = &[
         template: template!("vulnerabilities.html"),
         show: |visit| vulnerabilities::list(visit).boxed(),
         act: None,
-        menu: entry(Group::Observe, "Vulnerabilities", "bug"),
+        menu: entry(Group::Observe, "Vulnerabilities", "search"),
     },
     Page {
         path: "/vulnerabilities/{id}",

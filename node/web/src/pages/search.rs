@@ -1,4 +1,4 @@
-//! Global search across images, packages, vulnerabilities, policies, registries, users and pages.
+//! Global search across assets, packages, findings, policies, registries, users and pages.
 
 use crate::client::encode;
 use crate::page::{Content, PageError, Visit, if_allowed};
@@ -6,13 +6,15 @@ use crate::pages::PAGES;
 use futures::join;
 use kedge_api::anchore::policies::{ListPolicies, PolicyDetailQuery};
 use kedge_api::anchore::registries::ListRegistries;
+use kedge_api::anchore::sources::{ListSources, Source};
 use kedge_api::anchore::users::{GetUser, ListUsers};
+use kedge_api::kedge::finding_list::{ListFindings, ListFindingsQuery};
 use kedge_api::kedge::images::{SearchImages, SearchImagesQuery};
 use kedge_api::kedge::packages::{SearchPackages, SearchPackagesQuery, containing};
 use minijinja::value::Serde;
 use minijinja::{Value, context};
 
-/// Maximum number of image and package results.
+/// Maximum number of results of each kind.
 const ROWS: usize = 8;
 
 /// Prefixes of vulnerability IDs.
@@ -47,6 +49,20 @@ fn pages(is_wanted: &dyn Fn(&str) -> bool) -> Vec<Value> {
     pages.collect()
 }
 
+/// Returns the sources and uploaded SBOMs with a matching name, newest first.
+fn sources(mut all: Vec<Source>, is_wanted: &dyn Fn(&str) -> bool) -> Vec<Value> {
+    all.sort_by_key(|source| std::cmp::Reverse(source.created_at));
+    let links =
+        all.iter().filter_map(|Source { uuid, host, repository_name, revision, .. }| {
+            let (name, kind) = match host.as_str() {
+                "" => (format!("{repository_name}@{revision}"), "uploaded SBOM"),
+                host => (format!("{host}/{repository_name}@{revision}"), "source"),
+            };
+            is_wanted(&name).then(|| link(format!("/sources/{}", encode(uuid)), &name, kind))
+        });
+    links.collect()
+}
+
 pub(super) async fn show(visit: Visit) -> Content {
     let Some(text) = visit.query("q") else {
         return Ok(context! { total => 0, images => (), packages => (), others => () });
@@ -61,7 +77,10 @@ pub(super) async fn show(visit: Visit) -> Content {
     let images = SearchImagesQuery { text: Some(text.to_owned()), limit, ..Default::default() };
     let packages =
         SearchPackagesQuery { package: Some(containing(text)), limit, ..Default::default() };
-    let (images, packages, policies, registries, users) = join!(
+    let findings = ListFindingsQuery { text: Some(text.to_owned()), limit, ..Default::default() };
+    let (findings, all_sources, images, packages, policies, registries, users) = join!(
+        client.call(ListFindings { query: findings }),
+        client.call(ListSources {}),
         client.call(SearchImages { query: images }),
         client.call(SearchPackages { query: packages }),
         client.call(ListPolicies { query: PolicyDetailQuery::default() }),
@@ -73,6 +92,10 @@ pub(super) async fn show(visit: Visit) -> Content {
     let packages = packages.unwrap_or_default().packages;
     let wanted = text.to_lowercase();
     let is_wanted = |name: &str| name.to_lowercase().contains(&wanted);
+    let all_sources = if_allowed(all_sources)?.map(|list| list.items).unwrap_or_default();
+    let mut sources = sources(all_sources, &is_wanted);
+    let source_count = sources.len();
+    sources.truncate(ROWS);
     let mut others = pages(&is_wanted);
     for policy in if_allowed(policies)?.unwrap_or_default() {
         if is_wanted(&policy.name) {
@@ -97,6 +120,9 @@ pub(super) async fn show(visit: Visit) -> Content {
         total => images.total,
         images => Serde(images.images),
         packages => Serde(packages),
+        findings => if_allowed(findings)?.map(Serde),
+        sources,
+        source_count,
         others,
     })
 }

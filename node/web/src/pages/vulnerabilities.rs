@@ -1,40 +1,40 @@
-//! Advisories for a vulnerability, and the affected images.
+//! Advisories for a vulnerability, and the affected assets.
 
 use crate::page::{Content, PageError, Visit, if_allowed};
-use crate::parse;
+use crate::pages::findings::{self, CONTAINERS, PACKAGE, Parameters, STATE, VERDICT, with};
 use crate::severity::SEVERITIES;
+use crate::table::{Column, Table};
 use futures::future::try_join_all;
 use futures::join;
 use http::StatusCode;
-use kedge_api::anchore::images::VerdictAction;
+use kedge_api::kedge::finding_list::ALL_STATES;
 use kedge_api::kedge::packages::{SearchPackages, SearchPackagesQuery, containing};
-use kedge_api::kedge::reports::{RunReport, RunReportQuery};
 use kedge_api::kedge::search::{
     QueryByVulnerabilityQuery, QueryImagesByVulnerability, SearchVulnerabilities,
     SearchVulnerabilitiesQuery, VulnerabilityRecord, VulnerabilityRecordList, VulnerableImage,
 };
+use minijinja::context;
 use minijinja::value::Serde;
-use minijinja::{Value, context};
 use std::collections::BTreeSet;
 
 /// Advisories per page.
 const RECORDS: usize = 50;
 
-/// Number of findings shown before the visitor searches.
-const WORST: u64 = 25;
-
 /// Maximum number of package names whose advisories one search merges. Each costs a lookup in every
 /// scope.
 const NAMES_MAX: usize = 20;
 
-/// Filters for the affected images: label, query parameter and value.
-const CHOICES: [(&str, &str, &str); 5] = [
-    ("All", "", ""),
-    ("Allowed", "verdict", "go"),
-    ("Warning", "verdict", "warn"),
-    ("Blocked", "verdict", "stop"),
-    ("Running", "running", "true"),
-];
+const AFFECTED: Table = Table {
+    columns: &[
+        Column::new("asset", "Asset").sorted_by(&["priority", "name"]).flexible(),
+        PACKAGE,
+        CONTAINERS,
+        VERDICT,
+        STATE,
+        Column::new("actions", ""),
+    ],
+    unit: ["finding", "findings"],
+};
 
 /// Returns the images with a known exploited vulnerability, which are listed before the advisories.
 async fn exploited_images(visit: &Visit) -> Result<Vec<VulnerableImage>, PageError> {
@@ -47,20 +47,6 @@ async fn exploited_images(visit: &Visit) -> Result<Vec<VulnerableImage>, PageErr
     Ok(visit.client.call(QueryImagesByVulnerability { query }).await?.images)
 }
 
-/// Returns the most severe findings by image, or `None` if the visitor may not view reports.
-async fn worst(visit: &Visit) -> Result<Option<serde_json::Value>, PageError> {
-    let columns = "vulnerability,severity,package,version,fixed_in,image,digest,verdict";
-    let query = RunReportQuery {
-        format: Some("json".to_owned()),
-        severity: Some("high".to_owned()),
-        limit: Some(WORST),
-        columns: columns.split(',').map(str::to_owned).collect(),
-        ..Default::default()
-    };
-    let template = "vulnerabilities".to_owned();
-    if_allowed(visit.client.call_as(RunReport { template, query }).await)
-}
-
 /// Loads the default view, which shows the findings to fix first.
 async fn first(visit: &Visit) -> Content {
     let (images, missing) = match if_allowed(exploited_images(visit).await) {
@@ -70,8 +56,7 @@ async fn first(visit: &Visit) -> Content {
         }
         images => (images?, None),
     };
-    let worst = worst(visit).await?.map(Serde);
-    Ok(context! { records => (), images => images.map(Serde), next => (), missing, worst })
+    Ok(context! { records => (), images => images.map(Serde), next => (), missing })
 }
 
 /// Returns the names of installed packages that contain the text, and whether there are more.
@@ -146,58 +131,30 @@ pub(super) async fn list(visit: Visit) -> Content {
     )
 }
 
-/// Counts a complete image list by verdict, and counts its running images.
-fn verdict_counts(images: &[VulnerableImage]) -> Value {
-    let count = |wanted| images.iter().filter(|image| image.verdict == wanted).count();
-    context! {
-        stop => count(Some(VerdictAction::Stop)),
-        warn => count(Some(VerdictAction::Warn)),
-        go => count(Some(VerdictAction::Go)),
-        none => count(None),
-        running => images.iter().filter(|image| image.running.is_some()).count(),
-    }
-}
-
-/// Returns the filter links and the selected filter's query parameter, which is empty for "All".
-fn choices(visit: &Visit) -> (Vec<Value>, &'static str) {
-    let is_chosen = |name: &str, value: &str| visit.query(name) == Some(value);
-    let chosen = CHOICES.iter().skip(1).find(|(_, name, value)| is_chosen(name, value));
-    let chosen = chosen.unwrap_or(&CHOICES[0]);
-    let query = |(_, name, value): &(&str, &str, &str)| match *name {
-        "" => String::new(),
-        name => format!("{name}={value}"),
-    };
-    let ways = CHOICES.iter().map(|choice| {
-        let query = query(choice);
-        let mark = if query.is_empty() { "" } else { "?" };
-        let path = format!("{}/vulnerabilities/{}{mark}{query}", crate::BASE, visit.segment("id"));
-        context! { label => choice.0, path, current => choice == chosen }
-    });
-    (ways.collect(), chosen.1)
+/// Returns `base` with the URL's values of these parameters.
+fn with_url(visit: &Visit, base: &Parameters, names: &[&str]) -> Parameters {
+    let values = names.iter().filter_map(|name| Some((*name, visit.query(name)?)));
+    with(base, &values.collect::<Vec<_>>())
 }
 
 pub(super) async fn one(visit: Visit) -> Content {
-    let (choices, chosen) = choices(&visit);
     let id = visit.param("id");
-    let page = visit.page();
     let records = SearchVulnerabilitiesQuery {
         id: vec![id.to_owned()],
         limit: Some(RECORDS),
         ..Default::default()
     };
-    let images = QueryByVulnerabilityQuery {
-        vulnerability_id: Some(id.to_owned()),
-        vendor_only: Some(false),
-        include_suppressed: Some(true),
-        verdict: if chosen == "verdict" { visit.query_as(chosen, parse::variant)? } else { None },
-        running: (chosen == "running").then_some(true),
-        page: Some(page),
-        limit: u32::try_from(RECORDS).ok(),
-        ..Default::default()
-    };
-    let (records, images) = join!(
+    let filters = with(&Parameters::new(), &[("vulnerability", id), ("state", ALL_STATES)]);
+    let filters = with_url(&visit, &filters, &["assets"]);
+    let rows = with(&filters, &[("group", "finding")]);
+    let rows = with_url(&visit, &rows, &["sort", "offset", "limit"]);
+    let by_asset = with(&filters, &[("group", "asset")]);
+    let (records, page, assets, running, with_older) = join!(
         visit.client.call(SearchVulnerabilities { query: records }),
-        visit.client.call(QueryImagesByVulnerability { query: images }),
+        findings::list(&visit, rows.clone()),
+        findings::count(&visit, by_asset.clone()),
+        findings::count(&visit, with(&by_asset, &[("state", "open"), ("running", "true")])),
+        findings::count(&visit, with(&by_asset, &[("assets", "all")])),
     );
     let found = records?;
     let mut records = found.vulnerabilities;
@@ -214,20 +171,18 @@ pub(super) async fn one(visit: Visit) -> Content {
     };
     let is_rated = |word: &&str| records.iter().filter(is_same).any(|it| it.severity == *word);
     let rating = SEVERITIES.into_iter().find(is_rated);
-    let images = images?;
-    let link = |page: u32| visit.link("page", &page.to_string());
-    let is_whole = chosen.is_empty() && page == 1 && images.next_page.is_empty();
+    let page = page?;
     Ok(context! {
+        id,
         rating,
-        choices,
-        is_chosen => !chosen.is_empty(),
-        verdicts => is_whole.then(|| verdict_counts(&images.images)),
-        id => visit.param("id"),
         generation => found.generation,
-        looked_at => Serde(images.looked_at),
         records => Serde(records),
-        images => Serde(images.images),
-        previous => (page > 1).then(|| link(page - 1)),
-        next => (!images.next_page.is_empty()).then(|| link(page + 1)),
+        filters => Serde(filters),
+        layout => AFFECTED.value(&visit, findings::window(&visit, &page)?),
+        page => Serde(page),
+        asset_count => assets?.map_or(0, |page| page.row_count),
+        running_count => running?.map(|page| page.row_count),
+        count_with_older => with_older?.map_or(0, |page| page.row_count),
+        same_as => findings::command(&rows),
     })
 }

@@ -1,0 +1,115 @@
+//! The Findings page, and the pages that show its counts.
+
+use super::{assert_is_page, links, node_with_image};
+use crate::imports::{sbom, send};
+use kedge_testkit::node::TestNode;
+use kedge_testkit::registry::FakeRegistry;
+use reqwest::StatusCode;
+use serde_json::json;
+
+/// Starts a node with an image and an uploaded SBOM that both have CVE-2030-0001 and CVE-2030-0002.
+async fn node_with_assets() -> (TestNode, FakeRegistry) {
+    let (node, registry, _) = node_with_image().await;
+    let about = json!({"host": "", "repository_name": "supplier-app", "revision": "7"});
+    let parts = [("request", &about), ("sbom", &sbom("widget"))];
+    let added = send(&node.admin, "/kedge/v1/imports/sources", &parts).await;
+    assert_eq!(added.status, StatusCode::OK, "{}", added.text);
+    node.admin.until("/kedge/v1/findings", |page| page["coverage"]["checked"] == 2).await;
+    (node, registry)
+}
+
+async fn page(node: &TestNode, path: &str) -> String {
+    let answer = node.admin.get(path).await;
+    assert_is_page(path, &answer);
+    answer.text.replace("&#x2f;", "/").replace("&amp;", "&")
+}
+
+/// Returns the links to the Findings page whose text starts with a number, with that number.
+fn counts(page: &str) -> Vec<(String, u64)> {
+    let count = |anchor: &str| {
+        let anchor = anchor.split_once("</a>")?.0;
+        let link = links(anchor).next().filter(|link| link.starts_with("/console/findings?"))?;
+        let mut texts = anchor.split('<').filter_map(|part| Some(part.split_once('>')?.1));
+        let text = texts.find(|text| !text.trim().is_empty())?;
+        Some((link, text.split_whitespace().next()?.parse().ok()?))
+    };
+    page.split("<a ").skip(1).filter_map(count).collect()
+}
+
+#[tokio::test]
+async fn every_count_links_to_a_list_of_that_length() {
+    let (node, _registry) = node_with_assets().await;
+    for path in [
+        "/console/",
+        "/console/findings",
+        "/console/findings?group=upgrade",
+        "/console/findings?group=asset&min_severity=high",
+        "/console/vulnerabilities/CVE-2030-0001",
+    ] {
+        let counts = counts(&page(&node, path).await);
+        assert!(!counts.is_empty(), "{path} has no counts");
+        for (link, count) in counts {
+            let list = node.admin.get(&link.replace("/console/", "/kedge/v1/")).await.json();
+            assert_eq!(list["row_count"], count, "{link} on {path}");
+            page(&node, &link).await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn accepted_findings_are_counted_as_hidden() {
+    let (node, _registry) = node_with_assets().await;
+    let request = json!({"subject": {"vulnerability": "CVE-2030-0001"}, "reason": "unused"});
+    node.admin.post("/kedge/v1/exceptions", &request).await;
+    node.admin.until("/kedge/v1/findings", |page| page["states"]["accepted"] == 2).await;
+
+    let open = page(&node, "/console/findings").await;
+    assert!(open.contains("2 are hidden:") && open.contains(">2 accepted<"), "{open}");
+    assert!(!open.contains("CVE-2030-0001"), "{open}");
+    let all = page(&node, "/console/findings?state=all").await;
+    assert!(all.contains("CVE-2030-0001") && !all.contains("hidden:"), "{all}");
+    let one = page(&node, "/console/vulnerabilities/CVE-2030-0001").await;
+    for text in ["team/app", "supplier-app", ">accepted</span>", "unused"] {
+        assert!(one.contains(text), "{text}: {one}");
+    }
+}
+
+#[tokio::test]
+async fn paging_keeps_the_filters_and_sorting_returns_to_the_first_page() {
+    let (node, _registry) = node_with_assets().await;
+    let path = "/console/findings?group=finding&limit=1&offset=1&package=libssl3";
+    let text = page(&node, path).await;
+    for part in [
+        "2–2 of 4 findings",
+        "rel=\"prev\" href=\"/console/findings?group=finding&limit=1&package=libssl3\"",
+        "rel=\"next\" href=\"/console/findings?group=finding&limit=1&offset=2&package=libssl3\"",
+        "href=\"/console/findings?group=finding&limit=1&package=libssl3&sort=epss\"",
+        "kedgectl finding list --group finding --limit 1 --offset 1 --package libssl3",
+    ] {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+    assert!(page(&node, "/console/findings?offset=999").await.contains("This page has no rows."));
+}
+
+#[tokio::test]
+async fn an_uploaded_sbom_is_found_by_name() {
+    let (node, _registry) = node_with_assets().await;
+    let found = page(&node, "/console/search?q=Supplier").await;
+    for part in ["supplier-app@7", "/console/findings?text=Supplier"] {
+        assert!(found.contains(part), "{part}: {found}");
+    }
+    let unknown = page(&node, "/console/vulnerabilities/CVE-2030-9999").await;
+    assert!(unknown.contains("no feed has a record of this ID"), "{unknown}");
+}
+
+#[tokio::test]
+async fn invalid_filters_and_missing_data_are_reported() {
+    let node = TestNode::start().await;
+    for query in ["group=team", "running=maybe", "offset=-1", "severty=high"] {
+        let answer = node.admin.get(&format!("/console/findings?{query}")).await;
+        assert_eq!(answer.status, StatusCode::BAD_REQUEST, "{query}: {}", answer.text);
+    }
+    let text = page(&node, "/console/findings").await;
+    assert!(text.contains("no vulnerability data") && !text.contains("Exploited and running"));
+    assert!(page(&node, "/console/findings?exploited=true").await.contains("KEV"));
+}
