@@ -1,11 +1,10 @@
 //! Parses and validates a report's filters.
 
 use super::template::Template;
-use crate::estate::{FindingFilter, ImageFilter};
-use kedge_artifact::advisory::{FixState, SeverityRank};
-use kedge_artifact::finding::Finding;
+use crate::estate::ImageFilter;
+use crate::estate::finding_list::FindingFilter;
+use kedge_artifact::advisory::SeverityRank;
 use kedge_model::evaluation::Action;
-use std::sync::Arc;
 
 /// Maximum value of the `days` filter. Older findings are not new.
 const DAYS_MAX: u32 = 366;
@@ -87,16 +86,18 @@ impl ReportFilters {
         Ok(())
     }
 
-    /// Returns a predicate for the filters that apply to findings regardless of the image.
-    pub(super) fn finding_filter(&self) -> Arc<FindingFilter> {
-        let own = self.clone();
-        Arc::new(move |finding: &Finding| {
-            own.severity.is_none_or(|least| finding.severity >= least)
-                && !(own.exploited && finding.kev.is_none())
-                && !(own.fixable && finding.fix.state != FixState::Fixed)
-                && own.package.as_ref().is_none_or(|name| *name == finding.package_name)
-                && own.vulnerability.as_ref().is_none_or(|id| finding.is_about(id))
-        })
+    /// Returns the filters that apply to findings regardless of the image.
+    pub(super) fn finding_filter(&self) -> FindingFilter {
+        // The filter `severity` compares only ratings, unlike `min_severity` of the findings list.
+        let is_enough = |rank: &SeverityRank| self.severity.is_none_or(|least| *rank >= least);
+        FindingFilter {
+            vulnerability: self.vulnerability.clone(),
+            package: self.package.clone(),
+            severities: SeverityRank::ALL.into_iter().filter(is_enough).collect(),
+            exploited: self.exploited.then_some(true),
+            fixable: self.fixable.then_some(true),
+            ..FindingFilter::default()
+        }
     }
 }
 

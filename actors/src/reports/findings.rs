@@ -4,7 +4,7 @@ use super::output::{Field, Output, Stop};
 use super::smallest::Smallest;
 use super::subject::{NOT_ADDED, Subject};
 use super::{Images, ReportContext};
-use crate::estate::{Document, Estate, Hit, ImageHits, ReportImage};
+use crate::estate::{Estate, Hit, ImageHits, ReportImage};
 use crate::limits::{REPORT_DISTINCT_MAX, REPORT_IMAGES_AT_A_TIME};
 use kedge_artifact::advisory::{FixState, SeverityRank};
 use kedge_artifact::time::Timestamp;
@@ -122,7 +122,7 @@ pub(super) const fn no_results_reason(state: AnalysisState) -> &'static str {
 
 /// Describes an image's gaps, if any, for its last row.
 fn gaps(order: &ReportContext, image: &ReportImage, result: &ImageHits) -> Option<String> {
-    let mut gaps: Vec<String> = result.gaps.iter().map(|gap| gap.to_string()).collect();
+    let mut gaps: Vec<String> = result.gaps.iter().cloned().collect();
     if order.choice.exploited && !order.has_kev_data() {
         gaps.push("CISA KEV data is missing".to_owned());
     }
@@ -167,9 +167,9 @@ pub(super) async fn match_batch(
         };
         return Ok(images.iter().map(unknown).collect());
     };
-    let documents: Vec<Document> =
-        images.iter().filter_map(|image| Some((image.digest, image.content?))).collect();
-    let found = estate.findings_in(&order.account, documents, data, &order.takes).await?;
+    let analyzed = images.iter().filter(|image| image.content.is_some());
+    let digests = analyzed.map(|image| image.digest).collect();
+    let found = estate.findings_in(&order.account, digests, data, &order.takes).await?;
     let (mut found, mut answers) = (found.into_iter(), Vec::with_capacity(images.len()));
     let since = order.choice.days.map(|days| order.now.plus_ms(-i64::from(days) * DAY_MS));
     for image in images {

@@ -4,10 +4,11 @@
 use super::ReportContext;
 use super::findings::{exploited, fixed_in, severity};
 use super::output::{Field, Output, Stop};
-use crate::estate::{Document, Estate, Hit, ImageHits};
+use crate::estate::{Estate, Hit, ImageHits};
 use crate::limits::REPORT_IMAGES_AT_A_TIME;
 use crate::runtime::shared::Shared;
 use kedge_artifact::advisory::SeverityRank;
+use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
 use kedge_model::image::Tag;
 use kedge_report::Cell;
@@ -62,7 +63,7 @@ pub(super) const FIELDS: &[Field<Row>] = &[
 ];
 
 /// The time when a tag started pointing to an image, and that image.
-type TagImage = (Timestamp, Document);
+type TagImage = (Timestamp, Digest);
 
 /// A vulnerability and package, in any version.
 type Key = (String, String);
@@ -138,8 +139,7 @@ fn history(
     let mut images = Vec::new();
     for (digest, since) in tag.history.iter().rev() {
         let image = image::brief(view, &order.account, digest)?;
-        let content = image.and_then(|image| image.result).map(|result| result.sbom_content);
-        images.extend(content.map(|content| (*since, (*digest, content))));
+        images.extend(image.and_then(|image| image.result).map(|_| (*since, *digest)));
     }
     let missing = tag.history.len() - images.len();
     Ok((images, missing))
@@ -167,9 +167,9 @@ pub(super) async fn write(
             continue;
         }
         count = 0;
-        let documents = waiting.iter().flat_map(|(_, images, _)| images.iter().map(|(_, it)| *it));
+        let digests = waiting.iter().flat_map(|(_, images, _)| images.iter().map(|(_, it)| *it));
         let found =
-            estate.findings_in(&order.account, documents.collect(), data, &order.takes).await?;
+            estate.findings_in(&order.account, digests.collect(), data, &order.takes).await?;
         let mut found = found.into_iter();
         for (tag, images, missing) in std::mem::take(&mut waiting) {
             let looked: Vec<_> = images.iter().zip(found.by_ref()).collect();

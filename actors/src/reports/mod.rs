@@ -21,7 +21,8 @@ pub use subject::NotAdded;
 pub use template::{Source, TEMPLATES, Template};
 
 use crate::checks::matcher::Matcher;
-use crate::estate::{Estate, FindingFilter, ReportImage};
+use crate::estate::finding_list::FindingFilter;
+use crate::estate::{Estate, ReportImage};
 use crate::limits::{REPORT_PIECES_WAITING, REPORT_QUEUE_TIMEOUT, REPORTS_AT_ONCE};
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::Shared;
@@ -76,7 +77,7 @@ struct ReportContext {
     account: AccountName,
     template: &'static Template,
     choice: ReportFilters,
-    takes: Arc<FindingFilter>,
+    takes: FindingFilter,
     now: Timestamp,
     data: Option<Arc<Dataset>>,
 }

@@ -1,10 +1,10 @@
 //! Fills a table from the package index, matching each distinct package once.
 
+use super::coverage::gap_text;
 use super::decisions::Decisions;
 use super::record::{Record, stated};
 use super::table::Table;
 use crate::checks::corrections;
-use crate::estate::findings::gap_text;
 use crate::estate::indexer::fault;
 use crate::estate::row::{Row, System, names_of};
 use crate::estate::vulnerable::{Source, find_with_problems};

@@ -2,15 +2,14 @@
 
 use super::asset::{Asset, AssetKind};
 use super::bulk;
+use super::coverage::gaps;
 use super::decisions::Decisions;
 use super::filter::AssetFilter;
 use super::record::{Record, stated};
 use super::table::Table;
 use crate::checks::vex::Statements;
-use crate::estate::findings::gap_text;
 use crate::estate::indexer::Indexer;
 use crate::estate::lists::WALK_SHARE;
-use crate::estate::vulnerable::GAPS;
 use crate::limits::INDEX_RETRY;
 use crate::runtime::fault::Fault;
 use kedge_artifact::digest::Digest;
@@ -127,11 +126,8 @@ impl Cache {
         for record in records {
             self.table.insert(record, Numbers::from([number]));
         }
-        for problem in matches.problems.iter().filter(|problem| problem.is_gap()) {
-            let is_truncated = GAPS.contains(&problem.code.as_str());
-            if let Some(gap) = gap_text(problem).or(is_truncated.then(|| problem.message.clone())) {
-                self.table.gaps.entry(gap).or_default().insert(number);
-            }
+        for gap in gaps(matches) {
+            self.table.gaps.entry(gap).or_default().insert(number);
         }
         self.table.checked.insert(number);
     }

@@ -19,7 +19,7 @@ impl Tally {
         self.by_state[record.state as usize] += count;
         if is_selected {
             self.by_severity[record.severity as usize] += count;
-            self.fixable += count * u64::from(record.is_fixable);
+            self.fixable += count * u64::from(record.is_fixable());
             self.exploited += count * u64::from(record.is_exploited);
         }
     }

@@ -3,7 +3,32 @@
 use super::asset::AssetKind;
 use super::cache::Cache;
 use crate::estate::IndexCoverage;
+use crate::estate::vulnerable::GAPS as TRUNCATED;
+use kedge_artifact::finding::Matches;
+use kedge_artifact::problem::Problem;
 use kedge_estate::Numbers;
+
+/// Problem codes for packages that were not matched against any data.
+const GAPS: [&str; 3] = ["advisory_data_missing", "distro_unknown", "nvd_data_missing"];
+
+/// Describes a problem if it means that packages were not matched against any data.
+pub(super) fn gap_text(problem: &Problem) -> Option<String> {
+    GAPS.contains(&problem.code.as_str()).then(|| {
+        match (problem.code.as_str(), problem.place.as_str()) {
+            ("nvd_data_missing", _) => "no NVD data".to_owned(),
+            (_, "") => "unknown distribution".to_owned(),
+            (_, place) => format!("no vulnerability data for {place}"),
+        }
+    })
+}
+
+/// Describes the reasons why an asset's matches may lack findings.
+pub(super) fn gaps(matches: &Matches) -> impl Iterator<Item = String> {
+    matches.problems.iter().filter_map(|problem| {
+        let is_truncated = problem.is_gap() && TRUNCATED.contains(&problem.code.as_str());
+        gap_text(problem).or_else(|| is_truncated.then(|| problem.message.clone()))
+    })
+}
 
 /// Counts of the assets that a query selected.
 #[derive(Debug, Clone, Default)]

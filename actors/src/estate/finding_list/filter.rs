@@ -83,7 +83,7 @@ impl FindingFilter {
     /// Applies all conditions except `text` and `states`.
     pub(super) fn matches(&self, record: &Record) -> bool {
         self.exploited.is_none_or(|exploited| exploited == record.is_exploited)
-            && self.fixable.is_none_or(|fixable| fixable == record.is_fixable)
+            && self.fixable.is_none_or(|fixable| fixable == record.is_fixable())
             && (self.severities.is_empty() || self.severities.contains(&record.severity))
             && self.min_severity.is_none_or(|minimum| record.ranked_severity() >= minimum)
             && self.min_epss.is_none_or(|minimum| record.epss().is_some_and(|it| it >= minimum))

@@ -8,6 +8,7 @@
 
 mod asset;
 mod bulk;
+mod by_image;
 mod cache;
 mod counts;
 mod coverage;
@@ -18,6 +19,7 @@ mod record;
 mod table;
 
 pub use asset::{Asset, AssetKind};
+pub(crate) use by_image::{Hit, ImageHits};
 pub use counts::Tally;
 pub use coverage::AssetCoverage;
 pub use filter::{AssetFilter, FindingFilter};
@@ -96,19 +98,26 @@ impl Estate {
         let mut result = Ok(());
         for account in accounts {
             // An unreadable document in one account must not keep the others from being updated.
-            result = result.and(self.update_account(&account.name).await);
+            result =
+                result.and(self.completed(&account.name, &AssetFilter::default()).await.map(drop));
         }
         result
     }
 
-    /// Works in short turns, between which queries can read the table.
-    async fn update_account(&self, account: &AccountName) -> Result<(), Fault> {
-        let (filter, mut earlier) = (AssetFilter::default(), u64::MAX);
+    /// Matches the selected assets for as long as that makes progress. Works in short turns, between
+    /// which queries can read the table.
+    async fn completed(
+        &self,
+        account: &AccountName,
+        filter: &AssetFilter,
+    ) -> Result<Updated, Fault> {
+        let mut earlier = u64::MAX;
         loop {
-            let (cache, _) = self.updated(account, &filter, Instant::now() + MATCHING_TURN).await?;
+            let (cache, data) =
+                self.updated(account, filter, Instant::now() + MATCHING_TURN).await?;
             let pending = cache.pending(&filter.select(&cache.table)).len();
             if pending == 0 || pending >= std::mem::replace(&mut earlier, pending) {
-                return Ok(());
+                return Ok((cache, data));
             }
         }
     }
@@ -122,6 +131,7 @@ impl Estate {
     ) -> Result<Updated, Fault> {
         let shared = Arc::clone(self.caches.0.lock().entry(account.clone()).or_default());
         let mut cache = shared.lock_owned().await;
+        let mut has_matched = false;
         loop {
             let (data, vex) = (self.matcher.dataset().await?, self.matcher.vex(account).await?);
             let (indexer, owner) = (Arc::clone(&self.indexer), account.clone());
@@ -134,9 +144,11 @@ impl Estate {
             };
             let next;
             (cache, next) = off_thread(update).await?;
-            if next.is_empty() || Instant::now() >= until {
+            // Match at least one asset, so that a slow update cannot prevent all progress.
+            if next.is_empty() || (has_matched && Instant::now() >= until) {
                 return Ok((cache, data));
             }
+            has_matched = true;
             // A decision that changes meanwhile is found by the next iteration's update.
             for asset in next {
                 let matches = self.match_asset(account, &asset, data.clone()).await;
@@ -148,7 +160,6 @@ impl Estate {
         }
     }
 
-    /// Matches one asset, applying all its statements.
     async fn match_asset(
         &self,
         account: &AccountName,
@@ -162,6 +173,15 @@ impl Estate {
             }
             None => self.indexer.read(account, [asset.digest])?.pop(),
         };
+        self.match_image(image, data).await
+    }
+
+    /// Matches an image that was just read, applying all its statements.
+    async fn match_image(
+        &self,
+        image: Option<Image>,
+        data: Option<Arc<Dataset>>,
+    ) -> Result<Arc<Matches>, Fault> {
         let deleted = || Fault::permanent("image_not_found", 404, "the asset was just deleted");
         let image = image.ok_or_else(deleted)?;
         let content = crate::images::results::result(&image)?.sbom_content;

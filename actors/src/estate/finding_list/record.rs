@@ -3,6 +3,7 @@
 use kedge_artifact::advisory::{FixState, SeverityRank};
 use kedge_artifact::finding::{Finding, Matches, Suppressed};
 use kedge_artifact::package::PackageKind;
+use kedge_artifact::time::Timestamp;
 use kedge_version::Scheme;
 use std::cmp::Ordering;
 
@@ -47,13 +48,20 @@ pub struct Record {
     pub severity: SeverityRank,
     pub is_exploited: bool,
     pub is_malicious: bool,
-    pub is_fixable: bool,
     /// The lowest later version with a fix; empty if there is none.
     pub fixed_in: String,
     pub state: State,
     /// Why the finding is not open.
     pub reason: String,
     pub(super) epss: Option<u32>,
+    pub(super) cves: Vec<String>,
+    pub(super) fix: FixState,
+    pub(super) fixed_versions: Vec<String>,
+    /// Risk score, multiplied by 10.
+    pub(super) risk: u32,
+    pub(super) published: Option<Timestamp>,
+    /// Label of the advisory's scope, such as `debian:12`.
+    pub(super) scope: String,
     /// Name of the version scheme.
     scheme: String,
 }
@@ -100,11 +108,16 @@ impl Record {
             severity: finding.severity,
             is_exploited: finding.kev.is_some(),
             is_malicious: finding.is_malware(),
-            is_fixable: finding.fix.state == FixState::Fixed,
             fixed_in: fixed_in.cloned().unwrap_or_default(),
             state: suppression.map_or(State::Open, |it| State::of_rule(&it.rule)),
             reason: suppression.map(|it| it.reason.clone()).unwrap_or_default(),
             epss: finding.epss.map(|epss| (epss.score * EPSS_SCALE).round() as u32),
+            cves: finding.cves.clone(),
+            fix: finding.fix.state,
+            fixed_versions: finding.fix.versions.clone(),
+            risk: (finding.risk.score * 10.0).round() as u32,
+            published: finding.published,
+            scope: finding.scope.label(),
             scheme: scheme.clone(),
         }
     }
@@ -113,6 +126,10 @@ impl Record {
     #[must_use]
     pub fn epss(&self) -> Option<f64> {
         self.epss.map(|scaled| f64::from(scaled) / EPSS_SCALE)
+    }
+
+    pub(super) fn is_fixable(&self) -> bool {
+        self.fix == FixState::Fixed
     }
 
     pub(super) fn ids(&self) -> impl Iterator<Item = &String> {

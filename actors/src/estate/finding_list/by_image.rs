@@ -1,0 +1,164 @@
+//! Returns the open findings of each of many images, for reports.
+
+use super::coverage::gaps;
+use super::filter::{AssetFilter, FindingFilter};
+use super::record::{Record, State, stated};
+use super::table::Table;
+use crate::estate::{Estate, off_thread};
+use crate::runtime::fault::Fault;
+use kedge_artifact::advisory::{FixState, SeverityRank};
+use kedge_artifact::digest::Digest;
+use kedge_artifact::package::PackageKind;
+use kedge_artifact::time::Timestamp;
+use kedge_estate::Numbers;
+use kedge_feeds::dataset::Dataset;
+use kedge_model::tokens::AccountName;
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+
+/// The columns of a finding in a report, in the order that reports are sorted by.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct Hit {
+    pub(crate) vulnerability: String,
+    pub(crate) package: String,
+    pub(crate) version: String,
+    pub(crate) kind: PackageKind,
+    pub(crate) severity: SeverityRank,
+    pub(crate) cves: String,
+    pub(crate) fix: FixState,
+    pub(crate) fixed_in: String,
+    pub(crate) is_exploited: bool,
+    /// Exploitation probability, multiplied by 100,000.
+    pub(crate) epss: Option<u32>,
+    /// Risk score, multiplied by 10.
+    pub(crate) risk: u32,
+    pub(crate) published: Option<Timestamp>,
+    pub(crate) scope: String,
+}
+
+impl Hit {
+    /// Returns `None` unless the record is open and passes the filter.
+    fn select(record: &Record, filter: &FindingFilter) -> Option<Arc<Self>> {
+        (record.state == State::Open && filter.matches(record)).then(|| {
+            let cves = record.cves.join(" ");
+            Arc::new(Self {
+                vulnerability: record.advisory.clone(),
+                package: record.package.clone(),
+                version: record.version.clone(),
+                kind: record.kind,
+                severity: record.severity,
+                cves,
+                fix: record.fix,
+                fixed_in: record.fixed_versions.join(", "),
+                is_exploited: record.is_exploited,
+                epss: record.epss,
+                risk: record.risk,
+                published: record.published,
+                scope: record.scope.clone(),
+            })
+        })
+    }
+}
+
+#[cfg(test)]
+impl Hit {
+    pub(crate) fn sample(vulnerability: &str) -> Self {
+        Self {
+            vulnerability: vulnerability.to_owned(),
+            package: "openssl".to_owned(),
+            version: "1.0".to_owned(),
+            kind: PackageKind::Deb,
+            severity: SeverityRank::High,
+            cves: String::new(),
+            fix: FixState::Fixed,
+            fixed_in: "1.1".to_owned(),
+            is_exploited: false,
+            epss: None,
+            risk: 0,
+            published: None,
+            scope: "debian:12".to_owned(),
+        }
+    }
+}
+
+/// The results for one image.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ImageHits {
+    /// Findings sorted by ID. A package in several locations counts once.
+    pub(crate) hits: Vec<Arc<Hit>>,
+    /// Descriptions of the packages that were not matched against any data.
+    pub(crate) gaps: BTreeSet<String>,
+}
+
+impl Estate {
+    /// Returns the results for analyzed images, in order, with an error message for each unreadable
+    /// image. All results are based on `data`, even if it is no longer the active generation.
+    pub(crate) async fn findings_in(
+        &self,
+        account: &AccountName,
+        images: Vec<Digest>,
+        data: &Arc<Dataset>,
+        filter: &FindingFilter,
+    ) -> Result<Vec<Result<ImageHits, String>>, Fault> {
+        let among = Some(images.iter().copied().collect());
+        let assets = AssetFilter { include_older: true, among, ..AssetFilter::default() };
+        let (cache, active) = self.completed(account, &assets).await?;
+        let generation = &data.manifest().generation;
+        let is_active = active.is_some_and(|active| active.manifest().generation == *generation);
+        let own = filter.clone();
+        let read = move || {
+            let table = &cache.table;
+            let scope =
+                if is_active { assets.select(table) & &table.checked } else { Numbers::new() };
+            Ok(by_image(table, &scope, &own))
+        };
+        let known = off_thread(read).await?;
+        let mut all = Vec::with_capacity(images.len());
+        for digest in images {
+            let mut result = match known.get(&digest) {
+                Some(known) => Ok(known.clone()),
+                None => {
+                    self.image_hits(account, digest, data, filter).await.map_err(|it| it.message)
+                }
+            };
+            if let Ok(ImageHits { hits, .. }) = &mut result {
+                hits.sort_unstable();
+                hits.dedup();
+            }
+            all.push(result);
+        }
+        Ok(all)
+    }
+
+    /// Matches an image that the table has no findings for.
+    async fn image_hits(
+        &self,
+        account: &AccountName,
+        digest: Digest,
+        data: &Arc<Dataset>,
+        filter: &FindingFilter,
+    ) -> Result<ImageHits, Fault> {
+        let image = self.indexer.read(account, [digest])?.pop();
+        let matches = self.match_image(image, Some(Arc::clone(data))).await?;
+        let records = stated(&matches.findings, &[]).map(Record::new);
+        let hits = records.filter_map(|record| Hit::select(&record, filter)).collect();
+        Ok(ImageHits { hits, gaps: gaps(&matches).collect() })
+    }
+}
+
+fn by_image(table: &Table, scope: &Numbers, filter: &FindingFilter) -> HashMap<Digest, ImageHits> {
+    let mut all: HashMap<u32, ImageHits> = HashMap::new();
+    for entry in table.entries.iter().filter(|entry| entry.is_in_any(scope)) {
+        let Some(hit) = Hit::select(&entry.record, filter) else { continue };
+        for number in &entry.copies[0] & scope {
+            all.entry(number).or_default().hits.push(Arc::clone(&hit));
+        }
+    }
+    for (gap, assets) in &table.gaps {
+        for number in assets & scope {
+            all.entry(number).or_default().gaps.insert(gap.clone());
+        }
+    }
+    let take = |number| (table.asset(number).digest, all.remove(&number).unwrap_or_default());
+    scope.iter().map(take).collect()
+}
