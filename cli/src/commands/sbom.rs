@@ -1,4 +1,4 @@
-//! `kedgectl sbom`: generates, converts and compares SBOMs locally.
+//! `kedgectl sbom`: generates, converts and compares SBOMs locally, and uploads them to a node.
 
 use crate::Session;
 use crate::commands::catalogers;
@@ -8,6 +8,7 @@ use crate::commands::sbom_documents::{
 };
 use crate::commands::scan::print_secrets;
 use crate::commands::scan::target::{self, Platforms, ResolvedTarget, TargetFlags};
+use crate::commands::source::{self, UploadArgs};
 use crate::exit::{Exit, Failure};
 use crate::output::list::ListOutput;
 use crate::output::table::Table;
@@ -19,7 +20,7 @@ use kedge_artifact::sbom::Sbom;
 use kedge_sbom::{DocumentInfo, Format, write};
 use std::str::FromStr;
 
-/// Generate, convert, compare, merge and validate SBOMs, without a server
+/// Generate, convert, compare, merge and validate SBOMs, or upload them to a node
 #[derive(Debug, Subcommand)]
 pub(crate) enum SbomCommand {
     /// Generate an SBOM for an image, archive or directory
@@ -34,6 +35,11 @@ pub(crate) enum SbomCommand {
     Validate(ValidateArgs),
     /// Score the completeness of an SBOM
     Quality(QualityArgs),
+    /// Upload an SBOM to a node, which monitors it for vulnerabilities
+    ///
+    /// Requires a login. An SBOM with the same name and version is replaced. To list, check or
+    /// delete uploaded SBOMs, use 'kedgectl source' with NAME@VERSION.
+    Upload(UploadArgs),
     /// List the package catalogers and the files that they read
     ///
     /// The READS column shows when a cataloger runs: `installed` for all targets, `declared` for
@@ -100,6 +106,7 @@ pub(crate) async fn run(session: &Session, command: SbomCommand) -> Result<Exit,
         SbomCommand::Merge(args) => documents::join(session, &args),
         SbomCommand::Validate(args) => documents::check(session, &args),
         SbomCommand::Quality(args) => documents::score_quality(session, &args),
+        SbomCommand::Upload(args) => source::upload(session, args).await,
         SbomCommand::Catalogers(output) => catalogers::list(session, &output),
         SbomCommand::Classifiers(args) => classifiers::list(session, &args),
     }

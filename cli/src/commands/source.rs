@@ -14,6 +14,7 @@ use crate::output::list::{Column, ListOutput, column, whole, wide, wraps};
 use crate::output::table::Cell;
 use crate::parts::Parts;
 use crate::text;
+use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand, ValueEnum};
 use kedge_api::anchore::checks::PolicyStatus;
 use kedge_api::anchore::imports::SourceImportMetadata;
@@ -27,7 +28,7 @@ use kedge_api::kedge::imports::ImportSource;
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::enrichment::KEV_MISSING;
 use kedge_client::{Client, Request};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 const NOTES: &str = "\
 SOURCE is HOST/REPOSITORY@COMMIT, or an ID from 'source list -o wide'. If the SBOM describes
@@ -73,6 +74,24 @@ pub(crate) struct AddArgs {
     /// Name of the CI workflow
     #[arg(long, value_name = "NAME")]
     workflow: Option<String>,
+    #[command(flatten)]
+    output: ListOutput,
+}
+
+/// Arguments of `kedgectl sbom upload`.
+#[derive(Debug, Args)]
+pub(crate) struct UploadArgs {
+    /// SBOM in any supported format, or - for standard input
+    file: PathBuf,
+    /// Name of the product that the SBOM describes
+    #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+    name: String,
+    /// Version of the product
+    #[arg(long, value_name = "VERSION", value_parser = NonEmptyStringValueParser::new())]
+    version: String,
+    /// VEX document to upload with the SBOM
+    #[arg(long, value_name = "FILE")]
+    vex: Option<PathBuf>,
     #[command(flatten)]
     output: ListOutput,
 }
@@ -232,8 +251,6 @@ async fn add(session: &Session, client: &Client, args: AddArgs) -> Result<(), Fa
         revision,
         ..SourceImportMetadata::default()
     };
-    let mut form = Parts::new()?;
-    form.put("request", Some(serde_json::to_vec(&request).map_err(Failure::error)?));
     let sbom = match target::locate(&args.from)? {
         ResolvedTarget::Sbom(path, _) => input::document(&path)?,
         content @ ResolvedTarget::Content(_) => {
@@ -247,12 +264,37 @@ async fn add(session: &Session, client: &Client, args: AddArgs) -> Result<(), Fa
             kedge_sbom::native::to_bytes(&content.sbom)
         }
     };
+    let added = import(client, &request, sbom, args.vex.as_deref()).await?;
+    show(session, &args.output, &added)
+}
+
+/// Uploads an SBOM as a source without a host.
+pub(crate) async fn upload(session: &Session, args: UploadArgs) -> Result<Exit, Failure> {
+    let client = session.client()?;
+    let request = SourceImportMetadata {
+        repository_name: args.name,
+        revision: args.version,
+        ..SourceImportMetadata::default()
+    };
+    let sbom = input::document(&args.file)?;
+    let added = import(&client, &request, sbom, args.vex.as_deref()).await?;
+    show(session, &args.output, &added)?;
+    Ok(Exit::Ok)
+}
+
+async fn import(
+    client: &Client,
+    request: &SourceImportMetadata,
+    sbom: Vec<u8>,
+    vex: Option<&Path>,
+) -> Result<SourceManifest, Failure> {
+    let mut form = Parts::new()?;
+    form.put("request", Some(serde_json::to_vec(request).map_err(Failure::error)?));
     form.put("sbom", Some(sbom));
-    form.put("vex", args.vex.as_deref().map(input::document).transpose()?);
+    form.put("vex", vex.map(input::document).transpose()?);
     let (media_type, bytes) = form.finish();
     let upload = Request::new(ImportSource {}).with_body(&media_type, bytes);
-    let added: SourceManifest = client.json(&client.fetch(upload).await?.bytes)?;
-    show(session, &args.output, &added)
+    Ok(client.json(&client.fetch(upload).await?.bytes)?)
 }
 
 fn name(source: &Source) -> String {

@@ -1,7 +1,9 @@
-//! `kedgectl sbom`: converting, merging, validating and scoring documents in every format.
+//! `kedgectl sbom`: converting, merging, validating and scoring documents in every format, and
+//! uploading them.
 
 use crate::fixtures;
 use crate::run::Home;
+use crate::stub::Stub;
 use std::fs;
 
 /// Every format, and whether it round-trips a native SBOM without loss.
@@ -123,4 +125,35 @@ fn validation_and_quality_are_gates() {
     assert_eq!(home.run(&["sbom", "quality", "a.json", "--min-score", "100"]).code, 2);
     assert_eq!(home.run(&["sbom", "quality", "a.json", "--require-ntia"]).code, 2);
     assert_eq!(home.run(&["sbom", "quality", "a.json", "--min-score", "101"]).code, 64);
+}
+
+#[test]
+fn upload_sends_the_file_with_its_name_and_version() {
+    let time = "2026-01-01T00:00:00Z";
+    let source = serde_json::json!({"uuid": "id-1", "account_name": "a", "host": "",
+        "repository_name": "gateway", "revision": "7.3", "analysis_status": "analyzed",
+        "source_status": "active", "created_at": time, "last_updated": time,
+        "vcs_type": "none", "metadata_records": []});
+    let stub = Stub::new(vec![("POST /kedge/v1/imports/sources", 200, source.to_string())]);
+    let mut home = Home::new();
+    home.set("KEDGE_URL", &stub.url);
+    home.set("KEDGE_API_KEY", "kedge_canary");
+    let document = r#"{"bomFormat": "CycloneDX", "specVersion": "1.6"}"#;
+    fs::write(home.path("gateway.json"), document).unwrap();
+    let upload = |file: &str, flags: &[&str]| {
+        home.run(&[&["sbom", "upload", file, "--name", "gateway"], flags].concat())
+    };
+
+    assert_eq!(upload("gateway.json", &[]).code, 64);
+    assert_eq!(upload("gateway.json", &["--version", ""]).code, 64);
+    let missing = upload("missing.json", &["--version", "7.3"]);
+    assert!(missing.code != 0 && missing.stderr.contains("missing.json"), "{missing:?}");
+    assert!(stub.requests().is_empty());
+
+    let run = upload("gateway.json", &["--version", "7.3"]);
+    assert!(run.code == 0 && run.stdout.contains("gateway@7.3"), "{run:?}");
+    let body = stub.requests().pop().unwrap().body;
+    for part in [r#""host":"","repository_name":"gateway","revision":"7.3""#, document] {
+        assert!(body.contains(part), "{part}: {body}");
+    }
 }

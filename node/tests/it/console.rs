@@ -1,6 +1,7 @@
 //! The console, as used by a browser.
 
 mod findings;
+mod sources;
 
 use kedge_testkit::image::{ImageBuilder, debian_layers};
 use kedge_testkit::node::{Client, TestNode, TestResponse};

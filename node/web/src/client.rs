@@ -170,7 +170,8 @@ impl Client {
         content_type: HeaderValue,
         body: Body,
     ) -> Reply<'_, ()> {
-        self.upload_request(operation.encode(), content_type, body)
+        let body = self.upload_request(operation.encode(), content_type, body);
+        body.map(|body| body.map(drop)).boxed()
     }
 
     /// Sends strings as the file parts of a multipart form.
@@ -181,6 +182,20 @@ impl Client {
     ) -> Reply<'_, ()> {
         let (content_type, body) = multipart(parts);
         self.upload(operation, content_type, Body::from(body))
+    }
+
+    /// Like [`Self::send_parts`], but parses the response.
+    pub(crate) fn call_with_parts<O>(
+        &self,
+        operation: O,
+        parts: &[(&str, &str)],
+    ) -> Reply<'_, O::Response>
+    where
+        O: Operation<Response: DeserializeOwned>,
+    {
+        let (request, (content_type, body)) = (operation.encode(), multipart(parts));
+        let path = request.route.path;
+        parse_body(path, self.upload_request(request, content_type, Body::from(body)))
     }
 
     /// Starts or ends a session and returns the `Set-Cookie` values for the browser.
@@ -228,10 +243,7 @@ impl Client {
     }
 
     fn parse<T: DeserializeOwned + 'static>(&self, request: Request) -> Reply<'_, T> {
-        let (path, body) = (request.route.path, self.fetch(request));
-        Box::pin(async move {
-            serde_json::from_slice(&body.await?).map_err(|error| unreadable(path, &error))
-        })
+        parse_body(request.route.path, self.fetch(request))
     }
 
     fn send_request(&self, request: Request) -> Reply<'_, ()> {
@@ -243,12 +255,12 @@ impl Client {
         request: Request,
         content_type: HeaderValue,
         body: Body,
-    ) -> Reply<'_, ()> {
+    ) -> Reply<'_, Vec<u8>> {
         Box::pin(async move {
             let mut own = self.clone();
             own.headers.insert(CONTENT_TYPE, content_type);
             let answer = own.answer(method(&request), &target(&request), body).await?;
-            success_body(answer).await.map(drop)
+            success_body(answer).await
         })
     }
 
@@ -352,6 +364,15 @@ async fn read(answer: Response) -> Result<Vec<u8>, PageError> {
         PageError::new(StatusCode::BAD_GATEWAY, text)
     })?;
     Ok(body.to_bytes().into())
+}
+
+fn parse_body<'a, T: DeserializeOwned + 'static>(
+    path: &'static str,
+    body: Reply<'a, Vec<u8>>,
+) -> Reply<'a, T> {
+    Box::pin(async move {
+        serde_json::from_slice(&body.await?).map_err(|error| unreadable(path, &error))
+    })
 }
 
 fn unreadable(path: &str, error: &serde_json::Error) -> PageError {

@@ -199,7 +199,7 @@ pub(crate) const PAGES: &[Page] = &[
         path: "/sources",
         template: template!("sources.html"),
         show: |visit| sources::list(visit).boxed(),
-        act: None,
+        act: Some(|visit, form| sources::upload(visit, form).boxed()),
         menu: entry(Group::Observe, "Sources", "doc"),
     },
     Page {

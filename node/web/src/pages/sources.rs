@@ -1,16 +1,20 @@
-//! Source repositories and their findings.
+//! Source repositories and uploaded SBOMs, with their findings and packages.
 
+use crate::client::encode;
 use crate::form::Form;
-use crate::page::{Content, PageError, Visit, if_allowed};
+use crate::limits::ROWS_MAX;
+use crate::page::{Content, PageError, Pagination, Visit, if_allowed};
 use crate::severity::Counts;
 use futures::join;
+use kedge_api::anchore::imports::SourceImportMetadata;
 use kedge_api::anchore::sources::{
     CheckSourceQuery, DeleteSource, DeleteSourceQuery, GetSource, GetSourcePolicyCheck,
-    GetSourceVulnerabilities, ListSources, SourceVulnerabilitiesQuery,
+    GetSourceSbomNativeJson, GetSourceVulnerabilities, ListSources, SourceVulnerabilitiesQuery,
 };
 use kedge_api::anchore::vulnerabilities::NOT_CHECKED;
-use minijinja::context;
+use kedge_api::kedge::imports::ImportSource;
 use minijinja::value::Serde;
+use minijinja::{Value, context};
 
 /// Maximum number of rows listed.
 const ROWS: usize = 200;
@@ -27,6 +31,22 @@ pub(super) async fn list(visit: Visit) -> Content {
     Ok(context! { more => total - sources.len(), sources => Serde(sources) })
 }
 
+/// Uploads an SBOM as a source without a host.
+pub(super) async fn upload(visit: Visit, form: Form) -> Result<String, PageError> {
+    if form.action() != "upload" {
+        return Err(PageError::method_not_allowed());
+    }
+    let metadata = SourceImportMetadata {
+        repository_name: form.text("name").to_owned(),
+        revision: form.text("version").to_owned(),
+        ..SourceImportMetadata::default()
+    };
+    let metadata = serde_json::json!(metadata).to_string();
+    let parts = [("request", metadata.as_str()), ("sbom", form.text("document"))];
+    let added = visit.client.call_with_parts(ImportSource {}, &parts).await?;
+    Ok(format!("/sources/{}?done=added", encode(&added.source.uuid)))
+}
+
 pub(super) async fn one(visit: Visit) -> Content {
     let id = || visit.param("id").to_owned();
     let found = GetSourceVulnerabilities {
@@ -35,17 +55,25 @@ pub(super) async fn one(visit: Visit) -> Content {
         query: SourceVulnerabilitiesQuery::default(),
     };
     let query = CheckSourceQuery { policy_id: None, kedge_allow_incomplete: Some(true) };
-    let (source, found, evaluation) = join!(
+    let (source, found, evaluation, sbom) = join!(
         visit.client.call(GetSource { source_id: id() }),
         visit.client.call(found),
         visit.client.call(GetSourcePolicyCheck { source_id: id(), query }),
+        visit.client.call(GetSourceSbomNativeJson { source_id: id() }),
     );
+    // An SBOM that is too large to list must not hide the findings or the Delete button.
+    let packages = match sbom {
+        Ok(sbom) => packages(&visit, &sbom),
+        Err(error) => context! { packages_problem => error.value() },
+    };
     let found = found?;
     let mut rows = found.vulnerabilities;
     rows.retain(|row| row.vuln != NOT_CHECKED);
     let words: Vec<String> = rows.iter().map(|row| row.severity.to_lowercase()).collect();
     let counts = Counts::of(words.iter().map(String::as_str));
     let total = rows.len();
+    // Exploited vulnerabilities come first, so that truncation keeps them.
+    rows.sort_by_key(|row| !row.is_kev);
     rows.truncate(ROWS);
     Ok(context! {
         source => Serde(source?),
@@ -54,7 +82,20 @@ pub(super) async fn one(visit: Visit) -> Content {
         vulnerabilities => Serde(rows),
         gaps => found.kedge_not_checked.map(Serde),
         evaluation => if_allowed(evaluation)?.map(Serde),
+        ..packages
     })
+}
+
+/// Returns the requested page of the packages whose name or purl contains the search text.
+fn packages(visit: &Visit, sbom: &serde_json::Value) -> Value {
+    let all = sbom["packages"].as_array().map(Vec::as_slice).unwrap_or_default();
+    let search = visit.query("q").unwrap_or_default().to_lowercase();
+    let matching = all.iter().filter(|package| {
+        let mut texts = ["name", "purl"].into_iter().filter_map(|field| package[field].as_str());
+        texts.any(|text| text.to_lowercase().contains(&search))
+    });
+    let (packages, part) = Pagination::of(visit, matching.collect(), ROWS_MAX);
+    context! { package_count => all.len(), packages => Serde(packages), part => Serde(part) }
 }
 
 pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {

@@ -1,0 +1,78 @@
+//! The Sources page, and the page of an uploaded SBOM.
+
+use super::{MARKUP, assert_is_page, links};
+use crate::imports::sbom;
+use kedge_testkit::node::{Client, TestNode, TestResponse};
+use reqwest::StatusCode;
+use serde_json::json;
+
+async fn upload(client: &Client, name: &str, version: &str, document: &str) -> TestResponse {
+    let fields =
+        [("action", "upload"), ("name", name), ("version", version), ("document", document)];
+    client.submit("/console/sources", &fields).await
+}
+
+/// Returns the path of the page that an upload redirects to, without the query.
+fn uploaded_path(added: &TestResponse) -> String {
+    assert!(added.status.is_redirection(), "{}", added.text);
+    added.headers["location"].to_str().unwrap().strip_suffix("?done=added").unwrap().to_owned()
+}
+
+async fn page(node: &TestNode, path: &str) -> String {
+    let answer = node.admin.get(path).await;
+    assert_is_page(path, &answer);
+    answer.text
+}
+
+#[tokio::test]
+async fn an_uploaded_sbom_shows_its_packages_and_exploited_vulnerabilities() {
+    let node = TestNode::start().await;
+    node.sync_feeds().await;
+    assert!(page(&node, "/console/sources").await.contains("type=\"file\""));
+    let path = uploaded_path(&upload(&node.admin, MARKUP, "7", &sbom("widget").to_string()).await);
+    let id = path.strip_prefix("/console/sources/").unwrap();
+    let source = node.admin.get(&format!("/v2/sources/{id}")).await.json();
+    assert_eq!(source["host"], "");
+    assert_eq!(source["repository_name"], MARKUP);
+    assert_eq!(source["revision"], "7");
+
+    let text = page(&node, &path).await;
+    assert!(text.contains("<strong>widget<") && text.contains("CVE-2030-0002"), "{text}");
+    let exploited: Vec<&str> = text.lines().filter(|row| row.contains(">exploited<")).collect();
+    assert!(matches!(exploited[..], [row] if row.contains("CVE-2030-0001")), "{text}");
+    let findings = format!("/console/findings?asset={id}");
+    assert!(links(&text).any(|link| link == findings), "{text}");
+}
+
+#[tokio::test]
+async fn the_packages_of_an_sbom_are_paged_and_filtered() {
+    let node = TestNode::start().await;
+    let package = |index| {
+        let name = format!("part-{index:03}");
+        json!({"type": "library", "name": name, "version": "1", "purl": format!("pkg:npm/{name}@1")})
+    };
+    let mut document = sbom("widget");
+    document["components"] = (0..130).map(package).collect();
+    let path = uploaded_path(&upload(&node.admin, "gateway", "1", &document.to_string()).await);
+    for (query, count) in [("", 100), ("?page=2", 30), ("?q=PART-12", 10), ("?q=absent", 0)] {
+        let text = page(&node, &format!("{path}{query}")).await;
+        assert_eq!(text.matches("<strong>part-").count(), count, "{query}: {text}");
+    }
+    let next = format!("{path}?page=2#packages");
+    assert!(links(&page(&node, &path).await).any(|link| link == next));
+}
+
+#[tokio::test]
+async fn a_rejected_upload_shows_the_error_in_the_form() {
+    let node = TestNode::start().await;
+    let valid = sbom("widget").to_string();
+    for (version, document) in [("1", "not an SBOM"), ("1", ""), (" ", valid.as_str())] {
+        let rejected = upload(&node.admin, "gateway", version, document).await;
+        assert_eq!(rejected.status, StatusCode::BAD_REQUEST, "{}", rejected.text);
+        let form = rejected.text.split_once("<dialog id=\"upload\"").unwrap().1;
+        for part in [" data-open>", "role=\"alert\"", "value=\"gateway\""] {
+            assert!(form.contains(part), "{part}: {form}");
+        }
+    }
+    assert_eq!(node.admin.get("/v2/sources").await.json()["items"], json!([]));
+}
