@@ -15,6 +15,7 @@ use futures::StreamExt;
 use kedge_artifact::digest::Digest;
 use kedge_estate::{Index, Numbers};
 use kedge_model::event::Event;
+use kedge_model::image::Image;
 use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
 use kedge_state::{image, policy};
@@ -249,20 +250,27 @@ impl Indexer {
             return Ok(false);
         };
         let content = crate::images::results::result(&image)?.sbom_content;
-        if self.index.number(content.as_bytes()).is_none() {
-            let sbom = match self.results.sbom(&image).await {
-                Ok(sbom) => sbom,
-                Err(error) => {
-                    tracing::warn!(image = %digest, %error, "failed to index image");
-                    self.pending.lock().unreadable.insert((account, digest), Instant::now());
-                    return Ok(false);
-                }
-            };
-            let indexer = Arc::clone(self);
-            let add = move || Ok(indexer.add_rows(content, &sbom));
-            blocking(add).await?.map_err(|what| Fault::permanent("internal", 500, what))?;
+        if self.index.number(content.as_bytes()).is_none() && !self.add_sbom(&image).await? {
+            self.pending.lock().unreadable.insert((account, digest), Instant::now());
+            return Ok(false);
         }
         self.inventory.write().number(&account, (&digest, &content), &self.index);
+        Ok(true)
+    }
+
+    /// Adds the SBOM of an analyzed image or a source. Returns false if it cannot be read.
+    pub(super) async fn add_sbom(self: &Arc<Self>, image: &Image) -> Result<bool, Fault> {
+        let content = crate::images::results::result(image)?.sbom_content;
+        let sbom = match self.results.sbom(image).await {
+            Ok(sbom) => sbom,
+            Err(error) => {
+                tracing::warn!(image = %image.digest, %error, "failed to index image");
+                return Ok(false);
+            }
+        };
+        let indexer = Arc::clone(self);
+        let add = move || Ok(indexer.add_rows(content, &sbom));
+        blocking(add).await?.map_err(|what| Fault::permanent("internal", 500, what))?;
         Ok(true)
     }
 
@@ -273,7 +281,7 @@ impl Indexer {
     }
 
     /// Periodically writes new entries to disk and merges index files. Blocks.
-    pub(super) fn write(&self) -> Result<(), kedge_estate::Error> {
+    pub(super) fn write(&self) -> Result<(), Fault> {
         let is_due = {
             let mut pending = self.pending.lock();
             let is_due = pending.written.elapsed() > INDEX_WRITE_INTERVAL;
@@ -282,19 +290,19 @@ impl Indexer {
             }
             is_due
         };
-        if self.index.flush(is_due)? {
-            while self.index.merge(&self.dead())? {}
+        if self.index.flush(is_due).map_err(fault)? {
+            while self.index.merge(&self.dead()?).map_err(fault)? {}
         } else if is_due {
             // No new entries have arrived for a while.
-            self.index.condense(&self.dead())?;
+            self.index.condense(&self.dead()?).map_err(fault)?;
         }
         Ok(())
     }
 
-    /// Returns the documents that no image uses anymore.
-    fn dead(&self) -> Numbers {
-        let inventory = self.inventory.read();
-        self.index.numbers() - inventory.numbers()
+    /// Returns the documents that no image or source uses anymore.
+    fn dead(&self) -> Result<Numbers, StateError> {
+        let unused = self.index.numbers() - self.inventory.read().numbers();
+        Ok(unused - self.source_documents()?)
     }
 }
 

@@ -72,8 +72,8 @@ fn place((row, _): &(Row, Numbers)) -> (PackageKind, String, String) {
     (row.package.kind, row.package.name.clone(), row.package.version.clone())
 }
 
-/// Skips further copies of a package, and rows that cannot be decoded. Those come from a newer
-/// version, whose index has its own directory.
+/// Skips rows that cannot be decoded. They come from a newer version, whose index has its own
+/// directory.
 fn decode(rows: BTreeMap<Vec<u8>, Numbers>, wanted: &RowFilter<'_>) -> Vec<(Row, Numbers)> {
     let rows = rows.into_iter().filter_map(|(row, mut numbers)| {
         if let Some(within) = wanted.within {
@@ -82,7 +82,7 @@ fn decode(rows: BTreeMap<Vec<u8>, Numbers>, wanted: &RowFilter<'_>) -> Vec<(Row,
         let row = if numbers.is_empty() { None } else { Row::decode(&row).ok() };
         row.map(|row| (row, numbers))
     });
-    rows.filter(|(row, _)| row.copy == 0 && (wanted.accept)(row)).collect()
+    rows.filter(|(row, _)| (wanted.accept)(row)).collect()
 }
 
 /// Returns the name terms of the packages with a license.

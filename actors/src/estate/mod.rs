@@ -24,6 +24,7 @@ mod packages;
 mod pattern;
 mod row;
 mod scopes;
+mod sources;
 mod subjects;
 mod summary;
 mod vulnerable;
@@ -35,6 +36,7 @@ pub(crate) use finding_list::{Hit, ImageHits};
 pub use inventory::IndexCoverage;
 pub use lists::{ImageCursor as ImagePlace, Order};
 pub use packages::{DistinctPackage, PackageCursor as PackagePlace, PackageFilter};
+pub use sources::SourceMatches;
 pub(crate) use subjects::ReportImage;
 pub use summary::Summary;
 
@@ -45,7 +47,7 @@ use crate::limits::INDEX_WAIT_TIMEOUT;
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::{Shared, blocking};
 use crate::runtime::task::AbortOnDrop;
-use indexer::{Indexer, fault};
+use indexer::Indexer;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::Finding;
 use kedge_artifact::package::{Package, PackageKind};
@@ -168,7 +170,7 @@ impl Estate {
     pub(crate) async fn update_index(&self, until: Instant) -> Result<u64, Fault> {
         let count = self.indexer.catch_up(None, until).await?;
         let indexer = Arc::clone(&self.indexer);
-        blocking(move || Ok(indexer.write())).await?.map_err(fault)?;
+        off_thread(move || indexer.write()).await?;
         Ok(count)
     }
 
@@ -257,19 +259,27 @@ impl Estate {
         off_thread(find).await
     }
 
-    /// Returns a page of the distinct packages in the account's images.
+    /// Returns a page of the distinct packages in the account's images and, optionally, its sources.
+    /// Also returns the number of sources that could not be searched.
     pub async fn packages(
         &self,
         account: &AccountName,
         filter: PackageFilter,
+        include_sources: bool,
         after: Option<PackagePlace>,
         limit: usize,
-    ) -> Result<Page<DistinctPackage, PackagePlace>, Fault> {
+    ) -> Result<(Page<DistinctPackage, PackagePlace>, u64), Fault> {
+        let until = Instant::now() + INDEX_WAIT_TIMEOUT;
         let indexed = self.ready(account).await?;
+        let sources = match include_sources {
+            true => self.indexer.index_sources(account, until).await?,
+            false => sources::IndexedSources::default(),
+        };
+        let missing_count = sources.missing_count;
         let (indexer, account) = (Arc::clone(&self.indexer), account.clone());
-        let find = move || indexer.packages(&account, &filter, after.as_ref(), limit);
+        let find = move || indexer.packages(&account, &sources, &filter, after.as_ref(), limit);
         let (items, next) = off_thread(find).await?;
-        Ok(Page { items, next, indexed })
+        Ok((Page { items, next, indexed }, missing_count))
     }
 
     /// Returns the images with a finding for the selected vulnerabilities that passes `accept`.

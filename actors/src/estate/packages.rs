@@ -1,9 +1,10 @@
-//! Lists the distinct packages in an account's images.
+//! Lists the distinct packages in an account's images and sources.
 
 use super::indexer::Indexer;
 use super::lookup::{self, RowFilter};
 use super::pattern;
 use super::row::{self, Row};
+use super::sources::{IndexedSources, SourceMatches};
 use crate::runtime::fault::Fault;
 use kedge_artifact::package::{Package, PackageKind};
 use kedge_estate::Numbers;
@@ -45,6 +46,7 @@ pub struct DistinctPackage {
     pub licenses: Vec<String>,
     /// Number of the account's images that contain the package.
     pub image_count: u64,
+    pub sources: SourceMatches,
 }
 
 /// Applies a filter, and records the first error from parsing the version range for a package kind.
@@ -187,11 +189,13 @@ impl Indexer {
     pub(super) fn packages(
         &self,
         account: &AccountName,
+        sources: &IndexedSources,
         filter: &PackageFilter,
         after: Option<&PackageCursor>,
         limit: usize,
     ) -> Result<(Vec<DistinctPackage>, Option<PackageCursor>), Fault> {
-        let (selector, own) = (PackageSelector::new(filter), self.own(account));
+        let (selector, images) = (PackageSelector::new(filter), self.own(account));
+        let own = &images | &sources.numbers;
         let accept = |row: &Row| selector.matches(&row.package);
         let wanted = RowFilter { within: Some(&own), accept: &accept };
         let mut found: BTreeMap<PackageCursor, (DistinctPackage, Numbers)> = BTreeMap::new();
@@ -233,6 +237,11 @@ impl Indexer {
         } else {
             None
         };
+        let counted = |(distinct, numbers): (DistinctPackage, Numbers)| DistinctPackage {
+            image_count: numbers.intersection_len(&images),
+            sources: sources.in_documents(&numbers),
+            ..distinct
+        };
         Ok((found.into_values().take(limit).map(counted).collect(), next))
     }
 }
@@ -248,7 +257,14 @@ fn add(
     numbers: Numbers,
 ) {
     let Package { name, version, kind, licenses, .. } = package;
-    let new = DistinctPackage { name, version, kind, licenses: Vec::new(), image_count: 0 };
+    let new = DistinctPackage {
+        name,
+        version,
+        kind,
+        licenses: Vec::new(),
+        image_count: 0,
+        sources: SourceMatches::default(),
+    };
     let (distinct, all) = found.entry(place).or_insert_with(|| (new, Numbers::new()));
     for license in licenses {
         if !distinct.licenses.contains(&license) {
@@ -256,8 +272,4 @@ fn add(
         }
     }
     *all |= numbers;
-}
-
-fn counted((distinct, numbers): (DistinctPackage, Numbers)) -> DistinctPackage {
-    DistinctPackage { image_count: numbers.len(), ..distinct }
 }

@@ -18,8 +18,6 @@ pub(crate) struct Row {
     /// The OS package that installed it.
     pub(crate) owner: Option<Package>,
     pub(crate) system: System,
-    /// The number of equal packages before this one in the SBOM, which differ only in their paths.
-    pub(crate) copy: u32,
 }
 
 /// The properties of a package's image that affect matching.
@@ -41,7 +39,7 @@ pub(crate) struct System {
 impl Stored for Row {
     /// Increment on any change to the row's types or to its terms. The index directory is named
     /// after the version, so the index is then rebuilt.
-    const VERSION: u8 = 6;
+    const VERSION: u8 = 5;
     const NAME: &'static str = "row of the estate";
 }
 
@@ -129,23 +127,16 @@ pub(crate) fn entries(sbom: &Sbom) -> Result<Vec<Entry>, CodecError> {
         .map(|package| (&package.id, package))
         .collect();
     let system = system(sbom);
-    let mut copies: HashMap<Vec<u8>, u32> = HashMap::new();
     let entry = |package: &Package| {
         let owner = package.owned_by.as_ref().and_then(|id| owners.get(id).copied());
         let owner = owner.filter(|_| !package.kind.is_os());
-        let (system, bare_owner) = (system.clone(), owner.map(bare));
-        let first = Row { package: bare(package), owner: bare_owner, system, copy: 0 };
-        let mut row = codec::encode(&first)?;
-        let copy = copies.entry(row.clone()).and_modify(|count| *count += 1).or_default();
-        if *copy > 0 {
-            row = codec::encode(&Row { copy: *copy, ..first })?;
-        }
+        let row = Row { package: bare(package), owner: owner.map(bare), system: system.clone() };
         let mut also = terms(package, name_term);
         also.extend(owner.into_iter().flat_map(|owner| terms(owner, owner_term)));
         also.extend(
             package.licenses.iter().flat_map(|l| licenses_in(l)).map(|it| license_names_term(&it)),
         );
-        Ok(Entry { term: name_term(&package.name), also, row })
+        Ok(Entry { term: name_term(&package.name), also, row: codec::encode(&row)? })
     };
     let licenses = sbom.packages.iter().flat_map(|package| &package.licenses);
     let terms: BTreeSet<String> =

@@ -343,7 +343,7 @@ pub(super) mod tests {
     fn only_packages_with_unreadable_data_are_incomplete() {
         let row = |name| {
             let package = package(name, PackageKind::Python);
-            Row { package, owner: None, system: System::default(), copy: 0 }
+            Row { package, owner: None, system: System::default() }
         };
         let rows: Vec<Row> = ["a", "b", "torn", "c", "d"].map(row).into();
         let whole: Vec<bool> =

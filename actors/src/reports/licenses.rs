@@ -70,8 +70,9 @@ pub(super) async fn write(
     loop {
         let mut after = None;
         let indexed = loop {
-            let page = estate.packages(&order.account, filter.clone(), after, PAGE).await?;
-            for DistinctPackage { name, version, kind, licenses, image_count } in page.items {
+            let (page, _) =
+                estate.packages(&order.account, filter.clone(), false, after, PAGE).await?;
+            for DistinctPackage { name, version, kind, licenses, image_count, .. } in page.items {
                 let licenses: Vec<Option<String>> = match licenses.is_empty() {
                     true => vec![None],
                     false => licenses.into_iter().map(Some).collect(),

@@ -1,4 +1,4 @@
-//! `kedgectl package`: searches the packages of all images on a node.
+//! `kedgectl package`: searches the packages of all assets on a node.
 
 use crate::Session;
 use crate::exit::{Exit, Failure};
@@ -10,7 +10,7 @@ use kedge_api::kedge::packages::{
     PackageInImages, SearchPackages, SearchPackagesQuery, containing,
 };
 
-/// Search the packages of all images
+/// Search the packages of all images, sources and uploaded SBOMs
 #[derive(Debug, Subcommand)]
 pub(crate) enum PackageCommand {
     /// List packages and the number of images that contain each
@@ -59,7 +59,7 @@ async fn search(session: &Session, args: SearchArgs) -> Result<(), Failure> {
     let limit = args.limit as usize;
     let package = args.package.map(|text| if args.exact { text } else { partial(&text) });
     let (mut rows, mut after) = (Vec::new(), None);
-    let looked_at = loop {
+    let (looked_at, unsearched) = loop {
         let query = SearchPackagesQuery {
             package: package.clone(),
             kind: args.kind.clone(),
@@ -71,17 +71,20 @@ async fn search(session: &Session, args: SearchArgs) -> Result<(), Failure> {
         rows.extend(found.packages);
         after = found.next;
         if after.is_none() || rows.len() >= limit {
-            break found.looked_at;
+            break (found.looked_at, found.unsearched_source_count);
         }
     };
-    let columns: [Column<PackageInImages>; 5] = [
+    let columns: [Column<PackageInImages>; 6] = [
         column("PACKAGE", |row| row.name.as_str().into()),
         column("VERSION", |row| row.version.as_str().into()),
         column("TYPE", |row| row.kind.as_str().into()),
         column("IMAGES", |row| row.image_count.to_string().into()),
         column("LICENSES", |row| row.licenses.join(", ").into()),
+        column("SOURCES AND SBOMS", |row| source_names(row).into()),
     ];
-    args.output.list(session.out, "PackageList", &rows, &columns)?;
+    let has_sources = rows.iter().any(|row| row.source_count > 0);
+    let columns = &columns[..columns.len() - usize::from(!has_sources)];
+    args.output.list(session.out, "PackageList", &rows, columns)?;
     if after.is_some() {
         session.ui.note("more packages are available; add a filter or raise --limit");
     }
@@ -89,7 +92,20 @@ async fn search(session: &Session, args: SearchArgs) -> Result<(), Failure> {
         session.ui.note("no analyzed image has a matching package");
     }
     report_index_coverage(session, looked_at);
+    if unsearched > 0 {
+        session.ui.note(&format!(
+            "sources and SBOMs not searched: {unsearched}; they are unreadable or not indexed yet, \
+             so try again later"
+        ));
+    }
     Ok(())
+}
+
+fn source_names(package: &PackageInImages) -> String {
+    let mut names: Vec<String> = package.sources.iter().map(|it| it.name.clone()).collect();
+    let unnamed = package.source_count.saturating_sub(names.len() as u64);
+    names.extend((unnamed > 0).then(|| format!("{unnamed} more")));
+    names.join(", ")
 }
 
 /// Parses the `next_page` field of an image search, which is empty on the last page.

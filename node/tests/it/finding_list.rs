@@ -56,6 +56,7 @@ async fn text_matches_part_of_an_id_a_package_or_an_asset() {
         ("GHSA-2222", "CVE-2030-0300"),
         ("QUEST", "CVE-2030-0300"),
         ("billi", "CVE-2030-0100"),
+        ("ISSUE+in+fl", "CVE-2030-0200"),
     ] {
         let page = fixture.list(&format!("text={text}")).await;
         assert_eq!(vulnerabilities(&page), [expected], "{text}");
@@ -138,6 +139,26 @@ async fn running_images_are_current_and_filtered_by_location() {
 }
 
 #[tokio::test]
+async fn package_search_covers_the_sources_and_sboms_of_the_account() {
+    let fixture = Fixture::start().await;
+    fixture.add_image("team/web", &python_image(&[DJANGO])).await;
+    let sbom = Upload { host: "", name: "firmware", version: "1", packages: &[DJANGO, FLASK] };
+    let id = upload(&fixture.node.admin, &sbom).await;
+    let found = get(&fixture.node.admin, "/kedge/v1/packages?type=python").await;
+    let rows = found["packages"].as_array().unwrap().iter();
+    let counts: Vec<Value> =
+        rows.map(|row| json!([row["name"], row["image_count"], row["source_count"]])).collect();
+    assert_eq!(counts, [json!(["django", 1, 1]), json!(["flask", 0, 1])]);
+    assert_eq!(found["packages"][1]["sources"], json!([{"uuid": id, "name": "firmware@1"}]));
+    let other = fixture.add_account("other").await;
+    assert_eq!(get(&other, "/kedge/v1/packages").await["packages"], json!([]));
+
+    fixture::delete(&fixture.node.admin, &format!("/v2/sources/{id}")).await;
+    let found = get(&fixture.node.admin, "/kedge/v1/packages?package=flask").await;
+    assert_eq!(found["packages"], json!([]));
+}
+
+#[tokio::test]
 async fn another_account_sees_no_findings() {
     let fixture = Fixture::start().await;
     let digest = fixture.add_image("team/web", &debian()).await;
@@ -172,6 +193,7 @@ async fn a_role_that_only_lists_images_sees_no_sources_and_no_inventory() {
     assert_eq!(assets(&page), [digest]);
     assert_eq!((&page["finding_count"], &page["coverage"]["assets"]), (&json!(1), &json!(1)));
     assert_eq!(get(&lister, "/kedge/v1/summary").await["findings"], page["findings"]);
+    assert_eq!(get(&lister, "/kedge/v1/packages?package=flask").await["packages"], json!([]));
     assert_eq!(list(&lister, &format!("asset={source_id}")).await["finding_count"], 0);
     for query in ["running=true", "running=false", "cluster=prod", "namespace=shop"] {
         let response = lister.get(&format!("/kedge/v1/findings?{query}")).await;

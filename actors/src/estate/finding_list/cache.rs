@@ -7,6 +7,7 @@ use super::decisions::Decisions;
 use super::filter::AssetFilter;
 use super::record::{Record, stated};
 use super::table::Table;
+use super::titles::Titles;
 use crate::checks::vex::Statements;
 use crate::estate::indexer::Indexer;
 use crate::estate::lists::WALK_SHARE;
@@ -29,6 +30,7 @@ const ASSETS_AT_A_TIME: usize = 32;
 #[derive(Default)]
 pub(super) struct Cache {
     pub(super) table: Table,
+    pub(super) titles: Titles,
     /// The ID and build time of the generation.
     generation: Option<(String, Timestamp)>,
     decisions: Decisions,

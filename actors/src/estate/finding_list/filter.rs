@@ -31,7 +31,7 @@ pub struct AssetFilter {
 /// Selects findings by their vulnerability and package. The default selects all open findings.
 #[derive(Debug, Clone, Default)]
 pub struct FindingFilter {
-    /// Any part of an ID, a package name or an asset name.
+    /// Any part of an ID, a package name, an asset name, or the title of an exploited vulnerability.
     pub text: Option<String>,
     /// An ID or alias.
     pub vulnerability: Option<String>,

@@ -17,6 +17,7 @@ mod filter;
 mod query;
 mod record;
 mod table;
+mod titles;
 
 pub use asset::{Asset, AssetKind};
 pub(crate) use by_image::{Hit, ImageHits};
@@ -26,8 +27,8 @@ pub use filter::{AssetFilter, FindingFilter};
 pub use query::{FindingQuery, FindingRow, FindingRows, Grouping, RowOrder};
 pub use record::{Record, State};
 
-use super::{Estate, off_thread, unreadable};
-use crate::limits::{INDEX_WAIT_TIMEOUT, MATCHING_TURN, TITLE_CHARS_MAX};
+use super::{Estate, off_thread};
+use crate::limits::{INDEX_WAIT_TIMEOUT, MATCHING_TURN};
 use crate::runtime::fault::Fault;
 use cache::Cache;
 use kedge_artifact::advisory::AdvisorySource;
@@ -36,7 +37,7 @@ use kedge_feeds::dataset::Dataset;
 use kedge_model::image::Image;
 use kedge_model::tokens::AccountName;
 use kedge_state::{account, source};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::time::Instant;
@@ -70,16 +71,9 @@ impl Estate {
     ) -> Result<FindingList, Fault> {
         let until = Instant::now() + INDEX_WAIT_TIMEOUT;
         self.indexer.catch_up(Some(account), until).await?;
-        let (cache, data) = self.updated(account, &query.assets, until).await?;
+        let (mut cache, data) = self.updated(account, &query.assets, until).await?;
         let (grouping, dataset) = (query.grouping, data.clone());
-        let run = move || {
-            let scope = query.assets.select(&cache.table);
-            let page = query::run(&cache.table, &query, &scope);
-            let coverage = AssetCoverage::new(&cache, &scope);
-            drop(cache);
-            describe(page, coverage, &query, dataset.as_deref())
-        };
-        let mut list = off_thread(run).await?;
+        let mut list = off_thread(move || answer(&mut cache, query, dataset.as_deref())).await?;
         if grouping == Grouping::Finding {
             for row in &mut list.page.rows {
                 // The asset may have been deleted since the query. Its row then has no path.
@@ -190,47 +184,33 @@ impl Estate {
     }
 }
 
-/// Completes a result with facts from the advisories.
-fn describe(
-    mut page: FindingRows,
-    coverage: AssetCoverage,
-    query: &FindingQuery,
+/// Runs a query on an up-to-date cache. Blocks.
+fn answer(
+    cache: &mut Cache,
+    mut query: FindingQuery,
     data: Option<&Dataset>,
 ) -> Result<FindingList, Fault> {
-    let mut is_vulnerability_known = None;
+    let (mut is_vulnerability_known, mut titled) = (None, HashSet::new());
+    if let Some((data, id)) = data.zip(query.findings.vulnerability.as_mut()) {
+        let listed = titles::listed_id(data, id)?;
+        is_vulnerability_known = Some(listed.is_some());
+        *id = listed.unwrap_or_else(|| id.clone());
+    }
+    if let Some((data, text)) = data.zip(query.findings.text.as_ref()) {
+        titled = cache.titles.containing(data, &cache.table, text)?;
+    }
+    let scope = query.assets.select(&cache.table);
+    let mut page = query::run(&cache.table, &query, &scope, &titled);
     if let Some(data) = data {
-        let mut titles: HashMap<String, String> = HashMap::new();
         for row in &mut page.rows {
-            let advisory = &row.record.advisory;
-            if !titles.contains_key(advisory) {
-                titles.insert(advisory.clone(), title(data, &row.record)?);
-            }
-            row.title.clone_from(&titles[advisory]);
-        }
-        if let Some(id) = &query.findings.vulnerability {
-            is_vulnerability_known = Some(!data.search(id).map_err(unreadable)?.is_empty());
+            cache.titles.get(data, &row.record.id)?.clone_into(&mut row.title);
         }
     }
     Ok(FindingList {
         page,
-        coverage,
+        coverage: AssetCoverage::new(cache, &scope),
         generation: data.map(|data| data.manifest().generation.clone()),
         has_kev_data: data.is_some_and(|data| data.enrichment().kev),
         is_vulnerability_known,
-    })
-}
-
-/// Returns the summary of the matched advisory, or else the start of its description.
-fn title(data: &Dataset, record: &Record) -> Result<String, Fault> {
-    let advisories = data.search(&record.id).map_err(unreadable)?;
-    let mut records: Vec<_> = advisories.iter().map(|it| &it.vulnerability).collect();
-    records.retain(|it| it.id == record.advisory || it.id == record.id);
-    records.sort_by_key(|it| it.id != record.advisory);
-    let summaries = records.iter().map(|it| &it.summary);
-    let mut texts = summaries.chain(records.iter().map(|it| &it.details));
-    let line = texts.find_map(|text| text.trim().lines().next()).unwrap_or_default();
-    Ok(match line.char_indices().nth(TITLE_CHARS_MAX) {
-        Some((end, _)) => format!("{}…", line[..end].trim_end()),
-        None => line.to_owned(),
     })
 }

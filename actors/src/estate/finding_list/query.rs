@@ -61,7 +61,7 @@ pub struct FindingRow {
     pub title: String,
     /// The package's location, if the row is one finding.
     pub path: String,
-    /// Distinguishes findings that differ only in their path.
+    /// Distinguishes the findings of one asset that have the same record.
     pub(super) copy: usize,
 }
 
@@ -114,14 +114,25 @@ impl Rank {
     }
 }
 
-/// Runs a query on the assets in `scope`.
-pub(super) fn run(table: &Table, query: &FindingQuery, scope: &Numbers) -> FindingRows {
+/// Runs a query on the assets in `scope`. `titled` has the vulnerabilities whose title contains the
+/// query's text.
+pub(super) fn run(
+    table: &Table,
+    query: &FindingQuery,
+    scope: &Numbers,
+    titled: &HashSet<usize>,
+) -> FindingRows {
     let text = query.findings.text.as_deref().map(str::to_lowercase);
     let named = text.as_ref().map(|text| table.subset(scope, |asset| asset.has_name_with(text)));
     let (mut candidates, mut tally, mut exploited) = (Vec::new(), Tally::default(), Numbers::new());
     for entry in table.entries.iter().filter(|entry| query.findings.matches(&entry.record)) {
         let within = match text.as_ref().zip(named.as_ref()) {
-            Some((text, named)) if !entry.text.contains(text.as_str()) => named,
+            Some((text, named))
+                if !entry.text.contains(text.as_str())
+                    && !titled.contains(&entry.vulnerability) =>
+            {
+                named
+            }
             Some(_) | None => scope,
         };
         let (count, is_selected) =

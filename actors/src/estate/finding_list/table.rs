@@ -37,8 +37,8 @@ pub(super) struct Entry {
     pub(super) vulnerability: usize,
     /// Equal for the records of one package version.
     pub(super) package: usize,
-    /// An asset can have a package at several paths. The set at index `n` has the assets with more
-    /// than `n` copies.
+    /// An asset can have several copies of a package version, for example for two architectures.
+    /// The set at index `n` has the assets with more than `n` copies.
     pub(super) copies: Vec<Numbers>,
 }
 

@@ -30,7 +30,8 @@ pub const ALL_STATES: &str = "all";
 #[cfg_attr(test, derive(IntoParams))]
 #[serde(deny_unknown_fields)]
 pub struct ListFindingsQuery {
-    /// Any part of a vulnerability ID, alias, package name or asset name, ignoring case.
+    /// Any part of a vulnerability ID, alias, package name or asset name, ignoring case. For a
+    /// known exploited vulnerability, also any part of its title.
     pub text: Option<String>,
     /// A vulnerability ID or alias.
     pub vulnerability: Option<String>,
@@ -246,7 +247,7 @@ pub struct RowPackage {
     /// The lowest later version that fixes the finding. In an `upgrade` row, the highest of those
     /// versions among the group's findings. Empty if there is no fix.
     pub fixed_in: String,
-    /// The package's location in the asset. Set only in `finding` rows.
+    /// The package's first location in the asset. Set only in `finding` rows.
     pub path: String,
 }
 

@@ -1,4 +1,4 @@
-//! Package search across an account's images.
+//! Package search across an account's images, sources and uploaded SBOMs.
 
 use crate::anchore::search::LookedAt;
 use crate::routes::Access::InAccount;
@@ -11,7 +11,7 @@ use utoipa::{IntoParams, ToSchema};
 operations! {
     ApiFamily::Kedge;
 
-    /// Search packages across all images and count the images that contain each
+    /// Search packages across all assets and count the assets that contain each
     SearchPackages: GET "/kedge/v1/packages", InAccount(Permission::ListImages),
         query: SearchPackagesQuery => PackageList;
 }
@@ -47,9 +47,12 @@ pub struct PackageList {
     pub next: Option<String>,
     /// Number of images searched.
     pub looked_at: LookedAt,
+    /// Number of sources and uploaded SBOMs that are unreadable or not indexed yet.
+    #[serde(default)]
+    pub unsearched_source_count: u64,
 }
 
-/// A package and its use across images.
+/// A package and its use across assets.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct PackageInImages {
@@ -62,6 +65,22 @@ pub struct PackageInImages {
     pub licenses: Vec<String>,
     /// Number of images that contain the package.
     pub image_count: u64,
+    /// Number of sources and uploaded SBOMs that contain the package. They are searched only if the
+    /// caller has the permission `listSources`.
+    #[serde(default)]
+    pub source_count: u64,
+    /// The five newest of those sources and SBOMs.
+    #[serde(default)]
+    pub sources: Vec<PackageSource>,
+}
+
+/// A source or an uploaded SBOM that contains a package.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct PackageSource {
+    pub uuid: String,
+    /// `HOST/REPOSITORY@REVISION` or `NAME@VERSION`.
+    pub name: String,
 }
 
 /// Returns a pattern that matches names containing `text`. Text with a `*` is already a pattern.

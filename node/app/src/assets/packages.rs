@@ -1,4 +1,4 @@
-//! Package search across all images of an account.
+//! Package search across all assets of an account.
 
 use crate::Context;
 use crate::assets::content::package_type_name;
@@ -10,9 +10,10 @@ use crate::identity::Identity;
 use crate::limits::{SEARCH_PAGE_DEFAULT, SEARCH_PAGE_MAX};
 use kedge_actors::estate::{DistinctPackage, PackageFilter};
 use kedge_api::kedge::packages::{
-    Operations, PackageInImages, PackageList, SearchPackages, SearchPackagesQuery,
+    Operations, PackageInImages, PackageList, PackageSource, SearchPackages, SearchPackagesQuery,
 };
 use kedge_artifact::package::PackageKind;
+use kedge_model::permission::Permission;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new().add(search_packages)
@@ -71,6 +72,13 @@ fn package_in_images(found: DistinctPackage) -> PackageInImages {
         kind: package_type_name(found.kind).to_owned(),
         licenses: found.licenses,
         image_count: found.image_count,
+        source_count: found.sources.count,
+        sources: found
+            .sources
+            .newest
+            .into_iter()
+            .map(|(uuid, name)| PackageSource { uuid, name })
+            .collect(),
     }
 }
 
@@ -83,11 +91,14 @@ async fn search_packages(
     let filter = parse_package_filter(package.as_deref(), kind.as_deref(), license)?;
     let after = after.as_deref().map(cursor::read).transpose()?;
     let estate = cx.system().estate();
-    let page = estate.packages(&caller.account, filter, after, page_limit(limit)).await?;
+    let include_sources = cx.allow(caller, Permission::ListSources).is_ok();
+    let (page, unsearched_source_count) =
+        estate.packages(&caller.account, filter, include_sources, after, page_limit(limit)).await?;
     Ok(PackageList {
         packages: page.items.into_iter().map(package_in_images).collect(),
         next: page.next.as_ref().map(cursor::write),
         looked_at: to_search_coverage(page.indexed),
+        unsearched_source_count,
     })
 }
 

@@ -10,7 +10,7 @@ use serde_json::json;
 /// Starts a node with an image and an uploaded SBOM that both have CVE-2030-0001 and CVE-2030-0002.
 async fn node_with_assets() -> (TestNode, FakeRegistry) {
     let (node, registry, _) = node_with_image().await;
-    let about = json!({"host": "", "repository_name": "supplier-app", "revision": "7"});
+    let about = json!({"host": "", "repository_name": "supplier-app", "revision": "7", "contents": {"sbom": ""}});
     let parts = [("request", &about), ("sbom", &sbom("widget"))];
     let added = send(&node.admin, "/kedge/v1/imports/sources", &parts).await;
     assert_eq!(added.status, StatusCode::OK, "{}", added.text);

@@ -88,8 +88,7 @@ impl Scenario {
         let baseline_client = fixture.add_account("baseline").await;
         let (random, assets) = (Random::new(seed), Vec::new());
         let mut scenario = Self { fixture, baseline_client, random, assets, serial: 10 };
-        let mut packages = PACKAGES.map(|(name, versions)| (name, versions[0])).to_vec();
-        packages.push(packages[0]);
+        let packages = PACKAGES.map(|(name, versions)| (name, versions[0]));
         scenario.add_image(ANNOTATED, &packages).await;
         for repository in ["team/web", "team/web", "tools/cli", "tools/cli"] {
             let packages = scenario.random_packages();
@@ -120,10 +119,14 @@ impl Scenario {
         self.serial += 1;
         let is_annotated = repository == ANNOTATED;
         let openssl = if is_annotated || self.random.coin() { "3.0.9-1" } else { "3.0.11-1" };
-        let status = dpkg_status(&[
+        let mut status = dpkg_status(&[
             ("libssl3", openssl, "openssl"),
             ("python3-django", "3:3.2.0-1", "python-django"),
         ]);
+        if is_annotated || self.random.coin() {
+            status.push('\n');
+            status += &dpkg_status(&[("libssl3", openssl, "openssl")]).replace("amd64", "i386");
+        }
         let path = "usr/lib/python3/dist-packages/django.dist-info/METADATA";
         // A matching rule suppresses the findings of a Python package that an OS package owns.
         let is_owned = is_annotated || self.random.coin();
@@ -466,11 +469,11 @@ async fn the_list_equals_the_findings_of_each_asset_after_random_changes() {
         println!("seed {seed}: setup");
         let mut scenario = Scenario::start(seed).await;
         let mut findings = scenario.check().await;
-        let has_two_paths = |a: &Finding| {
+        let has_two_copies = |a: &Finding| {
             let key = |it: &Finding| (it.asset.id.clone(), it.advisory.clone(), it.version.clone());
-            findings.iter().any(|b| key(a) == key(b) && a.state == b.state && a.path != b.path)
+            findings.iter().filter(|b| key(a) == key(b) && a.state == b.state).count() > 1
         };
-        assert!(findings.iter().any(has_two_paths), "seed {seed}");
+        assert!(findings.iter().any(has_two_copies), "seed {seed}");
         for kind in ["image", "source", "sbom"] {
             let is_older = |it: &Finding| it.asset.kind == kind && !it.asset.is_current;
             assert!(findings.iter().any(is_older), "seed {seed}: no older {kind}");

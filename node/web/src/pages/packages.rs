@@ -26,7 +26,9 @@ pub(super) async fn show(visit: Visit) -> Content {
     if name.is_empty() {
         let versions = visit.client.call(versions).await?;
         let next = versions.next.map(|next| visit.link("after", &next));
-        return Ok(context! { versions => Serde(versions.packages), images => (), next });
+        return Ok(
+            context! { versions => Serde(versions.packages), images => (), next, unsearched => versions.unsearched_source_count },
+        );
     }
     let page = visit.page();
     let query = QueryByPackageQuery {
@@ -43,6 +45,7 @@ pub(super) async fn show(visit: Visit) -> Content {
     Ok(context! {
         more_versions => versions.next.map(|next| visit.link("after", &next)),
         versions => Serde(versions.packages),
+        unsearched => versions.unsearched_source_count,
         images => Serde(images.images),
         looked_at => Serde(images.kedge_looked_at),
         previous => (page > 1).then(|| link(page - 1)),
