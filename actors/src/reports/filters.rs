@@ -91,7 +91,7 @@ impl ReportFilters {
         // The filter `severity` compares only ratings, unlike `min_severity` of the findings list.
         let is_enough = |rank: &SeverityRank| self.severity.is_none_or(|least| *rank >= least);
         FindingFilter {
-            vulnerability: self.vulnerability.clone(),
+            vulnerabilities: self.vulnerability.iter().cloned().collect(),
             package: self.package.clone(),
             severities: SeverityRank::ALL.into_iter().filter(is_enough).collect(),
             exploited: self.exploited.then_some(true),

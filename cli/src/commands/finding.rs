@@ -101,7 +101,7 @@ struct AssetFilters {
     /// Filter by repository, with or without its host, or by SBOM name; * matches any text
     #[arg(long, value_name = "PATTERN")]
     repository: Option<String>,
-    /// Show only one asset: an image tag or digest, or the UUID of a source or SBOM
+    /// Show only one asset: an image tag or digest, or NAME@VERSION or the UUID of a source or SBOM
     #[arg(long, value_name = "ASSET")]
     asset: Option<String>,
     /// Filter by kind of asset
@@ -142,7 +142,10 @@ async fn list(session: &Session, args: ListArgs) -> Result<(), Failure> {
         _ => findings.text = findings.text.or(search),
     }
     if let Some(name) = asset_filters.asset.as_mut().filter(|name| !is_uuid(name)) {
-        *name = image::digest(session, &client, name).await?;
+        *name = match name.contains('@') && !name.contains("@sha256:") {
+            true => super::source::id(&client, name).await?,
+            false => image::digest(session, &client, name).await?,
+        };
     }
     let query = ListFindingsQuery { group: Some(group), sort, ..query(findings, asset_filters) };
     let page = fetch(&client, &query, limit as usize).await?;

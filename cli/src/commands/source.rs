@@ -89,7 +89,8 @@ pub(crate) struct UploadArgs {
     /// Version of the product
     #[arg(long, value_name = "VERSION", value_parser = NonEmptyStringValueParser::new())]
     version: String,
-    /// VEX document to upload with the SBOM
+    /// Also add this VEX document to the account; it applies to every asset that its statements
+    /// cover, until 'kedgectl vex delete NAME@VERSION'
     #[arg(long, value_name = "FILE")]
     vex: Option<PathBuf>,
     #[command(flatten)]
@@ -219,7 +220,10 @@ pub(crate) async fn id(client: &Client, text: &str) -> Result<String, Failure> {
     let list = client.call(ListSources {}).await?;
     let mut all = list.items.into_iter();
     let is_it = |row: &Source| {
-        row.host == host && row.repository_name == repository && row.revision == revision
+        // The name of an uploaded SBOM may look like a repository with a host.
+        let is_sbom = row.host.is_empty() && row.repository_name == format!("{host}/{repository}");
+        (is_sbom || (row.host == host && row.repository_name == repository))
+            && row.revision == revision
     };
     let missing = || {
         Failure::not_found(format!("source repository {text} not found"))
@@ -278,6 +282,9 @@ pub(crate) async fn upload(session: &Session, args: UploadArgs) -> Result<Exit, 
     };
     let sbom = input::document(&args.file)?;
     let added = import(&client, &request, sbom, args.vex.as_deref()).await?;
+    if args.vex.is_some() {
+        session.ui.note("the VEX document applies to the whole account; see 'kedgectl vex list'");
+    }
     show(session, &args.output, &added)?;
     Ok(Exit::Ok)
 }

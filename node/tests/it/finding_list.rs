@@ -159,6 +159,27 @@ async fn package_search_covers_the_sources_and_sboms_of_the_account() {
 }
 
 #[tokio::test]
+async fn a_later_upload_of_an_old_version_does_not_hide_the_highest_version() {
+    let fixture = Fixture::start().await;
+    let sbom = Upload { host: "", name: "firmware", version: "1.10", packages: &[FLASK] };
+    let highest = upload(&fixture.node.admin, &sbom).await;
+    upload(&fixture.node.admin, &Upload { version: "1.8", ..sbom }).await;
+    let last = upload(&fixture.node.admin, &Upload { version: "1.9", ..sbom }).await;
+    assert_eq!(assets(&fixture.list("group=asset&sort=name").await), [highest, last]);
+}
+
+#[tokio::test]
+async fn package_types_have_two_spellings() {
+    let fixture = Fixture::start().await;
+    fixture.add_image("team/web", &debian()).await;
+    let page = fixture.list("group=upgrade&package_type=deb").await;
+    assert_eq!(column(&page, "/package/type"), ["deb"]);
+    assert_eq!(fixture.list("group=upgrade&package_type=dpkg").await["rows"], page["rows"]);
+    let unknown = fixture.node.admin.get("/kedge/v1/findings?package_type=debian").await;
+    assert_eq!(unknown.status, StatusCode::BAD_REQUEST, "{}", unknown.text);
+}
+
+#[tokio::test]
 async fn another_account_sees_no_findings() {
     let fixture = Fixture::start().await;
     let digest = fixture.add_image("team/web", &debian()).await;

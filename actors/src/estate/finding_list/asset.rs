@@ -8,8 +8,12 @@ use kedge_artifact::text::wildcard;
 use kedge_model::evaluation::Action;
 use kedge_model::exception::Scope;
 use kedge_model::image::Image;
-use kedge_model::source::Source;
+use kedge_model::source::{Build, Source};
+use kedge_version::Scheme;
+use std::cmp::Ordering;
 use std::collections::{BTreeSet, HashMap};
+
+const MAIN_BRANCHES: [&str; 2] = ["main", "master"];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AssetKind {
@@ -28,7 +32,7 @@ pub struct Asset {
     pub(super) source_id: Option<String>,
     /// The name of a source or SBOM without its version.
     repository: Option<String>,
-    /// Whether a tag points to the image, or this is the newest version of the source or SBOM.
+    /// Whether a tag points to the image, or this is a current version of the source or SBOM.
     pub is_latest: bool,
     pub verdict: Option<Action>,
     pub(super) has_unread_files: bool,
@@ -54,16 +58,13 @@ impl Asset {
         Self { is_latest: facts.is_current(), verdict: facts.verdict, ..Self::new(image, names) }
     }
 
-    /// Converts all sources and SBOMs of an account. The most recent upload of each name is its
-    /// latest version.
+    /// Converts all sources and SBOMs of an account.
     pub(super) fn of_sources(sources: &[Source]) -> Vec<Self> {
-        let mut newest = HashMap::new();
+        let mut by_name: HashMap<_, Vec<&Source>> = HashMap::new();
         for source in sources {
-            let age = (source.last_updated, &source.id);
-            let known = newest.entry((&source.name.host, &source.name.repository)).or_insert(age);
-            *known = age.max(*known);
+            by_name.entry((&source.name.host, &source.name.repository)).or_default().push(source);
         }
-        let latest: BTreeSet<&String> = newest.into_values().map(|(_, id)| id).collect();
+        let latest: BTreeSet<&String> = by_name.into_values().flat_map(latest_versions).collect();
         let convert = |source: &Source| Self {
             kind: if source.name.is_repository() { AssetKind::Source } else { AssetKind::Sbom },
             source_id: Some(source.id.clone()),
@@ -133,6 +134,26 @@ impl Asset {
             }
         }
     }
+}
+
+/// Returns the IDs of the current versions of one source or SBOM: the last upload, and the highest
+/// version of an SBOM or the last upload from a source's main branch. A later upload of an old
+/// release or of a feature branch must not hide the findings of the version in use.
+fn latest_versions(mut versions: Vec<&Source>) -> impl Iterator<Item = &String> {
+    versions.sort_by_key(|source| (source.last_updated, &source.id));
+    let is_main = |build: &Build| {
+        MAIN_BRANCHES.contains(&build.branch.strip_prefix("refs/heads/").unwrap_or(&build.branch))
+    };
+    let main = versions.iter().rfind(|source| source.builds.iter().any(is_main));
+    let sboms = versions.iter().filter(|source| !source.name.is_repository());
+    let highest = sboms.max_by(|a, b| {
+        Scheme::Fuzzy.compare(&a.name.revision, &b.name.revision).unwrap_or(Ordering::Equal)
+    });
+    [versions.last(), main, highest]
+        .map(Option::<&&Source>::copied)
+        .into_iter()
+        .flatten()
+        .map(|it| &it.id)
 }
 
 fn repository_of(source: &Source) -> String {

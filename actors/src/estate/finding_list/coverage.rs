@@ -11,8 +11,11 @@ use kedge_estate::Numbers;
 /// Problem codes for packages that were not matched against any data.
 const GAPS: [&str; 3] = ["advisory_data_missing", "distro_unknown", "nvd_data_missing"];
 
-/// Describes a problem if it means that packages were not matched against any data.
+/// Describes a problem if it means that packages were not matched against current data.
 pub(super) fn gap_text(problem: &Problem) -> Option<String> {
+    if problem.code == "distro_end_of_life" && problem.is_gap() {
+        return Some(format!("end of life of {}", problem.place));
+    }
     GAPS.contains(&problem.code.as_str()).then(|| {
         match (problem.code.as_str(), problem.place.as_str()) {
             ("nvd_data_missing", _) => "no NVD data".to_owned(),

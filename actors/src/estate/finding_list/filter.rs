@@ -5,6 +5,7 @@ use super::record::{Record, State};
 use super::table::Table;
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::digest::Digest;
+use kedge_artifact::package::PackageKind;
 use kedge_estate::Numbers;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -33,11 +34,12 @@ pub struct AssetFilter {
 pub struct FindingFilter {
     /// Any part of an ID, a package name, an asset name, or the title of an exploited vulnerability.
     pub text: Option<String>,
-    /// An ID or alias.
-    pub vulnerability: Option<String>,
+    /// IDs or aliases, of which one must match. Empty matches all.
+    pub vulnerabilities: Vec<String>,
     pub package: Option<String>,
     pub package_version: Option<String>,
-    pub package_type: Option<String>,
+    /// Empty matches all.
+    pub package_kinds: Vec<PackageKind>,
     /// Empty matches all.
     pub severities: Vec<SeverityRank>,
     pub min_severity: Option<SeverityRank>,
@@ -87,10 +89,11 @@ impl FindingFilter {
             && (self.severities.is_empty() || self.severities.contains(&record.severity))
             && self.min_severity.is_none_or(|minimum| record.ranked_severity() >= minimum)
             && self.min_epss.is_none_or(|minimum| record.epss().is_some_and(|it| it >= minimum))
-            && self.vulnerability.as_ref().is_none_or(|id| record.is_about(id))
+            && (self.vulnerabilities.is_empty()
+                || self.vulnerabilities.iter().any(|id| record.is_about(id)))
             && self.package.as_ref().is_none_or(|name| *name == record.package)
             && self.package_version.as_ref().is_none_or(|version| *version == record.version)
-            && self.package_type.as_ref().is_none_or(|kind| kind == record.kind.as_str())
+            && (self.package_kinds.is_empty() || self.package_kinds.contains(&record.kind))
     }
 
     pub(super) fn selects(&self, state: State) -> bool {

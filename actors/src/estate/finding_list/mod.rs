@@ -50,7 +50,7 @@ pub struct FindingList {
     /// `None` if there is no feed data, in which case no asset is checked.
     pub generation: Option<String>,
     pub has_kev_data: bool,
-    /// Whether any record has the ID that the query filters by.
+    /// Whether any record has the first ID that the query filters by.
     pub is_vulnerability_known: Option<bool>,
 }
 
@@ -191,10 +191,10 @@ fn answer(
     data: Option<&Dataset>,
 ) -> Result<FindingList, Fault> {
     let (mut is_vulnerability_known, mut titled) = (None, HashSet::new());
-    if let Some((data, id)) = data.zip(query.findings.vulnerability.as_mut()) {
-        let listed = titles::listed_id(data, id)?;
-        is_vulnerability_known = Some(listed.is_some());
-        *id = listed.unwrap_or_else(|| id.clone());
+    if let Some((data, id)) = data.zip(query.findings.vulnerabilities.first()) {
+        let cves = titles::cves_of(data, id)?;
+        is_vulnerability_known = Some(cves.is_some());
+        query.findings.vulnerabilities.extend(cves.into_iter().flatten());
     }
     if let Some((data, text)) = data.zip(query.findings.text.as_ref()) {
         titled = cache.titles.containing(data, &cache.table, text)?;

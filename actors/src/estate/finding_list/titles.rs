@@ -56,17 +56,13 @@ fn read_title(data: &Dataset, id: &str) -> Result<String, Fault> {
     })
 }
 
-/// Returns the ID under which findings for `id` are listed, or `None` if no record has that ID. An
-/// advisory with one CVE as its alias stands for that CVE, which other feeds know without the alias.
-pub(super) fn listed_id(data: &Dataset, id: &str) -> Result<Option<String>, Fault> {
+/// Returns the CVEs that an advisory with this ID is about, or `None` if no record has the ID. Other
+/// feeds know those CVEs without the advisory's ID.
+pub(super) fn cves_of(data: &Dataset, id: &str) -> Result<Option<Vec<String>>, Fault> {
     let advisories = data.search(id).map_err(unreadable)?;
-    let own =
-        advisories.iter().map(|it| &it.vulnerability).find(|it| it.id.eq_ignore_ascii_case(id));
-    let aliases =
-        own.filter(|it| !it.id.starts_with("CVE-")).into_iter().flat_map(|it| &it.aliases);
-    let cves: Vec<&String> = aliases.filter(|alias| alias.starts_with("CVE-")).collect();
-    Ok(match cves.as_slice() {
-        [cve] => Some((*cve).clone()),
-        _ => (!advisories.is_empty()).then(|| id.to_owned()),
-    })
+    let records = advisories.iter().map(|it| &it.vulnerability);
+    let own = records.filter(|it| it.id.eq_ignore_ascii_case(id) && !it.id.starts_with("CVE-"));
+    let others = own.flat_map(|record| record.aliases.iter().chain(&record.upstream));
+    let cves = others.filter(|other| other.starts_with("CVE-")).cloned().collect();
+    Ok((!advisories.is_empty()).then_some(cves))
 }

@@ -33,13 +33,13 @@ pub struct ListFindingsQuery {
     /// Any part of a vulnerability ID, alias, package name or asset name, ignoring case. For a
     /// known exploited vulnerability, also any part of its title.
     pub text: Option<String>,
-    /// A vulnerability ID or alias.
+    /// A vulnerability ID or alias. An advisory's ID also selects the CVEs that it is about.
     pub vulnerability: Option<String>,
     /// A package name, exactly as in a row.
     pub package: Option<String>,
     /// An installed package version.
     pub package_version: Option<String>,
-    /// A package type, exactly as in a row.
+    /// A package type as in a row, or as in the Anchore API.
     pub package_type: Option<String>,
     /// Comma-separated severities.
     #[serde(default, deserialize_with = "list")]
@@ -95,8 +95,8 @@ states! {
 }
 
 states! {
-    /// `current` selects images that are tagged or running, and the newest version of each source
-    /// and SBOM.
+    /// `current` selects images that are tagged or running, and the latest versions of each
+    /// source and SBOM.
     AssetScope { Current = "current", All = "all" }
 }
 

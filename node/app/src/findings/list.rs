@@ -1,6 +1,7 @@
 //! The list of findings across all assets of an account.
 
 use crate::Context;
+use crate::assets::content::package_type_name;
 use crate::assets::images::kedge::verdict;
 use crate::error::AppError;
 use crate::findings::search::anchore::parse_severity;
@@ -18,6 +19,7 @@ use kedge_api::kedge::finding_list::{
 use kedge_api::kedge::summary::FindingCounts;
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::enrichment::KEV_MISSING_TEXT;
+use kedge_artifact::package::PackageKind;
 use kedge_model::permission::Permission;
 
 /// Maximum number of causes that the warning about incomplete assets lists.
@@ -104,10 +106,10 @@ async fn parse_query(
     let severities = severity.iter().filter_map(|word| parse_severity(Some(word)).transpose());
     let findings = FindingFilter {
         text: trimmed(text),
-        vulnerability: trimmed(vulnerability),
+        vulnerabilities: trimmed(vulnerability).into_iter().collect(),
         package,
         package_version,
-        package_type,
+        package_kinds: trimmed(package_type).map_or(Ok(Vec::new()), |name| parse_kinds(&name))?,
         severities: severities.collect::<Result<_, _>>()?,
         min_severity: parse_severity(min_severity.as_deref())?,
         exploited,
@@ -144,6 +146,17 @@ async fn parse_query(
 /// Treats a blank parameter, as an HTML form sends it, as absent.
 fn trimmed(text: Option<String>) -> Option<String> {
     text.map(|text| text.trim().to_owned()).filter(|text| !text.is_empty())
+}
+
+/// Parses the type in a row, or else a type of the Anchore API, which may stand for several kinds.
+fn parse_kinds(name: &str) -> Result<Vec<PackageKind>, AppError> {
+    let named = |name_of: fn(PackageKind) -> &'static str| {
+        let kinds =
+            PackageKind::ALL.into_iter().filter(|it| name.eq_ignore_ascii_case(name_of(*it)));
+        Some(kinds.collect::<Vec<_>>()).filter(|kinds| !kinds.is_empty())
+    };
+    let kinds = named(PackageKind::as_str).or_else(|| named(package_type_name));
+    kinds.ok_or_else(|| unknown("package_type", &PackageKind::ALL.map(PackageKind::as_str)))
 }
 
 fn parse_states(words: &[String]) -> Result<Vec<State>, AppError> {

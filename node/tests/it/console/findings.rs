@@ -84,7 +84,7 @@ async fn paging_keeps_the_filters_and_sorting_returns_to_the_first_page() {
         "rel=\"prev\" href=\"/console/findings?group=finding&limit=1&package=libssl3\"",
         "rel=\"next\" href=\"/console/findings?group=finding&limit=1&offset=2&package=libssl3\"",
         "href=\"/console/findings?group=finding&limit=1&package=libssl3&sort=epss\"",
-        "kedgectl finding list --group finding --limit 1 --offset 1 --package libssl3",
+        "kedgectl finding list --group finding --limit 1 --package libssl3",
     ] {
         assert!(text.contains(part), "{part}: {text}");
     }

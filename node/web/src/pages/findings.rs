@@ -132,7 +132,9 @@ pub(super) fn command(parameters: &Parameters) -> String {
             _ => format!(" {flag} {}", shell(value)),
         }
     };
-    format!("kedgectl finding list{}", parameters.iter().map(option).collect::<String>())
+    // `kedgectl` lists from the first row.
+    let flags = parameters.iter().filter(|(name, _)| *name != "offset");
+    format!("kedgectl finding list{}", flags.map(option).collect::<String>())
 }
 
 /// Returns the URL's parameters, with each boolean spelled `true` or `false`.
@@ -205,6 +207,7 @@ mod tests {
         let filters = [
             ("exploited", "true"),
             ("min_severity", "high"),
+            ("offset", "50"),
             ("package", "true"),
             ("running", "false"),
             ("text", "-a b"),
