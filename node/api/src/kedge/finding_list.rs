@@ -265,7 +265,8 @@ pub struct RowAsset {
     pub current: bool,
     /// Number of running containers. 0 if the caller may not list the inventory.
     pub containers: u64,
-    /// Latest verdict of the active policy. Null for sources, SBOMs and images without a verdict.
+    /// Latest verdict of the active policy. Omitted for sources, SBOMs and images without a verdict.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(inline))]
     pub verdict: Option<VerdictAction>,
 }

@@ -29,6 +29,9 @@ const NULLABLE: &[(&str, &str)] = &[
     ("Summary", "known_exploited_images"),
     ("DaySummary", "known_exploited_images"),
     ("FindingCounts", "known_exploited"),
+    ("FindingPage", "next_offset"),
+    ("FindingPage", "vulnerability_known"),
+    ("RowVulnerability", "epss"),
 ];
 
 /// Generates the document.
