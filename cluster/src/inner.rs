@@ -37,7 +37,6 @@ pub(crate) struct Inner {
     pub(crate) is_drill: bool,
     pub(crate) clock: Clock,
     pub(crate) lifecycle: Lifecycle,
-    pub(crate) storage: Storage,
     pub(crate) disk: Arc<Disk>,
     pub(crate) holds: Arc<Holds>,
     pub(crate) events: Events,
@@ -55,6 +54,9 @@ pub(crate) struct Inner {
     pub(crate) report: Mutex<Report>,
     /// Handles operator queries forwarded by other nodes.
     pub(crate) answers: Mutex<Option<Box<dyn NodeQueryHandler>>>,
+    /// Must be the last field. `consensus` shares the log, and the data directory must stay locked
+    /// until the log is dropped and has truncated its last segment.
+    pub(crate) storage: Storage,
 }
 
 impl Inner {
