@@ -21,15 +21,20 @@ use kedge_storage::secrets::{NodeKey, WAY_OUT};
 use prometheus_client::registry::Registry;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 
 pub use kedge_app::access::bootstrap::ADMIN;
 
 /// Grace period for open connections at shutdown.
 const CONNECTION_GRACE: Duration = Duration::from_secs(15);
+/// How long shutdown waits for other users of the data directory, and how often it checks.
+const RELEASE_GRACE: Duration = Duration::from_secs(2);
+const RELEASE_POLL: Duration = Duration::from_millis(2);
 /// How long a newly joined node waits for the cluster's state, which may be a large snapshot.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(900);
 /// Timeout for the first election. Generous, because there is only one voter.
@@ -147,7 +152,19 @@ impl Node {
 
     /// Stops accepting requests, gives running requests and jobs a grace period, and closes the
     /// store. Acknowledged writes are durable even if closing fails.
-    pub async fn stop(mut self) -> Result<()> {
+    pub async fn stop(self) -> Result<()> {
+        let data = Arc::clone(self.handle.data_dir());
+        self.shut_down().await?;
+        // Aborted tasks drop their handles on other threads. Wait for them, so that the data
+        // directory is unlocked on return and a new node can open it.
+        let (mut tick, started) = (tokio::time::interval(RELEASE_POLL), Instant::now());
+        while Arc::strong_count(&data) > 1 && started.elapsed() < RELEASE_GRACE {
+            tick.tick().await;
+        }
+        Ok(())
+    }
+
+    async fn shut_down(mut self) -> Result<()> {
         probes::drain(&self.app);
         // Transfer leadership so that the next write does not wait for an election.
         if self.handle.is_leader()
