@@ -1,4 +1,4 @@
-//! The policy features that cluster versions 7 to 9 support. Nodes of those versions stop every
+//! The policy features that cluster versions 7 to 11 support. Nodes of those versions stop every
 //! image if the policy uses a newer feature, so a cluster that still has such nodes must not store
 //! that policy.
 
@@ -8,6 +8,7 @@ use crate::gates::find;
 use crate::limits::ALLOWLIST_PATTERNS_MAX;
 use crate::params::Params;
 use crate::pattern::{Expressions, Overrun, REGEX_PREFIX, needs_python_syntax};
+use crate::policy::HISTORY_PARAMS;
 use crate::validate::validate;
 
 /// A gate, space-separated triggers, and the space-separated parameters of each trigger.
@@ -94,6 +95,11 @@ const ADDED_IN_8: &[Row] = &[
 /// with its location. Returns `None` if cluster version `level` supports the document.
 #[must_use]
 pub fn required_version(document: &PolicyDocument, level: u32) -> Option<(u32, String)> {
+    if level < 12
+        && let Some(what) = first_rule(document, history_param)
+    {
+        return Some((12, what));
+    }
     if level < 10
         && let Some(raw) = python_expression(document)
     {
@@ -175,9 +181,24 @@ fn needs_8(document: &PolicyDocument) -> Option<String> {
 
 /// Describes the first rule that uses a feature missing from `known`, with its location.
 fn newer_rule(document: &PolicyDocument, known: &[Row]) -> Option<String> {
+    first_rule(document, |rule| newer(rule, known))
+}
+
+fn history_param(rule: &PolicyRule) -> Option<String> {
+    let trigger = find(&rule.gate)?.trigger(&rule.trigger)?;
+    let mut params = rule.params.iter().filter_map(|param| trigger.param(&param.name));
+    let param = params.find(|param| HISTORY_PARAMS.contains(&param.name))?;
+    Some(format!("parameter {}", param.name))
+}
+
+/// Returns the first description that `describe` has for a rule, with the rule's location.
+fn first_rule(
+    document: &PolicyDocument,
+    describe: impl Fn(&PolicyRule) -> Option<String>,
+) -> Option<String> {
     document.rule_sets.iter().enumerate().find_map(|(set_index, set)| {
         set.rules.iter().enumerate().find_map(|(index, rule)| {
-            let what = newer(rule, known)?;
+            let what = describe(rule)?;
             Some(format!("rule_sets[{set_index}].rules[{index}]: {what}"))
         })
     })

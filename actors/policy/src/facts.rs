@@ -92,6 +92,20 @@ pub struct PolicyContext<'a> {
     /// layers.
     pub base: Option<&'a Sbom>,
     pub published: Option<&'a PublishedVersions>,
+    pub history: Option<&'a dyn FindingHistory>,
+}
+
+/// The first-seen times of the findings in an asset's repositories, and the account's remediation
+/// targets.
+pub trait FindingHistory: std::fmt::Debug + Sync {
+    /// Returns `None` for a new finding.
+    fn first_seen(&self, finding: &Finding) -> Option<Timestamp>;
+
+    /// Returns `None` for a finding that is never due.
+    fn target_days(&self, finding: &Finding) -> Option<u32>;
+
+    /// Returns true if known exploited vulnerabilities have a target of their own.
+    fn has_exploited_target(&self) -> bool;
 }
 
 /// The images that an image was built on.

@@ -20,6 +20,9 @@ const FILE_GATES: &[&str] = &["files", "retrieved_files"];
 const PACKAGE_GATES: &[&str] =
     &["packages", "licenses", "npms", "ruby_gems", "tag_drift", "image_source_drift"];
 
+/// Parameters that read the finding history. They require cluster version 12.
+pub(crate) const HISTORY_PARAMS: [&str; 2] = ["overdue", "max_days_since_first_seen"];
+
 /// A prepared policy. It can be built from any document: an invalid document stops every image and
 /// reports its problems.
 #[derive(Debug)]
@@ -69,6 +72,8 @@ pub struct RequiredContext {
     pub base: bool,
     /// Published package versions.
     pub published: bool,
+    /// First-seen times and remediation targets.
+    pub history: bool,
 }
 
 impl RequiredContext {
@@ -87,6 +92,7 @@ impl RequiredContext {
             ancestry: self.ancestry || other.ancestry,
             base: self.base || other.base,
             published: self.published || other.published,
+            history: self.history || other.history,
         }
     }
 }
@@ -181,6 +187,7 @@ impl Policy {
             ancestry: self.has_gate(&["ancestry"]),
             base: has_param("inherited_from_base"),
             published: self.has_gate(&["npms", "ruby_gems"]),
+            history: HISTORY_PARAMS.into_iter().any(has_param),
         }
     }
 
@@ -196,7 +203,10 @@ impl Policy {
     /// Returns true if a verdict can change through the passage of time alone.
     #[must_use]
     pub fn reads_date(&self) -> bool {
-        let is_age = |name: &str| name.to_ascii_lowercase().starts_with("max_days");
+        let is_age = |name: &str| {
+            name.to_ascii_lowercase().starts_with("max_days")
+                || name.eq_ignore_ascii_case("overdue")
+        };
         let counts_days = |rule: &PolicyRule| rule.params.iter().any(|param| is_age(&param.name));
         let mut items = self.document.allowlists.iter().flat_map(|list| &list.items);
         self.rules().any(counts_days) || items.any(|item| item.expires_on.is_some())

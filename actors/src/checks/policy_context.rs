@@ -1,7 +1,9 @@
 //! Policy inputs from outside the image: STIG evaluations, related sources, the tag's previous
-//! image, ancestor images and package registry data. Only the inputs that a policy uses are loaded.
+//! image, ancestor images, package registry data and first-seen times. Only the inputs that a policy
+//! uses are loaded.
 
 use crate::checks::evaluator::Evaluator;
+use crate::checks::finding_history::RepositoryHistory;
 use crate::images::ancestors::Ancestor;
 use crate::images::results::Results;
 use crate::runtime::fault::Fault;
@@ -15,7 +17,7 @@ use kedge_model::relationship::Relationship;
 use kedge_model::source::Source;
 use kedge_model::stig::Evaluation;
 use kedge_model::tokens::AccountName;
-use kedge_policy::facts::{self, Ancestry, Previous, PublishedVersions};
+use kedge_policy::facts::{self, Ancestry, FindingHistory, Previous, PublishedVersions};
 use kedge_policy::{ImageFacts, Policy, RequiredContext};
 use kedge_state::row::StateError;
 use kedge_state::{image, relationship, source, stig, tag};
@@ -33,6 +35,7 @@ pub(super) struct ContextRows {
     ancestry: Option<Ancestry>,
     /// The ancestor that shares the most layers with the image.
     base: Option<Image>,
+    history: Option<RepositoryHistory>,
 }
 
 /// The policy inputs from outside the image, with their documents loaded.
@@ -43,6 +46,7 @@ pub(super) struct PolicyContext {
     ancestry: Option<Ancestry>,
     base: Option<Arc<Sbom>>,
     published: Option<PublishedVersions>,
+    history: Option<RepositoryHistory>,
 }
 
 /// The SBOM of the tag's previous image.
@@ -61,8 +65,14 @@ impl ContextRows {
         let previous = self.previous.iter().map(|image| image_line("after", image));
         let ancestry = self.ancestry.iter().map(ancestry_line);
         let base = self.base.iter().map(|image| image_line("on", image));
-        let text: String =
-            stigs.chain(sources).chain(previous).chain(ancestry).chain(base).collect();
+        let history = self.history.iter().map(RepositoryHistory::key_line);
+        let text: String = stigs
+            .chain(sources)
+            .chain(previous)
+            .chain(ancestry)
+            .chain(base)
+            .chain(history)
+            .collect();
         match text.as_str() {
             "" => text,
             text => format!("+beside.{}", &Digest::of(text.as_bytes()).hex()[..16]),
@@ -118,6 +128,7 @@ impl PolicyContext {
             ancestry: self.ancestry.as_ref(),
             base: self.base.as_deref(),
             published: self.published.as_ref(),
+            history: self.history.as_ref().map(|it| it as &dyn FindingHistory),
         };
         ImageFacts { previous, context: beside, ..facts }
     }
@@ -158,7 +169,21 @@ impl Evaluator {
             true => self.base_by_layers(image).await?,
             false => None,
         };
-        Ok(ContextRows { required: asks, evaluations, sources, previous, ancestry, base })
+        let history = self.finding_history(image, asks)?;
+        Ok(ContextRows { required: asks, evaluations, sources, previous, ancestry, base, history })
+    }
+
+    /// Reads the first-seen times of an asset if they are required.
+    pub(super) fn finding_history(
+        &self,
+        asset: &Image,
+        required: RequiredContext,
+    ) -> Result<Option<RepositoryHistory>, Fault> {
+        if !required.history {
+            return Ok(None);
+        }
+        let now = self.shared.now();
+        Ok(Some(self.shared.handle.read(|view| RepositoryHistory::read(view, asset, now))?))
     }
 
     /// Returns the base image, determined by layers. If the declared base were trusted, an image
@@ -199,7 +224,8 @@ impl Evaluator {
             None => None,
         };
         let stigs = found.evaluations.iter().map(|it| it.uploaded_at).collect();
-        Ok(PolicyContext { stigs, sources, previous, ancestry: found.ancestry, base, published })
+        let ContextRows { ancestry, history, .. } = found;
+        Ok(PolicyContext { stigs, sources, previous, ancestry, base, published, history })
     }
 
     /// Loads the SBOMs of an image's sources.

@@ -5,7 +5,8 @@ use crate::runtime::fault::Fault;
 use crate::runtime::shared::blocking;
 use kedge_model::source::Source;
 use kedge_policy::document::SourceMappingRule;
-use kedge_policy::{ImageFacts, Policy};
+use kedge_policy::facts::FindingHistory;
+use kedge_policy::{ImageFacts, Policy, PolicyContext};
 use std::sync::Arc;
 
 /// The verdict for a source.
@@ -30,11 +31,14 @@ impl Evaluator {
         let mut image = source.as_image();
         let facts = self.gather(&image).await?;
         let (now, policy) = (self.shared.now(), Arc::clone(&applied.policy));
+        let history = self.finding_history(&image, policy.required_context())?;
         let seen = image.tags.remove(0);
         let evaluate = move || {
             // A source has no file list, analyzer results or Dockerfile.
             let (files, extras, dockerfile) = (None, None, None);
-            let facts = ImageFacts { files, extras, dockerfile, ..facts.named(&seen) };
+            let history = history.as_ref().map(|it| it as &dyn FindingHistory);
+            let context = PolicyContext { history, ..PolicyContext::default() };
+            let facts = ImageFacts { files, extras, dockerfile, context, ..facts.named(&seen) };
             Ok(kedge_policy::evaluate_source(&policy, &facts, now))
         };
         let (detail, mapping) = blocking(evaluate).await?;

@@ -2,6 +2,7 @@
 
 use super::ratings::{RatingMatch, Ratings};
 use super::{CannotEvaluate, Param, Rule, Validator};
+use crate::facts::FindingHistory;
 use crate::params::{COMPARISONS, Comparison, RuleRegex};
 use kedge_artifact::advisory::{FixState, SeverityRank};
 use kedge_artifact::enrichment::Enrichment;
@@ -47,8 +48,8 @@ pub(super) const PARAMS: &[Param] = &[
     },
     optional(
         "severity_comparison",
-        "Comparison operator for the severity. Default: >, or >= in a KEV or EPSS rule without \
-         a severity.",
+        "Comparison operator for the severity. Default: >, or >= in a KEV, EPSS or overdue rule \
+         without a severity.",
         ">",
         Validator::Words(COMPARISONS),
     ),
@@ -152,6 +153,20 @@ pub(super) const PARAMS: &[Param] = &[
         "false",
         Validator::Boolean,
     ),
+    optional(
+        "overdue",
+        "Match only findings that are (true) or are not (false) past the account's remediation \
+         target.",
+        "true",
+        Validator::Boolean,
+    ),
+    optional(
+        "max_days_since_first_seen",
+        "Grace period in days after the finding was first seen in the repository. Rebuilding the \
+         image does not restart the period.",
+        "30",
+        Validator::Integer(0),
+    ),
 ];
 
 const VEX_STATES: &[&str] = &["none", "affected", "under_investigation", "fixed", "not_affected"];
@@ -174,6 +189,38 @@ fn inherited<'a>(rule: &Rule<'a>) -> Result<Option<(bool, Packages<'a>)>, Cannot
     Ok(Some((wanted, packages.map(|it| (it.name.as_str(), it.version.as_str())).collect())))
 }
 
+/// The conditions on when a finding was first seen.
+struct AgeFilter<'a> {
+    history: &'a dyn FindingHistory,
+    overdue: Option<bool>,
+    days: Option<i64>,
+}
+
+impl<'a> AgeFilter<'a> {
+    fn read(rule: &Rule<'a>) -> Result<Option<Self>, CannotEvaluate> {
+        let overdue = rule.params.flag("overdue");
+        let days = rule.params.integer("max_days_since_first_seen");
+        if overdue.is_none() && days.is_none() {
+            return Ok(None);
+        }
+        let history = rule.facts.context.history.ok_or_else(|| {
+            CannotEvaluate::because(
+                "first-seen times are unknown; add the asset to an account and evaluate it on the \
+                 server",
+            )
+        })?;
+        Ok(Some(Self { history, overdue, days }))
+    }
+
+    fn matches(&self, rule: &Rule<'_>, finding: &Finding) -> bool {
+        let first_seen = self.history.first_seen(finding);
+        let is_older =
+            |days| first_seen.is_some_and(|at| super::vulnerabilities::older(rule, at, days));
+        let is_overdue = || self.history.target_days(finding).map(i64::from).is_some_and(is_older);
+        self.days.is_none_or(is_older) && self.overdue.is_none_or(|wanted| wanted == is_overdue())
+    }
+}
+
 /// The parsed conditions of a rule.
 pub(super) struct VulnerabilityFilter<'a> {
     os: bool,
@@ -183,6 +230,7 @@ pub(super) struct VulnerabilityFilter<'a> {
     fix_available: Option<bool>,
     days_since_creation: Option<i64>,
     days_since_fix: Option<i64>,
+    age: Option<AgeFilter<'a>>,
     exclude: Option<RuleRegex<'a>>,
     vendor_only: bool,
     ratings: Ratings,
@@ -206,6 +254,7 @@ impl<'a> VulnerabilityFilter<'a> {
         };
         // A rule about exploitation must not skip a vulnerability because it is unrated.
         let is_about_exploits = params.flag("known_exploited_vulnerability") == Some(true)
+            || params.flag("overdue") == Some(true)
             || params.float("epss_score").or(params.float("epss_percentile")).is_some();
         let comparison = match is_about_exploits && params.word("severity").is_none() {
             true => Comparison::GreaterOrEqual,
@@ -221,6 +270,7 @@ impl<'a> VulnerabilityFilter<'a> {
             days_since_fix: params
                 .integer("max_days_since_fix")
                 .filter(|_| fix_available == Some(true)),
+            age: AgeFilter::read(rule)?,
             exclude: params.regex("package_path_exclude").transpose().map_err(CannotEvaluate)?,
             vendor_only: params.flag("vendor_only").unwrap_or(true),
             ratings: Ratings::read(params),
@@ -269,6 +319,14 @@ impl<'a> VulnerabilityFilter<'a> {
         let fixed = || finding.fix.available.or_else(detected);
         self.days_since_creation.is_none_or(|days| is_old(detected(), days))
             && self.days_since_fix.is_none_or(|days| is_old(fixed(), days))
+            && self.age.as_ref().is_none_or(|age| age.matches(rule, finding))
+    }
+
+    /// Returns true if the rule checks due dates that depend on the CISA KEV catalog.
+    pub(super) fn has_exploited_target(&self) -> bool {
+        self.age
+            .as_ref()
+            .is_some_and(|age| age.overdue.is_some() && age.history.has_exploited_target())
     }
 
     /// Formats the scores and age that the rule checks, for the finding's message.
@@ -276,8 +334,10 @@ impl<'a> VulnerabilityFilter<'a> {
         let day = |time: Timestamp| time.to_string().chars().take(10).collect::<String>();
         let detected = self.days_since_creation.and_then(|_| rule.facts.detected(finding));
         let created = detected.map(|time| format!("(max_days_since_creation={})", day(time)));
+        let first_seen = self.age.as_ref().and_then(|age| age.history.first_seen(finding));
+        let first_seen = first_seen.map(|time| format!("(first_seen={})", day(time)));
         let [nvd, others] = self.ratings.notes(finding);
-        format!("{nvd}{}{others}", created.unwrap_or_default())
+        format!("{nvd}{}{}{others}", created.unwrap_or_default(), first_seen.unwrap_or_default())
     }
 }
 

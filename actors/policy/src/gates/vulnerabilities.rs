@@ -106,7 +106,9 @@ fn package(rule: &Rule<'_>, sink: &mut Sink<'_, '_>) -> Result<(), CannotEvaluat
     let wanted = VulnerabilityFilter::read(rule)?;
     let found = matches(rule)?;
     let findings = found.findings.iter().filter(|finding| wanted.matches(finding));
-    let mut gap = None;
+    let needs_kev = wanted.has_exploited_target();
+    let mut gap =
+        found.exploited_unknown().filter(|_| needs_kev).map(|it| CannotEvaluate(it.message));
     for finding in findings.filter(|finding| wanted.is_due(rule, finding)) {
         match wanted.check_ratings(finding, found.enrichment) {
             RatingMatch::Matches => {

@@ -348,6 +348,7 @@ impl Image {
                 ancestry: self.ancestry.as_ref(),
                 base: self.base.as_ref(),
                 published: self.published.as_ref(),
+                history: None,
             },
             dockerfile: self.dockerfile.as_ref().map(|(text, mode)| Dockerfile {
                 text,

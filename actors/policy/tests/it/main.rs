@@ -7,6 +7,7 @@ mod conditions;
 mod documents;
 mod extras;
 mod gates;
+mod history;
 mod ids;
 mod licenses;
 mod lists;
