@@ -9,6 +9,7 @@
 
 pub mod limits;
 
+pub mod asset;
 pub mod message;
 pub mod sender;
 pub mod template;
@@ -22,6 +23,7 @@ mod request;
 mod signature;
 mod smtp;
 mod syslog;
+mod title;
 
 pub use address::{check_hook, check_url, redact_url};
 pub use signature::{new_secret, read_secret};

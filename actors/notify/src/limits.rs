@@ -21,3 +21,10 @@ pub const TEMPLATE_FUEL: u64 = 50_000;
 pub const TEXT_BYTES_MAX: usize = 30_000;
 /// Maximum title length. Jira accepts 255 characters and Slack 150.
 pub const TITLE_CHARS_MAX: usize = 150;
+/// Maximum number of findings listed for one asset. The link to the asset leads to the others.
+pub const ASSET_FINDINGS_MAX: usize = 5;
+/// Maximum number of failed rules listed for one asset.
+pub const ASSET_RULES_MAX: usize = 5;
+/// Timeout for looking up the assets of one message. Together with [`MAIL_TIMEOUT`], it must be
+/// shorter than the delivery's lease.
+pub const ASSET_LOOKUP_TIMEOUT: Duration = Duration::from_secs(4);

@@ -1,9 +1,15 @@
 //! The message data that templates and webhooks receive.
 
-use crate::limits::TITLE_CHARS_MAX;
-use kedge_model::notification::{Delivery, Topic as Row, Vulnerability as Found};
+use crate::asset::{ASSET, AssetDetails, AssetFinding, AssetLookup, IMAGE_DIGEST, IMAGE_TAG};
+use crate::limits::{ASSET_FINDINGS_MAX, ASSET_RULES_MAX, TITLE_CHARS_MAX};
+use crate::title::{counted, title};
+use kedge_model::notification::{
+    Delivery, Resource as StoredResource, Topic as Row, Vulnerability as Found,
+};
+use kedge_model::tokens::AccountName;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use url::form_urlencoded::byte_serialize;
 
 /// A notification.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,6 +67,20 @@ pub struct Resource {
     pub id: String,
     /// Additional information; may be empty.
     pub note: String,
+    /// A tag if `id` is the digest of an image that has one, and otherwise `id`.
+    pub name: String,
+    /// Console link; empty if there is none.
+    pub url: String,
+    /// Whether the image is running; `None` if unknown.
+    pub running: Option<bool>,
+    /// The most urgent of the findings that the event is about.
+    pub findings: Vec<AssetFinding>,
+    /// Number of omitted findings.
+    pub more_findings: usize,
+    /// `gate/trigger` of the policy rules that stop the image.
+    pub failed_rules: Vec<String>,
+    /// Number of omitted rules.
+    pub more_failed_rules: usize,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,11 +94,6 @@ pub struct Vulnerability {
     pub images: u32,
     /// Console link to the affected images; empty if the console URL is unknown.
     pub url: String,
-}
-
-/// Formats a count, such as `1 image` or `2 images`.
-fn counted(count: u32, what: &str) -> String {
-    format!("{count} {what}{}", if count == 1 { "" } else { "s" })
 }
 
 fn vulnerability(found: &Found, console: &str) -> Vulnerability {
@@ -98,63 +113,97 @@ fn vulnerability(found: &Found, console: &str) -> Vulnerability {
     }
 }
 
-fn title(row: &Row, message: &str) -> String {
-    let images = counted(row.count, "image");
-    match &row.vulnerabilities[..] {
-        [] if row.count == 1 => {
-            let id = row.resources.first().map_or("", |resource| &resource.id);
-            // A UUID means nothing to a reader.
-            let is_uuid = id.len() == 36 && id.matches('-').count() == 4;
-            let is_redundant = id.is_empty() || is_uuid || message.contains(id);
-            if is_redundant { message.to_owned() } else { format!("{message}: {id}") }
-        }
-        [] => format!("{message} ({} times)", row.count),
-        [one] if !row.has_more => {
-            let exploited = if one.is_exploited { ", known exploited" } else { "" };
-            format!("{} ({}{exploited}) in {images}", one.id, one.severity.as_str())
-        }
-        [worst, ..] => {
-            let more = if row.has_more { "over " } else { "" };
-            let count = row.vulnerabilities.len();
-            let exploited = if worst.is_exploited { ", known exploited" } else { "" };
-            let worst = format!("{} ({}{exploited})", worst.id, worst.severity.as_str());
-            format!("{more}{count} new or worse vulnerabilities in {images}, worst: {worst}")
-        }
+/// Returns the console page of a resource, or `None` if it has none.
+fn resource_path(row: &Row, id: &str, name: &str) -> Option<String> {
+    let encode = |text: &str| byte_serialize(text.as_bytes()).collect::<String>();
+    match row.resource_kind.as_str() {
+        _ if id.is_empty() || row.event.ends_with(".deleted") => None,
+        // The tag may since have moved, so a digest is the better link.
+        IMAGE_DIGEST => Some(format!("asset?name={}", encode(id))),
+        IMAGE_TAG | ASSET => Some(format!("asset?name={}", encode(name))),
+        "decision" => Some(format!("decisions/{}", encode(id))),
+        _ => None,
     }
 }
 
-fn topic(row: &Row, console: &str) -> Topic {
-    let resources: Vec<Resource> = row
-        .resources
-        .iter()
-        .map(|it| Resource {
-            account: it.account.0.clone(),
-            id: it.id.clone(),
-            note: it.note.clone(),
-        })
-        .collect();
-    let message = kedge_model::message::render(&row.message);
-    Topic {
-        event: row.event.clone(),
-        title: title(row, &message),
-        level: row.level.as_str().to_owned(),
-        message,
-        resource_type: row.resource_kind.clone(),
-        count: row.count,
-        more_resources: row.count.saturating_sub(u32::try_from(resources.len()).unwrap_or(0)),
-        resources,
-        details: row.details.iter().cloned().collect(),
-        vulnerabilities: row.vulnerabilities.iter().map(|it| vulnerability(it, console)).collect(),
-        more_vulnerabilities: row.has_more,
+/// Converts stored topics.
+struct TopicBuilder<'a> {
+    account: &'a AccountName,
+    console: &'a str,
+    assets: &'a AssetLookup,
+}
+
+impl TopicBuilder<'_> {
+    fn resource(&self, row: &Row, stored: &StoredResource) -> Resource {
+        let key = (row.event.clone(), stored.account.clone(), stored.id.clone());
+        let AssetDetails { name, is_running, mut findings, mut failed_rules } =
+            self.assets.get(&key).cloned().unwrap_or_default();
+        let name = name.unwrap_or_else(|| stored.id.clone());
+        // The console would look for the resource in the reader's own account.
+        let has_link = !self.console.is_empty() && stored.account == *self.account;
+        let path = resource_path(row, &stored.id, &name).filter(|_| has_link);
+        let more_findings = findings.len().saturating_sub(ASSET_FINDINGS_MAX);
+        findings.truncate(ASSET_FINDINGS_MAX);
+        let more_failed_rules = failed_rules.len().saturating_sub(ASSET_RULES_MAX);
+        failed_rules.truncate(ASSET_RULES_MAX);
+        Resource {
+            account: stored.account.0.clone(),
+            id: stored.id.clone(),
+            note: stored.note.clone(),
+            name,
+            url: path.map(|path| format!("{}/console/{path}", self.console)).unwrap_or_default(),
+            running: is_running,
+            findings,
+            more_findings,
+            failed_rules,
+            more_failed_rules,
+        }
     }
+
+    fn topic(&self, row: &Row) -> Topic {
+        let resources: Vec<Resource> =
+            row.resources.iter().map(|it| self.resource(row, it)).collect();
+        let vulnerabilities = row.vulnerabilities.iter().map(|it| vulnerability(it, self.console));
+        let topic = Topic {
+            event: row.event.clone(),
+            title: String::new(),
+            level: row.level.as_str().to_owned(),
+            message: kedge_model::message::render(&row.message),
+            resource_type: row.resource_kind.clone(),
+            count: row.count,
+            more_resources: row.count.saturating_sub(u32::try_from(resources.len()).unwrap_or(0)),
+            resources,
+            details: row.details.iter().cloned().collect(),
+            vulnerabilities: vulnerabilities.collect(),
+            more_vulnerabilities: row.has_more,
+        };
+        Topic { title: title(&topic), ..topic }
+    }
+}
+
+/// Returns the link to a topic's only vulnerability or resource.
+fn single_url(topic: &Topic) -> Option<&String> {
+    let url = match (&topic.vulnerabilities[..], &topic.resources[..]) {
+        ([one], _) => &one.url,
+        (_, [one]) if topic.count == 1 => &one.url,
+        _ => return None,
+    };
+    Some(url).filter(|url| !url.is_empty())
 }
 
 impl Message {
     /// Builds the message for a delivery. `console` is the console URL, or empty if unknown.
     #[must_use]
     pub fn of(delivery: &Delivery, console: &str) -> Self {
+        Self::with_assets(delivery, console, &AssetLookup::new())
+    }
+
+    /// Like [`Self::of`], with details about the assets.
+    #[must_use]
+    pub fn with_assets(delivery: &Delivery, console: &str, assets: &AssetLookup) -> Self {
         let console = console.trim_end_matches('/');
-        let topics: Vec<Topic> = delivery.topics.iter().map(|row| topic(row, console)).collect();
+        let builder = TopicBuilder { account: &delivery.account, console, assets };
+        let topics: Vec<Topic> = delivery.topics.iter().map(|row| builder.topic(row)).collect();
         let found = delivery.topics.iter().flat_map(|row| &row.vulnerabilities);
         let severity = found.map(|found| found.severity).max().map_or_else(
             || {
@@ -172,14 +221,10 @@ impl Message {
             ),
             [] => String::new(),
         };
-        let url = match (console.is_empty(), &topics[..]) {
-            (true, _) => String::new(),
-            (false, [one])
-                if one.vulnerabilities.len() == 1 && !one.vulnerabilities[0].url.is_empty() =>
-            {
-                one.vulnerabilities[0].url.clone()
-            }
-            (false, _) => format!("{console}/console/notifications/{}", delivery.key()),
+        let url = match topics.first().filter(|_| topics.len() == 1).and_then(single_url) {
+            Some(url) => url.clone(),
+            None if console.is_empty() => String::new(),
+            None => format!("{console}/console/notifications/{}", delivery.key()),
         };
         Self {
             id: delivery.key(),
@@ -208,10 +253,12 @@ pub(crate) fn line(text: &str, chars_max: usize) -> String {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
+    use crate::template::{BODY, Markup, render};
     use kedge_artifact::advisory::SeverityRank;
     use kedge_artifact::time::Timestamp;
     use kedge_model::event::EventLevel;
     use kedge_model::notification::DeliveryState;
+    use kedge_model::triage::{NEW_FINDINGS_EVENT, SENT_FINDINGS_EVENT, TICKET_EVENT};
 
     fn found(id: &str, severity: SeverityRank, is_exploited: bool, image_count: u32) -> Found {
         Found { id: id.into(), severity, is_exploited, has_fix: is_exploited, image_count }
@@ -225,7 +272,7 @@ pub(crate) mod tests {
             message: "vulnerabilities of the image changed with new data".into(),
             resource_kind: "image_tag".into(),
             count: 5_000,
-            resources: vec![kedge_model::notification::Resource {
+            resources: vec![StoredResource {
                 account: "shop".into(),
                 id: "registry.example/shop/web:1".into(),
                 note: String::new(),
@@ -275,6 +322,85 @@ pub(crate) mod tests {
         assert_eq!(title, "the login does not work: registry.example/shop/web:1");
         assert_eq!(message().severity, "critical");
         assert_eq!(Message::of(&delivery(), "").url, "");
+    }
+
+    fn body(message: &Message) -> String {
+        render(("body_template", BODY), message, Markup::Plain).unwrap()
+    }
+
+    #[test]
+    fn an_image_is_shown_with_its_name_findings_and_link() {
+        let mut delivery = delivery();
+        let topic = &mut delivery.topics[0];
+        topic.vulnerabilities.clear();
+        (topic.count, topic.message) = (1, "it failed".into());
+        (topic.resource_kind, topic.resources[0].id) = (IMAGE_DIGEST.into(), "sha256:00".into());
+        let finding = AssetFinding {
+            id: "CVE-2031-1".into(),
+            severity: "high".into(),
+            known_exploited: true,
+            package: "openssl".into(),
+            version: "1.0".into(),
+            fixed_in: "1.1".into(),
+        };
+        let details = AssetDetails {
+            name: Some("r.example/web:1".into()),
+            is_running: Some(true),
+            findings: vec![finding; ASSET_FINDINGS_MAX + 2],
+            failed_rules: vec!["vulnerabilities/package".into()],
+        };
+        let key = (topic.event.clone(), "shop".into(), "sha256:00".to_owned());
+        let assets = AssetLookup::from([(key, details)]);
+        let message = Message::with_assets(&delivery, "https://k.example", &assets);
+        assert_eq!(message.title, "it failed: r.example/web:1");
+        assert_eq!(message.url, "https://k.example/console/asset?name=sha256%3A00");
+        let text = body(&message);
+        for line in [
+            "- r.example/web:1 (https://k.example/console/asset?name=sha256%3A00), running",
+            "  - Stopped by: vulnerabilities/package",
+            "  - CVE-2031-1 (high, known exploited) in openssl 1.0, fixed in 1.1",
+            "  - and 2 more",
+        ] {
+            assert!(text.lines().any(|it| it == line), "{line}: {text}");
+        }
+        let plain = body(&Message::of(&delivery, ""));
+        assert!(plain.starts_with("- sha256:00\n") && !plain.contains("running"), "{plain}");
+    }
+
+    #[test]
+    fn messages_about_findings_name_the_team_and_the_sender() {
+        let notice = |event: &str, (key, value): (&str, &str)| {
+            let mut delivery = delivery();
+            let topic = &mut delivery.topics[0];
+            (topic.event, topic.resource_kind, topic.count) = (event.into(), ASSET.into(), 3);
+            topic.message = "findings from ann".into();
+            topic.details = vec![(key.into(), value.into())];
+            Message::of(&delivery, "https://k.example")
+        };
+        let rest = "vulnerabilities in 3 assets, worst: CVE-2031-1 (critical, known exploited)";
+        let new = notice(NEW_FINDINGS_EVENT, ("view", "urgent"));
+        assert_eq!(new.title, format!("View urgent: 2 new or worse {rest}"));
+        let sent = notice(SENT_FINDINGS_EVENT, ("team", "shop"));
+        assert_eq!(sent.title, format!("Team shop: 2 {rest}"));
+        let ticket = notice(TICKET_EVENT, ("note", "before Friday"));
+        assert_eq!(ticket.title, format!("Fix 2 {rest}"));
+        let text = body(&ticket);
+        assert!(text.starts_with("Findings from ann\nNote: before Friday\n"), "{text}");
+        assert!(text.contains("Assets:\n") && text.contains("in 1 asset\n"), "{text}");
+        assert!(text.contains("asset?name=registry.example%2Fshop%2Fweb%3A1"), "{text}");
+    }
+
+    #[test]
+    fn a_decision_is_linked_only_in_its_own_account() {
+        let mut delivery = delivery();
+        let topic = &mut delivery.topics[0];
+        topic.vulnerabilities.clear();
+        (topic.resource_kind, topic.count) = ("decision".into(), 1);
+        topic.resources[0].id = "12".into();
+        let url = |delivery: &Delivery| Message::of(delivery, "https://k.example").url;
+        assert_eq!(url(&delivery), "https://k.example/console/decisions/12");
+        delivery.account = "admin".into();
+        assert!(url(&delivery).contains("/console/notifications/"));
     }
 
     #[test]

@@ -170,7 +170,7 @@ mod tests {
     #[test]
     fn names_stay_names_in_every_markup() {
         let mut hostile = message();
-        hostile.topics[0].resources[0].id =
+        hostile.topics[0].resources[0].name =
             "<!channel> @all [x](http://evil.example) {x}\nnext".into();
         let render = |markup| render(("body_template", BODY), &hostile, markup).unwrap();
         assert!(render(Markup::Slack).contains("&lt;!channel&gt;"));

@@ -5,8 +5,10 @@ use crate::checks::evaluator::Evaluator;
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::{blocking, decompress, free};
 use kedge_artifact::digest::Digest;
+use kedge_artifact::finding::Finding;
 use kedge_model::tokens::AccountName;
 use kedge_policy::evaluation::FinalReason;
+use kedge_policy::gates::vulnerabilities::trigger_id;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -41,6 +43,19 @@ impl Reasons {
             FinalReason::Allowlisted => "allowlisted",
             FinalReason::Denylisted => "denylisted",
         }
+    }
+
+    /// Returns `gate/trigger` of each kind of rule that stops the image.
+    pub(crate) fn triggers(&self) -> BTreeSet<String> {
+        let name = |stop: &String| stop.split('\0').take(2).collect::<Vec<_>>().join("/");
+        self.stops.iter().map(name).collect()
+    }
+
+    /// Returns true if a rule stops the image because of this finding.
+    pub(crate) fn includes(&self, finding: &Finding) -> bool {
+        let id = trigger_id(finding);
+        let has = |trigger| self.stops.contains(&format!("vulnerabilities\0{trigger}\0{id}"));
+        ["package", "kev_list"].into_iter().any(has)
     }
 
     /// Returns true if these reasons include any that `other` lacks.

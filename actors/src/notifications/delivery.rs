@@ -1,7 +1,7 @@
 //! Delivers due messages until none are left. Only the leader does this. A message whose outcome
 //! was never reported is handed out again when its lease expires.
 
-use super::Notifications;
+use super::assets;
 use crate::limits::{DELIVERIES_AT_A_TIME, DELIVERY_LEASE_MS, DELIVERY_POLL_INTERVAL};
 use crate::runtime::fault::Fault;
 use crate::services::Services;
@@ -155,16 +155,14 @@ fn begin(
     let Some((delivery, endpoint)) = found else { return Ok(None) };
     let place = (endpoint.account.clone(), endpoint.id.clone());
     let services = Arc::clone(services);
-    let attempt = async move { attempt(&services.notifications, &delivery, &endpoint).await };
+    let attempt = async move { attempt(&services, &delivery, &endpoint).await };
     Ok(Some((place, Box::pin(attempt))))
 }
 
-async fn attempt(
-    notifications: &Notifications,
-    delivery: &Delivery,
-    endpoint: &Endpoint,
-) -> FinishedAttempt {
-    let message = Message::of(delivery, &endpoint.console_url);
+async fn attempt(services: &Services, delivery: &Delivery, endpoint: &Endpoint) -> FinishedAttempt {
+    let notifications = &services.notifications;
+    let assets = assets::look_up(services, delivery).await;
+    let message = Message::with_assets(delivery, &endpoint.console_url, &assets);
     let sent = match notifications.open(endpoint) {
         Ok(secrets) => notifications.send(endpoint, &secrets, &message).await,
         Err(error) => Err(error),

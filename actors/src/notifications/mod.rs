@@ -1,6 +1,7 @@
 //! The notification service. It encrypts endpoint secrets, renders messages (`render`) and delivers
 //! them (`delivery`). Messages are created when an event is recorded (`kedge_state::notification`).
 
+mod assets;
 pub(crate) mod delivery;
 pub(crate) mod new_image;
 pub mod render;

@@ -12,9 +12,10 @@ use kedge_model::image::Image;
 use kedge_model::limits::CHANGES_NAMED_MAX;
 use kedge_model::notification::{Change, ImageImpact, VulnerabilityFact};
 use kedge_model::tokens::AccountName;
-use kedge_state::{image, notification, tag};
+use kedge_state::{evaluation, image, notification, tag};
 
-/// Reports the known exploited vulnerabilities that the tag's previous image did not have.
+/// Reports the known exploited vulnerabilities that the tag's previous image did not have. An
+/// analysis that repeats an earlier one reports nothing.
 pub(crate) async fn notify_exploited(
     shared: &Shared,
     results: &Results,
@@ -26,7 +27,9 @@ pub(crate) async fn notify_exploited(
     let mut endpoints = shared.handle.read(|view| notification::endpoints(view, &image.account))?;
     let admin = AccountName::admin();
     endpoints.extend(shared.handle.read(|view| notification::endpoints(view, admin))?);
-    if endpoints.is_empty() {
+    if endpoints.is_empty()
+        || shared.handle.read(|view| evaluation::is_analysis_repeated(view, image))?
+    {
         return Ok(());
     }
     let mut facts = exploited(results, matcher, image).await?;

@@ -71,6 +71,19 @@ impl Running {
         self.accounts.insert(account.clone(), known);
         may_run
     }
+
+    /// Like [`Self::has`], but returns `None` if the account has no current inventory or it cannot
+    /// be read.
+    pub(crate) async fn status(&mut self, shared: &Shared, image: &Image) -> Option<bool> {
+        let may_run = self.has(shared, image).await;
+        match self.accounts.get(&image.account)? {
+            AccountInventory::Approximate(containers, _) => {
+                (!containers.is_empty()).then_some(may_run)
+            }
+            AccountInventory::Exact(_) => Some(may_run),
+            AccountInventory::Unknown => None,
+        }
+    }
 }
 
 async fn exactly(

@@ -164,3 +164,89 @@ async fn exploited_vulnerabilities_in_a_new_image_are_notified_once_per_tag() {
         }
     }
 }
+
+/// Starts a node with feeds, a registry, and a webhook that receives each event of these types.
+async fn watched(types: &[&str]) -> (TestNode, FakeRegistry, UnboundedReceiver<Received>) {
+    let node = TestNode::start().await;
+    node.sync_feeds().await;
+    let registry = FakeRegistry::open().await;
+    node.admin.post("/v2/registries?validate=false", &json!({"registry": registry.host()})).await;
+    let (url, received) = receiver(&[200; 8]).await;
+    let selectors: Vec<Value> = types.iter().map(|it| json!({"type": it})).collect();
+    let body = json!({"kind": "webhook", "configuration": {"description": "siem", "url": url},
+        "selectors": selectors, "pace": {"every": "event"}});
+    let added = node.admin.post("/kedge/v1/notifications/endpoints", &body).await;
+    assert!(added.status.is_success(), "{}", added.text);
+    (node, registry, received)
+}
+
+async fn message_count(node: &TestNode) -> usize {
+    let list = node.admin.get("/kedge/v1/notifications/messages").await.json();
+    list["messages"].as_array().unwrap().len()
+}
+
+async fn check(node: &TestNode, digest: &str, tag: &str) -> Value {
+    let verdict = node.admin.get(&format!("/v2/images/{digest}/check?tag={tag}")).await.json();
+    verdict["evaluations"][0]["final_action"].clone()
+}
+
+#[tokio::test]
+async fn a_message_names_the_image_and_a_repeated_analysis_sends_nothing() {
+    let types = ["user.image.analysis.completed", "user.checks.tag.vulnerabilities.update"];
+    let (node, registry, mut received) = watched(&types).await;
+    let name = registry.push("web", "1", &debian_layers().build());
+    let image = node.analyze(&name).await;
+    for _ in types {
+        let message = received.recv().await.unwrap().1;
+        assert!(message["data"]["title"].as_str().unwrap().contains(&name), "{message}");
+        let finding = &message["data"]["topics"][0]["resources"][0]["findings"][0];
+        assert_eq!(finding["id"] == "CVE-2030-0001", message["type"] == types[1], "{message}");
+    }
+    let digest = image["image_digest"].as_str().unwrap();
+    check(&node, digest, &name).await;
+    let again = json!({"source": {"tag": {"pull_string": name}}});
+    assert_eq!(node.admin.post("/v2/images?force=true", &again).await.status, StatusCode::OK);
+    node.wait_analyzed(digest).await;
+    let other = registry.push("api", "1", &debian_layers().label("build", "2").build());
+    node.analyze(&other).await;
+    for _ in types {
+        let message = received.recv().await.unwrap().1;
+        assert!(message["data"]["title"].as_str().unwrap().contains(&other), "{message}");
+    }
+    assert_eq!(message_count(&node).await, 4);
+}
+
+#[tokio::test]
+async fn an_image_that_fails_under_two_tags_sends_each_message_once() {
+    let types = ["user.alert.opened", "user.checks.tag.policy_evaluation.update"];
+    let (node, registry, mut received) = watched(&types).await;
+    let policy = |action: &str| {
+        let params = json!([{"name": "package_type", "value": "all"},
+            {"name": "overdue", "value": "false"}]);
+        json!({"id": "p", "name": "p", "version": "2", "allowlists": [],
+            "rule_sets": [{"id": "rs", "name": "rs", "version": "2", "rules": [{"id": "r",
+                "gate": "vulnerabilities", "trigger": "package", "action": action, "params": params}]}],
+            "mappings": [{"id": "m", "name": "m", "registry": "*", "repository": "*",
+                "image": {"type": "tag", "value": "*"}, "rule_set_ids": ["rs"], "allowlist_ids": []}]})
+    };
+    let mut record = node.admin.post("/v2/policies", &policy("WARN")).await.json();
+    let image = debian_layers().build();
+    let tags = ["1", "latest"].map(|tag| registry.push("web", tag, &image));
+    for (action, verdict) in [("WARN", "warn"), ("STOP", "stop")] {
+        record["policy"] = policy(action);
+        let stored = node.admin.put("/v2/policies/p?active=true", &record).await;
+        assert_eq!(stored.status, StatusCode::OK, "{}", stored.text);
+        for tag in &tags {
+            let image = node.analyze(tag).await;
+            assert_eq!(check(&node, image["image_digest"].as_str().unwrap(), tag).await, verdict);
+        }
+    }
+    assert_eq!(message_count(&node).await, types.len());
+    for _ in types {
+        let message = received.recv().await.unwrap().1;
+        let asset = &message["data"]["topics"][0]["resources"][0];
+        assert_eq!(asset["failed_rules"], json!(["vulnerabilities/package"]), "{message}");
+        assert_eq!(asset["findings"][0]["id"], "CVE-2030-0001", "{message}");
+        assert!(asset["running"].is_null(), "no agent reports an inventory: {message}");
+    }
+}

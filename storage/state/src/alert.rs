@@ -1,5 +1,8 @@
 //! Alerts. They are opened and closed in the same entry that records the verdict, so no verdict is
 //! missed.
+//!
+//! From [`ONE_PER_IMAGE_LEVEL`] on, the failing tags of an image share one alert. It is stored under
+//! one of the tags, and moves to another when that tag no longer fails with the image.
 
 use crate::apply::{Result, Work, reject};
 use crate::event::{self, Draft};
@@ -27,10 +30,15 @@ rows! {
 
 type Read<T> = std::result::Result<T, StateError>;
 
+/// The first cluster version in which an image with several tags gets one alert and one message.
+pub(crate) const ONE_PER_IMAGE_LEVEL: u32 = 12;
+
 /// Name of the per-account counter of closed alerts.
 const CLOSED_COUNTER: &str = "alerts_closed";
 /// Reason for closing an alert whose tag now passes.
 const PASSES: &str = "the newest verdict passes";
+/// Reason for closing an alert whose tag moved to an image that has an alert.
+const MERGED: &str = "the tag's new image already has an alert";
 
 pub fn get(view: &dyn View, account: &AccountName, id: &str) -> Read<Option<Alert>> {
     let Some(number) = uuid::number(id) else { return Ok(None) };
@@ -148,8 +156,8 @@ pub(crate) fn on_evaluation(work: &mut Work<'_, '_>, verdict: &Evaluation) -> Re
     if !work.knows(LEVEL) {
         return Ok(());
     }
-    let of_tag = at::alerts_by_tag(&verdict.account).text(&verdict.tag);
-    let known = row::keys(&work.txn, &of_tag, ALERTS_SETTLED_MAX)?;
+    let prefix = at::alerts_by_tag(&verdict.account).text(&verdict.tag);
+    let known = row::keys(&work.txn, &prefix, ALERTS_SETTLED_MAX)?;
     let mut policies: Vec<String> = known.iter().filter_map(|key| policy_of(key)).collect();
     if verdict.action == Action::Stop && !policies.contains(&verdict.policy) {
         policies.push(verdict.policy.clone());
@@ -166,11 +174,27 @@ fn policy_of(key: &[u8]) -> Option<String> {
 
 fn settle(work: &mut Work<'_, '_>, account: &AccountName, tag: &str, policy: &str) -> Result<()> {
     let place = at::alert_of(account, tag, policy);
-    let known = match row::counter(&work.txn, place.clone())? {
-        0 => None,
-        number => numbered(&work.txn, account, number)?,
-    };
-    let reason = match (tag_status(&work.txn, account, tag, policy)?, known) {
+    let mut known = of_tag(&work.txn, account, tag, policy)?;
+    let mut status = tag_status(&work.txn, account, tag, policy)?;
+    if work.knows(ONE_PER_IMAGE_LEVEL) {
+        let failing = match &status {
+            TagStatus::Unknown => return Ok(()),
+            TagStatus::Fails(verdict) => Some(verdict.digest),
+            TagStatus::Passes | TagStatus::Gone(_) => None,
+        };
+        if let Some(alert) = known.as_ref().filter(|alert| Some(alert.digest) != failing)
+            && move_to_other_tag(work, alert)?
+        {
+            known = None;
+        }
+        if let TagStatus::Fails(verdict) = &status
+            && known.as_ref().is_none_or(|alert| alert.digest != verdict.digest)
+            && has_alert_under_other_tag(&work.txn, verdict)?
+        {
+            status = TagStatus::Gone(MERGED.to_owned());
+        }
+    }
+    let reason = match (status, known) {
         (TagStatus::Unknown, _) => return Ok(()),
         (TagStatus::Fails(verdict), None) => return open(work, &verdict),
         (TagStatus::Fails(verdict), Some(alert)) => {
@@ -188,6 +212,63 @@ fn settle(work: &mut Work<'_, '_>, account: &AccountName, tag: &str, policy: &st
         Some(_) | None => {}
     }
     Ok(())
+}
+
+/// Returns the alert that is stored under a tag, whether it is open or a user closed it.
+fn of_tag(view: &dyn View, account: &AccountName, tag: &str, policy: &str) -> Read<Option<Alert>> {
+    match row::counter(view, at::alert_of(account, tag, policy))? {
+        0 => Ok(None),
+        number => numbered(view, account, number),
+    }
+}
+
+/// Returns an image's newest tags, except `own`.
+pub(crate) fn other_tags(
+    view: &dyn View,
+    account: &AccountName,
+    digest: &Digest,
+    own: &str,
+) -> Read<Vec<String>> {
+    let tags = image::brief(view, account, digest)?.into_iter().flat_map(|image| image.tags);
+    Ok(tags.map(|seen| seen.full_tag()).filter(|tag| tag != own).collect())
+}
+
+fn has_alert_under_other_tag(view: &dyn View, verdict: &Evaluation) -> Read<bool> {
+    let Evaluation { account, digest, policy, .. } = verdict;
+    for tag in other_tags(view, account, digest, &verdict.tag)? {
+        if of_tag(view, account, &tag, policy)?.is_some_and(|alert| alert.digest == *digest) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Returns the verdicts of the other tags that share an alert: they fail with its image and have no
+/// alert of their own.
+pub fn shared_with(view: &dyn View, alert: &Alert) -> Read<Vec<Evaluation>> {
+    let Alert { account, digest, policy, .. } = alert;
+    let mut verdicts = Vec::new();
+    for tag in other_tags(view, account, digest, &alert.tag)? {
+        if of_tag(view, account, &tag, policy)?.is_none()
+            && let TagStatus::Fails(verdict) = tag_status(view, account, &tag, policy)?
+            && verdict.digest == *digest
+        {
+            verdicts.push(*verdict);
+        }
+    }
+    Ok(verdicts)
+}
+
+/// Moves an alert to a tag that shares it. Returns false if there is no such tag.
+fn move_to_other_tag(work: &mut Work<'_, '_>, alert: &Alert) -> Result<bool> {
+    let Some(verdict) = shared_with(&work.txn, alert)?.into_iter().next() else { return Ok(false) };
+    let place = |tag: &str| at::alert_of(&alert.account, tag, &alert.policy);
+    row::delete(&mut work.txn, place(&alert.tag))?;
+    row::set_counter(&mut work.txn, place(&verdict.tag), alert.number)?;
+    let Evaluation { tag, details, at: evaluated_at, .. } = verdict;
+    let moved = Alert { tag, details, evaluated_at, last_updated: work.at(), ..alert.clone() };
+    put(work, &moved)?;
+    Ok(true)
 }
 
 fn open(work: &mut Work<'_, '_>, verdict: &Evaluation) -> Result<()> {

@@ -3,14 +3,14 @@
 use crate::apply::{Result, Work, reject};
 use crate::row::{self, StateError, at};
 use crate::subscription::events;
-use crate::{alert, event, job};
+use crate::{alert, event, job, notification};
 use kedge_artifact::digest::Digest;
 use kedge_model::command::Response;
 use kedge_model::evaluation::Evaluation;
 use kedge_model::event::{Event, EventLevel};
 use kedge_model::image::Image;
 use kedge_model::job::Task;
-use kedge_model::limits::{EVALUATIONS_KEPT_MAX, IMAGE_TAGS_MAX};
+use kedge_model::limits::{EVALUATIONS_KEPT_MAX, GATHER_MS_MAX, IMAGE_TAGS_MAX};
 use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::subscription::SubscriptionKind;
@@ -86,8 +86,8 @@ fn announce_change(
         ("policy_id".to_owned(), evaluation.policy.clone()),
     ];
     let subscription = (SubscriptionKind::PolicyEval, evaluation.tag.as_str());
-    events::mark(work, &evaluation.account, subscription, &mut details)?;
-    event::record_for(
+    let is_subscribed = events::mark(work, &evaluation.account, subscription, &mut details)?;
+    let record = event::append(
         work,
         &evaluation.account,
         event::Draft {
@@ -98,7 +98,50 @@ fn announce_change(
             details,
             service: "policy_engine",
         },
-    )
+    )?;
+    // The contract requires an event for each tag, but one message is enough for the image.
+    if work.knows(alert::ONE_PER_IMAGE_LEVEL)
+        && !is_subscribed
+        && has_changed_under_other_tag(&work.txn, evaluation, before)?
+    {
+        return Ok(());
+    }
+    notification::route_event(work, &record, None)
+}
+
+/// Returns true if the verdict has just changed in the same way under another of the image's tags,
+/// with the same policy document and feed data.
+fn has_changed_under_other_tag(
+    view: &dyn View,
+    current: &Evaluation,
+    before: &Evaluation,
+) -> Read<bool> {
+    let Evaluation { account, digest, policy, .. } = current;
+    let since = before.at.max(current.at.plus_ms(-GATHER_MS_MAX));
+    let is_same_change = |pair: &[Evaluation]| {
+        let [new, old] = pair else { return false };
+        new.at > since
+            && (new.document, &new.generation) == (current.document, &current.generation)
+            && new.action.status() == current.action.status()
+            && old.action.status() == before.action.status()
+    };
+    for tag in alert::other_tags(view, account, digest, &current.tag)? {
+        if history(view, account, digest, &tag, policy)?.windows(2).any(is_same_change) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Returns true if the image's latest analysis repeated an earlier one: the same SBOM was evaluated
+/// before that analysis finished.
+pub fn is_analysis_repeated(view: &dyn View, image: &Image) -> Read<bool> {
+    let (Some(result), Some(analyzed_at)) = (&image.result, image.analyzed_at) else {
+        return Ok(false);
+    };
+    let prefix = at::evaluations_of(&image.account, &image.digest);
+    let page = row::page::<Evaluation>(view, prefix, None, EVALUATIONS_KEPT_MAX * 2)?;
+    Ok(page.iter().any(|(_, it)| it.sbom == result.sbom_content && it.at < analyzed_at))
 }
 
 /// Returns an image's evaluations for a tag and policy, newest first.

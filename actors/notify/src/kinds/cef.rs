@@ -1,6 +1,7 @@
 //! ArcSight Common Event Format (CEF) for SIEMs: one line per vulnerability or resource.
 
 use crate::message::{Message, Topic, line};
+use crate::title::is_news;
 use kedge_artifact::time::Timestamp;
 
 /// A CEF line and its severity, from 0 to 10.
@@ -11,6 +12,8 @@ pub(crate) struct Line {
 
 /// Event name for vulnerabilities. The details are in the fields.
 const VULNERABILITY: &str = "New or worse vulnerability";
+/// Event name for vulnerabilities that a user selected.
+const SELECTED_VULNERABILITY: &str = "Vulnerability";
 
 type Fields<'a> = Vec<(&'static str, &'a str)>;
 
@@ -47,6 +50,23 @@ fn written(topic: &Topic, name: &str, level: &str, fields: Fields<'_>) -> Line {
     Line { severity, text }
 }
 
+/// Lists the packages and fixed versions of a vulnerability, with the asset of each.
+fn affected(topic: &Topic, id: &str) -> String {
+    let mut parts = Vec::new();
+    for asset in &topic.resources {
+        let running = if asset.running == Some(true) { " (running)" } else { "" };
+        for finding in asset.findings.iter().filter(|finding| finding.id == id) {
+            let fix = match finding.fixed_in.as_str() {
+                "" => "no fix yet".to_owned(),
+                versions => format!("fixed in {versions}"),
+            };
+            let (name, package, version) = (&asset.name, &finding.package, &finding.version);
+            parts.push(format!("{name}{running}: {package} {version}, {fix}"));
+        }
+    }
+    parts.join("; ")
+}
+
 pub(crate) fn lines(message: &Message) -> Vec<Line> {
     // Use epoch milliseconds, because the other CEF time formats lack a time zone.
     let start = message.created_at.parse::<Timestamp>().map_or(0, |at| at.0).to_string();
@@ -54,15 +74,17 @@ pub(crate) fn lines(message: &Message) -> Vec<Line> {
     let mut lines = Vec::new();
     for topic in &message.topics {
         for one in &topic.vulnerabilities {
-            let images = one.images.to_string();
+            let (images, affected) = (one.images.to_string(), affected(topic, &one.id));
             let mut fields = common();
             fields.extend([
                 ("request", one.url.as_str()),
                 ("cs1Label", "vulnerability"),
                 ("cs1", one.id.as_str()),
                 ("cnt", images.as_str()),
+                ("msg", affected.as_str()),
             ]);
-            lines.push(written(topic, VULNERABILITY, &one.severity, fields));
+            let name = if is_news(topic) { VULNERABILITY } else { SELECTED_VULNERABILITY };
+            lines.push(written(topic, name, &one.severity, fields));
         }
         if !topic.vulnerabilities.is_empty() {
             continue;
@@ -70,12 +92,18 @@ pub(crate) fn lines(message: &Message) -> Vec<Line> {
         for one in &topic.resources {
             let mut fields = common();
             fields.extend([
-                ("request", message.url.as_str()),
+                (
+                    "request",
+                    if one.url.is_empty() { message.url.as_str() } else { one.url.as_str() },
+                ),
                 ("suser", one.account.as_str()),
                 ("cs1Label", topic.resource_type.as_str()),
                 ("cs1", one.id.as_str()),
                 ("msg", one.note.as_str()),
             ]);
+            if one.name != one.id {
+                fields.extend([("cs2Label", "name"), ("cs2", one.name.as_str())]);
+            }
             lines.push(written(topic, &topic.message, &topic.level, fields));
         }
     }
@@ -104,9 +132,11 @@ mod tests {
         topic.vulnerabilities.clear();
         topic.message = "a|b\nCEF:0".into();
         topic.resources[0].id = "x suser=root\ny".into();
+        topic.resources[0].name = "z suser=root".into();
         let lines = lines(&hostile);
         assert_eq!(lines.len(), 1);
         assert!(lines[0].text.contains("|a\\|b CEF:0|1|"), "{}", lines[0].text);
         assert!(lines[0].text.contains("cs1=x suser\\=root\\ny"), "{}", lines[0].text);
+        assert!(lines[0].text.ends_with("cs2=z suser\\=root"), "{}", lines[0].text);
     }
 }

@@ -1,18 +1,21 @@
 //! Routes events to the messages of matching endpoints.
 
 use super::{key, pace, query, topic};
-use crate::apply::{Result, Work};
-use crate::row;
+use crate::apply::{Result, Work, reject};
+use crate::{alert, evaluation, row};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
 use kedge_model::event::EventRecord;
 use kedge_model::image::Image;
-use kedge_model::limits::{DELIVERIES_OPEN_MAX, GATHER_MS, GATHER_MS_MAX};
+use kedge_model::limits::{DELIVERIES_OPEN_MAX, GATHER_MS, GATHER_MS_MAX, NOTICE_ENDPOINTS_MAX};
+use kedge_model::message;
 use kedge_model::notification::{
     Delivery, DeliveryState, Endpoint, EndpointState, ImageImpact, OpenDelivery, Rhythm, Selector,
     Topic, VulnerabilityFact,
 };
-use kedge_model::tokens::AccountName;
+use kedge_model::rejection::RejectionCode;
+use kedge_model::tokens::{AccountName, Caller};
+use kedge_model::triage::Notice;
 
 /// Extra context for an event that is one of many with the same cause.
 pub(crate) struct EventContext<'a> {
@@ -27,6 +30,8 @@ pub(crate) struct EventContext<'a> {
 /// Resource kind of an endpoint in events.
 pub(super) const ENDPOINT: &str = "notification_endpoint";
 
+const ANALYSIS_COMPLETED: &str = "user.image.analysis.completed";
+
 /// Queues an event for every endpoint whose selectors match it.
 pub(crate) fn route_event(
     work: &mut Work<'_, '_>,
@@ -39,7 +44,7 @@ pub(crate) fn route_event(
         let is_global = |it: &Endpoint| it.selectors.iter().any(|selector| selector.is_global);
         endpoints.extend(query::endpoints(&work.txn, admin)?.into_iter().filter(is_global));
     }
-    if endpoints.is_empty() {
+    if endpoints.is_empty() || is_repeated_analysis(work, event)? {
         return Ok(());
     }
     let kinds = query::kinds(&work.txn)?;
@@ -52,6 +57,51 @@ pub(crate) fn route_event(
         if let Some(facts) = choose(work, &endpoint, event, found)? {
             enqueue_message(work, &endpoint, event, found, facts)?;
         }
+    }
+    Ok(())
+}
+
+/// Returns true for the event of an analysis that changed nothing.
+fn is_repeated_analysis(work: &Work<'_, '_>, event: &EventRecord) -> Result<bool> {
+    if event.kind != ANALYSIS_COMPLETED || !work.knows(alert::ONE_PER_IMAGE_LEVEL) {
+        return Ok(false);
+    }
+    let Ok(digest) = event.resource_id.parse::<Digest>() else { return Ok(false) };
+    let image: Option<Image> = row::get(&work.txn, row::at::image(&event.account, &digest))?;
+    let Some(image) = image else { return Ok(false) };
+    Ok(evaluation::is_analysis_repeated(&work.txn, &image)?)
+}
+
+/// Refuses an endpoint that would not receive a message.
+pub(crate) fn check_enabled(work: &Work<'_, '_>, account: &AccountName, id: &str) -> Result<()> {
+    let Some(endpoint) = query::endpoint(&work.txn, account, id)? else {
+        return super::not_found();
+    };
+    match query::is_on(&query::kinds(&work.txn)?, &endpoint) {
+        true => Ok(()),
+        false => {
+            reject(RejectionCode::Invalid, message::notice_endpoint_disabled(&endpoint.description))
+        }
+    }
+}
+
+/// Queues a message about findings for those of its endpoints that exist and are enabled.
+pub(crate) fn send_notice(
+    work: &mut Work<'_, '_>,
+    account: &AccountName,
+    Notice { endpoints, topic }: &Notice,
+) -> Result<()> {
+    let (kinds, now) = (query::kinds(&work.txn)?, work.at());
+    let is_urgent = matches!(work.entry.caller, Caller::User { .. })
+        || topic.vulnerabilities.iter().any(|it| it.is_exploited);
+    for id in endpoints.iter().take(NOTICE_ENDPOINTS_MAX) {
+        let endpoint = query::endpoint(&work.txn, account, id)?;
+        let Some(endpoint) = endpoint.filter(|it| query::is_on(&kinds, it)) else { continue };
+        let mut state = query::state(&work.txn, account, id)?.unwrap_or_default();
+        let later = pace::later(&endpoint.pace, &state, now).filter(|_| !is_urgent);
+        let (group, due) = later.unwrap_or(("", now));
+        add(work, (&endpoint, &mut state), (group.to_owned(), due), topic.clone())?;
+        row::put(&mut work.txn, key::state(account, id), &state)?;
     }
     Ok(())
 }

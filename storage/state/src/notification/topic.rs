@@ -5,6 +5,7 @@ use crate::apply::cut;
 use kedge_model::event::EventRecord;
 use kedge_model::limits::{TOPIC_RESOURCES_MAX, TOPIC_VULNERABILITIES_MAX, TOPICS_MAX};
 use kedge_model::notification::{Delivery, Resource, Topic, Vulnerability, VulnerabilityFact};
+use kedge_model::triage::NEW_FINDINGS_EVENT;
 
 /// Size limits for an event's ID, note and details. A message must fit in one row.
 const ID_BYTES_MAX: usize = 160;
@@ -81,7 +82,10 @@ fn add_vulnerabilities(topic: &mut Topic, found: impl Iterator<Item = Vulnerabil
 
 /// Adds a topic to a message.
 pub(super) fn add(delivery: &mut Delivery, new: Topic) {
-    let Some(known) = delivery.topics.iter_mut().find(|known| known.event == new.event) else {
+    // The message of such a topic names its team or view, which must not get another's findings.
+    let is_notice = new.event == NEW_FINDINGS_EVENT;
+    let is_same = |it: &Topic| it.event == new.event && (!is_notice || it.message == new.message);
+    let Some(known) = delivery.topics.iter_mut().find(|known| is_same(known)) else {
         if delivery.topics.len() < TOPICS_MAX {
             delivery.topics.push(new);
         } else {
@@ -91,6 +95,11 @@ pub(super) fn add(delivery: &mut Delivery, new: Topic) {
     };
     known.count = known.count.saturating_add(new.count);
     known.level = known.level.max(new.level);
+    if is_notice {
+        known.has_more |= new.has_more;
+        // The two topics may overlap, so their total is unknown.
+        known.details.retain(|(key, _)| key != "findings");
+    }
     for resource in new.resources {
         let is_known = known
             .resources

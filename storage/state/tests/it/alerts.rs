@@ -40,11 +40,15 @@ fn world() -> World {
 
 /// Records a verdict for an image. `reasons` identifies the verdict's details.
 fn record_verdict(world: &mut World, image: &str, action: Action, reasons: &str) {
+    record_under(world, TAG, image, action, reasons);
+}
+
+fn record_under(world: &mut World, tag: &str, image: &str, action: Action, reasons: &str) {
     world.now = world.now.plus_ms(1_000);
     let evaluation = Evaluation {
         account: acme(),
         digest: Digest::of(image.as_bytes()),
-        tag: TAG.into(),
+        tag: tag.into(),
         policy: "default".into(),
         document: Digest::of(b"default policy"),
         sbom: Digest::of(b"sbom"),
@@ -105,6 +109,66 @@ fn a_failed_verdict_opens_one_alert_and_a_passed_one_closes_it() {
     record_verdict(&mut world, "x", Action::Stop, "e");
     assert_eq!(alerts(&world, false).len(), 1, "failed anew, a new alert");
     assert_ne!(alerts(&world, false)[0].id(), closed[0].id());
+}
+
+const LATEST: &str = "h.io/team/app:latest";
+
+fn add_tag(world: &mut World, image: &str, tag: &str) {
+    let add = AddImage { tag: tag.into(), ..add_image("acme", image) };
+    world.ok(ann(), Command::AddImage(Box::new(add)));
+}
+
+/// Returns a cluster in which one image fails under [`LATEST`] and [`TAG`].
+fn failing_under_two_tags(level: u32) -> World {
+    let mut world = world();
+    (9..=level).for_each(|level| world.raise_to(level));
+    add_tag(&mut world, "x", "latest");
+    for tag in [LATEST, TAG] {
+        record_under(&mut world, tag, "x", Action::Stop, tag);
+    }
+    world
+}
+
+fn open_tags(world: &World) -> Vec<String> {
+    alerts(world, false).into_iter().map(|alert| alert.tag).collect()
+}
+
+#[test]
+fn the_tags_of_an_image_share_one_alert_from_cluster_version_12() {
+    assert_eq!(open_tags(&failing_under_two_tags(11)), [TAG, LATEST]);
+    let mut world = failing_under_two_tags(12);
+    assert_eq!(open_tags(&world), [LATEST]);
+    let id = alerts(&world, false)[0].id();
+    record_under(&mut world, LATEST, "x", Action::Go, "a");
+    assert_eq!(open_tags(&world), [TAG], "the other tag still fails");
+    assert_eq!(alerts(&world, false)[0].id(), id);
+    record_under(&mut world, TAG, "x", Action::Go, "b");
+    assert_eq!((alerts(&world, false).len(), alerts(&world, true).len()), (0, 1));
+}
+
+#[test]
+fn a_closed_alert_stays_closed_for_all_tags_of_its_image() {
+    let mut world = failing_under_two_tags(12);
+    let id = alerts(&world, false)[0].id();
+    update(&mut world, &id, vec![Edit::Close("accepted".into())]).unwrap();
+    record_under(&mut world, TAG, "x", Action::Stop, TAG);
+    assert!(open_tags(&world).is_empty());
+}
+
+#[test]
+fn each_failing_image_has_one_alert_after_a_tag_moves() {
+    const NEXT: &str = "h.io/team/app:2";
+    for order in [[LATEST, NEXT], [NEXT, LATEST]] {
+        let mut world = failing_under_two_tags(12);
+        add_tag(&mut world, "y", "2");
+        add_tag(&mut world, "y", "latest");
+        for tag in order {
+            record_under(&mut world, tag, "y", Action::Stop, "y");
+        }
+        let images: Vec<Digest> = alerts(&world, false).iter().map(|it| it.digest).collect();
+        assert_eq!(images, [Digest::of(b"y"), Digest::of(b"x")], "{order:?}");
+        assert_eq!(open_tags(&world), [order[0], TAG]);
+    }
 }
 
 /// The verdict of a tag's previous image does not affect the tag, and a passing platform does not

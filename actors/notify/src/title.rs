@@ -1,0 +1,55 @@
+//! One-line summaries of topics.
+
+use crate::asset::ASSET;
+use crate::message::{Topic, Vulnerability};
+use kedge_model::triage::{SENT_FINDINGS_EVENT, TICKET_EVENT};
+
+/// Formats a count, such as `1 image` or `2 images`.
+pub(crate) fn counted(count: u32, what: &str) -> String {
+    format!("{count} {what}{}", if count == 1 { "" } else { "s" })
+}
+
+/// Returns false if a user selected the topic's vulnerabilities, which may then be of any age.
+pub(crate) fn is_news(topic: &Topic) -> bool {
+    ![SENT_FINDINGS_EVENT, TICKET_EVENT].contains(&topic.event.as_str())
+}
+
+pub(crate) fn title(topic: &Topic) -> String {
+    let Some(worst) = topic.vulnerabilities.first() else { return of_event(topic) };
+    let summary = of_vulnerabilities(topic, worst);
+    match (topic.details.get("team"), topic.details.get("view")) {
+        _ if topic.event == TICKET_EVENT => format!("Fix {summary}"),
+        (Some(team), _) => format!("Team {team}: {summary}"),
+        (None, Some(view)) => format!("View {view}: {summary}"),
+        (None, None) => summary,
+    }
+}
+
+fn of_event(topic: &Topic) -> String {
+    let message = &topic.message;
+    if topic.count != 1 {
+        return format!("{message} ({} times)", topic.count);
+    }
+    let name = topic.resources.first().map_or("", |resource| &resource.name);
+    // A UUID means nothing to a reader.
+    let is_uuid = name.len() == 36 && name.matches('-').count() == 4;
+    let is_redundant = name.is_empty() || is_uuid || message.contains(name);
+    if is_redundant { message.clone() } else { format!("{message}: {name}") }
+}
+
+fn of_vulnerabilities(topic: &Topic, worst: &Vulnerability) -> String {
+    let place = match &topic.resources[..] {
+        [one] if topic.count == 1 => one.name.clone(),
+        _ if topic.resource_type == ASSET => counted(topic.count, "asset"),
+        _ => counted(topic.count, "image"),
+    };
+    let exploited = if worst.known_exploited { ", known exploited" } else { "" };
+    let worst = format!("{} ({}{exploited})", worst.id, worst.severity);
+    let count = topic.vulnerabilities.len();
+    if count == 1 && !topic.more_vulnerabilities {
+        return format!("{worst} in {place}");
+    }
+    let more = if topic.more_vulnerabilities { "over " } else { "" };
+    let new = if is_news(topic) { "new or worse " } else { "" };
+    format!("{more}{count} {new}vulnerabilities in {place}, worst: {worst}")
+}

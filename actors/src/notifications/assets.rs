@@ -1,0 +1,143 @@
+//! Looks up the images that a message is about: their names and findings, and whether they run.
+
+use super::running::Running;
+use crate::checks::alerts::Reasons;
+use crate::runtime::fault::Fault;
+use crate::services::Services;
+use kedge_artifact::digest::Digest;
+use kedge_artifact::finding::Finding;
+use kedge_artifact::reference::Reference;
+use kedge_model::evaluation::Action;
+use kedge_model::image::{Image, ImageTag};
+use kedge_model::notification::{Delivery, Resource, Topic};
+use kedge_notify::asset::{AssetDetails, AssetFinding, AssetLookup, IMAGE_DIGEST, IMAGE_TAG};
+use kedge_notify::limits::ASSET_LOOKUP_TIMEOUT;
+use kedge_state::row::StateError;
+use kedge_state::{evaluation, image, policy, tag};
+use kedge_storage::kv::View;
+use std::cmp::Reverse;
+use std::collections::HashSet;
+use std::sync::Arc;
+
+/// Event types that report a verdict, which may be a failing one.
+const VERDICT_EVENTS: [&str; 2] = ["user.alert.opened", "user.checks.tag.policy_evaluation.update"];
+
+/// Returns the details that can be found in time. A message is sent without the others.
+pub(super) async fn look_up(services: &Services, delivery: &Delivery) -> AssetLookup {
+    let mut found = AssetLookup::new();
+    let filled = tokio::time::timeout(ASSET_LOOKUP_TIMEOUT, fill(services, delivery, &mut found));
+    if filled.await.is_err() {
+        tracing::warn!(account = %delivery.account, "timed out looking up the assets of a message");
+    }
+    found
+}
+
+async fn fill(services: &Services, delivery: &Delivery, found: &mut AssetLookup) {
+    let mut running = Running::default();
+    for topic in &delivery.topics {
+        for resource in &topic.resources {
+            let key = (topic.event.clone(), resource.account.clone(), resource.id.clone());
+            let details = found.entry(key).or_default();
+            if let Err(error) = describe(services, topic, resource, &mut running, details).await {
+                tracing::warn!(account = %resource.account, %error, "failed to look up an asset of a message");
+            }
+        }
+    }
+}
+
+/// Sets each of the details as soon as it is known, so that a timeout loses only the later ones.
+async fn describe(
+    services: &Services,
+    topic: &Topic,
+    resource: &Resource,
+    running: &mut Running,
+    details: &mut AssetDetails,
+) -> Result<(), Fault> {
+    let shared = &services.shared;
+    let Some(image) = shared.handle.read(|view| find_image(view, topic, resource))? else {
+        return Ok(());
+    };
+    if resource.id == image.digest.to_string() {
+        details.name = image.tags.first().map(ImageTag::full_tag);
+    }
+    let is_verdict = VERDICT_EVENTS.contains(&topic.event.as_str());
+    if !is_verdict && topic.vulnerabilities.is_empty() {
+        return Ok(());
+    }
+    let reasons = match is_verdict {
+        true => failure_reasons(services, &image, &resource.id).await?,
+        false => None,
+    };
+    details.failed_rules = reasons.iter().flat_map(|reasons| reasons.triggers()).collect();
+    if !is_verdict || reasons.is_some() {
+        let sbom = services.results.sbom(&image).await?;
+        let matches = services.matcher.of_image(&image, sbom).await?;
+        let is_reported = |finding: &&Finding| match &reasons {
+            Some(reasons) => reasons.includes(finding),
+            None => topic.vulnerabilities.iter().any(|it| it.id == *shown_id(finding)),
+        };
+        details.findings = ranked(matches.findings.iter().filter(is_reported).collect());
+    }
+    details.is_running = running.status(shared, &image).await;
+    Ok(())
+}
+
+/// Returns the image of a resource. Only the first event of a topic has kept its digest. For the
+/// others, this is the image that the tag now points to.
+fn find_image(
+    view: &dyn View,
+    topic: &Topic,
+    resource: &Resource,
+) -> Result<Option<Image>, StateError> {
+    if ![IMAGE_TAG, IMAGE_DIGEST].contains(&topic.resource_kind.as_str()) {
+        return Ok(None);
+    }
+    let Resource { account, id, .. } = resource;
+    let is_first = topic.resources.first() == Some(resource);
+    let recorded = topic.details.iter().find(|(key, _)| is_first && key == IMAGE_DIGEST);
+    let mut digest = recorded.map_or(id, |(_, digest)| digest).parse::<Digest>().ok();
+    if digest.is_none()
+        && let Ok(Reference { registry, repository, tag: Some(name), .. }) = id.parse()
+    {
+        let tag = tag::tag(view, account, &registry, &repository, &name)?;
+        digest = tag.and_then(|tag| tag.history.first().map(|(digest, _)| *digest));
+    }
+    digest.map_or(Ok(None), |digest| image::brief(view, account, &digest))
+}
+
+/// Returns why the active policy stops an image, or `None` if it does not.
+async fn failure_reasons(
+    services: &Services,
+    image: &Image,
+    tag: &str,
+) -> Result<Option<Arc<Reasons>>, Fault> {
+    let verdict = services.shared.handle.read(|view| {
+        let Some(policy) = policy::active(view, &image.account)? else { return Ok(None) };
+        evaluation::latest(view, &image.account, &image.digest, tag, &policy.id)
+    })?;
+    match verdict.filter(|verdict| verdict.action == Action::Stop) {
+        Some(verdict) => Ok(Some(services.evaluator.reasons(verdict.details).await?)),
+        None => Ok(None),
+    }
+}
+
+/// Returns the ID under which events report a finding.
+fn shown_id(finding: &Finding) -> &String {
+    finding.cves.first().unwrap_or(&finding.vulnerability)
+}
+
+/// Returns each finding once, however many copies of the package exist, most urgent first.
+fn ranked(mut findings: Vec<&Finding>) -> Vec<AssetFinding> {
+    findings.sort_by_key(|it| Reverse((it.kev.is_some() || it.is_malware(), it.severity)));
+    let mut seen = HashSet::new();
+    findings.retain(|&it| seen.insert((shown_id(it), &it.package_name, &it.package_version)));
+    let convert = |finding: &Finding| AssetFinding {
+        id: shown_id(finding).clone(),
+        severity: finding.severity.as_str().to_owned(),
+        known_exploited: finding.kev.is_some(),
+        package: finding.package_name.clone(),
+        version: finding.package_version.clone(),
+        fixed_in: finding.fix.versions.join(", "),
+    };
+    findings.into_iter().map(convert).collect()
+}
