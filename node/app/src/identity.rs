@@ -47,13 +47,21 @@ pub struct Identity {
     /// The account the request acts in.
     pub account: AccountName,
     pub scope: Scope,
+    /// The permission of the request's route, if a role that is limited to teams can give it.
+    pub team_route: Option<Permission>,
 }
 
 impl Identity {
     /// A user in their own account, with the full scope.
     pub(crate) fn of_user(user: &User) -> Self {
         let account = user.account.clone();
-        Self { user: user.name.clone(), home: account.clone(), account, scope: Scope::User }
+        let (user, home) = (user.name.clone(), account.clone());
+        Self { user, home, account, scope: Scope::User, team_route: None }
+    }
+
+    /// Returns true if the login's scope includes the permission in this account.
+    pub(crate) fn is_in_scope(&self, account: &AccountName, permission: Permission) -> bool {
+        self.scope.permits(permission) && !(self.is_account_only() && *account != self.home)
     }
 
     /// Returns true if the login is valid in every account.
@@ -79,6 +87,8 @@ pub enum Need {
     Own,
     /// The permission in this account.
     In(AccountName, Permission),
+    /// The permission in the current account or in one of its teams.
+    InTeam(Permission),
     /// The permission in the domain `system`.
     System(Permission),
 }
@@ -140,6 +150,7 @@ impl Context {
                 Err(Rejection::new(RejectionCode::Forbidden, text).into())
             }
             Need::In(account, permission) => self.check_in(identity, account, *permission),
+            Need::InTeam(permission) => self.team_limit(identity, *permission).map(drop),
             Need::System(permission) if permission.is_system_wide() => {
                 self.check_in(identity, AccountName::admin(), *permission)
             }
@@ -155,7 +166,7 @@ impl Context {
     /// Checks the permission that a route declares for the current account or the system.
     pub(crate) fn allow_route(&self, caller: &Identity, route: &Route) -> Result<(), AppError> {
         match route.access {
-            Access::InAccount(permission) => self.allow(caller, permission),
+            Access::InAccount(permission) => self.team_limit(caller, permission).map(drop),
             Access::InSystem(permission) => self.allow_system(caller, permission),
             // The handler knows the account, and checks the permission itself.
             Access::InPathAccount(_) | Access::InNamedAccount(_) => Ok(()),
@@ -186,8 +197,7 @@ impl Context {
         account: &AccountName,
         permission: Permission,
     ) -> Result<(), AppError> {
-        let is_outside = identity.is_account_only() && *account != identity.home;
-        if is_outside || !identity.scope.permits(permission) {
+        if !identity.is_in_scope(account, permission) {
             let domain = if permission.is_system_wide() { "system" } else { account.0.as_str() };
             return Err(out_of_scope(identity.scope, domain, permission));
         }

@@ -165,6 +165,7 @@ mod tests {
             home: "home".into(),
             account: account.into(),
             scope: Scope::User,
+            team_route: None,
         }
     }
 

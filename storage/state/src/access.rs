@@ -122,6 +122,24 @@ pub fn check_open(
     }
 }
 
+/// Returns a user who exists and is not locked out.
+pub(crate) fn enabled_user(
+    view: &dyn View,
+    name: &str,
+) -> Result<Result<User, Rejection>, StateError> {
+    let Some(user) = row::get::<User>(view, at::user(name))? else {
+        return Ok(Err(Rejection::of(RejectionCode::UserNotFound, message::caller_not_found())));
+    };
+    let own = row::get::<Account>(view, at::account(&user.account))?;
+    if own.is_none_or(|own| own.state != AccountState::Enabled) {
+        return Ok(Err(not_enabled(&user.account)));
+    }
+    if provider::of_user(view, &user.name)?.is_some_and(|external| external.gone_at.is_some()) {
+        return Ok(Err(Rejection::of(RejectionCode::Forbidden, message::unknown_to_provider())));
+    }
+    Ok(Ok(user))
+}
+
 /// Checks that `caller` has `permission` in `account` at `now`, and returns its expiry ([`FOREVER`]
 /// if there is none).
 ///
@@ -138,16 +156,10 @@ pub fn check(
         Caller::Node(_) => return Ok(Ok(FOREVER)),
         Caller::User { user, .. } => user,
     };
-    let Some(user) = row::get::<User>(view, at::user(user))? else {
-        return Ok(Err(Rejection::of(RejectionCode::UserNotFound, message::caller_not_found())));
+    let user = match enabled_user(view, user)? {
+        Ok(user) => user,
+        Err(rejection) => return Ok(Err(rejection)),
     };
-    let own = row::get::<Account>(view, at::account(&user.account))?;
-    if own.is_none_or(|own| own.state != AccountState::Enabled) {
-        return Ok(Err(not_enabled(&user.account)));
-    }
-    if provider::of_user(view, &user.name)?.is_some_and(|external| external.gone_at.is_some()) {
-        return Ok(Err(Rejection::of(RejectionCode::Forbidden, message::unknown_to_provider())));
-    }
     if user.account.is_admin() {
         return Ok(Ok(FOREVER));
     }

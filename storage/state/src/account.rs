@@ -3,7 +3,9 @@
 use crate::apply::{Result, Work, reject};
 use crate::job::{self, queue};
 use crate::row::{self, StateError, at};
-use crate::{annotation, event, group, key, notification, own_role, provider, role, session, user};
+use crate::{
+    annotation, event, group, key, notification, own_role, provider, role, session, team_role, user,
+};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
 use kedge_model::account::{Account, AccountKind, AccountState, User};
@@ -13,6 +15,7 @@ use kedge_model::limits::EMAIL_BYTES_MAX;
 use kedge_model::message;
 use kedge_model::policy::{Policy, PolicySource};
 use kedge_model::rejection::RejectionCode;
+use kedge_model::team_role::Holder;
 use kedge_model::tokens::{AccountName, JobId};
 use kedge_storage::keyspaces::{Key, KeyReader, Keyspace, Owner};
 use kedge_storage::kv::View;
@@ -255,6 +258,7 @@ pub(crate) fn remove_user(work: &mut Work<'_, '_>, user: &User) -> Result<()> {
     own_role::forget_user(work, &user.name)?;
     group::forget_user(work, &user.name)?;
     provider::forget_user(work, &user.name)?;
+    team_role::forget_holder(work, &Holder::User(user.name.clone()))?;
     role::forget_user(work, &user.name)
 }
 

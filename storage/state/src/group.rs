@@ -1,8 +1,8 @@
 //! User groups and their members.
 
 use crate::apply::{Result, Work, reject};
-use crate::own_role;
 use crate::row::{self, StateError, at, people, rows};
+use crate::{own_role, team_role};
 use kedge_model::account::{Account, User};
 use kedge_model::group::{Answer, Change, Group, GroupId, GroupRole, InGroup, LEVEL, Membership};
 use kedge_model::limits::{
@@ -11,6 +11,7 @@ use kedge_model::limits::{
 use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::role::{HeldRole, Member, RoleOrigin};
+use kedge_model::team_role::Holder;
 use kedge_model::tokens::AccountName;
 use kedge_storage::kv::View;
 
@@ -191,6 +192,7 @@ fn delete(work: &mut Work<'_, '_>, id: &GroupId) -> Result<Answer> {
             put_membership(work, &membership)?;
         }
     }
+    team_role::forget_holder(work, &Holder::Group(*id))?;
     row::delete(&mut work.txn, people::user_group(id))?;
     Ok(Answer::Done)
 }

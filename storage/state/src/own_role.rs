@@ -2,7 +2,7 @@
 
 use crate::apply::{Result, Work, reject};
 use crate::row::{self, StateError, at, people, rows};
-use crate::{group, role};
+use crate::{group, role, team_role};
 use kedge_artifact::time::Timestamp;
 use kedge_model::account::{Account, Role, User};
 use kedge_model::limits::{
@@ -154,6 +154,7 @@ fn delete(work: &mut Work<'_, '_>, name: &str) -> Result<Answer> {
     };
     retain(work, |grant| grant.role != name)?;
     group::forget_role(work, name)?;
+    team_role::forget_role(work, name)?;
     row::delete(&mut work.txn, people::own_role(name))?;
     Ok(Answer::Done)
 }

@@ -5,7 +5,7 @@
 
 use crate::apply::{Result, Work, reject};
 use crate::row::{self, StateError, at, rows};
-use crate::{access, group, own_role, provider, user};
+use crate::{access, group, own_role, provider, team_role, user};
 use kedge_artifact::time::Timestamp;
 use kedge_model::account::{Account, Grant, Role, User};
 use kedge_model::limits::ROLE_MEMBERS_MAX;
@@ -239,7 +239,7 @@ pub(crate) fn outranks(work: &Work<'_, '_>, user: &User) -> Result<()> {
     for HeldRole { member, .. } in of_user(&work.txn, user, Some(&user.account), work.at())? {
         covered(work, &user.account, &member.role, member.end())?;
     }
-    Ok(())
+    team_role::covers_user(work, user)
 }
 
 fn take_first(user: &mut User, account: &AccountName, role: Role) -> bool {

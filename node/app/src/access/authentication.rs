@@ -11,7 +11,7 @@ use crate::limits::NAME_BYTES_MAX;
 use kedge_model::account::AccountState;
 use kedge_model::permission::Permission;
 use kedge_model::tokens::AccountName;
-use kedge_state::{account, provider, role, user};
+use kedge_state::{account, provider, role, team_role, user};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -128,7 +128,8 @@ pub fn switch_account(
         Some(user) => role::of_user(view, &user, Some(&account), now),
         None => Ok(Vec::new()),
     })?;
-    if roles.is_empty() {
+    let in_teams = cx.handle().read(|view| team_role::held(view, &identity.user, &account, now))?;
+    if roles.is_empty() && in_teams.is_empty() {
         let truncated: String = account.0.chars().take(NAME_BYTES_MAX).collect();
         return Err(forbidden(&truncated, Permission::GetAccount));
     }

@@ -22,6 +22,8 @@ mod roles;
 mod saml;
 pub mod sessions;
 mod sign_on;
+pub mod team_limits;
+mod team_roles;
 mod throttle;
 mod users;
 
@@ -71,6 +73,7 @@ pub(crate) fn handlers() -> Vec<Handler> {
         roles::kedge::handlers().into_vec(),
         saml::handlers().into_vec(),
         sessions::handlers().into_vec(),
+        team_roles::handlers().into_vec(),
         users::anchore::handlers().into_vec(),
         users::kedge::handlers().into_vec(),
     ];

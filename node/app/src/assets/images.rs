@@ -88,19 +88,22 @@ pub(crate) async fn get_image(
 }
 
 /// Checks `permission` and returns the image whose manifest, configuration or index has `digest`.
+/// An image outside the caller's teams is reported as missing.
 pub(crate) async fn existing_image(
     cx: &Context,
     caller: &Identity,
     digest: &str,
     permission: Permission,
 ) -> Result<Image, AppError> {
-    cx.allow(caller, permission)?;
+    cx.team_limit(caller, permission)?;
     let digest = parse_image_digest(digest)?;
     let account = &caller.account;
-    match image_by_digest(cx, account, &digest)? {
-        Some(image) => Ok(image),
-        None => image_of_index(cx, account, digest).await,
-    }
+    let image = match image_by_digest(cx, account, &digest)? {
+        Some(image) => image,
+        None => image_of_index(cx, account, digest).await?,
+    };
+    let is_visible = cx.is_visible(caller, permission, &image.digest).await?;
+    is_visible.then_some(image).ok_or_else(image_not_found)
 }
 
 /// Returns the image whose manifest or configuration has `digest`.

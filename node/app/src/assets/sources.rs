@@ -14,11 +14,18 @@ use kedge_model::source::Source;
 use kedge_state::source as state;
 use std::sync::Arc;
 
-pub(crate) fn find_source(cx: &Context, caller: &Identity, id: &str) -> Result<Source, AppError> {
-    cx.allow(caller, Permission::GetSource)?;
+/// A source outside the caller's teams is reported as missing.
+pub(crate) async fn find_source(
+    cx: &Context,
+    caller: &Identity,
+    id: &str,
+) -> Result<Source, AppError> {
+    cx.team_limit(caller, Permission::GetSource)?;
     let found = cx.handle().read(|view| state::get(view, &caller.account, id))?;
     let missing = || Rejection::new(RejectionCode::SourceNotFound, "source repository not found");
-    Ok(found.ok_or_else(missing)?)
+    let source = found.ok_or_else(missing)?;
+    let is_visible = cx.is_visible(caller, Permission::GetSource, &source.id).await?;
+    Ok(is_visible.then_some(source).ok_or_else(missing)?)
 }
 
 /// Returns a source with its SBOM.
@@ -27,7 +34,7 @@ pub(crate) async fn load_source_sbom(
     caller: &Identity,
     id: &str,
 ) -> Result<(Source, Arc<Sbom>), AppError> {
-    let source = find_source(cx, caller, id)?;
+    let source = find_source(cx, caller, id).await?;
     let sbom = cx.system().results().sbom(&source.as_image()).await?;
     Ok((source, sbom))
 }

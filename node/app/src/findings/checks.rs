@@ -132,10 +132,11 @@ pub(crate) async fn check_image(
     let image = images::analyzed_image(cx, caller, digest, Permission::GetImageEvaluation).await?;
     let tag = tag_to_check(&image, &reference)?;
     let policy_id = resolve_policy_id(cx, caller, input.policy_id.as_deref()).await?;
-    let base = match ancestors::resolve_base_digest(cx, &image, input.base.as_deref()).await? {
-        Some(base) => Some(evaluate_base(cx, caller, &base, &tag, &policy_id, memory).await?),
-        None => None,
-    };
+    let base =
+        match ancestors::resolve_base_digest(cx, caller, &image, input.base.as_deref()).await? {
+            Some(base) => Some(evaluate_base(cx, caller, &base, &tag, &policy_id, memory).await?),
+            None => None,
+        };
     let checked = |image, evaluations| {
         Ok(ImageEvaluations {
             image,

@@ -180,7 +180,8 @@ pub(crate) async fn vulnerabilities(
     selection: &Selection,
 ) -> Result<Report, AppError> {
     let (Inventory { image, sbom }, matches) = findings(cx, caller, digest).await?;
-    let base_digest = ancestors::resolve_base_digest(cx, &image, selection.base.as_deref()).await?;
+    let base_digest =
+        ancestors::resolve_base_digest(cx, caller, &image, selection.base.as_deref()).await?;
     let (base, base_problem) = match &base_digest {
         None if selection.base.is_some() => {
             let text = "no base image was found in the account";

@@ -11,9 +11,10 @@ use kedge_api::anchore::usage::{
 };
 use kedge_artifact::time::Timestamp;
 use kedge_model::image::AnalysisState;
+use kedge_model::permission::Permission;
 use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
-use kedge_state::{account, image, inventory, policy, report, source, user, version};
+use kedge_state::{account, image, inventory, policy, report, source, team_role, user, version};
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new()
@@ -40,6 +41,11 @@ struct Usage {
 /// Counts all accounts' objects for members of `admin`, and otherwise the request's account only.
 async fn count_usage(cx: &Context, caller: &Identity) -> Result<Usage, AppError> {
     cx.authorize(caller, &Need::Any)?;
+    // A user who is limited to teams must not learn the account's totals.
+    let (user, account, now) = (&caller.user, &caller.account, cx.now());
+    if !cx.handle().read(|view| team_role::held(view, user, account, now))?.is_empty() {
+        cx.allow(caller, Permission::ListImages)?;
+    }
     let only = (!caller.reaches_all_accounts()).then(|| caller.account.clone());
     cx.read_blocking(move |handle| {
         handle.read(|view| {

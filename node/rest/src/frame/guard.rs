@@ -22,6 +22,7 @@ use kedge_app::access::credentials::{LoginAttempt, login, refused_login};
 use kedge_app::access::logins;
 use kedge_app::access::logins::{Credentials, KEY_USER};
 use kedge_app::access::sessions::is_csrf_token;
+use kedge_app::access::team_limits::team_permission;
 use kedge_app::error::AppError;
 use kedge_app::handler::Handler;
 use kedge_app::identity::{Identity, Need};
@@ -199,6 +200,7 @@ async fn admit(endpoint: &Endpoint, request: Request) -> Result<Admitted, Failur
         server.app.confirm().await?;
     }
     let caller = identify(server, route, login, &parts).await?;
+    let caller = Identity { team_route: team_permission(route), ..caller };
     context::set_login(LoginAttempt::Known(caller.user.clone(), caller.account.clone()));
     // The user's own account is charged, even if the request acts in another account.
     let permit = limiter.as_ref().map(|limiter| limiter.acquire_for(&caller.home)).transpose()?;
@@ -267,6 +269,9 @@ async fn need(route: &Route, caller: &Identity, parts: &mut Parts) -> Result<Nee
         // The only writes that every user may make change their own credentials.
         Access::AnyUser if route.method != Method::Get => Ok(Need::Own),
         Access::Open | Access::AnyUser | Access::InNamedAccount(_) => Ok(Need::Any),
+        Access::InAccount(permission) if caller.team_route.is_some() => {
+            Ok(Need::InTeam(permission))
+        }
         Access::InAccount(permission) => Ok(Need::In(caller.account.clone(), permission)),
         Access::InSystem(permission) => Ok(Need::System(permission)),
         Access::InPathAccount(permission) => {

@@ -8,7 +8,7 @@ use std::fs;
 use std::time::Duration;
 
 /// Starts a node whose advisory data comes from one file in a mirror.
-async fn with_feed(path: &str, content: &Value) -> World {
+pub(crate) async fn with_feed(path: &str, content: &Value) -> World {
     let world = World::start().await;
     let path = world.mirror.join(path);
     fs::create_dir_all(path.parent().unwrap()).unwrap();

@@ -6,12 +6,13 @@
 
 mod callers;
 mod objects;
+mod teams;
 
 use crate::schema::least;
 use crate::world::{ALICE, Answer, BOB, Call, World};
 use callers::{Callers, Outcome};
 use kedge_api::routes::{Access, Body, Method, Route, all};
-use objects::{FORM, Objects, absent};
+use objects::{DECISION, FORM, Objects, absent};
 use serde_json::{Value, json};
 use wiremock::MockServer;
 
@@ -84,6 +85,9 @@ fn readable(world: &World, server: &MockServer, route: &Route, path: &str) -> Ca
         Some("check") => "?tag=q.io/team/app:1",
         Some("changes") if route.path.contains("/images/") => {
             "?from=sha256:aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
+        }
+        Some("members") if route.method == Method::Delete && route.path.contains("/teams/") => {
+            "?username=x&role=read-only"
         }
         Some("credentials") => "?credential_type=password",
         // The handler would contact the registry.
@@ -181,17 +185,27 @@ fn is_personal(route: &Route) -> bool {
 /// Returns a response without the parts that depend on the ID or the time.
 fn anonymous(answer: &Answer, ids: &Objects) -> String {
     let mut text = answer.text.replace(answer.header("anchore-request-id"), "");
+    // The ID of a decision is too short to remove everywhere.
+    for before in ["decision ", "decisions/"] {
+        text = text.replace(&format!("{before}{}", ids[DECISION]), before);
+    }
     for id in ids.values().filter(|id| id.len() > 2) {
         text = text.replace(id.as_str(), "");
     }
     text
 }
 
+/// Returns true if the route creates a missing object in the caller's account.
+fn creates_by_name(route: &Route) -> bool {
+    route.method == Method::Put
+        && ["/kedge/v1/teams/{name}", "/kedge/v1/views/{name}"].contains(&route.path)
+}
+
 /// Another account's object must look like a missing object, even when nested in an own object.
 async fn strangers(world: &World, things: &Things, tally: &mut Tally, is_read: bool) {
     for route in all().filter(|route| (route.method == Method::Get) == is_read) {
         let stems = objects::stems(route, &things.own);
-        if is_in_system(route) || stems.is_empty() {
+        if is_in_system(route) || stems.is_empty() || creates_by_name(route) {
             continue;
         }
         for inner in 0..stems.len() {

@@ -5,6 +5,7 @@
 use crate::group;
 use crate::row::StateError;
 use kedge_model::group::{Change, Group, GroupRole};
+use kedge_model::team_role::{self, Holder};
 use kedge_storage::kv::View;
 
 /// Returns the subject of a change. It reads the state `before` the change, because a revoked role
@@ -43,4 +44,20 @@ fn roles(group: Option<&Group>, is_listed: impl Fn(&GroupRole) -> bool) -> Strin
     let listed = group.into_iter().flat_map(|group| &group.roles).filter(|role| is_listed(role));
     let listed: Vec<String> = listed.map(|it| format!("{} in {}", it.role, it.account)).collect();
     if listed.is_empty() { "no roles".to_owned() } else { listed.join(", ") }
+}
+
+/// Returns the subject of a change to a role in a team.
+pub(super) fn team_subject(
+    before: &dyn View,
+    change: &team_role::Change,
+) -> Result<String, StateError> {
+    let (team_role::Change::Grant { of, .. } | team_role::Change::Revoke { of }) = change;
+    let holder = match &of.holder {
+        Holder::User(name) => name.clone(),
+        Holder::Group(id) => {
+            let group = group::get(before, id)?;
+            format!("group {}", group.as_ref().map_or("(unknown)", |group| group.name.as_str()))
+        }
+    };
+    Ok(format!("{holder}: {} in team {}", of.role, of.team))
 }

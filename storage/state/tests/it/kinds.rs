@@ -25,6 +25,16 @@ use std::collections::BTreeSet;
 /// Builds a cluster with a row of every kind. Rows that can belong to an account belong to `acme`,
 /// and each document has distinct bytes. Add new kinds last, so that earlier rows keep their bytes.
 fn full() -> World {
+    let mut world = full_11();
+    world.raise_to(12);
+    for (caller, command) in crate::decisions::commands() {
+        world.ok(caller, command);
+    }
+    world
+}
+
+/// Like `full`, for cluster version 11.
+fn full_11() -> World {
     let mut world = full_8();
     (9..=11).for_each(|level| world.raise_to(level));
     crate::feeds::fill_running_sync(&mut world);
@@ -170,6 +180,11 @@ fn rows_of_version_8_keep_their_bytes() {
     assert_golden(&full_8(), "rows-v8.txt");
 }
 
+#[test]
+fn rows_of_version_11_keep_their_bytes() {
+    assert_golden(&full_11(), "rows-v11.txt");
+}
+
 /// A difference here is a change to the on-disk format, which needs a new version with a migration.
 /// `UPDATE_GOLDEN=1` adds new rows to the file.
 #[test]
@@ -184,10 +199,10 @@ fn every_kind_keeps_its_bytes() {
         assert!(found.is_empty(), "{keyspace:?} is in use: who owns its rows?");
     }
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/rows-v11.txt");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/rows-v12.txt");
         std::fs::write(path, rows(&world, Keyspace::ALL)).unwrap();
     }
-    assert_golden(&world, "rows-v11.txt");
+    assert_golden(&world, "rows-v12.txt");
 }
 
 /// The second store receives the log as bytes, in batches.

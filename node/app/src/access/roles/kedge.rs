@@ -17,7 +17,7 @@ use kedge_model::own_role::{self, AnyRole};
 use kedge_model::permission::Permission;
 use kedge_model::role::{HeldRole, RoleOrigin};
 use kedge_model::tokens::AccountName;
-use kedge_state::{access, role as state, user};
+use kedge_state::{access, role as state, team_role, user};
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new()
@@ -106,8 +106,9 @@ async fn explain_access(
         let subject = Identity::of_user(&row).caller();
         let decision = access::check(view, &subject, &account, permission, now)?;
         let held = state::of_user(view, &row, Some(&account), now)?;
+        let teams = team_role::teams(view, &user, &account, permission, now)?;
         // A user of another account without a role here must look like a missing user.
-        if held.is_empty() && !is_visible {
+        if held.is_empty() && teams.is_empty() && !is_visible {
             return Err(user_not_found());
         }
         let members = match list_access {
@@ -116,7 +117,8 @@ async fn explain_access(
         };
         let permits = |held: &HeldRole| held.member.role.permits(permission);
         let reason = match &decision {
-            Err(rejection) => rejection.message.clone(),
+            Err(rejection) if teams.is_empty() => rejection.message.clone(),
+            Err(_) => format!("allowed only for the assets of the team {}", teams.join(" and ")),
             Ok(_) if row.account.is_admin() => {
                 "members of the admin account have all permissions".to_owned()
             }
@@ -131,7 +133,7 @@ async fn explain_access(
             username: user.clone(),
             permission: permission.as_str().to_owned(),
             account: account.0.clone(),
-            allowed: decision.is_ok(),
+            allowed: decision.is_ok() || !teams.is_empty(),
             reason,
             roles: roles.iter().map(|role| role.as_str().to_owned()).collect(),
             held: members_to_api(held),

@@ -9,7 +9,7 @@ use crate::handler::Handlers;
 use crate::identity::Identity;
 use crate::runtime::inventory::running::running_counts;
 use crate::{Context, cursor};
-use kedge_actors::estate::{ImageFilter, ImagePlace, Order};
+use kedge_actors::estate::{ImageFilter, ImagePlace, IndexCoverage, Order};
 use kedge_api::anchore::images::{AnchoreImage, VerdictAction};
 use kedge_api::kedge::images::{
     ImageOrder, ImagePage, Operations, SearchImages, SearchImagesQuery,
@@ -17,7 +17,9 @@ use kedge_api::kedge::images::{
 use kedge_artifact::digest::Digest;
 use kedge_cluster::Handle;
 use kedge_model::evaluation::Action;
+use kedge_model::permission::Permission;
 use kedge_state::listing;
+use std::collections::HashMap;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new().add(search_images)
@@ -45,6 +47,22 @@ const fn order(sort: ImageOrder) -> Order {
         ImageOrder::Oldest => Order::Oldest,
         ImageOrder::Name => Order::Name,
     }
+}
+
+/// Returns the images that are among `own` and `running`, or `None` if neither is set.
+fn restrict(
+    own: Option<Vec<Digest>>,
+    running: Option<&HashMap<Digest, u64>>,
+) -> Option<Vec<Digest>> {
+    let Some(mut own) = own else { return Some(running?.keys().copied().collect()) };
+    own.retain(|digest| running.is_none_or(|running| running.contains_key(digest)));
+    Some(own)
+}
+
+/// Reports the coverage for a team's images. Any unindexed image of the account may be one of them.
+fn narrow(all: IndexCoverage, own_count: usize) -> IndexCoverage {
+    let images = own_count as u64;
+    IndexCoverage { images, indexed: images.saturating_sub(all.images.saturating_sub(all.indexed)) }
 }
 
 async fn search_images(
@@ -77,6 +95,11 @@ async fn search_images(
     let running = running.unwrap_or(false);
     // A running image matches even if its tag has moved to another image.
     let history = running || history.unwrap_or(false);
+    let own = match cx.team_limit(caller, Permission::ListImages)? {
+        Some(teams) => Some(cx.team_images(&caller.account, teams).await?),
+        None => None,
+    };
+    let own_count = own.as_ref().map(Vec::len);
     let filter = ImageFilter {
         registry,
         repository,
@@ -86,7 +109,7 @@ async fn search_images(
         distro,
         annotation,
         history,
-        only: running.then(|| containers.keys().copied().collect()),
+        only: restrict(own, running.then_some(&*containers)),
     };
     let after: Option<(String, Digest)> = after.as_deref().map(cursor::read).transpose()?;
     let after = after.map(|(key, digest)| ImagePlace { key, digest });
@@ -112,6 +135,8 @@ async fn search_images(
         images: images.collect(),
         total,
         next: page.next.map(|last| cursor::write(&(last.key, last.digest))),
-        looked_at: to_search_coverage(page.indexed),
+        looked_at: to_search_coverage(
+            own_count.map_or(page.indexed, |it| narrow(page.indexed, it)),
+        ),
     })
 }

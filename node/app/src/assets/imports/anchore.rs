@@ -442,7 +442,7 @@ async fn finalize_operation(
     if let Some(Outcome::Complete(source_id)) = &import.outcome
         && *source_id == new.name.id()
     {
-        return Ok(source_manifest(find_source(cx, caller, source_id)?));
+        return Ok(source_manifest(find_source(cx, caller, source_id).await?));
     }
     let blob = uploaded_blob(&import, PartKind::Sbom, &sbom)?;
     let _turn = document::document_turn(cx, 0).await;

@@ -102,7 +102,7 @@ async fn get_source(
     caller: &Identity,
     GetSource { source_id: id }: GetSource,
 ) -> Result<SourceManifest, AppError> {
-    Ok(source_manifest(find_source(cx, caller, &id)?))
+    Ok(source_manifest(find_source(cx, caller, &id).await?))
 }
 
 async fn delete_source(
@@ -123,7 +123,7 @@ async fn get_source_policy_check(
 ) -> Result<Serialized<SourcePolicyEvaluation>, AppError> {
     let CheckSourceQuery { policy_id, kedge_allow_incomplete } = query;
     let requires_feeds = requires_feeds(cx, kedge_allow_incomplete)?;
-    let source = find_source(cx, caller, &id)?;
+    let source = find_source(cx, caller, &id).await?;
     let mut verdict =
         cx.system().evaluator().evaluate_source(&source, policy_id.as_deref()).await?;
     if requires_feeds {
@@ -166,7 +166,7 @@ async fn get_source_content_types(
     caller: &Identity,
     GetSourceContentTypes { source_id: id }: GetSourceContentTypes,
 ) -> Result<Vec<String>, AppError> {
-    find_source(cx, caller, &id)?;
+    find_source(cx, caller, &id).await?;
     Ok(package_types().map(str::to_owned).collect())
 }
 
@@ -175,7 +175,7 @@ async fn get_source_content_summary(
     caller: &Identity,
     GetSourceContentSummary { source_id: id }: GetSourceContentSummary,
 ) -> Result<ImageContentSummary, AppError> {
-    let source = find_source(cx, caller, &id)?;
+    let source = find_source(cx, caller, &id).await?;
     let counts = &source.result.package_counts;
     let count = |content_type: &str| -> u64 {
         let kinds = package_kinds(content_type).unwrap_or_default();
@@ -256,7 +256,7 @@ async fn get_source_vulnerability_types(
     caller: &Identity,
     GetSourceVulnerabilityTypes { source_id: id }: GetSourceVulnerabilityTypes,
 ) -> Result<Vec<String>, AppError> {
-    find_source(cx, caller, &id)?;
+    find_source(cx, caller, &id).await?;
     Ok(VULNERABILITY_TYPES.iter().map(ToString::to_string).collect())
 }
 

@@ -2,6 +2,8 @@
 
 use crate::world::{ALICE, PASSWORD, TAG, User, World};
 use kedge_api::routes::Route;
+use kedge_model::decision::{Action, Change, Coverage, Create, Scope, Summary, Terms};
+use kedge_model::tokens::{Caller, NodeId};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -23,6 +25,8 @@ const WORDS: [(&str, &str); 12] = [
     ("vuln_type", "all"),
     ("vulnerability", "CVE-2026-1"),
 ];
+
+pub(super) const DECISION: &str = "/kedge/v1/decisions/{id}";
 
 /// A feed segment belongs to no account.
 const SEGMENT: &str = "sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef";
@@ -77,6 +81,27 @@ pub(super) fn absent(id: &str) -> String {
     // IDs may be consecutive, so changing the end could give another object's ID.
     let other = if id.starts_with('7') { "6" } else { "7" };
     format!("{other}{}", &id[1..])
+}
+
+/// Imports an SBOM with a manifest that differs by `variant`, and returns the image's digest.
+pub(super) async fn import(
+    world: &World,
+    user: User,
+    variant: &str,
+    tag: &str,
+    sbom: &Value,
+) -> String {
+    let part = |name: &str, value: &Value| {
+        format!("--x\r\nContent-Disposition: form-data; name=\"{name}\"\r\n\r\n{value}\r\n")
+    };
+    let config = json!({"mediaType": "application/vnd.oci.image.config.v1+json",
+        "digest": format!("sha256:{}", variant.repeat(64)), "size": 2});
+    let manifest = json!({"schemaVersion": 2, "config": config, "layers": []});
+    let about = part("request", &json!({"tags": [tag]}));
+    let form = format!("{about}{}{}--x--\r\n", part("sbom", sbom), part("manifest", &manifest));
+    let call = world.call("POST", "/kedge/v1/imports/images").by(user);
+    let image = call.text("multipart/form-data; boundary=x", &form).send().await.expect(200);
+    image.json()["image_digest"].as_str().unwrap().to_owned()
 }
 
 struct Maker<'a> {
@@ -172,22 +197,37 @@ impl Maker<'_> {
         self.keep("/kedge/v1/notifications/messages/{id}", &messages["messages"][0]["id"]);
     }
 
-    /// Imports an SBOM with a manifest that differs by `variant`, and returns the image's digest.
     async fn import(&self, variant: &str, tag: &str) -> String {
-        let part = |name: &str, value: &Value| {
-            format!("--x\r\nContent-Disposition: form-data; name=\"{name}\"\r\n\r\n{value}\r\n")
-        };
         let sbom = json!({"bomFormat": "CycloneDX", "specVersion": "1.6", "components": [
             {"type": "library", "name": "x", "version": "1", "purl": "pkg:npm/x@1"}]});
-        let config = json!({"mediaType": "application/vnd.oci.image.config.v1+json",
-            "digest": format!("sha256:{}", variant.repeat(64)), "size": 2});
-        let manifest = json!({"schemaVersion": 2, "config": config, "layers": []});
-        let about = part("request", &json!({"tags": [tag]}));
-        let form =
-            format!("{about}{}{}--x--\r\n", part("sbom", &sbom), part("manifest", &manifest));
-        let call = self.world.call("POST", "/kedge/v1/imports/images").by(self.user);
-        let image = call.text("multipart/form-data; boundary=x", &form).send().await.expect(200);
-        image.json()["image_digest"].as_str().unwrap().to_owned()
+        import(self.world, self.user, variant, tag, &sbom).await
+    }
+
+    async fn triage(&mut self, account: &str) {
+        let name = self.name.clone();
+        self.send("PUT", &format!("/kedge/v1/teams/{name}"), &json!({})).await;
+        self.keep("/kedge/v1/teams/{name}", &json!(name));
+        self.send("PUT", &format!("/kedge/v1/views/{name}"), &json!({"filter": "fixable=true"}))
+            .await;
+        self.keep("/kedge/v1/views/{name}", &json!(name));
+        // The API needs findings for a decision, and the node may have no vulnerability data.
+        let system = self.world.app.system();
+        let create = Create {
+            account: account.into(),
+            action: Action::Assign("someone".into()),
+            scope: Scope::Asset,
+            coverage: system.estate().store_coverage(Coverage::default()).await.unwrap(),
+            summary: Summary { teams: vec!["red-team".into()], ..Summary::default() },
+            terms: Terms { reason: String::new(), expires_at: None },
+            notice: None,
+        };
+        // IDs count from 1 in each account, so only the second is unknown to the other account.
+        let count = if self.user.0 == ALICE.0 { 2 } else { 1 };
+        for _ in 0..count {
+            let command = Change::Create(Box::new(create.clone())).into();
+            system.handle().propose(Caller::Node(NodeId(1)), command).await.unwrap();
+        }
+        self.keep(DECISION, &json!(count));
     }
 
     async fn images(&mut self) {
@@ -367,5 +407,6 @@ pub(super) async fn make(world: &World, user: User, account: &str, server: &str)
     maker.reports().await;
     maker.people(account).await;
     maker.of_image().await;
+    maker.triage(account).await;
     maker.objects
 }

@@ -1,0 +1,160 @@
+//! Access for callers whose role is limited to teams.
+//!
+//! Such a role counts only on the routes that are listed here, and [`Context::allow`] never accepts
+//! it. The handler of a listed route must limit its response with [`Context::team_limit`] or
+//! [`Context::is_visible`].
+
+use crate::Context;
+use crate::error::AppError;
+use crate::identity::Identity;
+use crate::runtime::inventory::running::placement;
+use kedge_actors::estate::finding_list::{AssetFilter, AssetKind};
+use kedge_api::routes::{Access, Method, Route};
+use kedge_artifact::digest::Digest;
+use kedge_model::permission::Permission;
+use kedge_model::tokens::AccountName;
+use kedge_state::team_role;
+
+const READS: &[&str] = &[
+    "/kedge/v1/decisions",
+    "/kedge/v1/decisions/{id}",
+    "/kedge/v1/findings",
+    "/kedge/v1/images",
+    "/kedge/v1/summary",
+    "/kedge/v1/teams",
+    "/kedge/v1/triage-settings",
+    "/kedge/v1/views",
+    // These find their image with `existing_image`.
+    "/kedge/v1/images/{image_digest}/analyzers",
+    "/kedge/v1/images/{image_digest}/explain/{vulnerability}",
+    "/kedge/v1/images/{image_digest}/findings",
+    "/v2/images/{image_digest}",
+    "/v2/images/{image_digest}/check",
+    "/v2/images/{image_digest}/content",
+    "/v2/images/{image_digest}/content-summary",
+    "/v2/images/{image_digest}/content/files",
+    "/v2/images/{image_digest}/content/java",
+    "/v2/images/{image_digest}/content/licenses",
+    "/v2/images/{image_digest}/content/malware",
+    "/v2/images/{image_digest}/content/{content_type}",
+    "/v2/images/{image_digest}/metadata",
+    "/v2/images/{image_digest}/metadata/{metadata_type}",
+    "/v2/images/{image_digest}/sboms/cyclonedx-json",
+    "/v2/images/{image_digest}/sboms/native-json",
+    "/v2/images/{image_digest}/sboms/spdx-json",
+    "/v2/images/{image_digest}/vuln",
+    "/v2/images/{image_digest}/vuln/{vuln_type}",
+    // These find their source with `find_source`.
+    "/v2/sources/{source_id}",
+    "/v2/sources/{source_id}/check",
+    "/v2/sources/{source_id}/content",
+    "/v2/sources/{source_id}/content-summary",
+    "/v2/sources/{source_id}/content/{content_type}",
+    "/v2/sources/{source_id}/sbom/cyclonedx-json",
+    "/v2/sources/{source_id}/sbom/native-json",
+    "/v2/sources/{source_id}/sbom/spdx-json",
+    "/v2/sources/{source_id}/vuln",
+    "/v2/sources/{source_id}/vuln/{vuln_type}",
+];
+
+const WRITES: &[(Method, &str)] = &[
+    (Method::Post, "/kedge/v1/decisions"),
+    (Method::Post, "/kedge/v1/decisions/preview"),
+    (Method::Put, "/kedge/v1/decisions/{id}"),
+    (Method::Delete, "/kedge/v1/decisions/{id}"),
+    (Method::Post, "/kedge/v1/decisions/{id}/review"),
+    (Method::Post, "/kedge/v1/findings/notify"),
+];
+
+/// Returns the permission of a route that accepts roles limited to teams.
+#[must_use]
+pub fn team_permission(route: &Route) -> Option<Permission> {
+    let Access::InAccount(permission) = route.access else { return None };
+    let is_listed = match route.method == Method::Get {
+        true => READS.contains(&route.path),
+        false => WRITES.contains(&(route.method, route.path)),
+    };
+    is_listed.then_some(permission)
+}
+
+/// The teams to which a permission is limited; `None` for the whole account.
+pub(crate) type TeamLimit = Option<Vec<String>>;
+
+pub(crate) fn intersect(one: TeamLimit, other: TeamLimit) -> TeamLimit {
+    match (one, other) {
+        (Some(one), Some(other)) => Some(one.into_iter().filter(|it| other.contains(it)).collect()),
+        (one, other) => one.or(other),
+    }
+}
+
+impl Context {
+    /// Requires a permission in the account or, if the request's route accepts that, in a team.
+    pub(crate) fn team_limit(
+        &self,
+        caller: &Identity,
+        permission: Permission,
+    ) -> Result<TeamLimit, AppError> {
+        let Err(refusal) = self.allow(caller, permission) else { return Ok(None) };
+        if caller.team_route.is_none() || !caller.is_in_scope(&caller.account, permission) {
+            return Err(refusal);
+        }
+        let (user, account, now) = (&caller.user, &caller.account, self.now());
+        let teams =
+            self.handle().read(|it| team_role::teams(it, user, account, permission, now))?;
+        if teams.is_empty() { Err(refusal) } else { Ok(Some(teams)) }
+    }
+
+    /// Returns true if the caller has `permission`, and that of the route, for an asset of the
+    /// account. `id` is an image's own digest or the UUID of a source.
+    pub(crate) async fn is_visible(
+        &self,
+        caller: &Identity,
+        permission: Permission,
+        id: &(dyn ToString + Sync),
+    ) -> Result<bool, AppError> {
+        let mut limit = self.team_limit(caller, permission)?;
+        if let Some(other) = caller.team_route.filter(|other| *other != permission) {
+            limit = intersect(limit, self.team_limit(caller, other)?);
+        }
+        let Some(teams) = limit else { return Ok(true) };
+        let own = self.team_assets(&caller.account, teams).await?;
+        let filter = AssetFilter { id: Some(id.to_string()), ..own };
+        Ok(!self.system().estate().select_assets(&caller.account, filter).await?.is_empty())
+    }
+
+    /// Returns the digests of all images of the teams, including older images.
+    pub(crate) async fn team_images(
+        &self,
+        account: &AccountName,
+        teams: Vec<String>,
+    ) -> Result<Vec<Digest>, AppError> {
+        let own = self.team_assets(account, teams).await?;
+        let filter = AssetFilter { include_older: true, kind: Some(AssetKind::Image), ..own };
+        let assets = self.system().estate().select_assets(account, filter).await?;
+        Ok(assets.iter().map(|asset| asset.digest).collect())
+    }
+
+    /// Returns the filter for the current assets of the teams.
+    pub(crate) async fn team_assets(
+        &self,
+        account: &AccountName,
+        teams: Vec<String>,
+    ) -> Result<AssetFilter, AppError> {
+        let (containers, namespaces) = placement(self, account).await?;
+        let (namespaces, visible_teams) = (Some(namespaces), Some(teams));
+        Ok(AssetFilter { containers, namespaces, visible_teams, ..AssetFilter::default() })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kedge_model::team_role::TEAM_PERMISSIONS;
+
+    #[test]
+    fn each_listed_route_exists_and_needs_a_team_permission() {
+        let permissions: Vec<_> = kedge_api::routes::all().filter_map(team_permission).collect();
+        assert_eq!(permissions.len(), READS.len() + WRITES.len());
+        assert!(permissions.iter().all(|permission| TEAM_PERMISSIONS.contains(permission)));
+    }
+}
