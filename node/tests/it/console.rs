@@ -2,6 +2,7 @@
 
 mod findings;
 mod sources;
+mod triage;
 
 use kedge_testkit::image::{ImageBuilder, debian_layers};
 use kedge_testkit::node::{Client, TestNode, TestResponse};
@@ -83,7 +84,8 @@ async fn every_link_leads_to_a_page_and_text_stays_text() {
         let path = format!("/console/images/{digest}/{path}");
         assert!(seen.contains(&path), "{path} is not linked: {seen:#?}");
     }
-    for part in ["/packages/", "/raw?document=manifest", "/api?operation="] {
+    for part in ["/packages/", "/raw?document=manifest", "/api?operation=", "/teams", "/decisions"]
+    {
         assert!(seen.iter().any(|path| path.contains(part)), "{part} is not linked: {seen:#?}");
     }
     let history = node.admin.get(&format!("/console/images/{digest}/history")).await.text;

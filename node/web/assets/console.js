@@ -135,6 +135,8 @@ async function update(form) {
   for (const [name, value] of [...query]) if (!value) query.delete(name);
   const address = `${location.pathname}?${query}`;
   history.replaceState(null, "", address);
+  // The new page has no confirmation, and a different structure would replace the field being typed in.
+  each("#main > [role=status]", (note) => note.remove());
   await refresh(address);
 }
 
@@ -195,6 +197,34 @@ each("form[data-upload]", (form) => {
   });
 });
 
+// --- Selection and triage ---
+
+/** Updates the selection bar. @param {HTMLInputElement} [changed] The checkbox that the user changed. */
+function showSelection(changed) {
+  const bar = document.querySelector("#selection");
+  const all = /** @type {HTMLInputElement | null | undefined} */ (bar?.querySelector("[name=all]"));
+  const page = /** @type {HTMLInputElement | null} */ (document.querySelector("[data-select-page]"));
+  if (!bar || !all || !page) return;
+  const rows = /** @type {HTMLInputElement[]} */ ([...document.querySelectorAll("input[form=selection]")]);
+  if (changed === all || changed === page) for (const row of rows) row.checked = changed.checked;
+  const count = rows.filter((row) => row.checked).length;
+  if (count < rows.length) all.checked = false;
+  page.checked = count === rows.length;
+  page.indeterminate = count > 0 && count < rows.length;
+  each("[data-selected]", (text) => (text.textContent = all.checked ? "All pages selected" : count ? `${count} selected` : ""), bar);
+  each("button", (button) => button.toggleAttribute("disabled", count === 0), bar);
+}
+
+addEventListener("change", ({ target }) => {
+  if (!(target instanceof HTMLInputElement)) return;
+  if (target.matches("[form=selection], #selection [name=all], [data-select-page]")) showSelection(target);
+  else if (target.matches("[data-previews]")) target.form?.requestSubmit(/** @type {HTMLElement} */ (target.form.querySelector("[data-preview]")));
+  else if (target.matches("[data-expiry]") && target.value) each("[name=expiry][value=date]", (radio) => radio.click(), target.form ?? document);
+});
+
+// The Back button restores checkboxes after the script has run.
+addEventListener("pageshow", () => showSelection());
+
 // --- Live parts ---
 
 /** Takes the cards of a page over from its newest version. @param {string} address */
@@ -215,7 +245,7 @@ async function refresh(address) {
 }
 
 const isBusy = () =>
-  document.hidden || document.querySelector("dialog[open], td.select :checked, #main details[open] form") !== null || document.activeElement?.closest("#main input, #main select, #main textarea") != null;
+  document.hidden || document.querySelector("dialog[open], td.select :checked, .bulk :checked, #main details[open] form") !== null || document.activeElement?.closest("#main input, #main select, #main textarea") != null;
 
 let seconds = 0;
 // Where nothing tells that something changed, as long as somebody looks and nobody types.
@@ -371,6 +401,7 @@ function complete() {
     else table.after(make("div", { class: "csv" }, button));
   });
   drawProgress();
+  showSelection();
   each("[data-views]", showViews);
   follow();
 }

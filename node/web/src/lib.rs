@@ -18,6 +18,7 @@ mod download;
 mod fields;
 mod form;
 mod links;
+mod menu;
 mod page;
 mod pages;
 mod parse;

@@ -39,12 +39,26 @@ pub(crate) fn add_functions(environment: &mut Environment<'_>) {
     });
 }
 
-/// Returns a link to a path below `/console`. Omits parameters with an empty value.
-pub(crate) fn page(path: &str, query: &BTreeMap<String, String>) -> String {
+/// Returns a query string. Omits parameters with an empty value.
+pub(crate) fn query_string(query: &BTreeMap<String, String>) -> String {
     let pairs = query.iter().filter(|(_, value)| !value.is_empty());
-    let query = url::form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish();
+    url::form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish()
+}
+
+pub(crate) fn parse_query(text: &str) -> BTreeMap<String, String> {
+    url::form_urlencoded::parse(text.as_bytes()).into_owned().collect()
+}
+
+/// Returns a path with its query, without the `/console` prefix.
+pub(crate) fn place(path: &str, query: &BTreeMap<String, String>) -> String {
+    let query = query_string(query);
     let mark = if query.is_empty() { "" } else { "?" };
-    format!("{}{path}{mark}{query}", crate::BASE)
+    format!("{path}{mark}{query}")
+}
+
+/// Returns a link to a path below `/console`.
+pub(crate) fn page(path: &str, query: &BTreeMap<String, String>) -> String {
+    format!("{}{}", crate::BASE, place(path, query))
 }
 
 /// Merges maps of query parameters into one link. Later maps override earlier maps.

@@ -3,7 +3,7 @@
 use crate::client::{Client, encode};
 use crate::fields::Fields;
 use crate::form::Form;
-use crate::pages::PAGES;
+use crate::menu;
 use futures::future::BoxFuture;
 use http::StatusCode;
 use kedge_api::anchore::users::GetUser;
@@ -26,37 +26,6 @@ pub(crate) struct Page {
     pub(crate) template: (&'static str, &'static str),
     pub(crate) show: Show,
     pub(crate) act: Option<Act>,
-    pub(crate) menu: Option<Entry>,
-}
-
-/// A menu entry.
-pub(crate) struct Entry {
-    pub(crate) group: Group,
-    pub(crate) label: &'static str,
-    pub(crate) icon: &'static str,
-}
-
-/// A menu section.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Group {
-    /// Inventory and findings.
-    Observe,
-    /// Policies and exceptions.
-    Govern,
-    /// Setup and administration.
-    Operate,
-}
-
-impl Group {
-    const ALL: [Self; 3] = [Self::Observe, Self::Govern, Self::Operate];
-
-    const fn label(self) -> &'static str {
-        match self {
-            Self::Observe => "Observe",
-            Self::Govern => "Govern",
-            Self::Operate => "Operate",
-        }
-    }
 }
 
 /// The reason why a page is not rendered or a form was not applied.
@@ -84,6 +53,10 @@ impl PageError {
     pub(crate) fn new(status: StatusCode, message: impl Into<String>) -> Self {
         let (request_id, details) = (String::new(), Vec::new());
         Self::Rejected { status, message: message.into(), request_id, details }
+    }
+
+    pub(crate) fn invalid(message: &str) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, message)
     }
 
     pub(crate) fn not_found() -> Self {
@@ -227,6 +200,7 @@ impl Visit {
     /// Like [`Self::link`], for several parameters.
     pub(crate) fn link_with(&self, changes: &[(&str, &str)]) -> String {
         let mut query = self.query.clone();
+        query.remove("done");
         query.extend(changes.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())));
         crate::links::page(&self.place, &query)
     }
@@ -271,43 +245,17 @@ impl Pagination {
 pub(crate) async fn frame(page: &'static Page, visit: Visit) -> Content {
     let user = visit.client.call(GetUser {}).await?;
     let account = visit.client.account().map_or(user.account_name.clone(), str::to_owned);
-    let top = |path: &str| path.split('/').nth(1).unwrap_or_default().to_owned();
-    let groups = Group::ALL.map(|group| {
-        let entries = PAGES.iter().filter_map(|other| {
-            let entry = other.menu.as_ref().filter(|entry| entry.group == group)?;
-            Some(context! {
-                path => other.path,
-                label => entry.label,
-                icon => entry.icon,
-                current => top(other.path) == top(page.path),
-            })
-        });
-        context! { label => group.label(), entries => entries.collect::<Vec<Value>>() }
-    });
+    // A confirmation may end with a number, as in `decided-7`.
+    let done = visit.query("done").unwrap_or_default();
+    let (done, number) = done.split_once('-').unwrap_or((done, ""));
     Ok(context! {
-        groups => groups.to_vec(),
+        sections => menu::sections(page.path),
         user => user.username,
         home => user.account_name,
         account,
         place => visit.place.as_str(),
         query => visit.queries(),
-        done => visit.query("done"),
+        done,
+        done_number => number.parse::<u64>().ok(),
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_page_is_in_the_menu_or_below_one_that_is() {
-        let top = |path: &str| path.split('/').nth(1).unwrap_or_default().to_owned();
-        // These pages are reached from the layout or after signing in.
-        let others = [crate::pages::START, "/search"];
-        for page in PAGES.iter().filter(|page| !others.contains(&page.path)) {
-            let is_reachable =
-                PAGES.iter().any(|other| other.menu.is_some() && top(other.path) == top(page.path));
-            assert!(is_reachable, "{}", page.path);
-        }
-    }
 }

@@ -6,8 +6,8 @@ use minijinja::{Value, context};
 
 /// The order of a table whose URL has no `sort`.
 const DEFAULT_ORDER: &str = "priority";
-/// The only ascending order.
-const ASCENDING_ORDER: &str = "name";
+/// All other orders are descending.
+const ASCENDING_ORDERS: [&str; 2] = ["name", "due"];
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Column {
@@ -42,7 +42,7 @@ impl Column {
     fn header(&self, visit: &Visit) -> Value {
         let order = visit.query("sort").unwrap_or(DEFAULT_ORDER);
         let is_sorted = self.orders.contains(&order);
-        let direction = if order == ASCENDING_ORDER { "ascending" } else { "descending" };
+        let direction = if ASCENDING_ORDERS.contains(&order) { "ascending" } else { "descending" };
         let link = |order| visit.link_with(&[("sort", order), ("offset", "")]);
         context! {
             key => self.key,

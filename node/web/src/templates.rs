@@ -10,9 +10,10 @@ use std::borrow::Cow;
 use std::path::Path;
 
 /// Shared layouts, partials and the error page.
-const SHARED: [(&str, &str); 8] = [
+const SHARED: [(&str, &str); 9] = [
     ("access_tabs.html", include_str!("../templates/access_tabs.html")),
     ("base.html", include_str!("../templates/base.html")),
+    ("decision_parts.html", include_str!("../templates/decision_parts.html")),
     ("finding_parts.html", include_str!("../templates/finding_parts.html")),
     ("image_frame.html", include_str!("../templates/image_frame.html")),
     ("parts.html", include_str!("../templates/parts.html")),
@@ -22,7 +23,7 @@ const SHARED: [(&str, &str); 8] = [
 ];
 
 /// Stroke-only 16-pixel icons.
-const ICONS: [(&str, &str); 29] = [
+const ICONS: [(&str, &str); 31] = [
     ("home", "M2.5 7 8 2.5 13.5 7v6.5h-4v-4h-3v4h-4z"),
     ("image", "M2 4.5 8 1.5l6 3v7l-6 3-6-3zM2 4.5l6 3 6-3M8 7.5v7"),
     (
@@ -64,6 +65,8 @@ const ICONS: [(&str, &str); 29] = [
         "flame",
         "M8.5 1.5c.3 3 4 4.3 4 8a4.5 4.5 0 0 1-9 0c0-1.5.7-2.6 1.6-3.5.2 1 .7 1.6 1.4 2 0-2.5.3-4.7 2-6.5z",
     ),
+    ("play", "M4.5 3v10l8-5z"),
+    ("sliders", "M2 5h12M2 11h12M6 3v4M10 9v4"),
     ("sort", "M5 6l3-3 3 3M5 10l3 3 3-3"),
     ("ascending", "M8 13V3M4.5 6.5 8 3l3.5 3.5"),
     ("descending", "M8 3v10M4.5 9.5 8 13l3.5-3.5"),
@@ -89,6 +92,8 @@ impl Templates {
         environment.add_function("bar", |counts: Serde<Counts>| counts.bar());
         links::add_functions(&mut environment);
         environment.add_filter("ago", |text: &str| words::ago(text));
+        environment.add_filter("day", |text: &str| words::day(text, jiff::Timestamp::now()));
+        environment.add_filter("due", |text: &str| words::due(text, jiff::Timestamp::now()));
         environment.add_filter("length_of_time", words::length);
         environment.add_filter("size", words::size);
         environment.add_filter("number", words::number);

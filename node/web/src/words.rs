@@ -22,6 +22,27 @@ fn since(text: &str, now: Timestamp) -> Value {
     Value::from_safe_string(format!("<time datetime=\"{text}\" title=\"{exact}\">{words}</time>"))
 }
 
+/// Formats the UTC date of a time, with the year if it is not the current year.
+pub(crate) fn day(text: &str, now: Timestamp) -> Value {
+    let Ok(time) = text.parse::<Timestamp>() else {
+        return Value::from(text);
+    };
+    let year = |time: Timestamp| time.strftime("%Y").to_string();
+    let words = time.strftime(if year(time) == year(now) { "%b %-d" } else { "%b %-d, %Y" });
+    let exact = time.strftime("%Y-%m-%d %H:%M:%S UTC");
+    Value::from_safe_string(format!("<time datetime=\"{time}\" title=\"{exact}\">{words}</time>"))
+}
+
+/// Formats the time until or since a due date, rounded up to whole days.
+pub(crate) fn due(text: &str, now: Timestamp) -> String {
+    let Ok(time) = text.parse::<Timestamp>() else {
+        return text.to_owned();
+    };
+    let days = (now.as_second() - time.as_second()).unsigned_abs().div_ceil(86_400).max(1);
+    let unit = if days == 1 { "day" } else { "days" };
+    if time < now { format!("{days} {unit} late") } else { format!("in {days} {unit}") }
+}
+
 fn past(seconds: i64) -> String {
     if seconds < 10 { "just now".to_owned() } else { format!("{} ago", length(seconds)) }
 }
@@ -133,6 +154,16 @@ mod tests {
         assert!(shown("2026-12-22T14:00:00Z").contains(">in 2 h<"));
         assert_eq!(shown("<b>"), "<b>", "text, which templates escape");
         assert!(!since("<b>", now).is_safe());
+    }
+
+    #[test]
+    fn due_dates() {
+        let now: Timestamp = "2026-12-22T12:00:00Z".parse().unwrap();
+        assert_eq!(due("2026-12-08T12:00:00Z", now), "14 days late");
+        assert_eq!(due("2026-12-22T11:00:00Z", now), "1 day late");
+        assert_eq!(due("2026-12-29T11:00:00Z", now), "in 7 days");
+        assert!(day("2026-12-08T12:00:00Z", now).to_string().contains(">Dec 8<"));
+        assert!(day("2027-01-20T12:00:00Z", now).to_string().contains(">Jan 20, 2027<"));
     }
 
     #[test]

@@ -8,7 +8,7 @@ use reqwest::StatusCode;
 use serde_json::json;
 
 /// Starts a node with an image and an uploaded SBOM that both have CVE-2030-0001 and CVE-2030-0002.
-async fn node_with_assets() -> (TestNode, FakeRegistry) {
+pub(super) async fn node_with_assets() -> (TestNode, FakeRegistry) {
     let (node, registry, _) = node_with_image().await;
     let about = json!({"host": "", "repository_name": "supplier-app", "revision": "7", "contents": {"sbom": ""}});
     let parts = [("request", &about), ("sbom", &sbom("widget"))];
@@ -18,7 +18,7 @@ async fn node_with_assets() -> (TestNode, FakeRegistry) {
     (node, registry)
 }
 
-async fn page(node: &TestNode, path: &str) -> String {
+pub(super) async fn page(node: &TestNode, path: &str) -> String {
     let answer = node.admin.get(path).await;
     assert_is_page(path, &answer);
     answer.text.replace("&#x2f;", "/").replace("&amp;", "&")
@@ -44,6 +44,7 @@ async fn every_count_links_to_a_list_of_that_length() {
         "/console/findings",
         "/console/findings?group=upgrade",
         "/console/findings?group=asset&min_severity=high",
+        "/console/findings?group=team",
         "/console/vulnerabilities/CVE-2030-0001",
     ] {
         let counts = counts(&page(&node, path).await);
@@ -83,7 +84,7 @@ async fn paging_keeps_the_filters_and_sorting_returns_to_the_first_page() {
         "2–2 of 4 findings",
         "rel=\"prev\" href=\"/console/findings?group=finding&limit=1&package=libssl3\"",
         "rel=\"next\" href=\"/console/findings?group=finding&limit=1&offset=2&package=libssl3\"",
-        "href=\"/console/findings?group=finding&limit=1&package=libssl3&sort=epss\"",
+        "href=\"/console/findings?group=finding&limit=1&package=libssl3&sort=severity\"",
         "kedgectl finding list --group finding --limit 1 --package libssl3",
     ] {
         assert!(text.contains(part), "{part}: {text}");
@@ -105,7 +106,7 @@ async fn an_uploaded_sbom_is_found_by_name() {
 #[tokio::test]
 async fn invalid_filters_and_missing_data_are_reported() {
     let node = TestNode::start().await;
-    for query in ["group=team", "running=maybe", "offset=-1", "severty=high"] {
+    for query in ["group=color", "running=maybe", "offset=-1", "severty=high"] {
         let answer = node.admin.get(&format!("/console/findings?{query}")).await;
         assert_eq!(answer.status, StatusCode::BAD_REQUEST, "{query}: {}", answer.text);
     }

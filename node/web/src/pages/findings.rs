@@ -1,18 +1,22 @@
 //! The findings of all assets. The page's URL has the parameters of the API operation.
 
-use crate::page::{Content, PageError, Visit};
-use crate::parse;
+pub(super) mod triage;
+pub(super) mod views;
+
+use crate::page::{Content, PageError, Visit, if_allowed};
+use crate::pages::notifications::endpoint_choices;
 use crate::table::{Column, Table, Window};
 use crate::words::shell;
-use futures::future::try_join_all;
+use crate::{links, parse};
 use futures::join;
 use http::StatusCode;
 use kedge_api::kedge::finding_list::{
     FINDING_PAGE_DEFAULT, FINDING_PAGE_MAX, FindingGrouping, FindingPage, ListFindings,
     ListFindingsQuery,
 };
+use kedge_api::kedge::teams::{ListTeams, NO_TEAM};
+use minijinja::context;
 use minijinja::value::Serde;
-use minijinja::{Value, context};
 use std::collections::BTreeMap;
 
 /// Query parameters of [`ListFindings`], which the API validates.
@@ -21,37 +25,35 @@ pub(super) type Parameters = BTreeMap<String, String>;
 /// Parameters that arrange the findings and do not filter them.
 const LAYOUT: [&str; 4] = ["group", "sort", "offset", "limit"];
 /// Boolean parameters.
-const FLAGS: [&str; 3] = ["exploited", "running", "fixable"];
-/// Filters that require the permission to list the inventory.
-const INVENTORY_FILTERS: [&str; 3] = ["running", "cluster", "namespace"];
-
-/// Labels and filters of the tabs. The first filter gives the number on the dashboard.
-const VIEWS: [(&str, &[(&str, &str)]); 3] = [
-    ("Critical and high", &[("severity", "critical,high")]),
-    ("Exploited and running", &[("exploited", "true"), ("running", "true")]),
-    ("All open", &[]),
-];
+const FLAGS: [&str; 4] = ["exploited", "running", "fixable", "overdue"];
 
 const LEAD_ORDERS: &[&str] = &["priority", "name"];
 const VULNERABILITY: Column =
     Column::new("vulnerability", "Vulnerability").sorted_by(LEAD_ORDERS).flexible();
-const SEVERITY: Column = Column::new("severity", "Severity").sorted_by(&["severity"]);
-const EPSS: Column = Column::new("epss", "EPSS").sorted_by(&["epss"]);
+const SEVERITY: Column = Column::new("severity", "Severity").sorted_by(&["severity", "epss"]);
 const EXPLOITED: Column = Column::new("exploited", "Exploited");
 const SEVERITIES: Column = Column::new("severities", "Findings").sorted_by(&["findings"]);
+const AFFECTS: Column = Column::new("assets", "Affects");
+const TEAMS: Column = Column::new("teams", "Teams");
+const OVERDUE: Column = Column::new("overdue", "Overdue");
 pub(super) const PACKAGE: Column = Column::new("package", "Package and fixed version").flexible();
-pub(super) const CONTAINERS: Column = Column::new("containers", "Running");
+pub(super) const TEAM: Column = Column::new("teams", "Team");
 pub(super) const VERDICT: Column = Column::new("verdict", "Verdict");
 pub(super) const STATE: Column = Column::new("state", "State");
+pub(super) const FIRST_SEEN: Column =
+    Column::new("first_seen", "First seen").sorted_by(&["first_seen"]);
+pub(super) const DUE: Column = Column::new("due", "Due").sorted_by(&["due"]);
 
 const BY_VULNERABILITY: Table = Table {
     columns: &[
         VULNERABILITY,
         SEVERITY,
-        EPSS,
         PACKAGE,
-        Column::new("assets", "Affects"),
-        Column::new("states", "Findings").sorted_by(&["findings"]),
+        AFFECTS,
+        TEAMS,
+        Column::new("states", "State").sorted_by(&["findings"]),
+        FIRST_SEEN,
+        DUE,
     ],
     unit: ["vulnerability", "vulnerabilities"],
 };
@@ -59,30 +61,52 @@ const BY_UPGRADE: Table = Table {
     columns: &[
         Column::new("package", "Upgrade").sorted_by(LEAD_ORDERS).flexible(),
         Column::new("assets", "Applies to"),
-        Column::new("vulnerabilities", "Vulnerabilities"),
+        TEAMS,
         EXPLOITED,
         SEVERITIES,
+        OVERDUE,
+        FIRST_SEEN,
+        DUE,
     ],
     unit: ["upgrade", "upgrades"],
 };
 const BY_ASSET: Table = Table {
     columns: &[
         Column::new("asset", "Asset").sorted_by(LEAD_ORDERS).flexible(),
-        CONTAINERS,
+        Column::new("containers", "Running"),
+        TEAM,
         VERDICT,
         EXPLOITED,
         SEVERITIES,
+        OVERDUE,
+        FIRST_SEEN,
+        DUE,
     ],
     unit: ["asset", "assets"],
+};
+const BY_TEAM: Table = Table {
+    columns: &[
+        Column::new("team", "Team").sorted_by(LEAD_ORDERS),
+        AFFECTS,
+        Column::new("package", "Most urgent package").flexible(),
+        EXPLOITED,
+        SEVERITIES,
+        OVERDUE,
+        FIRST_SEEN,
+        DUE,
+    ],
+    unit: ["team", "teams"],
 };
 const UNGROUPED: Table = Table {
     columns: &[
         VULNERABILITY,
         SEVERITY,
-        EPSS,
         PACKAGE,
         Column::new("asset", "Asset").flexible(),
+        TEAM,
         STATE,
+        FIRST_SEEN,
+        DUE,
     ],
     unit: ["finding", "findings"],
 };
@@ -140,27 +164,13 @@ pub(super) fn command(parameters: &Parameters) -> String {
 /// Returns the URL's parameters, with each boolean spelled `true` or `false`.
 fn parameters(visit: &Visit) -> Result<Parameters, PageError> {
     let mut parameters = visit.parameters().clone();
+    parameters.remove("done");
     for name in FLAGS {
         if let Some(value) = visit.query_as(name, parse::flag)? {
             parameters.insert(name.to_owned(), value.to_string());
         }
     }
     Ok(parameters)
-}
-
-async fn views(visit: &Visit, current: &Parameters) -> Result<Vec<Value>, PageError> {
-    let filters = VIEWS.map(|(_, filters)| with(&Parameters::new(), filters));
-    let counts: Vec<_> = filters.iter().map(|filters| count(visit, filters.clone())).collect();
-    let counts = try_join_all(counts).await?;
-    let views = VIEWS.iter().zip(filters).zip(counts).filter_map(|((view, filters), page)| {
-        Some(context! {
-            label => view.0,
-            count => page?.finding_count,
-            is_current => filters == *current,
-            filters => Serde(filters),
-        })
-    });
-    Ok(views.collect())
 }
 
 pub(super) async fn show(visit: Visit) -> Content {
@@ -170,17 +180,27 @@ pub(super) async fn show(visit: Visit) -> Content {
         FindingGrouping::Vulnerability => BY_VULNERABILITY,
         FindingGrouping::Upgrade => BY_UPGRADE,
         FindingGrouping::Asset => BY_ASSET,
+        FindingGrouping::Team => BY_TEAM,
         FindingGrouping::Finding => UNGROUPED,
     };
+    let saved = views::saved(&visit).await?;
+    if let Some(expanded) = views::expand(&saved, &parameters) {
+        return Err(PageError::Redirect(links::place("/findings", &expanded)));
+    }
     let mut filters = parameters.clone();
     filters.retain(|name, _| !LAYOUT.contains(&name.as_str()));
-    let (page, views) = join!(list(&visit, parameters.clone()), views(&visit, &filters));
-    let needs_inventory = INVENTORY_FILTERS.iter().any(|name| filters.contains_key(*name));
+    let (page, built_in, pending_count, teams, endpoints) = join!(
+        list(&visit, parameters.clone()),
+        views::built_in(&visit, &filters),
+        views::pending_count(&visit),
+        visit.client.call(ListTeams {}),
+        endpoint_choices(&visit),
+    );
     let result = match page {
         // Keep the controls on the page, so that the visitor can remove the rejected filter.
         Err(PageError::Rejected { status, message, .. })
-            if status == StatusCode::CONFLICT
-                || (status == StatusCode::FORBIDDEN && needs_inventory) =>
+            if matches!(status, StatusCode::CONFLICT | StatusCode::NOT_FOUND)
+                || (status == StatusCode::FORBIDDEN && !filters.is_empty()) =>
         {
             context! { rejection => message }
         }
@@ -189,8 +209,19 @@ pub(super) async fn show(visit: Visit) -> Content {
             context! { layout => table.value(&visit, window(&visit, &page)?), page => Serde(page) }
         }
     };
+    let teams = if_allowed(teams)?.unwrap_or_default().teams;
+    let teams = teams.iter().map(|team| [team.name.as_str(); 2]);
+    let team_options: Vec<_> =
+        [["", "Any"]].into_iter().chain(teams).chain([[NO_TEAM, "No team"]]).collect();
+    let mut unpaged = parameters.clone();
+    unpaged.remove("offset");
     Ok(context! {
-        views => views?,
+        views => built_in?,
+        saved_views => saved.iter().map(|view| views::tab(view, &filters)).collect::<Vec<_>>(),
+        pending_count => pending_count?,
+        team_options => Serde(team_options),
+        endpoints => endpoints?,
+        filter_text => links::query_string(&unpaged),
         group => group.as_str(),
         filters => Serde(filters),
         same_as => command(&parameters),

@@ -2,7 +2,7 @@
 
 use crate::client::encode;
 use crate::form::Form;
-use crate::page::{Content, PageError, Visit};
+use crate::page::{Content, PageError, Visit, if_allowed};
 use kedge_api::anchore::notifications::NotificationConfiguration;
 use kedge_api::anchore::users::Secret;
 use kedge_api::kedge::notifications::{
@@ -43,6 +43,18 @@ fn ticked(selectors: &[Selector]) -> Vec<&'static str> {
         ticked.extend(["verdicts", "vulnerabilities"]);
     }
     ticked
+}
+
+/// Returns the endpoints that other pages offer, or `None` if the visitor may not list them.
+pub(super) async fn endpoint_choices(
+    visit: &Visit,
+) -> Result<Option<Vec<minijinja::Value>>, PageError> {
+    let list = if_allowed(visit.client.call(ListNotificationTargets {}).await)?;
+    let choice = |Target { id, kind, configuration, enabled, .. }| {
+        let name = configuration.description.filter(|name| !name.is_empty());
+        context! { name => name.unwrap_or_else(|| id.clone()), id, kind, enabled }
+    };
+    Ok(list.map(|list| list.endpoints.into_iter().map(choice).collect()))
 }
 
 /// Actions of the forms whose result is displayed only once.

@@ -1,8 +1,8 @@
 //! Global search across assets, packages, findings, policies, registries, users and pages.
 
 use crate::client::encode;
+use crate::menu;
 use crate::page::{Content, PageError, Visit, if_allowed};
-use crate::pages::PAGES;
 use futures::join;
 use kedge_api::anchore::policies::{ListPolicies, PolicyDetailQuery};
 use kedge_api::anchore::registries::ListRegistries;
@@ -40,26 +40,27 @@ fn link(path: String, label: &str, about: &str) -> Value {
     context! { path, label, about }
 }
 
-/// Returns the matching menu pages. Separate from [`show`], which the page table references.
 fn pages(is_wanted: &dyn Fn(&str) -> bool) -> Vec<Value> {
-    let pages = PAGES.iter().filter_map(|page| {
-        let entry = page.menu.as_ref().filter(|entry| is_wanted(entry.label))?;
-        Some(link(page.path.to_owned(), entry.label, "page"))
-    });
-    pages.collect()
+    let pages = menu::links().filter(|(label, _)| is_wanted(label));
+    pages.map(|(label, path)| link(path.to_owned(), label, "page")).collect()
+}
+
+/// Returns the name of a source or an uploaded SBOM, as in the list of findings.
+pub(super) fn source_name(Source { host, repository_name, revision, .. }: &Source) -> String {
+    match host.as_str() {
+        "" => format!("{repository_name}@{revision}"),
+        host => format!("{host}/{repository_name}@{revision}"),
+    }
 }
 
 /// Returns the sources and uploaded SBOMs with a matching name, newest first.
 fn sources(mut all: Vec<Source>, is_wanted: &dyn Fn(&str) -> bool) -> Vec<Value> {
     all.sort_by_key(|source| std::cmp::Reverse(source.created_at));
-    let links =
-        all.iter().filter_map(|Source { uuid, host, repository_name, revision, .. }| {
-            let (name, kind) = match host.as_str() {
-                "" => (format!("{repository_name}@{revision}"), "uploaded SBOM"),
-                host => (format!("{host}/{repository_name}@{revision}"), "source"),
-            };
-            is_wanted(&name).then(|| link(format!("/sources/{}", encode(uuid)), &name, kind))
-        });
+    let links = all.iter().filter_map(|source| {
+        let name = source_name(source);
+        let kind = if source.host.is_empty() { "uploaded SBOM" } else { "source" };
+        is_wanted(&name).then(|| link(format!("/sources/{}", encode(&source.uuid)), &name, kind))
+    });
     links.collect()
 }
 

@@ -1,21 +1,26 @@
 //! Advisories for a vulnerability, and the affected assets.
 
+use crate::links;
 use crate::page::{Content, PageError, Visit, if_allowed};
-use crate::pages::findings::{self, CONTAINERS, PACKAGE, Parameters, STATE, VERDICT, with};
+use crate::pages::findings::{
+    self, DUE, FIRST_SEEN, PACKAGE, Parameters, STATE, TEAM, VERDICT, triage, with,
+};
 use crate::severity::SEVERITIES;
 use crate::table::{Column, Table};
 use futures::future::try_join_all;
 use futures::join;
 use http::StatusCode;
-use kedge_api::kedge::finding_list::ALL_STATES;
+use kedge_api::kedge::decisions::{ListDecisions, ListDecisionsQuery, Selection};
+use kedge_api::kedge::finding_list::{ALL_STATES, FindingPage};
 use kedge_api::kedge::packages::{SearchPackages, SearchPackagesQuery, containing};
+use kedge_api::kedge::running::{ListRunningImages, RunningQuery};
 use kedge_api::kedge::search::{
     QueryByVulnerabilityQuery, QueryImagesByVulnerability, SearchVulnerabilities,
     SearchVulnerabilitiesQuery, VulnerabilityRecord, VulnerabilityRecordList, VulnerableImage,
 };
 use minijinja::context;
 use minijinja::value::Serde;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Advisories per page.
 const RECORDS: usize = 50;
@@ -24,13 +29,22 @@ const RECORDS: usize = 50;
 /// scope.
 const NAMES_MAX: usize = 20;
 
+/// Number of decisions in the history of a vulnerability. The page links to the rest.
+const DECISIONS: usize = 10;
+
+/// The states in which an asset is vulnerable.
+const AFFECTED_STATES: &str = "open,accepted";
+
 const AFFECTED: Table = Table {
     columns: &[
         Column::new("asset", "Asset").sorted_by(&["priority", "name"]).flexible(),
         PACKAGE,
-        CONTAINERS,
+        Column::new("containers", "Workloads"),
+        TEAM,
         VERDICT,
         STATE,
+        FIRST_SEEN,
+        DUE,
         Column::new("actions", ""),
     ],
     unit: ["finding", "findings"],
@@ -137,6 +151,55 @@ fn with_url(visit: &Visit, base: &Parameters, names: &[&str]) -> Parameters {
     with(base, &values.collect::<Vec<_>>())
 }
 
+/// Returns the clusters and namespaces in which the page's images run, by digest.
+async fn workloads(
+    visit: &Visit,
+    page: &FindingPage,
+) -> Result<BTreeMap<String, BTreeSet<String>>, PageError> {
+    let running = page.rows.iter().filter(|row| row.asset.containers > 0);
+    let mut places: BTreeMap<_, _> =
+        running.map(|row| (row.asset.id.clone(), BTreeSet::new())).collect();
+    if places.is_empty() {
+        return Ok(places);
+    }
+    let list = visit.client.call(ListRunningImages { query: RunningQuery::default() }).await;
+    for image in if_allowed(list)?.unwrap_or_default().images {
+        let digest = image.image_digest.map(|digest| digest.to_string()).unwrap_or_default();
+        let Some(names) = places.get_mut(&digest) else { continue };
+        names.extend(image.places.into_iter().map(|place| match place.namespace.as_str() {
+            "" => place.cluster,
+            namespace => format!("{}/{namespace}", place.cluster),
+        }));
+    }
+    Ok(places)
+}
+
+/// Loads the sections that a visitor's role may exclude: workloads, recipients and decisions.
+async fn triage_sections(visit: &Visit, page: &FindingPage) -> Content {
+    let id = visit.param("id");
+    let open = with_url(visit, &with(&Parameters::new(), &[("vulnerability", id)]), &["assets"]);
+    let open = links::query_string(&open);
+    // Decisions use the ID of the rows, which differs from the URL's ID if that is an alias.
+    let listed = page.rows.first().map_or(id, |row| row.vulnerability.id.as_str());
+    let vulnerability = Some(listed.to_owned());
+    let query = ListDecisionsQuery { vulnerability, limit: Some(DECISIONS), ..Default::default() };
+    let (places, decisions) =
+        join!(workloads(visit, page), visit.client.call(ListDecisions { query }));
+    let selection = Selection { filter: open.clone(), rows: Vec::new() };
+    // The page must stay readable while the node rejects changes, so any error hides the button.
+    let recipients = match page.states.open {
+        0 => None,
+        _ => triage::recipients(visit, selection).await.ok(),
+    };
+    Ok(context! {
+        open_filter => open,
+        listed_id => listed,
+        places => Serde(places?),
+        history => if_allowed(decisions)?.map(Serde),
+        recipients => recipients.map(Serde),
+    })
+}
+
 pub(super) async fn one(visit: Visit) -> Content {
     let id = visit.param("id");
     let records = SearchVulnerabilitiesQuery {
@@ -148,7 +211,7 @@ pub(super) async fn one(visit: Visit) -> Content {
     let filters = with_url(&visit, &filters, &["assets"]);
     let rows = with(&filters, &[("group", "finding")]);
     let rows = with_url(&visit, &rows, &["sort", "offset", "limit"]);
-    let by_asset = with(&filters, &[("group", "asset")]);
+    let by_asset = with(&filters, &[("group", "asset"), ("state", AFFECTED_STATES)]);
     let (records, page, assets, running, with_older) = join!(
         visit.client.call(SearchVulnerabilities { query: records }),
         findings::list(&visit, rows.clone()),
@@ -156,8 +219,7 @@ pub(super) async fn one(visit: Visit) -> Content {
         findings::count(&visit, with(&by_asset, &[("state", "open"), ("running", "true")])),
         findings::count(&visit, with(&by_asset, &[("assets", "all")])),
     );
-    let found = records?;
-    let mut records = found.vulnerabilities;
+    let mut records = if_allowed(records)?.map(|list| list.vulnerabilities).unwrap_or_default();
     // Put the advisory with this exact ID first. The other advisories only refer to the ID.
     records.sort_by_key(|record| record.id != visit.param("id"));
     // The advisory with this ID is often unrated, while an advisory that has the ID as an alias is
@@ -172,10 +234,13 @@ pub(super) async fn one(visit: Visit) -> Content {
     let is_rated = |word: &&str| records.iter().filter(is_same).any(|it| it.severity == *word);
     let rating = SEVERITIES.into_iter().find(is_rated);
     let page = page?;
+    let sections = triage_sections(&visit, &page).await?;
+    let selection = with(&filters, &[("group", "finding")]);
     Ok(context! {
         id,
+        filter_text => links::query_string(&selection),
         rating,
-        generation => found.generation,
+        affected_states => AFFECTED_STATES,
         records => Serde(records),
         filters => Serde(filters),
         layout => AFFECTED.value(&visit, findings::window(&visit, &page)?),
@@ -184,5 +249,6 @@ pub(super) async fn one(visit: Visit) -> Content {
         running_count => running?.map(|page| page.row_count),
         count_with_older => with_older?.map_or(0, |page| page.row_count),
         same_as => findings::command(&rows),
+        ..sections
     })
 }

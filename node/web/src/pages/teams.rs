@@ -1,0 +1,113 @@
+//! Teams, their notification settings, and the rules that assign assets to them.
+
+use crate::form::Form;
+use crate::page::{Content, PageError, Visit};
+use crate::pages::notifications::endpoint_choices;
+use crate::parse;
+use futures::join;
+use kedge_api::kedge::teams::{
+    DeleteTeam, GetTeamRules, ListTeams, PreviewTeamRules, PutTeam, PutTeamRules, Team, TeamRule,
+    TeamRules, TeamSettings,
+};
+use minijinja::context;
+use minijinja::value::Serde;
+
+/// The image label that the first rule of an account uses.
+const TEAM_LABEL: &str = "team";
+
+/// Returns the editor's rules without empty rows, after a row's button has moved or removed it.
+fn read_rules(form: &Form) -> Result<TeamRules, PageError> {
+    let columns = ["team", "repository", "label", "cluster", "namespace", "namespace_label"]
+        .map(|name| form.all(name).map(str::trim).collect::<Vec<_>>());
+    let rule = |index: usize| {
+        let [team, repository, label, cluster, namespace, namespace_label] = columns
+            .each_ref()
+            .map(|column| column.get(index).copied().unwrap_or_default().to_owned());
+        TeamRule { team, repository, label, cluster, namespace, namespace_label }
+    };
+    let mut rules: Vec<TeamRule> = (0..columns[0].len()).map(rule).collect();
+    let rule_count = rules.len();
+    let row = |name: &str| form.text(name).parse().ok().filter(|index| *index < rule_count);
+    if let Some(index) = row("up").filter(|index: &usize| *index > 0) {
+        rules.swap(index - 1, index);
+    } else if let Some(index) = row("remove") {
+        rules.remove(index);
+    }
+    rules.retain(|rule| *rule != TeamRule::default());
+    Ok(TeamRules { rules, revision: Some(parse::number("revision", form.text("revision"))?) })
+}
+
+/// Identifies the rules that a preview was made for.
+fn fingerprint(rules: &TeamRules) -> String {
+    serde_json::to_string(&rules.rules).expect("rules contain only strings")
+}
+
+fn read_team(form: &Form) -> Team {
+    Team {
+        name: form.text("name").to_owned(),
+        description: form.text("description").to_owned(),
+        endpoints: form.all("endpoint").map(str::to_owned).collect(),
+        min_severity: form.text("min_severity").to_owned(),
+        asset_count: 0,
+    }
+}
+
+/// Loads the submitted rules with their preview, or else the stored rules.
+async fn editor(visit: &Visit) -> Content {
+    let Some(form) = visit.form().filter(|form| form.is_checked("team")) else {
+        return match visit.client.call(GetTeamRules {}).await {
+            Err(PageError::Rejected { message, .. }) => Ok(context! { rejection => message }),
+            rules => Ok(context! { rules => Serde(rules?) }),
+        };
+    };
+    let rules = read_rules(form)?;
+    let result = match visit.client.call(PreviewTeamRules { body: rules.clone() }).await {
+        Err(PageError::Rejected { message, .. }) => context! { rejection => message },
+        preview => context! { preview => Serde(preview?), previewed => fingerprint(&rules) },
+    };
+    Ok(context! { rules => Serde(rules), ..result })
+}
+
+pub(super) async fn show(visit: Visit) -> Content {
+    let (list, editor, endpoints) =
+        join!(visit.client.call(ListTeams {}), editor(&visit), endpoint_choices(&visit));
+    let (list, editor) = (list?, editor?);
+    let stored = list.teams.iter().find(|team| Some(team.name.as_str()) == visit.query("team"));
+    let edited = visit.form().filter(|form| form.action() == "save-team").map(read_team);
+    Ok(context! {
+        edited => edited.or(stored.cloned()).map(Serde),
+        listing => Serde(&list),
+        endpoints => endpoints?,
+        ..editor
+    })
+}
+
+pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
+    match form.action() {
+        "save-team" => {
+            let Team { name, description, endpoints, .. } = read_team(&form);
+            let min_severity = form.optional("min_severity");
+            let body = TeamSettings { description, endpoints, min_severity };
+            visit.client.send(PutTeam { name, body }).await?;
+        }
+        "delete-team" => {
+            visit.client.send(DeleteTeam { name: form.text("name").to_owned() }).await?;
+            return Ok("/teams?done=deleted".to_owned());
+        }
+        "use-label" => {
+            let mut body = visit.client.call(GetTeamRules {}).await?;
+            body.rules.push(TeamRule { label: TEAM_LABEL.to_owned(), ..TeamRule::default() });
+            visit.client.send(PutTeamRules { body }).await?;
+        }
+        "save-rules" => {
+            let body = read_rules(&form)?;
+            if form.text("previewed") != fingerprint(&body) {
+                let text = "The rules have changed. Check the new preview, then save them.";
+                return Err(PageError::new(http::StatusCode::CONFLICT, text));
+            }
+            visit.client.send(PutTeamRules { body }).await?;
+        }
+        _ => return Err(PageError::Draft),
+    }
+    Ok("/teams?done=saved".to_owned())
+}
