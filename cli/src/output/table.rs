@@ -262,7 +262,7 @@ impl Table {
     pub(crate) fn csv(&self, header: bool) -> String {
         let mut writer = csv::Writer::from_writer(Vec::new());
         let names = (header && !self.header.is_empty()).then(|| self.header.clone());
-        let rows = self.rows.iter().map(|row| row.iter().map(|cell| cell.text.clone()).collect());
+        let rows = self.rows.iter().map(|row| row.iter().map(csv_field).collect());
         for record in names.into_iter().chain(rows) {
             let record: Vec<String> = record;
             writer.write_record(&record).expect("rows have equal length and are written to memory");
@@ -288,6 +288,17 @@ impl Table {
         }
         text
     }
+}
+
+/// Prefixes an apostrophe to text that a spreadsheet could run as a formula, as reports do. Plain
+/// numbers and the placeholder `-` are safe.
+fn csv_field(Cell { text, .. }: &Cell) -> String {
+    let digits = text.strip_prefix(['+', '-']).unwrap_or(text);
+    let is_number = digits.starts_with(|c: char| c.is_ascii_digit())
+        && digits.chars().all(|c| c.is_ascii_digit() || c == '.');
+    let begins = ['=', '+', '-', '@', '\t', '\r', '\n', '＝', '＋', '－', '＠'];
+    let is_formula = text.starts_with(begins) && !is_number && text != "-";
+    if is_formula { format!("'{text}") } else { text.clone() }
 }
 
 fn drawn(cell: &Cell) -> comfy_table::Cell {
@@ -395,6 +406,15 @@ mod tests {
         table.row(vec!["a\u{1b}[2Jb\nc\u{202e}d".into()]);
         let text = table.text(BARE);
         assert!(!text.contains('\u{1b}') && text.lines().count() == 2, "{text:?}");
+    }
+
+    #[test]
+    fn csv_neutralizes_formulas_but_not_numbers_or_placeholders() {
+        let mut table = Table::default();
+        table.row(
+            ["=1+1", "+A1", "-1+1", "@babel/core", "-", "-1.5", "+3", "a=b"].map(Cell::from).into(),
+        );
+        assert_eq!(table.csv(false), "'=1+1,'+A1,'-1+1,'@babel/core,-,-1.5,+3,a=b\n");
     }
 
     #[test]
