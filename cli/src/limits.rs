@@ -19,6 +19,9 @@ pub(crate) const LINKS_SHOWN: usize = 5;
 /// Sources or uploaded SBOMs named after a list of affected images; the rest are counted.
 pub(crate) const ASSETS_SHOWN: usize = 5;
 
+/// Vulnerabilities, assets or teams named in the summary of a decision; the rest are counted.
+pub(crate) const NAMES_SHOWN: usize = 10;
+
 /// Validation errors printed per rejected document; the rest are counted.
 pub(crate) const DETAILS_SHOWN: usize = 50;
 

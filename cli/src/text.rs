@@ -79,6 +79,11 @@ pub(crate) fn time_or(time: Option<Timestamp>, absent: &str) -> String {
     time.map_or_else(|| absent.to_owned(), |time| time.to_string())
 }
 
+/// Formats the date of `time` in UTC, such as `2030-06-30`.
+pub(crate) fn date(time: Timestamp) -> String {
+    time.to_string().split('T').next().unwrap_or_default().to_owned()
+}
+
 /// Formats how long ago `time` was.
 pub(crate) fn age(time: Timestamp) -> String {
     ago(time, now())

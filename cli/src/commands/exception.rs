@@ -65,7 +65,7 @@ pub(crate) struct DeleteArgs {
 }
 
 /// Validates the expiry while the arguments are parsed, so that `--dry-run` fails like the real run.
-fn expiry(argument: &str) -> Result<String, String> {
+pub(crate) fn expiry(argument: &str) -> Result<String, String> {
     let time = text::until(argument)?;
     match time.parse::<Timestamp>() {
         Ok(at) if at > text::now() => Ok(time),

@@ -18,6 +18,7 @@ pub(crate) mod cluster;
 pub(crate) mod context;
 pub(crate) mod correction;
 pub(crate) mod db;
+pub(crate) mod decision;
 pub(crate) mod doctor;
 pub(crate) mod event;
 pub(crate) mod exception;
@@ -50,8 +51,10 @@ pub(crate) mod source;
 pub(crate) mod sso;
 pub(crate) mod subscription;
 pub(crate) mod system;
+pub(crate) mod team;
 pub(crate) mod user;
 pub(crate) mod vex;
+pub(crate) mod view;
 pub(crate) mod vuln;
 
 use crate::exit::{Exit, Failure};
@@ -102,6 +105,12 @@ pub(crate) enum Command {
     Feed(feed::FeedCommand),
     #[command(subcommand, visible_alias = "findings")]
     Finding(finding::FindingCommand),
+    #[command(subcommand, visible_alias = "decisions")]
+    Decision(decision::DecisionCommand),
+    #[command(subcommand, visible_alias = "views")]
+    View(view::ViewCommand),
+    #[command(subcommand, visible_alias = "teams")]
+    Team(team::TeamCommand),
     #[command(subcommand)]
     Vuln(vuln::VulnCommand),
     #[command(subcommand)]
@@ -195,6 +204,9 @@ pub(crate) async fn run(session: &Session, command: Command) -> Result<Exit, Fai
         Command::Policy(command) => policy::run(session, command).await,
         Command::Feed(command) => feed::run(session, command).await,
         Command::Finding(command) => finding::run(session, command).await,
+        Command::Decision(command) => decision::run(session, command).await,
+        Command::View(command) => view::run(session, command).await,
+        Command::Team(command) => team::run(session, command).await,
         Command::Vuln(command) => vuln::run(session, command).await,
         Command::Vex(command) => vex::run(session, command).await,
         Command::Exception(command) => exception::run(session, command).await,

@@ -2,6 +2,7 @@
 //!
 //! `settings` converts the endpoint flags to an API request.
 
+pub(crate) mod recipients;
 mod settings;
 
 use crate::Session;

@@ -29,6 +29,9 @@ pub(crate) const GROUPS: [(&str, &[&str]); 8] = [
         "Vulnerabilities and policies",
         &[
             "finding",
+            "decision",
+            "view",
+            "team",
             "vuln",
             "policy",
             "alert",

@@ -63,6 +63,8 @@ pub(crate) enum Fit {
     /// The column is dropped, starting with the leftmost such column. The `wide` format still shows
     /// it.
     Spare,
+    /// The column is dropped before any spare column, starting with the rightmost.
+    Extra,
 }
 
 /// A table column. The first column identifies the row and is never truncated.
@@ -93,6 +95,11 @@ pub(crate) const fn wraps<T>(title: &'static str, cell: fn(&T) -> Cell) -> Colum
 /// A column that is dropped in a narrow terminal.
 pub(crate) const fn spare<T>(title: &'static str, cell: fn(&T) -> Cell) -> Column<T> {
     Column { title, wide: false, fit: Fit::Spare, cell }
+}
+
+/// A column that only a terminal with room for all spare columns shows.
+pub(crate) const fn extra<T>(title: &'static str, cell: fn(&T) -> Cell) -> Column<T> {
+    Column { title, wide: false, fit: Fit::Extra, cell }
 }
 
 /// A column of the wide formats.
@@ -196,6 +203,10 @@ impl ListOutput {
                         table.whole.push(column.title);
                         table.spare.push(column.title);
                     }
+                    Fit::Extra => {
+                        table.whole.push(column.title);
+                        table.spare.insert(0, column.title);
+                    }
                 }
             }
             for item in items {
@@ -286,6 +297,17 @@ mod tests {
             let text = facts_table(&facts, false).text(NARROW.style(false, false, false));
             assert!(text.contains(&secret), "{text}");
         }
+    }
+
+    #[test]
+    fn extra_columns_are_dropped_first_and_from_the_right() {
+        let cell = |text: &String| Cell::from(text.as_str());
+        let columns =
+            [whole("NAME", cell), spare("STATE", cell), extra("TEAM", cell), extra("DUE", cell)];
+        let (spec, rows) = (Spec { format: Format::Table, file: None }, ["x".repeat(20)]);
+        let text = ListOutput::default().render(NARROW, &spec, "List", &rows, &columns).unwrap();
+        let text = String::from_utf8(text).unwrap();
+        assert!(text.contains("STATE") && text.contains("TEAM") && !text.contains("DUE"), "{text}");
     }
 
     #[test]

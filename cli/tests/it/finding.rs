@@ -22,7 +22,10 @@ fn row(id: &str, asset: &str) -> Value {
         "package": {"name": "log4j-core", "version": "2.14.1", "type": "java",
             "fixed_in": "2.15.0", "path": ""},
         "asset": {"id": DIGEST, "kind": "image", "name": asset, "current": true, "containers": 3,
-            "verdict": "stop"},
+            "verdict": "stop", "team": "web"},
+        "key": "web", "origin": "base", "teams": ["web", "none"], "assignee": "ann",
+        "first_seen": "2030-01-01T08:00:00Z", "first_seen_estimated": true,
+        "due_at": "2030-01-08T08:00:00Z", "overdue_count": 1,
         "state": "open", "reason": "", "finding_count": 2, "findings": counts(),
         "states": states(2, 4), "vulnerability_count": 1, "package_count": 1, "asset_count": 2,
         "running_asset_count": 1
@@ -70,7 +73,9 @@ fn each_grouping_has_a_table_and_hidden_findings_are_counted() {
     ] {
         let run = home.ok(&["finding", "list", "--group", group]);
         let cells: Vec<&str> = run.stdout.lines().nth(1).unwrap().split_whitespace().collect();
-        assert_eq!(cells.join(" "), expected);
+        let assignee = if group == "finding" { " ann" } else { "" };
+        let triage = format!("web +1 2030-01-08 (1 overdue) 2030-01-01 (est.){assignee}");
+        assert_eq!(cells.join(" "), format!("{expected} {triage}"));
         assert_eq!(run.stderr, "2 open findings. 4 are hidden: 4 accepted (use --state all)\n");
     }
     assert!(!home.ok(&["finding", "list", "--state", "all"]).stderr.contains("hidden"));
@@ -92,18 +97,40 @@ fn arguments_become_query_parameters() {
         ("--exploited=false", "exploited=false"),
         ("--severity High,critical", "severity=high%2Ccritical"),
         ("--state open,all", "state=all"),
+        ("--state fixed", "state=fixed"),
+        ("cve-2030-1000 DSA-1", "vulnerability=CVE-2030-1000%2CDSA-1"),
+        ("--team web,none --overdue", "overdue=true team=web%2Cnone"),
+        ("--origin base --sort first_seen", "origin=base sort=first_seen"),
+        ("--max-age-days 9 --min-age-days 2", "max_age_days=9 min_age_days=2"),
+        ("--assignee none --decision 7", "assignee=none decision=7"),
+        ("--application shop", "application=shop"),
+        ("--label tier", "label=tier"),
         ("--asset q.io/app:1", &format!("asset={}", DIGEST.replace(':', "%3A"))),
         (&format!("--asset {uuid}"), &format!("asset={uuid}")),
     ] {
         let words: Vec<&str> =
             ["finding", "list"].into_iter().chain(arguments.split(' ')).collect();
         home.ok(&words);
-        let sent = parameters(&stub).replace("group=vulnerability limit=500", "");
+        let sent = parameters(&stub).replace("group=vulnerability", "").replace("limit=500", "");
         assert_eq!(sent.trim(), expected);
     }
-    for bad in ["--min-epss=NaN", "--min-epss=94", "--state=fixed", "--group=team", "--limit=0"] {
+    for bad in ["--min-epss=NaN", "--min-epss=94", "--state=gone", "--team=", "--limit=0"] {
         assert_eq!(home.run(&["finding", "list", bad]).code, 64, "{bad}");
     }
+}
+
+#[test]
+fn a_saved_view_determines_the_columns_and_the_totals() {
+    let view = json!({"name": "all", "filter": "group=team&state=all", "endpoints": [],
+        "updated_by": "ann", "updated_at": "2030-01-01T08:00:00Z"});
+    let stub = Stub::new(vec![
+        ("GET /kedge/v1/views", 200, json!({"views": [view]}).to_string()),
+        (FINDINGS, 200, page(&[row("CVE-1", "a")]).to_string()),
+    ]);
+    let run = home(&stub).ok(&["finding", "list", "--view", "all"]);
+    let cells: Vec<&str> = run.stdout.lines().nth(1).unwrap().split_whitespace().collect();
+    assert_eq!(cells.join(" "), "web 2 1 2 2 0 2 1 2030-01-08 2030-01-01 (est.)");
+    assert!(!run.stderr.contains("hidden") && parameters(&stub).contains("view=all"), "{run:?}");
 }
 
 #[test]
@@ -133,6 +160,14 @@ fn an_unknown_id_or_an_incomplete_result_is_not_reported_as_clean() {
     (partial["coverage"]["checked"], partial["coverage"]["pending"]) = (3.into(), 2.into());
     let run = home(&node(&partial)).ok(&["finding", "list", "--quiet"]);
     assert!(run.stderr.contains("3 of 5 assets checked, 2 still being matched"), "{run:?}");
+    partial["warnings"] = json!(["Not included yet: 2 assets"]);
+    let run = home(&node(&partial)).ok(&["finding", "list", "--quiet"]);
+    assert_eq!(run.stderr, "warning: Not included yet: 2 assets\n");
+
+    let mut mixed = page(&[row("CVE-2030-1000", "a")]);
+    mixed["vulnerability_known"] = false.into();
+    let run = home(&node(&mixed)).ok(&["finding", "list", "CVE-2030-1000", "CVE-2030-9999"]);
+    assert!(run.stderr.contains("at least one of CVE-2030-1000,CVE-2030-9999"), "{run:?}");
 }
 
 #[test]

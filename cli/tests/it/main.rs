@@ -23,3 +23,4 @@ mod proxy;
 mod run;
 mod sboms;
 mod stub;
+mod triage;

@@ -2,18 +2,32 @@
 
 use super::summary::by_state;
 use crate::commands::vuln::verdict;
-use crate::output::list::{Column, column, spare, whole, wide, wraps};
+use crate::output::list::{Column, column, extra, spare, whole, wide, wraps};
 use crate::output::table::{Cell, Tone};
+use crate::text;
 use kedge_api::kedge::finding_list::{FindingGrouping, FindingRow, FindingState};
 use kedge_artifact::advisory::SeverityRank;
 
 pub(super) fn of(group: FindingGrouping) -> Vec<Column<FindingRow>> {
-    match group {
+    let mut columns = match group {
         FindingGrouping::Vulnerability => vulnerability_columns(),
         FindingGrouping::Upgrade => upgrade_columns(),
         FindingGrouping::Asset => asset_columns(),
+        FindingGrouping::Team => return team_columns(),
         FindingGrouping::Finding => finding_columns(),
+    };
+    // Scripts read CSV columns by position, so additions go last.
+    columns.extend([extra("TEAM", teams), extra("DUE", due), extra("FIRST SEEN", first_seen)]);
+    // In a group, these fields describe only one of the findings.
+    if group == FindingGrouping::Finding {
+        columns.extend([
+            extra("ASSIGNEE", |row: &FindingRow| row.assignee.clone().unwrap_or_default().into()),
+            wide("ORIGIN", |row| row.origin.as_str().into()),
+            wide("DECISION", |row| row.decision.map_or_else(|| "".into(), count)),
+            wide("TICKET", |row| row.ticket.map_or_else(|| "".into(), count)),
+        ]);
     }
+    columns
 }
 
 fn vulnerability_columns() -> Vec<Column<FindingRow>> {
@@ -74,6 +88,23 @@ fn asset_columns() -> Vec<Column<FindingRow>> {
     ]
 }
 
+fn team_columns() -> Vec<Column<FindingRow>> {
+    vec![
+        whole("TEAM", |row| row.key.as_str().into()),
+        whole("ASSETS", |row| count(row.asset_count)),
+        spare("RUNNING", |row| count(row.running_asset_count)),
+        whole("KEV", exploited_count),
+        whole("CRITICAL", |row| toned_count(row.findings.critical, Tone::Bad)),
+        whole("HIGH", |row| toned_count(row.findings.high, Tone::Severe)),
+        whole("FINDINGS", |row| count(row.finding_count)),
+        whole("OVERDUE", |row| toned_count(row.overdue_count, Tone::Bad)),
+        extra("DUE", |row| row.due_at.map(text::date).unwrap_or_default().into()),
+        extra("FIRST SEEN", first_seen),
+        wide("FIXABLE", |row| count(row.findings.fixable)),
+        wide("STATE", states),
+    ]
+}
+
 fn finding_columns() -> Vec<Column<FindingRow>> {
     vec![
         whole("VULNERABILITY", |row| row.vulnerability.id.as_str().into()),
@@ -100,6 +131,28 @@ pub(super) fn state_name(state: FindingState) -> String {
 fn asset_name(row: &FindingRow) -> Cell {
     let asset = &row.asset;
     if asset.name.is_empty() { asset.id.as_str().into() } else { asset.name.as_str().into() }
+}
+
+fn teams(row: &FindingRow) -> Cell {
+    match row.teams.as_slice() {
+        [] => "".into(),
+        [team] => team.as_str().into(),
+        [team, others @ ..] => format!("{team} +{}", others.len()).into(),
+    }
+}
+
+fn first_seen(row: &FindingRow) -> Cell {
+    let mark = if row.first_seen_estimated { " (est.)" } else { "" };
+    row.first_seen.map(|at| format!("{}{mark}", text::date(at))).unwrap_or_default().into()
+}
+
+fn due(row: &FindingRow) -> Cell {
+    let date = row.due_at.map(text::date).unwrap_or_default();
+    match (row.overdue_count, row.finding_count) {
+        (0, _) => date.into(),
+        (_, 1) => Cell::toned(format!("{date} (overdue)"), Tone::Bad),
+        (count, _) => Cell::toned(format!("{date} ({count} overdue)"), Tone::Bad),
+    }
 }
 
 fn severity(row: &FindingRow) -> Cell {

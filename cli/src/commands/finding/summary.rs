@@ -8,12 +8,17 @@ use kedge_api::kedge::finding_list::{
 };
 
 pub(super) fn report(ui: Ui, query: &ListFindingsQuery, page: &FindingPage) {
-    let is_unknown = page.vulnerability_known == Some(false) && page.rows.is_empty();
-    match query.vulnerability.as_deref().filter(|_| is_unknown) {
-        Some(id) => ui.warn(&format!(
+    match query.vulnerability.as_deref().filter(|_| page.vulnerability_known == Some(false)) {
+        Some(ids) if ids.contains(',') => {
+            ui.note(&totals(&query.state, page));
+            ui.warn(&format!(
+                "at least one of {ids} is in no feed, so no asset was checked for it; check each ID"
+            ));
+        }
+        Some(id) if page.rows.is_empty() => ui.warn(&format!(
             "no feed has a record of {id}, so no asset was checked for it; check the ID"
         )),
-        None => ui.note(&totals(&query.state, page)),
+        Some(_) | None => ui.note(&totals(&query.state, page)),
     }
     if page.next_offset.is_some() {
         let (shown, all) = (page.rows.len(), page.row_count);
@@ -22,9 +27,8 @@ pub(super) fn report(ui: Ui, query: &ListFindingsQuery, page: &FindingPage) {
     for warning in &page.warnings {
         ui.warn(warning);
     }
-    // The node's warnings give the causes. This line does not depend on them, and `--quiet` does
-    // not hide it.
-    if let Some(cause) = incompleteness(page) {
+    // The node's warnings already describe incomplete coverage, with its causes.
+    if let Some(cause) = incompleteness(page).filter(|_| page.warnings.is_empty()) {
         ui.warn(&format!("the result is incomplete: {cause}"));
     }
 }
@@ -62,6 +66,9 @@ pub(super) fn by_state(counts: StateCounts) -> [(FindingState, u64); 4] {
 
 /// `12 open findings. 4 are hidden: 4 accepted (use --state all)`.
 fn totals(selected: &[String], page: &FindingPage) -> String {
+    if selected.iter().any(|name| name == FindingState::Fixed.as_str()) {
+        return format!("{}.", text::count_u64(page.finding_count, "fixed finding"));
+    }
     let is_selected = |state: FindingState| match selected {
         [] => state == FindingState::Open,
         names => names.iter().any(|name| name == ALL_STATES || name == state.as_str()),
