@@ -7,6 +7,7 @@
 #   preview      the preview of one changed rule, when 20,000 are in                           results/preview.md
 #   postgres     the same rows in PostgreSQL, to ask beside the node
 #   questions    start after kill -9, and questions about all images                           results/estate.md
+#   findings     grouped findings beside PostgreSQL, and a bulk decision                       results/findings.md
 #   advisories   how fast new advisories reach the verdicts                                    results/estate.md
 #   index        how fast a deleted index comes back                                           results/estate.md
 #   care         backup, restore, new nodes, rolling upgrade; needs room for 4 copies          results/estate-care.md
@@ -29,7 +30,7 @@ source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 rounds=${ROUNDS:-200}
 need curl jq python3
 for name in ${WITHOUT:-}; do
-  [[ $name =~ ^(builds|console|preview|postgres|questions|advisories|index|care)$ ]] || die "there is no part $name"
+  [[ $name =~ ^(builds|console|preview|postgres|questions|findings|advisories|index|care)$ ]] || die "there is no part $name"
 done
 [ -n "${KEDGE:-}" ] || KEDGE=$(release_binary kedge)
 [ -n "${KEDGECTL:-}" ] || KEDGECTL=$(dirname "$KEDGE")/kedgectl
@@ -152,6 +153,13 @@ measure_questions() {
   echo "| memory after a start, highest while asked | $idle_mib MiB, $(status VmHWM) MiB |"
   echo "| after \`kill -9\`: ready, whole index | $ready_s s, $whole_s s |"
 }
+measure_findings() {
+  local socket=()
+  heading "The findings list"
+  if is_wanted postgres && has_postgres && start_postgres; then socket=("$database"); fi
+  python3 "$benchmarks/estate_findings.py" "$node_url" "$rounds" "${socket[@]}"
+  echo "| Peak memory of the node since it started | $(status VmHWM) MiB |"
+}
 measure_advisories() {
   local took
   touch "$work/feeds-changed"
@@ -238,6 +246,8 @@ if is_wanted questions; then
   part questions "$work/pieces/questions"
   stop_postgres
 fi
+part findings "$results/findings.md"
+stop_postgres
 part advisories "$work/pieces/advisories"
 if is_wanted index; then
   stop TERM

@@ -384,3 +384,18 @@ pub const VEX_MEMORY_BYTES: std::ops::RangeInclusive<u64> = 256 << 20..=1 << 30;
 /// Real documents need up to five times their size, and growing lists reserve twice the memory that
 /// they use.
 pub const VEX_MEMORY_FACTOR: u64 = 16;
+
+/// Labels per image that filters and team rules can use. Base images add a few dozen.
+pub const LABELS_MAX: usize = 200;
+/// Bytes of a label's key and value that filters and team rules can use. Longer ones are prose.
+pub const LABEL_BYTES_MAX: usize = 256;
+/// Repositories whose first-seen times are read or compared while queries wait.
+pub const REPOSITORIES_AT_A_TIME: usize = 1_000;
+/// Changed first-seen times that are announced together and then recorded.
+pub const SIGHTING_CHANGES_AT_A_TIME: usize = 200_000;
+/// First-seen times per repository. Further findings count as new.
+pub const SIGHTINGS_PER_REPOSITORY_MAX: usize = 50_000;
+/// How long a finding that left a repository keeps its first-seen time: 90 days.
+pub const GONE_SIGHTINGS_KEPT_MS: i64 = 90 * 86_400_000;
+/// How long after an asset was added that its first findings count as new, and not as estimates.
+pub const NEW_REPOSITORY_MS: i64 = 3_600_000;

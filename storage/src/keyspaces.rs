@@ -255,6 +255,24 @@ keyspaces! {
     Relationships = 0xaa, Account;
     /// Settings for the automatic analysis of running images, by account.
     RunningAnalyses = 0xab, Account;
+    /// Remediation targets and the approval setting, by account.
+    TriageSettings = 0xc0, Account;
+    /// Saved views by (account, lowercase name).
+    SavedViews = 0xc1, Account;
+    /// Triage decisions by (account, id), newest first.
+    TriageDecisions = 0xc2, Account;
+    /// The last decision ID and the revision of all decisions, by (account, name).
+    DecisionCounters = 0xc3, Account;
+    /// Teams by (account, name).
+    Teams = 0xc4, Account;
+    /// Team rules by account.
+    TeamRules = 0xc5, Account;
+    /// First-seen times by (account, repository, page).
+    Sightings = 0xc6, Account;
+    /// Index of the tracked repositories, by (account, revision, repository).
+    SightingChanges = 0xc7, Account;
+    /// Roles limited to a team, by (account, user or group, team, role).
+    TeamGrants = 0xc8, Account;
 }
 
 /// Builds a key component by component.

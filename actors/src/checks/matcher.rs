@@ -1,5 +1,6 @@
 //! The matching service. It opens the active generation once and caches results by their inputs.
 
+use crate::checks::decisions::{ActiveDecisions, DecisionCache};
 use crate::checks::vex::{AddError, Statements, Summary, VexCache};
 use crate::feeds::storage::OpenSegments;
 use crate::limits::{CACHED_FINDINGS_MAX, CACHED_RESULTS_MAX, GENERATIONS_CACHED_MAX};
@@ -44,15 +45,16 @@ pub struct Matcher {
     recent: RecentCache<(Digest, String), Matches>,
     row_caches: Mutex<RowCaches>,
     documents: VexCache,
+    decisions: DecisionCache,
     segments: OpenSegments,
 }
 
 impl Matcher {
     #[must_use]
     pub fn new(shared: Arc<Shared>) -> Self {
-        let (loaded, row_caches, documents, segments) = Default::default();
+        let (loaded, row_caches, documents, decisions, segments) = Default::default();
         let recent = RecentCache::new(CACHED_RESULTS_MAX, CACHED_FINDINGS_MAX);
-        Self { shared, loaded, recent, row_caches, documents, segments }
+        Self { shared, loaded, recent, row_caches, documents, decisions, segments }
     }
 
     /// Returns the active generation, or `None` before the first sync or import.
@@ -125,7 +127,7 @@ impl Matcher {
     pub(crate) async fn findings_key(&self, image: &Image) -> Result<(Digest, String), Fault> {
         let content = crate::images::results::result(image)?.sbom_content;
         let statements = self.statements(image).await?;
-        Ok((content, inputs_key(self.dataset().await?.as_deref(), &statements)))
+        Ok((content, inputs_key(self.dataset().await?.as_deref(), &statements.mark)))
     }
 
     /// Explains why a vulnerability is not reported for an image, or states that it is reported.
@@ -152,7 +154,29 @@ impl Matcher {
 
     /// Returns the statements that apply to an image.
     pub async fn statements(&self, image: &Image) -> Result<Arc<Statements>, Fault> {
+        let undecided = self.undecided_statements(image).await?;
+        let own = self.decisions(&image.account).await?.of_image(&self.shared, image)?;
+        if own.is_empty() {
+            return Ok(undecided);
+        }
+        let mut all = undecided.with(own.mark(&undecided.mark), undecided.options.clone());
+        all.decided = Some((own, undecided.mark.clone()));
+        Ok(Arc::new(all))
+    }
+
+    /// Returns an image's statements without triage decisions.
+    pub(crate) async fn undecided_statements(
+        &self,
+        image: &Image,
+    ) -> Result<Arc<Statements>, Fault> {
         self.documents.of_image(&self.shared, image).await
+    }
+
+    pub(crate) async fn decisions(
+        &self,
+        account: &AccountName,
+    ) -> Result<Arc<ActiveDecisions>, Fault> {
+        self.decisions.of(&self.shared, account).await
     }
 
     /// Returns the statements in an account's VEX documents.
@@ -206,24 +230,29 @@ impl Matcher {
         sbom: Arc<Sbom>,
         statements: Arc<Statements>,
     ) -> Result<Arc<Matches>, Fault> {
-        let key = (content, inputs_key(dataset.as_deref(), &statements));
+        let key = (content, inputs_key(dataset.as_deref(), &statements.mark));
         if let Some(known) = self.recent.get(&key) {
             return Ok(known);
         }
         let (shared, shelf) = (Arc::clone(&self.shared), self.row_cache(dataset.as_deref()));
-        let name = format!("matches\0{}\0{}\0{}", key.0, key.1, engine_version());
+        // The disk cache has the findings before decisions, so a decision does not outdate it.
+        let mark = statements.decided.as_ref().map_or(&statements.mark, |(_, undecided)| undecided);
+        let inputs = inputs_key(dataset.as_deref(), mark);
+        let name = format!("matches\0{content}\0{inputs}\0{}", engine_version());
         let found = blocking(move || {
-            if let Some(bytes) = shared.cache.get(&name)
-                && let Ok(matches) = serde_json::from_slice::<Matches>(&bytes)
-            {
-                return Ok(matches);
-            }
-            let source = source(dataset.as_deref());
-            let matches = statements.with_corrected(&sbom, |sbom, options| {
-                Matching { sbom, source, options, cache: &shelf }.find()
+            let cached = shared.cache.get(&name).and_then(|it| serde_json::from_slice(&it).ok());
+            let mut matches: Matches = cached.unwrap_or_else(|| {
+                let source = source(dataset.as_deref());
+                let matches = statements.with_corrected(&sbom, |sbom, options| {
+                    Matching { sbom, source, options, cache: &shelf }.find()
+                });
+                if let Ok(bytes) = serde_json::to_vec(&matches) {
+                    shared.cache.put(&name, &bytes);
+                }
+                matches
             });
-            if let Ok(bytes) = serde_json::to_vec(&matches) {
-                shared.cache.put(&name, &bytes);
+            if let Some((decisions, _)) = &statements.decided {
+                decisions.apply(&mut matches);
             }
             Ok(matches)
         })
@@ -299,13 +328,13 @@ impl Matcher {
 }
 
 /// Returns a key for the advisory data and VEX documents that results depend on.
-fn inputs_key(dataset: Option<&Dataset>, statements: &Statements) -> String {
+fn inputs_key(dataset: Option<&Dataset>, mark: &str) -> String {
     // The generation ID covers only the content. The key also needs the fetch times, because they
     // appear in a result's coverage.
     let generation = dataset
         .map(|data| format!("{}@{}", data.generation(), data.manifest().built.0))
         .unwrap_or_default();
-    format!("{generation}+vex.{}", statements.mark)
+    format!("{generation}+vex.{mark}")
 }
 
 /// Returns the cache key for an SBOM's lookups, which depend on the SBOM, the matching rules and

@@ -1,6 +1,7 @@
 //! An account's VEX documents. Each is parsed once and cached as an index, in which matching looks
 //! up the statements for its findings.
 
+use crate::checks::decisions::AssetDecisions;
 use crate::checks::{corrections, exceptions};
 use crate::limits::{
     OLD_VEX_BYTES_MAX, OLD_VEX_STATEMENTS_MAX, PARSE_CPU_SECONDS, PARSE_ERROR_CHARS_MAX,
@@ -42,6 +43,8 @@ pub struct Statements {
     documents: BTreeMap<Digest, Arc<Index>>,
     /// Package corrections, applied before matching.
     pub(super) corrections: Arc<[Correction]>,
+    /// Triage decisions, applied after matching, and the cache key without them.
+    pub(super) decided: Option<(AssetDecisions, String)>,
 }
 
 impl Statements {

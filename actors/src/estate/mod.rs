@@ -297,6 +297,7 @@ impl Estate {
         };
         let has_vex = !self.matcher.vex(account).await?.mark.is_empty();
         let accepted = exceptions::of_account(&self.indexer.shared, account)?;
+        let decisions = self.matcher.decisions(account).await?;
         let corrected = corrections::of_account(&self.indexer.shared, account)?;
         let corrected: Vec<_> = corrected.iter().map(|it| corrections::rule(&it.rule)).collect();
         let has_own = has_vex || !corrected.is_empty();
@@ -313,8 +314,9 @@ impl Estate {
             // VEX statements and the functions in Go binaries differ per image, so each image must
             // then be matched individually.
             let is_go = |(finding, _): &(Finding, Numbers)| finding.package_kind == PackageKind::Go;
-            let is_accepted =
-                |(finding, _): &(Finding, Numbers)| exceptions::may_cover(&accepted, finding);
+            let is_accepted = |(finding, _): &(Finding, Numbers)| {
+                exceptions::may_cover(&accepted, finding) || decisions.may_close(finding)
+            };
             let mut is_per_image =
                 has_own || rows.iter().any(is_go) || rows.iter().any(is_accepted);
             for (finding, _) in &rows {

@@ -129,9 +129,16 @@ impl Results {
 
     /// Returns the image's layers and declared base.
     pub async fn lineage(&self, image: &Image) -> Result<Lineage, Fault> {
+        Ok(self.labels_and_lineage(image).await?.1)
+    }
+
+    pub(crate) async fn labels_and_lineage(
+        &self,
+        image: &Image,
+    ) -> Result<(std::collections::BTreeMap<String, String>, Lineage), Fault> {
         let config = self.config(image).await?;
         let base = lineage::stated_base(&self.manifest_bytes(image).await?, &config.labels);
-        Ok(Lineage { layers: config.diff_ids, base })
+        Ok((config.labels, Lineage { layers: config.diff_ids, base }))
     }
 
     /// Returns the chain ID of the full layer stack, or `None` for an image without layers.

@@ -64,6 +64,7 @@ pub fn start(system: System, options: Options) -> Result<Context, AppError> {
     activity::start(&cx);
     access::start(&cx);
     runtime::start(&cx);
+    findings::start(&cx);
     Ok(cx)
 }
 

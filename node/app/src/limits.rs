@@ -304,3 +304,18 @@ pub const WARNINGS_MAX: usize = 16;
 pub const INVENTORY_PAGE_DEFAULT: u32 = 1_000;
 /// Size of a VEX document that accompanies an SBOM. Larger documents must be added separately.
 pub const IMPORT_VEX_BYTES_MAX: usize = 16 << 20;
+
+/// How often the leader records first-seen times, announces new findings and ends decisions.
+pub const TRIAGE_INTERVAL: Duration = Duration::from_secs(3);
+/// That task pauses for this multiple of its last duration, which bounds its share of the CPU.
+pub const TRIAGE_PAUSE_FACTOR: u32 = 10;
+/// The longest of those pauses.
+pub const TRIAGE_PAUSE_MAX: Duration = Duration::from_secs(60);
+/// Vulnerabilities that a preview token lists. Changes to others are detected, but not named.
+pub const PREVIEW_TOKEN_VULNERABILITIES_MAX: usize = 200;
+/// Changes that the error about a changed selection names.
+pub const SELECTION_CHANGES_NAMED_MAX: usize = 10;
+/// Assets that a ticket or a user's message lists. Such a message has only one topic.
+pub const NOTICE_ASSETS_MAX: usize = 50;
+/// Assets that the preview of team rules lists.
+pub const TEAM_MOVES_LISTED_MAX: usize = 100;

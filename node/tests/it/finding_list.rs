@@ -3,6 +3,7 @@
 mod fixture;
 mod oracle;
 mod random;
+mod triage;
 
 use fixture::{Fixture, Upload, column, get, list, python_image, upload};
 use kedge_testkit::image::{ImageBuilder, debian};

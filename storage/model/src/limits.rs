@@ -386,3 +386,38 @@ pub const LIFECYCLE_POLICIES_MAX: usize = 50;
 pub const LIFECYCLE_VERSIONS_MAX: usize = 100;
 /// Bytes of a lifecycle policy's name or description.
 pub const LIFECYCLE_TEXT_BYTES_MAX: usize = 1_024;
+
+/// Decisions per account: ten a day for over a year. The oldest ended decision makes room.
+pub const TRIAGE_DECISIONS_MAX: usize = 5_000;
+/// Packages and places that an account's active decisions name. Each node holds them in memory.
+pub const DECISIONS_SIZE_MAX: u64 = 2_000_000;
+/// Steps in the history of a decision. All steps fit one row.
+pub const DECISION_STEPS_MAX: usize = 30;
+/// Bytes of the text of one step. The decision has the full current reason.
+pub const DECISION_STEP_BYTES_MAX: usize = 200;
+/// Vulnerability IDs, assets and teams that a decision's row lists.
+pub const DECISION_NAMES_MAX: usize = 50;
+/// How long before a decision expires that a reminder is sent: a week.
+pub const DECISION_NOTICE_MS: i64 = 7 * 86_400_000;
+/// Bytes of a reason, a comment, a team's description or a saved view's filter.
+pub const TRIAGE_TEXT_BYTES_MAX: usize = 2_048;
+/// Bytes of an assignee, or of the name of a saved view.
+pub const TRIAGE_NAME_BYTES_MAX: usize = 128;
+/// Days of a remediation target: ten years.
+pub const TARGET_DAYS_MAX: u32 = 3_650;
+/// Saved views per account.
+pub const SAVED_VIEWS_MAX: usize = 200;
+/// Notification endpoints of one team or saved view.
+pub const NOTICE_ENDPOINTS_MAX: usize = 10;
+/// Teams with settings, per account.
+pub const TEAMS_MAX: usize = 1_000;
+/// Bytes of a team's name, as for the value of a Kubernetes label.
+pub const TEAM_NAME_BYTES_MAX: usize = 63;
+/// Bytes of all team rules of an account, which are one row: about 500 rules.
+pub const TEAM_RULES_BYTES_MAX: usize = 30_000;
+/// Roles limited to a team, per account: five for each team. User groups need fewer.
+pub const TEAM_GRANTS_MAX: usize = 5_000;
+/// First-seen times per row. Each takes up to 25 bytes.
+pub const SIGHTINGS_PER_PAGE: usize = 1_200;
+/// Repositories per command that records first-seen times.
+pub const SIGHTING_UPDATES_MAX: usize = 500;

@@ -221,4 +221,16 @@ codes! {
     RelationshipNotFound = "relationship_not_found", 404;
     /// No such lifecycle policy.
     LifecyclePolicyNotFound = "lifecycle_policy_not_found", 404;
+    /// No such decision.
+    DecisionNotFound = "decision_not_found", 404;
+    /// The decision's status does not allow this.
+    DecisionState = "decision_state", 409;
+    /// A request must be approved by a different user.
+    OwnRequest = "own_request", 403;
+    /// The account requires approval, so findings can be closed only by a decision.
+    ApprovalRequired = "approval_required", 409;
+    /// No such team.
+    TeamNotFound = "team_not_found", 404;
+    /// No such saved view.
+    ViewNotFound = "view_not_found", 404;
 }

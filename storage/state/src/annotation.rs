@@ -3,6 +3,7 @@
 use crate::apply::{Result, Work, reject};
 use crate::row::checks as at;
 use crate::row::{self, StateError, rows};
+use crate::triage::{author, check_no_approval};
 use crate::{image, refresh};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
@@ -14,7 +15,7 @@ use kedge_model::limits::{
 };
 use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
-use kedge_model::tokens::{AccountName, Caller};
+use kedge_model::tokens::AccountName;
 use kedge_model::uuid;
 use kedge_storage::keyspaces::{KeyReader, Keyspace};
 use kedge_storage::kv::View;
@@ -73,6 +74,11 @@ fn ending(key: &[u8]) -> Option<(Timestamp, AccountName, Digest)> {
 }
 
 pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> {
+    if let Change::Add { account, said, .. } | Change::Update { account, said, .. } = change
+        && matches!(said.status, Status::NotAffected | Status::Fixed)
+    {
+        check_no_approval(work, account)?;
+    }
     match change {
         Change::Add { account, digest, subject, said, expires_at } => {
             let annotation = Annotation {
@@ -112,13 +118,6 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
         }
         Change::Carry { account, from, to, ids } => carry(work, account, from, to, ids),
         Change::End => end(work),
-    }
-}
-
-fn author(work: &Work<'_, '_>) -> String {
-    match &work.entry.caller {
-        Caller::User { user, .. } => user.clone(),
-        Caller::Node(_) => String::new(),
     }
 }
 

@@ -21,6 +21,7 @@ use kedge_model::audit::{
 };
 use kedge_model::command::entities::Change as Entity;
 use kedge_model::command::{Command, Entry, Outcome, Response};
+use kedge_model::decision;
 use kedge_model::exception;
 use kedge_model::group;
 use kedge_model::import;
@@ -131,6 +132,9 @@ pub(crate) fn subject(
         if let Entity::Group(change) = &**change {
             return groups::subject(before, change);
         }
+        if let Entity::TeamRole(change) = &**change {
+            return groups::team_subject(before, change);
+        }
         if let Entity::Audit(Change::SetRetention(update)) = &**change {
             return Ok(retention::subject(update));
         }
@@ -234,8 +238,16 @@ fn subject_of(change: &Entity) -> String {
         ) => name.clone(),
         // The request path identifies the subject.
         Entity::Import(_) | Entity::Source(_) | Entity::Application(_) => String::new(),
+        Entity::Decision(decision::Change::Create(create)) => {
+            create.summary.vulnerabilities.join(" ")
+        }
         // The request path identifies the subject.
         Entity::Report(_)
+        | Entity::Decision(_)
+        | Entity::Triage(_)
+        | Entity::Team(_)
+        | Entity::TeamRole(_)
+        | Entity::FirstSeen(_)
         | Entity::Alert(_)
         | Entity::ActionPlan(_)
         | Entity::Annotation(_)

@@ -1,8 +1,8 @@
 //! Exceptions: an account's accepted risks.
 
 use crate::apply::{Result, Work, reject};
-use crate::refresh;
 use crate::row::{self, StateError, at, rows};
+use crate::{refresh, triage};
 use kedge_artifact::digest::Digest;
 use kedge_model::exception::{Answer, Change, Exception, Scope, Subject};
 use kedge_model::limits::{
@@ -11,7 +11,7 @@ use kedge_model::limits::{
 };
 use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
-use kedge_model::tokens::{AccountName, Caller};
+use kedge_model::tokens::AccountName;
 use kedge_storage::kv::View;
 
 rows! {
@@ -46,14 +46,11 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
     }
     let answer = match change {
         Change::Put { subject, reason, owner, expires_at, .. } => {
+            triage::check_no_approval(work, account)?;
             check(subject, [reason, owner])?;
             if expires_at.is_some_and(|end| end <= work.at()) {
                 return reject(RejectionCode::Invalid, message::expiry_in_past());
             }
-            let created_by = match &work.entry.caller {
-                Caller::User { user, .. } => user.clone(),
-                Caller::Node(_) => String::new(),
-            };
             let exception = Exception {
                 account: account.clone(),
                 id: subject.id(),
@@ -63,7 +60,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
                 expires_at: *expires_at,
                 is_ended: false,
                 created_at: work.at(),
-                created_by,
+                created_by: triage::author(work),
             };
             put(work, exception)?
         }

@@ -20,9 +20,9 @@ mod send;
 mod topic;
 
 pub use hold::hold;
-pub use query::{deliveries, delivery, endpoint, endpoints, is_due, kinds, reminded, state};
+pub use query::{deliveries, delivery, endpoint, endpoints, is_due, is_on, kinds, reminded, state};
 pub(crate) use reschedule::reschedule;
-pub(crate) use route::{EventContext, release, route_event};
+pub(crate) use route::{EventContext, check_enabled, release, route_event, send_notice};
 pub(crate) use send::{forget_account, prune};
 
 use crate::apply::{Result, Work, reject};

@@ -5,11 +5,13 @@ use crate::estate::facts::Facts;
 use crate::images::results::gap_count;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::text::wildcard;
+use kedge_artifact::time::Timestamp;
 use kedge_model::evaluation::Action;
 use kedge_model::exception::Scope;
 use kedge_model::image::Image;
 use kedge_model::source::{Build, Source};
 use kedge_version::Scheme;
+use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::collections::{BTreeSet, HashMap};
 
@@ -30,8 +32,10 @@ pub struct Asset {
     pub digest: Digest,
     /// The UUID of a source or SBOM.
     pub(super) source_id: Option<String>,
-    /// The name of a source or SBOM without its version.
-    repository: Option<String>,
+    /// The distinct names without their tag or version, sorted.
+    pub(super) repositories: Vec<String>,
+    pub(super) annotations: Vec<(String, String)>,
+    pub(super) added_at: Timestamp,
     /// Whether a tag points to the image, or this is a current version of the source or SBOM.
     pub is_latest: bool,
     pub verdict: Option<Action>,
@@ -47,7 +51,7 @@ pub(super) struct AssetInputs {
     /// Current names, then former names. Exceptions and VEX statements may refer to either.
     names: Vec<String>,
     /// VEX statements may refer to an image by its index.
-    parent: Digest,
+    pub(super) parent: Digest,
     /// The value of the annotation [`EXTENDED_SUPPORT`].
     pub(super) extended_support: Option<String>,
 }
@@ -69,7 +73,7 @@ impl Asset {
             kind: if source.name.is_repository() { AssetKind::Source } else { AssetKind::Sbom },
             source_id: Some(source.id.clone()),
             is_latest: latest.contains(&source.id),
-            repository: Some(repository_of(source)),
+            repositories: vec![repository_of(source)],
             ..Self::new(&source.as_image(), vec![source.name.to_string()])
         };
         sources.iter().map(convert).collect()
@@ -77,11 +81,15 @@ impl Asset {
 
     fn new(image: &Image, names: Vec<String>) -> Self {
         let support = image.annotations.iter().find(|(key, _)| key == EXTENDED_SUPPORT);
+        let repositories: BTreeSet<&str> =
+            names.iter().filter_map(|tag| Some(tag.rsplit_once(':')?.0)).collect();
         Self {
             kind: AssetKind::Image,
             digest: image.digest,
             source_id: None,
-            repository: None,
+            repositories: repositories.into_iter().map(str::to_owned).collect(),
+            annotations: image.annotations.clone(),
+            added_at: image.created_at,
             is_latest: false,
             verdict: None,
             has_unread_files: image.result.as_ref().is_some_and(|result| gap_count(result) > 0),
@@ -110,15 +118,14 @@ impl Asset {
         self.inputs.names.iter().any(|name| name.to_lowercase().contains(text))
     }
 
-    fn repositories(&self) -> impl Iterator<Item = &str> {
-        let tags = self.inputs.names.iter().filter(|_| self.repository.is_none());
-        let of_tags = tags.filter_map(|tag| Some(tag.rsplit_once(':')?.0));
-        of_tags.chain(self.repository.as_deref())
-    }
-
     /// Returns true if a repository, with or without its host, matches the lowercase pattern.
     pub(super) fn is_in_repository(&self, pattern: &str) -> bool {
-        self.repositories().map(str::to_lowercase).any(|name| {
+        self.repositories.iter().any(|name| {
+            // Team rules test every asset against many patterns, and image names are lowercase.
+            let name = match name.is_ascii() && !name.bytes().any(|it| it.is_ascii_uppercase()) {
+                true => Cow::Borrowed(name.as_str()),
+                false => Cow::Owned(name.to_lowercase()),
+            };
             let path = name.split_once('/').filter(|_| self.kind != AssetKind::Sbom);
             wildcard(pattern, &name) || path.is_some_and(|(_, path)| wildcard(pattern, path))
         })
@@ -129,9 +136,10 @@ impl Asset {
         match scope {
             Scope::Account => true,
             Scope::Image(digest) => *digest == self.digest,
-            Scope::Repository(name) => {
-                self.repositories().any(|own| own == name || name.strip_prefix('/') == Some(own))
-            }
+            Scope::Repository(name) => self
+                .repositories
+                .iter()
+                .any(|own| own == name || name.strip_prefix('/') == Some(own)),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Fills a table from the package index, matching each distinct package once.
 
 use super::coverage::gap_text;
-use super::decisions::Decisions;
+use super::inputs::MatchInputs;
 use super::record::{Record, stated};
 use super::table::Table;
 use crate::checks::corrections;
@@ -26,17 +26,17 @@ pub(super) fn fill(
     table: &mut Table,
     index: &Index,
     data: &Dataset,
-    decisions: &Decisions,
+    inputs: &MatchInputs,
     images: &Numbers,
 ) -> Result<Numbers, Fault> {
     index.flush(true).map_err(fault)?;
-    let mut pass = Pass::new(table, data, decisions);
+    let mut pass = Pass::new(table, data, inputs);
     let (losses, written) = (index.losses(), index.written());
     let mut by_document: HashMap<u32, Vec<u32>> = HashMap::new();
     for number in images {
         let asset = pass.table.asset(number);
         let has_own_rules = asset.inputs.extended_support.is_some()
-            || decisions.annotations.contains_key(&asset.digest);
+            || inputs.annotations.contains_key(&asset.digest);
         let document = asset.inputs.content.and_then(|content| index.number(content.as_bytes()));
         match document.filter(|document| written.contains(*document) && !has_own_rules) {
             Some(document) => by_document.entry(document).or_default().push(number),
@@ -63,7 +63,7 @@ pub(super) fn fill(
 struct Pass<'a> {
     table: &'a mut Table,
     data: &'a Dataset,
-    decisions: &'a Decisions,
+    inputs: &'a MatchInputs,
     corrections: Vec<Correction>,
     /// The scopes of the exceptions, by uppercase vulnerability ID.
     scopes: HashMap<String, Vec<&'a Scope>>,
@@ -76,16 +76,15 @@ struct Pass<'a> {
 }
 
 impl<'a> Pass<'a> {
-    fn new(table: &'a mut Table, data: &'a Dataset, decisions: &'a Decisions) -> Self {
-        let corrections =
-            decisions.corrections.iter().map(|it| corrections::rule(&it.rule)).collect();
+    fn new(table: &'a mut Table, data: &'a Dataset, inputs: &'a MatchInputs) -> Self {
+        let corrections = inputs.corrections.iter().map(|it| corrections::rule(&it.rule)).collect();
         let mut scopes: HashMap<String, Vec<&Scope>> = HashMap::new();
-        for subject in decisions.exceptions.values().map(|exception| &exception.subject) {
+        for subject in inputs.exceptions.values().map(|exception| &exception.subject) {
             let id = subject.vulnerability.to_ascii_uppercase();
             scopes.entry(id).or_default().push(&subject.scope);
         }
         let (has_statement, pending, individual) = Default::default();
-        Self { table, data, decisions, corrections, scopes, has_statement, pending, individual }
+        Self { table, data, inputs, corrections, scopes, has_statement, pending, individual }
     }
 
     fn add(&mut self, row: Option<Row>, assets: Numbers) {
@@ -142,7 +141,7 @@ impl<'a> Pass<'a> {
     }
 
     fn has_statement(&mut self, id: &str) -> bool {
-        let documents = &self.decisions.vex.options.vex;
+        let documents = &self.inputs.vex.options.vex;
         !documents.is_empty()
             && *self.has_statement.entry(id.to_owned()).or_insert_with(|| {
                 !documents.iter().all(|it| it.about(id, &|_| true).is_ok_and(|all| all.is_empty()))

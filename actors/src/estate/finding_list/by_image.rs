@@ -1,9 +1,9 @@
 //! Returns the open findings of each of many images, for reports.
 
+use super::cache::Cache;
 use super::coverage::gaps;
 use super::filter::{AssetFilter, FindingFilter};
 use super::record::{Record, State, stated};
-use super::table::Table;
 use crate::estate::{Estate, off_thread};
 use crate::runtime::fault::Fault;
 use kedge_artifact::advisory::{FixState, SeverityRank};
@@ -109,8 +109,8 @@ impl Estate {
         let read = move || {
             let table = &cache.table;
             let scope =
-                if is_active { assets.select(table) & &table.checked } else { Numbers::new() };
-            Ok(by_image(table, &scope, &own))
+                if is_active { assets.select(&cache) & &table.checked } else { Numbers::new() };
+            Ok(by_image(&cache, &scope, &own))
         };
         let known = off_thread(read).await?;
         let mut all = Vec::with_capacity(images.len());
@@ -139,18 +139,23 @@ impl Estate {
         filter: &FindingFilter,
     ) -> Result<ImageHits, Fault> {
         let image = self.indexer.read(account, [digest])?.pop();
-        let matches = self.match_image(image, Some(Arc::clone(data))).await?;
+        let image = image.ok_or_else(super::deleted)?;
+        let statements = self.matcher.statements(&image).await?;
+        let matches = self.match_image(&image, Some(Arc::clone(data)), statements).await?;
         let records = stated(&matches.findings, &[]).map(Record::new);
         let hits = records.filter_map(|record| Hit::select(&record, filter)).collect();
         Ok(ImageHits { hits, gaps: gaps(&matches).collect() })
     }
 }
 
-fn by_image(table: &Table, scope: &Numbers, filter: &FindingFilter) -> HashMap<Digest, ImageHits> {
+fn by_image(cache: &Cache, scope: &Numbers, filter: &FindingFilter) -> HashMap<Digest, ImageHits> {
+    let table = &cache.table;
     let mut all: HashMap<u32, ImageHits> = HashMap::new();
     for entry in table.entries.iter().filter(|entry| entry.is_in_any(scope)) {
         let Some(hit) = Hit::select(&entry.record, filter) else { continue };
-        for number in &entry.copies[0] & scope {
+        let decided = cache.overlay.about(&entry.record);
+        let closed = decided.filter(|(decision, _)| decision.row.action.closes_findings());
+        for number in closed.fold(&entry.copies[0] & scope, |open, (_, assets)| open - assets) {
             all.entry(number).or_default().hits.push(Arc::clone(&hit));
         }
     }

@@ -3,11 +3,16 @@
 use super::asset::{Asset, AssetKind};
 use super::bulk;
 use super::coverage::gaps;
-use super::decisions::Decisions;
+use super::dates::DateReader;
+use super::details::Details;
 use super::filter::AssetFilter;
+use super::inputs::MatchInputs;
+use super::overlay::Overlay;
 use super::record::{Record, stated};
 use super::table::Table;
+use super::teams::Teams;
 use super::titles::Titles;
+use crate::checks::decisions::ActiveDecisions;
 use crate::checks::vex::Statements;
 use crate::estate::indexer::Indexer;
 use crate::estate::lists::WALK_SHARE;
@@ -19,6 +24,8 @@ use kedge_artifact::time::Timestamp;
 use kedge_estate::Numbers;
 use kedge_feeds::dataset::Dataset;
 use kedge_model::tokens::AccountName;
+use kedge_model::triage::Targets;
+use kedge_state::{team, triage};
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -26,14 +33,26 @@ use tokio::time::Instant;
 /// the index is not worthwhile for fewer images of a large account.
 const ASSETS_AT_A_TIME: usize = 32;
 
+/// Number of images whose labels are read before changes are checked for again.
+const DETAILS_AT_A_TIME: usize = 256;
+
 /// A table, and the inputs that it reflects.
 #[derive(Default)]
 pub(super) struct Cache {
     pub(super) table: Table,
     pub(super) titles: Titles,
+    pub(super) overlay: Overlay,
+    pub(super) details: Details,
+    pub(super) teams: Teams,
+    pub(super) dates: DateReader,
+    pub(super) targets: Targets,
+    /// The time of the last update.
+    pub(super) now: Timestamp,
+    /// The images whose labels were read since the last update.
+    pub(super) relabeled: Numbers,
     /// The ID and build time of the generation.
     generation: Option<(String, Timestamp)>,
-    decisions: Decisions,
+    inputs: MatchInputs,
     /// The unchecked assets that the index cannot provide findings for.
     individual: Numbers,
     last_failure: Option<Instant>,
@@ -49,17 +68,19 @@ impl Cache {
         vex: Arc<Statements>,
     ) -> Result<(), Fault> {
         indexer.refresh_policy(account)?;
-        let decisions = Decisions::read(&indexer.shared, account, vex)?;
+        let inputs = MatchInputs::read(&indexer.shared, account, vex)?;
         let sources =
             indexer.shared.handle.read(|view| kedge_state::source::list(view, account))?;
         let generation =
             data.map(|data| (data.manifest().generation.clone(), data.manifest().built));
-        if generation != self.generation || decisions.affects_all(&self.decisions) {
-            *self = Self { generation, ..Self::default() };
+        if generation != self.generation || inputs.affects_all(&self.inputs) {
+            self.table.clear_findings();
+            (self.titles, self.dates, self.individual) = Default::default();
+            self.generation = generation;
         }
-        let affected = decisions.affected_assets(&self.decisions, &self.table);
+        let affected = inputs.affected_assets(&self.inputs, &self.table);
         self.table.invalidate(&affected);
-        self.decisions = decisions;
+        self.inputs = inputs;
         if self.last_failure.take_if(|at| at.elapsed() >= INDEX_RETRY).is_some() {
             self.table.failed.clear();
         }
@@ -69,6 +90,45 @@ impl Cache {
         let images = inventory.of(account).into_iter().flat_map(|images| images.assets.values());
         self.table.set_assets(images.chain(&sources));
         Ok(())
+    }
+
+    /// Updates everything that is derived from the assets. Blocks.
+    pub(super) fn derive(
+        &mut self,
+        indexer: &Indexer,
+        account: &AccountName,
+        decisions: Arc<ActiveDecisions>,
+        filter: &AssetFilter,
+    ) -> Result<(), Fault> {
+        let handle = &indexer.shared.handle;
+        let rules = handle.read(|view| team::rules(view, account))?.rules;
+        self.targets = handle.read(|view| triage::settings(view, account))?.targets;
+        self.now = indexer.shared.now();
+        let changed = std::mem::take(&mut self.table.changed);
+        self.overlay.update(&self.table, decisions, !changed.is_empty());
+        self.details.update(&self.table, &changed);
+        let changed = changed | std::mem::take(&mut self.relabeled);
+        self.teams.update((&self.table, &self.details), rules, filter.namespaces.as_ref(), changed);
+        Ok(())
+    }
+
+    pub(super) fn needs_details(&self, filter: &AssetFilter) -> bool {
+        filter.needs_details || filter.label.is_some() || self.teams.needs_labels()
+    }
+
+    /// Returns the next images whose details should be read. A query that does not need them waits
+    /// only for a few.
+    pub(super) fn next_details(&self, filter: &AssetFilter) -> Vec<(u32, Digest)> {
+        let missing = &self.details.missing;
+        let is_wanted = self.needs_details(filter) || missing.len() <= DETAILS_AT_A_TIME as u64;
+        let next = missing.iter().take(if is_wanted { DETAILS_AT_A_TIME } else { 0 });
+        next.map(|number| (number, self.table.asset(number).digest)).collect()
+    }
+
+    /// Returns the selected assets and their base images.
+    pub(super) fn needed(&self, filter: &AssetFilter) -> Numbers {
+        let scope = filter.select(self);
+        self.details.bases_of(&scope) | scope
     }
 
     /// Returns the analyzed assets in `scope` that have not been matched yet.
@@ -86,7 +146,7 @@ impl Cache {
         data: &Dataset,
         filter: &AssetFilter,
     ) -> Result<Vec<Arc<Asset>>, Fault> {
-        let pending = self.pending(&filter.select(&self.table));
+        let pending = self.pending(&self.needed(filter));
         let is_indexed = |content: Digest| indexer.index.number(content.as_bytes()).is_some();
         let images = self.table.subset(&pending, |asset| asset.kind == AssetKind::Image);
         let mut waiting =
@@ -95,7 +155,7 @@ impl Cache {
         let few = (self.table.asset_count() / WALK_SHARE).min(ASSETS_AT_A_TIME as u64);
         if indexed.len() > few {
             self.individual |=
-                bulk::fill(&mut self.table, &indexer.index, data, &self.decisions, &indexed)?;
+                bulk::fill(&mut self.table, &indexer.index, data, &self.inputs, &indexed)?;
         }
         // Many images are missing from the index only while it is rebuilt, which is much faster
         // than matching each of them. A few may be unreadable, and that must be reported.
@@ -120,9 +180,9 @@ impl Cache {
         };
         let records: Vec<Record> =
             stated(&matches.findings, &matches.suppressed).map(Record::new).collect();
-        // A decision made during matching could be withdrawn before the next update notices it. The
-        // asset therefore stays pending until the update has seen the decision.
-        if !records.iter().all(|record| self.decisions.can_explain(asset, record)) {
+        // An exception made during matching could be withdrawn before the next update notices it. The
+        // asset therefore stays pending until the update has seen it.
+        if !records.iter().all(|record| self.inputs.can_explain(asset, record)) {
             return;
         }
         for record in records {

@@ -6,7 +6,7 @@ use kedge_artifact::advisory::SeverityRank;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Tally {
     by_severity: [u64; SeverityRank::ALL.len()],
-    by_state: [u64; State::ALL.len()],
+    by_state: [u64; State::Fixed as usize + 1],
     /// Findings with a fixed version.
     pub fixable: u64,
     /// Findings for known exploited vulnerabilities.
@@ -15,8 +15,8 @@ pub struct Tally {
 
 impl Tally {
     /// Adds findings. Those in a state that the query did not select count only by state.
-    pub(super) fn add(&mut self, record: &Record, count: u64, is_selected: bool) {
-        self.by_state[record.state as usize] += count;
+    pub(super) fn add(&mut self, record: &Record, state: State, count: u64, is_selected: bool) {
+        self.by_state[state as usize] += count;
         if is_selected {
             self.by_severity[record.severity as usize] += count;
             self.fixable += count * u64::from(record.is_fixable());

@@ -2,6 +2,7 @@
 
 use super::asset::AssetKind;
 use super::cache::Cache;
+use super::filter::AssetFilter;
 use crate::estate::IndexCoverage;
 use crate::estate::vulnerable::GAPS as TRUNCATED;
 use kedge_artifact::finding::Matches;
@@ -44,6 +45,8 @@ pub struct AssetCoverage {
     pub pending: u64,
     pub not_analyzed: u64,
     pub failed: u64,
+    /// Whether the filters or team rules need the labels or base of an image that was not read.
+    pub lacks_details: bool,
     /// Why assets are incomplete, with the number of assets for each cause.
     pub gaps: Vec<(String, u64)>,
     /// The name and error of one failed asset.
@@ -53,7 +56,7 @@ pub struct AssetCoverage {
 }
 
 impl AssetCoverage {
-    pub(super) fn new(cache: &Cache, scope: &Numbers) -> Self {
+    pub(super) fn new(cache: &Cache, filter: &AssetFilter, scope: &Numbers) -> Self {
         let table = &cache.table;
         let checked = scope & &table.checked;
         let analyzed = table.subset(scope, |asset| asset.inputs.content.is_some());
@@ -73,6 +76,8 @@ impl AssetCoverage {
             pending: cache.pending(scope).len(),
             not_analyzed: scope.len() - analyzed.len(),
             failed: failed.len() as u64,
+            lacks_details: cache.needs_details(filter)
+                && !(cache.details.missing.is_empty() && cache.details.unreadable.is_empty()),
             gaps: gaps.into_iter().map(|(gap, assets)| (gap, assets.len())).collect(),
             failure: failed.first().map(describe),
             images: IndexCoverage {

@@ -1,11 +1,16 @@
 //! The filters of a findings query.
 
 use super::asset::{Asset, AssetKind};
+use super::cache::Cache;
+use super::details::Origin;
 use super::record::{Record, State};
+use super::sightings::FindingSet;
 use super::table::Table;
+use super::teams::Namespaces;
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::package::PackageKind;
+use kedge_artifact::time::Timestamp;
 use kedge_estate::Numbers;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -16,6 +21,16 @@ pub struct AssetFilter {
     /// The number of running containers of each image. A running image is current even if no tag
     /// points to it.
     pub containers: Arc<HashMap<Digest, u64>>,
+    /// Where images run, for the team rules. `None` uses those of the last query.
+    pub namespaces: Option<Arc<Namespaces>>,
+    /// Waits for the labels and base images of all images, even if no filter here needs them.
+    pub needs_details: bool,
+    /// The only teams whose assets the caller may see; `None` for all assets.
+    pub visible_teams: Option<Vec<String>>,
+    /// Empty matches all.
+    pub teams: Vec<String>,
+    /// An image label or annotation, as `KEY` or `KEY=VALUE`.
+    pub label: Option<String>,
     pub include_older: bool,
     /// Excludes sources and SBOMs, for a caller who may not list them.
     pub images_only: bool,
@@ -43,15 +58,53 @@ pub struct FindingFilter {
     /// Empty matches all.
     pub severities: Vec<SeverityRank>,
     pub min_severity: Option<SeverityRank>,
+    /// Like `min_severity`, but known exploited and malicious findings always match.
+    pub min_severity_unless_attacked: Option<SeverityRank>,
     pub exploited: Option<bool>,
     pub min_epss: Option<f64>,
     pub fixable: Option<bool>,
-    /// Empty matches open findings.
+    pub origin: Option<Origin>,
+    /// Bounds of the first-seen time. Only the lower bound is inclusive.
+    pub seen_after: Option<Timestamp>,
+    pub seen_before: Option<Timestamp>,
+    pub overdue: Option<bool>,
+    /// An empty name matches unassigned findings.
+    pub assignee: Option<String>,
+    /// The ID of an active decision that covers the finding.
+    pub decision: Option<u64>,
+    /// Restricts the result to these findings.
+    pub among: Option<Arc<FindingSet>>,
+    /// Empty matches open findings. [`State::Fixed`] excludes all other states.
     pub states: Vec<State>,
 }
 
 impl AssetFilter {
-    pub(super) fn select(&self, table: &Table) -> Numbers {
+    pub(super) fn select(&self, cache: &Cache) -> Numbers {
+        let mut assets = self.select_without_teams(&cache.table);
+        let requested = Some(&self.teams).filter(|teams| !teams.is_empty());
+        for teams in self.visible_teams.iter().chain(requested) {
+            assets &= cache.teams.assets(teams);
+        }
+        match &self.label {
+            Some(label) => {
+                cache.table.subset(&assets, |it| cache.details.label(it, label).is_some())
+            }
+            None => assets,
+        }
+    }
+
+    /// Returns the filter for all current assets of the account.
+    pub(super) fn all_current(&self) -> Self {
+        let (containers, namespaces) = (Arc::clone(&self.containers), self.namespaces.clone());
+        Self { containers, namespaces, ..Self::default() }
+    }
+
+    /// Returns all current assets of the account.
+    pub(super) fn current(&self, table: &Table) -> Numbers {
+        self.all_current().select_without_teams(table)
+    }
+
+    fn select_without_teams(&self, table: &Table) -> Numbers {
         let repository = self.repository.as_deref().map(str::to_lowercase);
         let digest = self.id.as_deref().and_then(|id| id.parse::<Digest>().ok());
         let has_id = |asset: &Asset, id: &str| match &asset.source_id {
@@ -82,12 +135,15 @@ impl AssetFilter {
 }
 
 impl FindingFilter {
-    /// Applies all conditions except `text` and `states`.
+    /// Applies the conditions that depend only on the record, except `text` and `states`.
     pub(super) fn matches(&self, record: &Record) -> bool {
         self.exploited.is_none_or(|exploited| exploited == record.is_exploited)
             && self.fixable.is_none_or(|fixable| fixable == record.is_fixable())
             && (self.severities.is_empty() || self.severities.contains(&record.severity))
             && self.min_severity.is_none_or(|minimum| record.ranked_severity() >= minimum)
+            && self
+                .min_severity_unless_attacked
+                .is_none_or(|minimum| record.is_attacked() || record.severity >= minimum)
             && self.min_epss.is_none_or(|minimum| record.epss().is_some_and(|it| it >= minimum))
             && (self.vulnerabilities.is_empty()
                 || self.vulnerabilities.iter().any(|id| record.is_about(id)))

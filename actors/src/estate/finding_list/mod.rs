@@ -2,36 +2,60 @@
 //!
 //! Each node has an in-memory `table` for each account. The table stores every distinct `record`
 //! once, with the set of assets that have it, so a count is a set intersection. Before a query,
-//! `cache` drops the findings that new assets, `decisions` or feed data have outdated. `bulk` then
+//! `cache` drops the findings that new assets, `inputs` or feed data have outdated. `bulk` then
 //! refills the table from the package index, and the remaining assets are matched individually.
 //! See `docs/decisions/032-findings-table.md`.
+//!
+//! Triage adds to the table without matching: `overlay` has the decisions, `teams` the team of each
+//! asset, `dates` the first-seen times, and `details` the labels and base images. `candidates`
+//! combines them for a `query`. See `docs/decisions/033-triage.md`.
 
 mod asset;
 mod bulk;
 mod by_image;
 mod cache;
+mod candidates;
 mod counts;
 mod coverage;
-mod decisions;
+mod dates;
+mod details;
 mod filter;
+mod inputs;
+mod overlay;
 mod query;
 mod record;
+mod row;
+mod selection;
+mod sightings;
 mod table;
+mod teams;
 mod titles;
+mod triage;
+mod visibility;
 
 pub use asset::{Asset, AssetKind};
 pub(crate) use by_image::{Hit, ImageHits};
 pub use counts::Tally;
 pub use coverage::AssetCoverage;
+pub use dates::FirstSeen;
+pub use details::Origin;
 pub use filter::{AssetFilter, FindingFilter};
-pub use query::{FindingQuery, FindingRow, FindingRows, Grouping, RowOrder};
+pub use query::{FindingQuery, FindingRows, Grouping, RowOrder};
 pub use record::{Record, State};
+pub use row::{FindingRow, RowDates};
+pub use selection::{FindingTotals, Proposal};
+pub use sightings::{FindingSet, Novelty, SightingChanges};
+pub use teams::{Namespace, Namespaces, TeamReport};
 
 use super::{Estate, off_thread};
-use crate::limits::{INDEX_WAIT_TIMEOUT, MATCHING_TURN};
+use crate::checks::vex::Statements;
+use crate::limits::{INDEX_WAIT_TIMEOUT, INDEXED_AT_A_TIME, MATCHING_TURN};
 use crate::runtime::fault::Fault;
 use cache::Cache;
+use candidates::Selector;
+use futures::StreamExt;
 use kedge_artifact::advisory::AdvisorySource;
+use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::Matches;
 use kedge_feeds::dataset::Dataset;
 use kedge_model::image::Image;
@@ -50,7 +74,7 @@ pub struct FindingList {
     /// `None` if there is no feed data, in which case no asset is checked.
     pub generation: Option<String>,
     pub has_kev_data: bool,
-    /// Whether any record has the first ID that the query filters by.
+    /// Whether the feeds have a record of each ID that the query filters by.
     pub is_vulnerability_known: Option<bool>,
 }
 
@@ -89,11 +113,11 @@ impl Estate {
     pub(crate) async fn update_findings(&self) -> Result<(), Fault> {
         let accounts = self.indexer.shared.handle.read(account::list)?;
         self.caches.0.lock().retain(|name, _| accounts.iter().any(|it| it.name == *name));
-        let mut result = Ok(());
+        let (mut result, all) =
+            (Ok(()), AssetFilter { needs_details: true, ..AssetFilter::default() });
         for account in accounts {
             // An unreadable document in one account must not keep the others from being updated.
-            result =
-                result.and(self.completed(&account.name, &AssetFilter::default()).await.map(drop));
+            result = result.and(self.completed(&account.name, &all).await.map(drop));
         }
         result
     }
@@ -109,11 +133,18 @@ impl Estate {
         loop {
             let (cache, data) =
                 self.updated(account, filter, Instant::now() + MATCHING_TURN).await?;
-            let pending = cache.pending(&filter.select(&cache.table)).len();
+            let details = if cache.needs_details(filter) { cache.details.missing.len() } else { 0 };
+            // Reading an image's labels can add it to the selected assets, and must still count.
+            let pending = cache.pending(&cache.needed(filter)).len() + 3 * details;
             if pending == 0 || pending >= std::mem::replace(&mut earlier, pending) {
                 return Ok((cache, data));
             }
         }
+    }
+
+    async fn cache(&self, account: &AccountName) -> OwnedMutexGuard<Cache> {
+        let shared = Arc::clone(self.caches.0.lock().entry(account.clone()).or_default());
+        shared.lock_owned().await
     }
 
     /// Updates the account's cache, and matches the selected assets until `until`.
@@ -123,27 +154,32 @@ impl Estate {
         filter: &AssetFilter,
         until: Instant,
     ) -> Result<Updated, Fault> {
-        let shared = Arc::clone(self.caches.0.lock().entry(account.clone()).or_default());
-        let mut cache = shared.lock_owned().await;
+        let mut cache = self.cache(account).await;
         let mut has_matched = false;
         loop {
             let (data, vex) = (self.matcher.dataset().await?, self.matcher.vex(account).await?);
+            let decisions = self.matcher.decisions(account).await?;
             let (indexer, owner) = (Arc::clone(&self.indexer), account.clone());
             let (dataset, filter) = (data.clone(), filter.clone());
             let update = move || {
                 indexer.refresh()?;
                 cache.update(&indexer, &owner, dataset.as_deref(), vex)?;
+                cache.derive(&indexer, &owner, decisions, &filter)?;
                 let next = dataset.map(|data| cache.fill(&indexer, &data, &filter)).transpose()?;
-                Ok((cache, next.unwrap_or_default()))
+                let Cache { dates, table, .. } = &mut *cache;
+                dates.update(table, &indexer.shared, &owner)?;
+                let unread = cache.next_details(&filter);
+                Ok((cache, next.unwrap_or_default(), unread))
             };
-            let next;
-            (cache, next) = off_thread(update).await?;
+            let (next, unread);
+            (cache, next, unread) = off_thread(update).await?;
             // Match at least one asset, so that a slow update cannot prevent all progress.
-            if next.is_empty() || (has_matched && Instant::now() >= until) {
+            if (next.is_empty() && unread.is_empty()) || (has_matched && Instant::now() >= until) {
                 return Ok((cache, data));
             }
             has_matched = true;
-            // A decision that changes meanwhile is found by the next iteration's update.
+            self.read_details(account, &mut cache, unread).await;
+            // An exception that changes meanwhile is found by the next iteration's update.
             for asset in next {
                 let matches = self.match_asset(account, &asset, data.clone()).await;
                 cache.insert(&asset, matches.as_deref());
@@ -154,6 +190,30 @@ impl Estate {
         }
     }
 
+    async fn read_details(
+        &self,
+        account: &AccountName,
+        cache: &mut Cache,
+        images: Vec<(u32, Digest)>,
+    ) {
+        let read = |(number, digest)| async move {
+            let read = async {
+                let image = self.indexer.read(account, [digest])?.pop().ok_or_else(deleted)?;
+                self.results.labels_and_lineage(&image).await
+            };
+            let details = read.await.inspect_err(|error| {
+                tracing::warn!(image = %digest, %error, "failed to read image labels");
+            });
+            (number, digest, details.ok())
+        };
+        let mut all = futures::stream::iter(images).map(read).buffer_unordered(INDEXED_AT_A_TIME);
+        while let Some((number, digest, details)) = all.next().await {
+            cache.details.insert((number, digest), details);
+            cache.relabeled.insert(number);
+        }
+    }
+
+    /// Returns an asset's findings as they are before triage decisions.
     async fn match_asset(
         &self,
         account: &AccountName,
@@ -167,21 +227,44 @@ impl Estate {
             }
             None => self.indexer.read(account, [asset.digest])?.pop(),
         };
-        self.match_image(image, data).await
+        let image = image.ok_or_else(deleted)?;
+        let statements = self.matcher.undecided_statements(&image).await?;
+        self.match_image(&image, data, statements).await
     }
 
-    /// Matches an image that was just read, applying all its statements.
     async fn match_image(
         &self,
-        image: Option<Image>,
+        image: &Image,
         data: Option<Arc<Dataset>>,
+        statements: Arc<Statements>,
     ) -> Result<Arc<Matches>, Fault> {
-        let deleted = || Fault::permanent("image_not_found", 404, "the asset was just deleted");
-        let image = image.ok_or_else(deleted)?;
-        let content = crate::images::results::result(&image)?.sbom_content;
-        let statements = self.matcher.statements(&image).await?;
-        self.matcher.matches_in(data, content, self.results.sbom(&image).await?, statements).await
+        let content = crate::images::results::result(image)?.sbom_content;
+        self.matcher.matches_in(data, content, self.results.sbom(image).await?, statements).await
     }
+}
+
+fn deleted() -> Fault {
+    Fault::permanent("image_not_found", 404, "the asset was just deleted")
+}
+
+/// Adds the CVEs of the query's advisories to it. Returns the vulnerabilities whose title contains
+/// the query's text, and whether the feeds know all the IDs that it filters by. Blocks.
+fn prepare(
+    cache: &mut Cache,
+    query: &mut FindingQuery,
+    data: Option<&Dataset>,
+) -> Result<(HashSet<usize>, Option<bool>), Fault> {
+    let (Some(data), mut are_known) = (data, None) else { return Ok((HashSet::new(), None)) };
+    for id in query.findings.vulnerabilities.clone() {
+        let cves = titles::cves_of(data, &id)?;
+        are_known = Some(are_known.unwrap_or(true) && cves.is_some());
+        query.findings.vulnerabilities.extend(cves.into_iter().flatten());
+    }
+    let titled = match &query.findings.text {
+        Some(text) => cache.titles.containing(data, &cache.table, text)?,
+        None => HashSet::new(),
+    };
+    Ok((titled, are_known))
 }
 
 /// Runs a query on an up-to-date cache. Blocks.
@@ -190,17 +273,10 @@ fn answer(
     mut query: FindingQuery,
     data: Option<&Dataset>,
 ) -> Result<FindingList, Fault> {
-    let (mut is_vulnerability_known, mut titled) = (None, HashSet::new());
-    if let Some((data, id)) = data.zip(query.findings.vulnerabilities.first()) {
-        let cves = titles::cves_of(data, id)?;
-        is_vulnerability_known = Some(cves.is_some());
-        query.findings.vulnerabilities.extend(cves.into_iter().flatten());
-    }
-    if let Some((data, text)) = data.zip(query.findings.text.as_ref()) {
-        titled = cache.titles.containing(data, &cache.table, text)?;
-    }
-    let scope = query.assets.select(&cache.table);
-    let mut page = query::run(&cache.table, &query, &scope, &titled);
+    let (titled, is_vulnerability_known) = prepare(cache, &mut query, data)?;
+    let selector = Selector::new(cache, &query, titled);
+    let mut page = query::run(&selector);
+    let coverage = AssetCoverage::new(cache, &query.assets, &selector.scope);
     if let Some(data) = data {
         for row in &mut page.rows {
             cache.titles.get(data, &row.record.id)?.clone_into(&mut row.title);
@@ -208,7 +284,7 @@ fn answer(
     }
     Ok(FindingList {
         page,
-        coverage: AssetCoverage::new(cache, &scope),
+        coverage,
         generation: data.map(|data| data.manifest().generation.clone()),
         has_kev_data: data.is_some_and(|data| data.enrichment().kev),
         is_vulnerability_known,

@@ -1,9 +1,11 @@
 //! Records: findings without the details of any one asset.
 
+use crate::checks::decisions::listed_id;
 use kedge_artifact::advisory::{FixState, SeverityRank};
 use kedge_artifact::finding::{Finding, Matches, Suppressed};
 use kedge_artifact::package::PackageKind;
 use kedge_artifact::time::Timestamp;
+use kedge_model::first_seen::Urgency;
 use kedge_version::Scheme;
 use std::cmp::Ordering;
 
@@ -19,9 +21,12 @@ pub enum State {
     NotAffected,
     /// By a matching rule.
     Suppressed,
+    /// In an older asset, and in no current asset of its repository.
+    Fixed,
 }
 
 impl State {
+    /// The states of a finding in its own asset, which excludes [`Self::Fixed`].
     pub const ALL: [Self; 4] = [Self::Open, Self::Accepted, Self::NotAffected, Self::Suppressed];
 
     fn of_rule(rule: &str) -> Self {
@@ -88,10 +93,7 @@ pub(super) fn stated<'a>(
 
 impl Record {
     pub(super) fn new((finding, suppression): Stated<'_>) -> Self {
-        let id = match finding.cves.as_slice() {
-            [cve] => cve,
-            _ => &finding.vulnerability,
-        };
+        let id = listed_id(finding);
         let ids = finding.aliases.iter().chain(&finding.cves).chain([&finding.vulnerability]);
         let mut aliases: Vec<String> = ids.filter(|other| *other != id).cloned().collect();
         aliases.sort_unstable();
@@ -146,8 +148,23 @@ impl Record {
         if is_unrated && self.is_attacked() { SeverityRank::Critical } else { self.severity }
     }
 
-    const fn is_attacked(&self) -> bool {
+    pub(super) const fn is_attacked(&self) -> bool {
         self.is_exploited || self.is_malicious
+    }
+
+    pub(super) fn urgency(&self, is_running: bool) -> Urgency {
+        let (is_exploited, is_fixable) = (self.is_attacked(), self.is_fixable());
+        Urgency { severity: self.severity, is_exploited, is_fixable, is_running }
+    }
+
+    /// Returns the key of the row for this package version.
+    pub(super) fn upgrade_key(&self) -> String {
+        format!("{}/{}@{}", self.kind.as_str(), self.package, self.version)
+    }
+
+    /// Returns the key of the row for this finding, without the asset.
+    pub(super) fn finding_key(&self) -> String {
+        format!("{} {}", self.id, self.upgrade_key())
     }
 
     pub(super) fn priority(&self, is_running: bool) -> Priority {

@@ -1,11 +1,13 @@
 //! The in-memory findings of one account: each distinct record, with the set of its assets.
 
 use super::asset::Asset;
+use super::dates::Dates;
 use super::record::Record;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::package::PackageKind;
 use kedge_estate::Numbers;
 use kedge_model::exception::Scope;
+use kedge_model::first_seen::FindingKey;
 use std::collections::{BTreeMap, HashMap};
 use std::hash::Hash;
 use std::sync::Arc;
@@ -16,12 +18,21 @@ pub(super) struct Table {
     assets: Vec<Option<Arc<Asset>>>,
     numbers: HashMap<Digest, u32>,
     free: Vec<u32>,
+    repositories: HashMap<String, Vec<u32>>,
+    /// The assets that were added, renamed, annotated or deleted since the set was last cleared.
+    pub(super) changed: Numbers,
     pub(super) entries: Vec<Entry>,
     positions: HashMap<Arc<Record>, usize>,
     vulnerabilities: HashMap<String, usize>,
     packages: HashMap<(String, String, PackageKind), usize>,
     /// The assets whose findings are in `entries`.
     pub(super) checked: Numbers,
+    /// The checked assets whose first-seen times are in `entries`.
+    pub(super) dated: Numbers,
+    /// The checked assets that were compared with the recorded sightings while they were current.
+    pub(super) compared: Numbers,
+    /// Those that were compared while they were running.
+    pub(super) compared_running: Numbers,
     /// The checked assets with packages that were not matched, by cause.
     pub(super) gaps: BTreeMap<String, Numbers>,
     /// The assets that could not be matched, with the error.
@@ -31,6 +42,8 @@ pub(super) struct Table {
 #[derive(Debug)]
 pub(super) struct Entry {
     pub(super) record: Arc<Record>,
+    pub(super) key: FindingKey,
+    pub(super) dates: Dates,
     /// The record's IDs and package name in lowercase, one per line.
     pub(super) text: String,
     /// Equal for the records of one vulnerability.
@@ -67,6 +80,22 @@ impl Table {
         self.numbers.len() as u64
     }
 
+    pub(super) fn all(&self) -> Numbers {
+        let mut all = Numbers::new();
+        all.insert_range(0..u32::try_from(self.assets.len()).unwrap_or(u32::MAX));
+        all - self.free.iter().collect::<Numbers>()
+    }
+
+    pub(super) fn in_repository(&self, name: &str) -> &[u32] {
+        self.repositories.get(name).map_or(&[], Vec::as_slice)
+    }
+
+    /// Drops all findings, and keeps the assets with their numbers.
+    pub(super) fn clear_findings(&mut self) {
+        let Self { assets, numbers, free, repositories, changed, .. } = std::mem::take(self);
+        *self = Self { assets, numbers, free, repositories, changed, ..Self::default() };
+    }
+
     /// Returns the numbers of the assets that pass `accept`.
     pub(super) fn select(&self, accept: impl Fn(&Asset) -> bool) -> Numbers {
         let numbered = (0..).zip(&self.assets);
@@ -91,12 +120,16 @@ impl Table {
             let known = self.asset(number);
             if !Arc::ptr_eq(known, asset) {
                 outdated.extend((known.inputs != asset.inputs).then_some(number));
-                self.assets[number as usize] = Some(Arc::clone(asset));
+                if known.inputs == asset.inputs && known.annotations == asset.annotations {
+                    self.assets[number as usize] = Some(Arc::clone(asset));
+                } else {
+                    self.take(number);
+                    self.put(number, Arc::clone(asset));
+                }
             }
         }
         for (number, _) in (0..).zip(is_present).filter(|(_, is_present)| !is_present) {
-            if let Some(asset) = self.assets[number as usize].take() {
-                self.numbers.remove(&asset.digest);
+            if self.take(number).is_some() {
                 self.free.push(number);
                 outdated.insert(number);
             }
@@ -110,8 +143,30 @@ impl Table {
             self.assets.push(None);
             u32::try_from(self.assets.len() - 1).expect("the assets would not fit in memory")
         });
+        self.put(number, asset);
+    }
+
+    fn put(&mut self, number: u32, asset: Arc<Asset>) {
+        for name in &asset.repositories {
+            self.repositories.entry(name.clone()).or_default().push(number);
+        }
+        self.changed.insert(number);
         self.numbers.insert(asset.digest, number);
         self.assets[number as usize] = Some(asset);
+    }
+
+    fn take(&mut self, number: u32) -> Option<Arc<Asset>> {
+        let asset = self.assets[number as usize].take()?;
+        for name in &asset.repositories {
+            let Some(others) = self.repositories.get_mut(name) else { continue };
+            others.retain(|other| *other != number);
+            if others.is_empty() {
+                self.repositories.remove(name);
+            }
+        }
+        self.changed.insert(number);
+        self.numbers.remove(&asset.digest);
+        Some(asset)
     }
 
     /// Drops the findings of these assets, so that they are matched again.
@@ -121,7 +176,11 @@ impl Table {
         if assets.is_empty() {
             return;
         }
-        self.checked -= &assets;
+        for set in
+            [&mut self.checked, &mut self.dated, &mut self.compared, &mut self.compared_running]
+        {
+            *set -= &assets;
+        }
         self.gaps.values_mut().for_each(|set| *set -= &assets);
         for entry in &mut self.entries {
             entry.copies.iter_mut().for_each(|set| *set -= &assets);
@@ -162,6 +221,8 @@ impl Table {
             vulnerability: intern(&mut self.vulnerabilities, record.id.clone()),
             package: intern(&mut self.packages, package),
             copies: Vec::new(),
+            key: FindingKey::new(&record.id, record.kind, &record.package),
+            dates: Dates::default(),
             record: Arc::clone(&record),
         });
         self.positions.insert(record, self.entries.len() - 1);

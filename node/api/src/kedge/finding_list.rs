@@ -5,8 +5,10 @@ use crate::kedge::summary::FindingCounts;
 use crate::query::{flag, list};
 use crate::routes::Access::InAccount;
 use crate::routes::ApiFamily;
+use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 #[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
@@ -22,7 +24,9 @@ operations! {
 pub const FINDING_PAGE_DEFAULT: usize = 50;
 /// Maximum number of rows on a page. Each row of an ungrouped list may read one SBOM.
 pub const FINDING_PAGE_MAX: usize = 500;
-/// The value of `state` that selects every state.
+/// The value of `assignee` that selects the findings without one.
+pub const UNASSIGNED: &str = "none";
+/// The value of `state` that selects every state except `fixed`.
 pub const ALL_STATES: &str = "all";
 
 /// Query of `GET /kedge/v1/findings`. A finding must match every filter that is set.
@@ -33,7 +37,7 @@ pub struct ListFindingsQuery {
     /// Any part of a vulnerability ID, alias, package name or asset name, ignoring case. For a
     /// known exploited vulnerability, also any part of its title.
     pub text: Option<String>,
-    /// A vulnerability ID or alias. An advisory's ID also selects the CVEs that it is about.
+    /// Comma-separated vulnerability IDs or aliases. An advisory's ID also selects the CVEs that it is about.
     pub vulnerability: Option<String>,
     /// A package name, exactly as in a row.
     pub package: Option<String>,
@@ -56,10 +60,33 @@ pub struct ListFindingsQuery {
     #[serde(default, deserialize_with = "flag")]
     pub fixable: Option<bool>,
     /// Comma-separated states (`open`, `accepted`, `not_affected`, `suppressed`), or `all`
-    /// (default: `open`).
+    /// (default: `open`). `fixed` cannot be combined with other states.
     #[serde(default, deserialize_with = "list")]
     #[cfg_attr(test, param(value_type = Option<String>))]
     pub state: Vec<String>,
+    /// Filter by whether the package came with the base image.
+    #[cfg_attr(test, param(inline))]
+    pub origin: Option<FindingOrigin>,
+    /// Return only findings that were first seen in this many last days.
+    pub max_age_days: Option<u32>,
+    /// Return only findings that were first seen more than this many days ago.
+    pub min_age_days: Option<u32>,
+    /// Filter by whether the finding is open after its due date.
+    #[serde(default, deserialize_with = "flag")]
+    pub overdue: Option<bool>,
+    /// Return only findings with this assignee, or `none` for unassigned findings.
+    pub assignee: Option<String>,
+    /// Return only findings that the active decision with this ID covers.
+    pub decision: Option<u64>,
+    /// Comma-separated teams. `none` selects the assets without a team.
+    #[serde(default, deserialize_with = "list")]
+    #[cfg_attr(test, param(value_type = Option<String>))]
+    pub team: Vec<String>,
+    /// An image label or annotation, as `KEY` or `KEY=VALUE`. `*` in the value matches any text.
+    pub label: Option<String>,
+    /// The assets of an application version, current or not: `NAME@VERSION`, or `NAME` for the
+    /// newest version.
+    pub application: Option<String>,
     /// Filter by whether agents report the asset as running.
     #[serde(default, deserialize_with = "flag")]
     pub running: Option<bool>,
@@ -83,10 +110,38 @@ pub struct ListFindingsQuery {
     /// The order of the rows (default: `priority`).
     #[cfg_attr(test, param(inline))]
     pub sort: Option<FindingOrder>,
+    /// The name of a saved view, which provides the parameters that are not set here.
+    pub view: Option<String>,
     /// Number of rows to skip.
     pub offset: Option<u64>,
     /// Page size (default: 50, maximum: 500). With 0, the response has only counts.
     pub limit: Option<usize>,
+}
+
+impl ListFindingsQuery {
+    /// Returns the parameters that are set.
+    #[must_use]
+    pub fn to_pairs(&self) -> BTreeMap<String, String> {
+        let request = crate::operation::Operation::encode(&ListFindings { query: self.clone() });
+        request.query.into_iter().collect()
+    }
+
+    /// Returns the query string, as used in a selection or a saved view.
+    #[must_use]
+    pub fn to_filter(&self) -> String {
+        serde_urlencoded::to_string(self.to_pairs()).expect("pairs of strings can be encoded")
+    }
+
+    /// Parses the result of [`Self::to_filter`].
+    pub fn from_filter(filter: &str) -> Result<Self, String> {
+        serde_urlencoded::from_str(filter).map_err(|error| error.to_string())
+    }
+}
+
+states! {
+    /// A finding is from the `base` image if that has the same package version. The origin is
+    /// `unknown` if the account does not have the base image.
+    FindingOrigin { Base = "base", Own = "own", Unknown = "unknown" }
 }
 
 states! {
@@ -106,30 +161,35 @@ states! {
         Vulnerability = "vulnerability",
         Upgrade = "upgrade",
         Asset = "asset",
+        Team = "team",
         Finding = "finding",
     }
 }
 
 states! {
     /// `priority` ranks by known exploited or malicious, then running, then severity, then EPSS.
-    /// `name` is ascending, and all other orders are descending.
+    /// `name` and `due` are ascending, and all other orders are descending.
     FindingOrder {
         Priority = "priority",
         Severity = "severity",
         Epss = "epss",
         Findings = "findings",
         Name = "name",
+        FirstSeen = "first_seen",
+        Due = "due",
     }
 }
 
 states! {
-    /// An exception makes a finding `accepted`, a VEX statement or an annotation makes it
-    /// `not_affected`, and a matching rule makes it `suppressed`.
+    /// A decision or an exception makes a finding `accepted`. A decision, a VEX statement or an
+    /// annotation makes it `not_affected`, and a matching rule makes it `suppressed`. A finding of
+    /// an older asset is `fixed` if no current asset of its repository has it.
     FindingState {
         Open = "open",
         Accepted = "accepted",
         NotAffected = "not_affected",
         Suppressed = "suppressed",
+        Fixed = "fixed",
     }
 }
 
@@ -185,11 +245,13 @@ pub struct AssetCoverage {
     pub failed: u64,
 }
 
-/// A group of findings. `vulnerability`, `package`, `asset` and `state` describe the group's
-/// finding with the highest priority.
+/// A group of findings. The fields from `vulnerability` to `origin` describe the group's finding
+/// with the highest priority.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct FindingRow {
+    /// Identifies the row in a selection with the same grouping. For a team, its name.
+    pub key: String,
     pub vulnerability: RowVulnerability,
     pub package: RowPackage,
     pub asset: RowAsset,
@@ -197,6 +259,32 @@ pub struct FindingRow {
     pub state: FindingState,
     /// Why the finding is not open. Empty if it is open.
     pub reason: String,
+    /// The ID of the decision that closed the finding.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub decision: Option<u64>,
+    /// When that decision expires.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub closed_until: Option<Timestamp>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub assignee: Option<String>,
+    /// The ID of the decision that created the finding's latest ticket.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ticket: Option<u64>,
+    #[cfg_attr(test, schema(inline))]
+    pub origin: FindingOrigin,
+    /// The teams of the group's assets, those with the most assets first. `none` stands for assets
+    /// without a team.
+    pub teams: Vec<String>,
+    /// The earliest time at which one of the group's findings was seen in its repository.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_seen: Option<Timestamp>,
+    /// Whether that finding existed before kedge began to record first-seen times for it.
+    pub first_seen_estimated: bool,
+    /// The earliest due date of the group's open findings. Omitted if no target applies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub due_at: Option<Timestamp>,
+    /// Number of the group's open findings that are past their due date.
+    pub overdue_count: u64,
     /// Number of matching findings in the group.
     pub finding_count: u64,
     /// The group's matching findings by severity.
@@ -261,6 +349,8 @@ pub struct RowAsset {
     pub kind: AssetKind,
     /// `REGISTRY/REPOSITORY:TAG`, `HOST/REPOSITORY@REVISION` or `NAME@VERSION`.
     pub name: String,
+    /// `none` if no rule assigns the asset to a team.
+    pub team: String,
     /// False for an older digest or version.
     pub current: bool,
     /// Number of running containers. 0 if the caller may not list the inventory.

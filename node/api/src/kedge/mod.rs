@@ -10,6 +10,7 @@ pub mod audit;
 pub mod backup;
 pub mod changes;
 pub mod cluster;
+pub mod decisions;
 pub mod exceptions;
 pub mod feeds;
 pub mod finding_list;
@@ -34,6 +35,9 @@ pub mod sessions;
 pub mod stream;
 pub mod summary;
 pub mod support;
+pub mod team_roles;
+pub mod teams;
+pub mod triage;
 pub mod users;
 pub mod vex;
 
@@ -47,6 +51,10 @@ join_operations!(
     packages,
     summary,
     finding_list,
+    decisions,
+    teams,
+    team_roles,
+    triage,
     vex,
     exceptions,
     alerts,

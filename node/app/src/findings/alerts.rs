@@ -19,6 +19,7 @@ use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_state::alert as state;
 use kedge_state::row::StateError;
+use kedge_storage::kv::View;
 use std::sync::Arc;
 
 /// The default and maximum page size.
@@ -132,6 +133,18 @@ impl AlertMatcher {
         Ok(Self { filter, after, before, now })
     }
 
+    /// Also tries the other tags that share the alert.
+    fn matches_any_tag(&self, view: &dyn View, alert: &Alert) -> bool {
+        if self.matches(alert) {
+            return true;
+        }
+        if self.filter.text.is_none() && self.filter.labels.is_empty() {
+            return false;
+        }
+        let mut others = state::shared_with(view, alert).into_iter().flatten();
+        others.any(|verdict| self.matches(&Alert { tag: verdict.tag, ..alert.clone() }))
+    }
+
     fn matches(&self, alert: &Alert) -> bool {
         let filter = &self.filter;
         let has_labels = || {
@@ -167,10 +180,10 @@ pub(crate) async fn list_alerts(
     let read = move |handle: &Handle| {
         let mut alerts = Vec::new();
         for is_closed in matcher.filter.state.closed_flags() {
-            let accept = |alert: &Alert| matcher.matches(alert);
-            alerts.extend(
-                handle.read(|view| state::list(view, &account, *is_closed, &accept, count_max))?,
-            );
+            alerts.extend(handle.read(|view| {
+                let accept = |alert: &Alert| matcher.matches_any_tag(view, alert);
+                state::list(view, &account, *is_closed, &accept, count_max)
+            })?);
         }
         alerts.sort_by_key(|alert| std::cmp::Reverse(alert.number));
         Ok::<_, StateError>(alerts)

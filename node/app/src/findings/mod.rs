@@ -4,6 +4,8 @@
 //! whole account.
 //! `corrections` change packages before matching, and `annotations`, `exceptions` and
 //! `vex` can suppress the resulting findings. `checks` evaluates images against `policies`.
+//! `decisions`, `teams` and `triage` act on the list, `notices` sends messages about it, and `upkeep`
+//! is their background task.
 //! `alerts` and `actions` track the response to a `stop` verdict.
 
 mod actions;
@@ -11,13 +13,20 @@ pub(crate) mod alerts;
 mod annotations;
 pub(crate) mod checks;
 mod corrections;
+mod decisions;
 mod exceptions;
-mod list;
+pub(crate) mod list;
+mod notices;
 pub(crate) mod policies;
 pub(crate) mod search;
 mod summary;
+mod teams;
+mod triage;
+mod upkeep;
 pub(crate) mod vex;
 pub(crate) mod vulnerabilities;
+
+pub(crate) use upkeep::{State, start};
 
 use crate::handler::Handler;
 
@@ -29,6 +38,7 @@ pub(crate) fn handlers() -> Vec<Handler> {
         annotations::handlers().into_vec(),
         checks::anchore::handlers().into_vec(),
         corrections::handlers().into_vec(),
+        decisions::handlers().into_vec(),
         exceptions::handlers().into_vec(),
         list::handlers().into_vec(),
         policies::anchore::handlers().into_vec(),
@@ -36,6 +46,8 @@ pub(crate) fn handlers() -> Vec<Handler> {
         search::anchore::handlers().into_vec(),
         search::kedge::handlers().into_vec(),
         summary::handlers().into_vec(),
+        teams::handlers().into_vec(),
+        triage::handlers().into_vec(),
         vex::handlers().into_vec(),
         vulnerabilities::anchore::handlers().into_vec(),
         vulnerabilities::kedge::handlers().into_vec(),

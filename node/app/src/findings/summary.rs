@@ -2,10 +2,11 @@
 
 use crate::Context;
 use crate::error::AppError;
-use crate::findings::list::{current_assets, to_finding_counts};
+use crate::findings::list::{Reader, to_finding_counts};
 use crate::findings::search::anchore::to_search_coverage;
 use crate::handler::Handlers;
 use crate::identity::Identity;
+use kedge_actors::estate::{self, ImageFilter, Order, PackageFilter};
 use kedge_api::kedge::summary::{
     AnalysisCounts, DayList, DaySummary, GetSummary, ListDays, Operations, Summary, VerdictCounts,
 };
@@ -13,6 +14,7 @@ use kedge_artifact::time::Timestamp;
 use kedge_model::day::Day;
 use kedge_model::evaluation::Action;
 use kedge_model::image::AnalysisState;
+use kedge_model::tokens::AccountName;
 
 const DAY_MS: i64 = 86_400_000;
 
@@ -21,8 +23,12 @@ pub(crate) fn handlers() -> Handlers<Operations> {
 }
 
 async fn get_summary(cx: &Context, caller: &Identity, _: GetSummary) -> Result<Summary, AppError> {
-    let assets = current_assets(cx, caller).await?;
-    let summary = cx.system().estate().summary(&caller.account, assets).await?;
+    let assets = Reader::of_caller(cx, caller).await?.assets;
+    let teams = assets.visible_teams.clone();
+    let mut summary = cx.system().estate().summary(&caller.account, assets).await?;
+    if let Some(teams) = teams {
+        count_team_images(cx, &caller.account, teams, &mut summary).await?;
+    }
     let state = |state: AnalysisState| count_of(&summary.by_state, &state);
     let verdict = |action: Action| count_of(&summary.by_verdict, &action);
     Ok(Summary {
@@ -43,6 +49,33 @@ async fn get_summary(cx: &Context, caller: &Identity, _: GetSummary) -> Result<S
         generation: summary.generation,
         looked_at: to_search_coverage(summary.indexed),
     })
+}
+
+/// Replaces the image counts of the account with those of the teams.
+async fn count_team_images(
+    cx: &Context,
+    account: &AccountName,
+    teams: Vec<String>,
+    summary: &mut estate::Summary,
+) -> Result<(), AppError> {
+    let only = Some(cx.team_images(account, teams).await?);
+    let total = |analysis, verdict| {
+        let filter =
+            ImageFilter { analysis, verdict, only: only.clone(), ..ImageFilter::default() };
+        let filters = (filter, PackageFilter::default());
+        cx.system().estate().images(account, filters, Order::Newest, (None, 1))
+    };
+    let mut unevaluated = 0;
+    for (state, count) in &mut summary.by_state {
+        *count = total(Some(*state), None).await?.1;
+        unevaluated += *count;
+    }
+    for (action, count) in &mut summary.by_verdict {
+        *count = total(None, Some(*action)).await?.1;
+        unevaluated = unevaluated.saturating_sub(*count);
+    }
+    summary.unevaluated = unevaluated;
+    Ok(())
 }
 
 async fn list_days(cx: &Context, caller: &Identity, _: ListDays) -> Result<DayList, AppError> {

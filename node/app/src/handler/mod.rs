@@ -12,9 +12,7 @@ mod request;
 mod response;
 
 pub use decode::PathParameters;
-#[cfg(test)]
-pub(crate) use decode::read_query;
-pub(crate) use decode::{parse_json, time, unknown};
+pub(crate) use decode::{parse_json, read_query, time, unknown};
 pub(crate) use form::Part;
 pub use parse_errors::cut;
 pub use request::{Body, Client, Request, check_length, read_body};

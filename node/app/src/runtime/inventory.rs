@@ -11,8 +11,6 @@ mod ended;
 pub(super) mod kedge;
 pub(crate) mod running;
 
-pub(crate) use running::ContainerCounts;
-
 use crate::Context;
 use crate::blocking;
 use crate::error::AppError;
@@ -34,8 +32,8 @@ use tokio::time::Instant;
 pub(super) struct Caches {
     /// Entries never expire, because documents are immutable.
     documents: Cache<Digest, Arc<Document>>,
-    /// Each account's container counts, and the time when they were computed.
-    counts: Cache<AccountKey, (Instant, Arc<ContainerCounts>)>,
+    /// Each account's running images, and the time when they were determined.
+    counts: Cache<AccountKey, (Instant, running::Placement)>,
 }
 
 impl Default for Caches {

@@ -209,6 +209,10 @@ pub(super) async fn post(client: &Client, path: &str, request: &Value) -> Value 
     body(path, &client.post(path, request).await)
 }
 
+pub(super) async fn put(client: &Client, path: &str, request: &Value) -> Value {
+    body(path, &client.put(path, request).await)
+}
+
 pub(super) async fn delete(client: &Client, path: &str) {
     body(path, &client.delete(path).await);
 }

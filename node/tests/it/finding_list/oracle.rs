@@ -27,6 +27,10 @@ pub(super) struct Asset {
 }
 
 impl Asset {
+    pub(super) fn team(&self) -> &'static str {
+        if self.repository.starts_with("team/") { "core" } else { "none" }
+    }
+
     pub(super) fn full_repository(&self) -> String {
         format!("{}/{}", self.host, self.repository).trim_start_matches('/').to_owned()
     }
@@ -101,6 +105,7 @@ impl Finding {
                 None => value == self.asset.repository || value == repository,
             },
             "asset" => self.asset.id == value,
+            "team" => self.asset.team() == value,
             "kind" => self.asset.kind == value,
             _ => panic!("unknown filter {name}"),
         }

@@ -1,7 +1,7 @@
 //! Compares the list with the findings of each asset, for random assets, changes and filters.
 
 use super::fixture::{
-    Fixture, Upload, delete, get, post, python_metadata, text, upload, with_python,
+    Fixture, Upload, delete, get, post, put, python_metadata, text, upload, with_python,
 };
 use super::oracle::{self, Asset, Filters, Finding, SEVERITIES, STATES};
 use kedge_rig::random::Random;
@@ -26,6 +26,9 @@ const ANNOTATED: &str = "team/stable";
 #[derive(Debug, Clone, Copy)]
 enum Change {
     AddException(Scope),
+    /// With the scope.
+    AddDecision(&'static str),
+    RevokeDecision,
     AddVex,
     AddAnnotation,
     AddImage,
@@ -44,7 +47,9 @@ enum Scope {
     Image,
 }
 
-const ADDITIONS: [Change; 7] = [
+const ADDITIONS: [Change; 9] = [
+    Change::AddDecision("asset"),
+    Change::AddDecision("repository"),
     Change::AddException(Scope::Account),
     Change::AddException(Scope::Repository),
     Change::AddException(Scope::Image),
@@ -54,7 +59,8 @@ const ADDITIONS: [Change; 7] = [
     Change::AddSource,
 ];
 
-const DELETIONS: [Change; 5] = [
+const DELETIONS: [Change; 6] = [
+    Change::RevokeDecision,
     Change::DeleteException,
     Change::DeleteVex,
     Change::DeleteAnnotation,
@@ -97,6 +103,8 @@ impl Scenario {
         for is_repository in [true, false, true, false] {
             scenario.add_source(is_repository).await;
         }
+        let rules = json!({"rules": [{"team": "core", "repository": "team/*"}]});
+        put(&scenario.fixture.node.admin, "/kedge/v1/team-rules", &rules).await;
         // The second running image has lost its tag.
         let running = [scenario.assets[0].id.as_str(), scenario.assets[1].id.as_str()];
         scenario.fixture.report_running("prod", "shop", &running).await;
@@ -161,6 +169,10 @@ impl Scenario {
     async fn apply(&mut self, change: Change, findings: &[Finding]) {
         match change {
             Change::AddException(scope) => self.add_exception(scope, findings).await,
+            Change::AddDecision(scope) => self.add_decision(scope, findings).await,
+            Change::RevokeDecision => {
+                delete(&self.fixture.node.admin, "/kedge/v1/decisions/1").await
+            }
             Change::AddVex => self.add_vex(findings).await,
             Change::AddAnnotation => self.add_annotation(findings).await,
             Change::AddImage => {
@@ -216,6 +228,19 @@ impl Scenario {
         }
         let request = json!({"subject": subject, "reason": "not reachable"});
         post(&self.fixture.node.admin, "/kedge/v1/exceptions", &request).await;
+    }
+
+    /// The oracle derives the state of a source's finding, and knows only of exceptions as a cause
+    /// of acceptance.
+    async fn add_decision(&mut self, scope: &str, findings: &[Finding]) {
+        let Some((finding, id)) = self.pick_open(findings, |_| true) else { return };
+        let is_accepted = finding.asset.kind == "image" && self.random.coin();
+        let request = json!({
+            "selection": {"filter": format!("asset={}&vulnerability={id}", finding.asset.id)},
+            "action": if is_accepted { "accept" } else { "not_affected" },
+            "scope": scope, "reason": "not reachable",
+        });
+        post(&self.fixture.node.admin, "/kedge/v1/decisions", &request).await;
     }
 
     /// Returns the fields of a VEX statement that suppresses a finding.
@@ -288,6 +313,7 @@ impl Scenario {
             ("repository", pick(random, &[asset.repository, &full_repository, "team/*"]).into()),
             ("asset", asset.id.clone()),
             ("kind", asset.kind.into()),
+            ("team", asset.team().into()),
         ];
         let mut filters: Filters =
             (0..random.below(3)).map(|_| pick(random, &candidates)).collect();
@@ -318,10 +344,12 @@ impl Scenario {
 
         for _ in 0..2 {
             let filters = self.random_filters(&findings);
-            let sort =
-                pick(&mut self.random, &["priority", "severity", "epss", "findings", "name"]);
+            let sort = pick(
+                &mut self.random,
+                &["priority", "severity", "epss", "findings", "name", "due"],
+            );
             let limit = 4 + self.random.below(8);
-            for group in ["finding", "vulnerability", "upgrade", "asset"] {
+            for group in ["finding", "vulnerability", "upgrade", "asset", "team"] {
                 let options = format!("group={group}&sort={sort}&limit={limit}");
                 let rows = read_pages(&self.fixture, &findings, &filters, &options).await;
                 let expected = select(&findings, &filters);
@@ -430,6 +458,7 @@ async fn check_groups(
             "upgrade" => {
                 vec![("package", &package["name"]), ("package_version", &package["version"])]
             }
+            "team" => vec![("team", &row["key"])],
             _ => vec![("asset", &row["asset"]["id"])],
         };
         let mut filters = filters.clone();

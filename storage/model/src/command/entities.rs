@@ -69,6 +69,11 @@ macro_rules! entities {
             Lifecycle = lifecycle;
             Backup = backup;
             FeedSync = feed_sync;
+            Triage = triage;
+            Decision = decision;
+            Team = team;
+            FirstSeen = first_seen;
+            TeamRole = team_role;
         }
     };
 }

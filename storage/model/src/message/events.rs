@@ -80,4 +80,13 @@ messages! {
     join_token_revoked() = "join token revoked";
 
     upgrade_finalized() = "cluster upgrade finalized";
+
+    decision_created(id, title, by) = "{by} made decision {id} ({title})";
+    decision_requested(id, title, by) = "{by} requests approval of decision {id} ({title})";
+    decision_edited(id, title, by) = "{by} edited decision {id} ({title})";
+    decision_approved(id, title, by) = "{by} approved decision {id} ({title})";
+    decision_rejected(id, title, by) = "{by} rejected the request for decision {id} ({title})";
+    decision_revoked(id, title, by) = "{by} revoked decision {id} ({title})";
+    decision_expiring(id, title, ends_at) = "decision {id} ({title}) expires at {ends_at}";
+    decision_expired(id, title) = "decision {id} ({title}) has expired";
 }

@@ -408,4 +408,52 @@ messages! {
         "the name of a VEX document must be 1 to {limit} bytes long";
     too_many_vex_documents(limit) = "the account has reached its limit of {limit} VEX documents";
     vex_not_found(name) = "VEX document {name} not found";
+
+    approval_required() =
+        "this account requires a second user's approval to close findings; request it with \
+         'kedgectl finding accept' or 'kedgectl finding not-affected'";
+    triage_name_invalid(field, limit) = "{field} must be one line of 1 to {limit} bytes";
+    triage_text_too_long(field, limit) = "{field} is too long (limit: {limit} bytes)";
+    target_too_long(limit) = "a remediation target must be at most {limit} days";
+    too_many_notice_endpoints(limit) = "too many notification endpoints (limit: {limit})";
+    notice_endpoint_disabled(name) = "notification endpoint '{name}' is disabled; enable it first";
+    too_many_views(limit) = "the account has reached its limit of {limit} saved views";
+    view_not_found() = "saved view not found";
+    sighting_batch_too_large(limit) = "too many repositories in one batch (limit: {limit})";
+
+    decision_not_found(id) = "decision {id} not found";
+    decision_changed(id) = "decision {id} was changed meanwhile; review it and try again";
+    decision_closed(id) = "decision {id} was rejected or revoked; make a new decision";
+    decision_not_pending(id) = "decision {id} has no request that awaits approval";
+    decision_own_request(id) = "you requested decision {id}; another user must approve it";
+    decision_without_reason() = "a reason is required to close findings";
+    too_many_triage_decisions(limit) =
+        "the account has reached its limit of {limit} active decisions; revoke some first";
+    decisions_too_large(limit) =
+        "the account's decisions would name more than {limit} packages and places; use a wider \
+         scope, or revoke some decisions first";
+
+    team_not_found() = "team not found";
+    team_name_invalid(name, limit) =
+        "invalid team name '{name}': use up to {limit} lowercase letters, digits, '-', '_' and \
+         '.', starting with a letter or digit; 'none' is reserved";
+    team_has_rule(name, position) = "rule {position} assigns assets to team {name}; remove it first";
+    too_many_teams(limit) = "the account has reached its limit of {limit} teams";
+    team_rule_without_condition(position) =
+        "rule {position} has no condition; to match all assets, use the repository '*'";
+    team_rule_without_team(position) =
+        "rule {position} needs a team, or exactly one of label and namespace_label, whose value \
+         then names the team";
+    team_rules_too_large(limit) =
+        "the team rules are too large (limit: {limit} bytes); use patterns or labels";
+    team_grant_not_found() = "the user or group does not have this role in the team";
+    role_not_for_teams(role) =
+        "role {role} has no permission for assets or findings; choose another, such as read-only";
+    too_many_team_grants(limit) =
+        "the account has reached its limit of {limit} team roles; grant roles to user groups";
+    decision_exceeds_teams() =
+        "the decision would cover assets outside the teams in which you may decide; select only \
+         the findings of those teams, and use the scope 'asset'";
+    notice_exceeds_teams() = "your role is limited to teams, so you can notify only those teams";
+    team_rules_changed() = "the team rules were changed meanwhile; load them and try again";
 }

@@ -35,7 +35,8 @@ pub fn kinds(view: &dyn View) -> Read<Vec<KindState>> {
 }
 
 /// Returns true if both the endpoint and its kind are enabled.
-pub(super) fn is_on(kinds: &[KindState], endpoint: &Endpoint) -> bool {
+#[must_use]
+pub fn is_on(kinds: &[KindState], endpoint: &Endpoint) -> bool {
     let kind = endpoint.target.kind();
     endpoint.is_enabled && kinds.iter().any(|it| it.kind == kind && it.is_enabled)
 }

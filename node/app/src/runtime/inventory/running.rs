@@ -6,6 +6,7 @@ use crate::error::AppError;
 use crate::identity::Identity;
 use crate::limits::{INVENTORY_CURRENT_MS, RUNNING_COUNTS_TTL};
 use crate::runtime::inventory;
+use kedge_actors::estate::finding_list::{Namespace, Namespaces};
 use kedge_actors::reports::NotAdded;
 use kedge_actors::watches::Machines;
 use kedge_artifact::digest::Digest;
@@ -130,20 +131,48 @@ pub(crate) async fn running_counts(
     cx: &Context,
     caller: &Identity,
 ) -> Result<Arc<ContainerCounts>, AppError> {
-    if cx.allow(caller, Permission::ListRuntimeInventories).is_err() {
+    let Ok(limit) = cx.team_limit(caller, Permission::ListRuntimeInventories) else {
         return Ok(Arc::default());
-    }
-    let account = &caller.account;
+    };
+    let (all, _) = placement(cx, &caller.account).await?;
+    let Some(teams) = limit else { return Ok(all) };
+    let own = cx.team_images(&caller.account, teams).await?.into_iter();
+    Ok(Arc::new(own.filter_map(|digest| Some((digest, *all.get(&digest)?))).collect()))
+}
+
+/// The number of running containers of each image, and the namespaces in which it runs.
+pub(crate) type Placement = (Arc<ContainerCounts>, Arc<Namespaces>);
+
+/// Returns the cached placement of the account's images. Does not check permissions.
+pub(crate) async fn placement(cx: &Context, account: &AccountName) -> Result<Placement, AppError> {
     let cache = &cx.runtime.inventories.counts;
     let key = cx.account_key(account)?;
-    if let Some((at, counts)) = cache.get(&key)
+    if let Some((at, placement)) = cache.get(&key)
         && at.elapsed() < RUNNING_COUNTS_TTL
     {
-        return Ok(counts);
+        return Ok(placement);
     }
-    let counts = Arc::new(count_running_containers(cx, account).await?.0);
-    cache.insert(key, (Instant::now(), Arc::clone(&counts)));
-    Ok(counts)
+    let since = cx.now().plus_ms(-INVENTORY_CURRENT_MS);
+    let mut known: HashMap<(Runtime, String, String), Arc<Namespace>> = HashMap::new();
+    for report in inventory::load_contexts(cx, account, |it| it.last_seen >= since).await? {
+        let Inventory { runtime, cluster, namespace: name, .. } = report.inventory;
+        let labels =
+            report.document.namespace.as_ref().map(|it| it.labels.clone()).unwrap_or_default();
+        let key = (runtime, cluster.clone(), name.clone());
+        known.insert(key, Arc::new(Namespace { cluster, name, labels }));
+    }
+    let (mut counts, mut namespaces) = (ContainerCounts::new(), Namespaces::new());
+    for usage in list_running(cx, account, &RunningFilter::default()).await? {
+        let Some(image) = usage.image else { continue };
+        *counts.entry(image.digest).or_default() += usage.container_count;
+        let keys = usage.locations.into_iter().map(|it| (it.runtime, it.cluster, it.namespace));
+        let own = namespaces.entry(image.digest).or_default();
+        own.extend(keys.filter_map(|key| known.get(&key).cloned()));
+        own.sort_by(|a, b| (&a.cluster, &a.name).cmp(&(&b.cluster, &b.name)));
+    }
+    let placement = (Arc::new(counts), Arc::new(namespaces));
+    cache.insert(key, (Instant::now(), placement.clone()));
+    Ok(placement)
 }
 
 /// Returns the account's images that run in a cluster or namespace. Does not check permissions.

@@ -1,0 +1,203 @@
+//! The labels and base images of an account's images. Both come from blobs that never change, which
+//! are read once.
+
+use super::asset::{Asset, AssetKind};
+use super::table::Table;
+use crate::images::results::Lineage;
+use crate::limits::{INDEX_RETRY, LABEL_BYTES_MAX, LABELS_MAX};
+use kedge_artifact::digest::Digest;
+use kedge_artifact::text::wildcard;
+use kedge_estate::Numbers;
+use kedge_layers::lineage::chain_ids;
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::sync::Arc;
+use tokio::time::Instant;
+
+/// Where a finding's package came from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Origin {
+    /// The base image has the same version of the package.
+    Base,
+    Own,
+    /// The account does not have the base image.
+    Unknown,
+}
+
+struct ImageDetails {
+    labels: Box<[(Arc<str>, Arc<str>)]>,
+    /// The first bytes of the chain ID of each layer, lowest first.
+    chain: Box<[u64]>,
+    declared_base: Option<Digest>,
+}
+
+#[derive(Default)]
+pub(super) struct Details {
+    images: HashMap<Digest, ImageDetails>,
+    /// Most labels repeat across images.
+    texts: HashSet<Arc<str>>,
+    /// The analyzed images whose details have not been read.
+    pub(super) missing: Numbers,
+    /// The images whose details could not be read, and the time of the first failure.
+    pub(super) unreadable: Numbers,
+    failed_at: Option<Instant>,
+    /// The images that were built on each base image.
+    pub(super) children: HashMap<u32, Numbers>,
+    pub(super) bases: HashMap<u32, u32>,
+    is_outdated: bool,
+}
+
+impl Details {
+    /// Takes note of the assets that were added, changed or deleted.
+    pub(super) fn update(&mut self, table: &Table, changed: &Numbers) {
+        if self.failed_at.take_if(|at| at.elapsed() >= INDEX_RETRY).is_some() {
+            self.missing |= std::mem::take(&mut self.unreadable);
+        }
+        if !changed.is_empty() {
+            self.missing -= changed;
+            self.unreadable -= changed;
+            self.missing |= table.subset(&(changed & table.all()), |asset| {
+                let is_analyzed = asset.kind == AssetKind::Image && asset.inputs.content.is_some();
+                is_analyzed && !self.images.contains_key(&asset.digest)
+            });
+            if self.images.len() as u64 > 2 * table.asset_count() {
+                self.images.retain(|digest, _| table.number(digest).is_some());
+                self.texts.retain(|text| Arc::strong_count(text) > 1);
+            }
+            // Asset numbers may have been reused.
+            (self.children, self.bases, self.is_outdated) = (HashMap::new(), HashMap::new(), true);
+        }
+        if self.is_outdated && self.missing.is_empty() {
+            self.find_bases(table);
+        }
+    }
+
+    pub(super) fn insert(
+        &mut self,
+        (number, digest): (u32, Digest),
+        read: Option<(BTreeMap<String, String>, Lineage)>,
+    ) {
+        self.missing.remove(number);
+        self.is_outdated = true;
+        let Some((labels, lineage)) = read else {
+            self.unreadable.insert(number);
+            self.failed_at.get_or_insert_with(Instant::now);
+            return;
+        };
+        let labels =
+            labels.iter().filter(|(key, value)| key.len() + value.len() <= LABEL_BYTES_MAX);
+        let labels =
+            labels.take(LABELS_MAX).map(|(key, value)| (self.intern(key), self.intern(value)));
+        let details = ImageDetails {
+            labels: labels.collect(),
+            chain: chain_ids(&lineage.layers).iter().map(prefix).collect(),
+            declared_base: lineage.base.and_then(|base| base.digest),
+        };
+        self.images.insert(digest, details);
+    }
+
+    fn intern(&mut self, text: &str) -> Arc<str> {
+        self.texts.get(text).cloned().unwrap_or_else(|| {
+            let text = Arc::<str>::from(text);
+            self.texts.insert(Arc::clone(&text));
+            text
+        })
+    }
+
+    /// Returns false if the labels of an analyzed image are not known.
+    pub(super) fn has_labels_of(&self, asset: &Asset) -> bool {
+        let has_config = asset.kind == AssetKind::Image && asset.inputs.content.is_some();
+        !has_config || self.images.contains_key(&asset.digest)
+    }
+
+    /// Returns the value of the label that a selector matches. An annotation overrides the image's
+    /// label with the same key.
+    pub(super) fn label<'a>(&'a self, asset: &'a Asset, selector: &str) -> Option<&'a str> {
+        let labels = self.images.get(&asset.digest).into_iter().flat_map(|it| &it.labels);
+        let annotations = asset.annotations.iter().map(|(key, value)| (&**key, &**value));
+        select_label(annotations.chain(labels.map(|(key, value)| (&**key, &**value))), selector)
+    }
+
+    /// An image's base is the one that it declares, or else the one that shares the most layers.
+    fn find_bases(&mut self, table: &Table) {
+        let mut images: Vec<(u32, &Asset, &ImageDetails)> = Vec::new();
+        let mut stacks: HashMap<u64, u32> = HashMap::new();
+        let mut indexes: HashMap<(Digest, u64), u32> = HashMap::new();
+        for (digest, details) in &self.images {
+            let Some(number) = table.number(digest) else { continue };
+            let asset = table.asset(number);
+            images.push((number, asset, details));
+            let (Some(lowest), Some(stack)) = (details.chain.first(), details.chain.last()) else {
+                continue;
+            };
+            // All nodes must choose the same among images with identical layers.
+            let known = stacks.entry(*stack).or_insert(number);
+            if *digest < table.asset(*known).digest {
+                *known = number;
+            }
+            // The lowest layer identifies the platform within an index.
+            indexes.insert((asset.inputs.parent, *lowest), number);
+        }
+        (self.children, self.bases, self.is_outdated) = (HashMap::new(), HashMap::new(), false);
+        for (number, _, ImageDetails { chain, declared_base, .. }) in images {
+            let declared = declared_base.and_then(|digest| {
+                table.number(&digest).or_else(|| indexes.get(&(digest, *chain.first()?)).copied())
+            });
+            let by_layers = || chain.iter().rev().skip(1).find_map(|id| stacks.get(id).copied());
+            if let Some(base) = declared.filter(|base| *base != number).or_else(by_layers) {
+                self.bases.insert(number, base);
+                self.children.entry(base).or_default().insert(number);
+            }
+        }
+    }
+
+    /// Returns the base images of these assets.
+    pub(super) fn bases_of(&self, assets: &Numbers) -> Numbers {
+        let used = self.children.iter().filter(|(_, children)| !children.is_disjoint(assets));
+        used.map(|(base, _)| *base).collect()
+    }
+}
+
+/// Returns the first bytes of a digest as a number.
+pub(super) fn prefix(digest: &Digest) -> u64 {
+    digest.as_bytes().first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes))
+}
+
+/// Returns the value of the first label with the key of `selector`, if it also matches the value.
+/// A selector is `KEY` or `KEY=VALUE`, and `*` in the value matches any text.
+pub(super) fn select_label<'a>(
+    mut labels: impl Iterator<Item = (&'a str, &'a str)>,
+    selector: &str,
+) -> Option<&'a str> {
+    let (key, pattern) = selector.split_once('=').unwrap_or((selector, "*"));
+    let (_, value) = labels.find(|(own, _)| *own == key)?;
+    wildcard(pattern, value).then_some(value)
+}
+
+/// The packages that images have in common with their base images.
+pub(super) struct Origins<'a> {
+    table: &'a Table,
+    details: &'a Details,
+    /// The base images that have each package version.
+    packages: HashMap<usize, Numbers>,
+}
+
+impl<'a> Origins<'a> {
+    pub(super) fn new(table: &'a Table, details: &'a Details) -> Self {
+        let bases: Numbers = details.children.keys().copied().collect();
+        let mut packages: HashMap<usize, Numbers> = HashMap::new();
+        for entry in table.entries.iter().filter(|it| !bases.is_empty() && it.is_in_any(&bases)) {
+            *packages.entry(entry.package).or_default() |= &entry.copies[0] & &bases;
+        }
+        Self { table, details, packages }
+    }
+
+    pub(super) fn of(&self, package: usize, asset: u32) -> Origin {
+        let has_package = |base| self.packages.get(&package).is_some_and(|it| it.contains(base));
+        match self.details.bases.get(&asset) {
+            _ if self.table.asset(asset).kind != AssetKind::Image => Origin::Own,
+            Some(base) if has_package(*base) => Origin::Base,
+            Some(base) if self.table.checked.contains(*base) => Origin::Own,
+            Some(_) | None => Origin::Unknown,
+        }
+    }
+}

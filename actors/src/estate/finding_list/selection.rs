@@ -1,0 +1,186 @@
+//! Turns the findings that a query selects into the coverage of a decision.
+
+use super::cache::Cache;
+use super::candidates::{Candidate, Selector};
+use super::details::prefix;
+use super::filter::{AssetFilter, FindingFilter};
+use super::overlay::Resolved;
+use super::query::FindingQuery;
+use super::record::State;
+use crate::checks::decisions::CoverageIndex;
+use kedge_artifact::digest::Digest;
+use kedge_artifact::package::PackageKind;
+use kedge_estate::Numbers;
+use kedge_model::decision::{Coverage, Scope, Subject};
+use kedge_model::team::NO_TEAM;
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::sync::Arc;
+
+/// A set of findings, summarized.
+#[derive(Debug, Clone, Default)]
+pub struct FindingTotals {
+    /// For each vulnerability, its number of findings and a hash that identifies them.
+    pub vulnerabilities: BTreeMap<String, (u64, u64)>,
+    /// The names of the assets, sorted.
+    pub assets: Vec<String>,
+    pub teams: BTreeSet<String>,
+}
+
+impl FindingTotals {
+    #[must_use]
+    pub fn finding_count(&self) -> u64 {
+        self.vulnerabilities.values().map(|(count, _)| count).sum()
+    }
+
+    fn new<'a>(cache: &Cache, parts: impl Iterator<Item = (&'a Candidate<'a>, Numbers)>) -> Self {
+        let (mut totals, mut all) = (Self::default(), Numbers::new());
+        for (Candidate { entry, .. }, assets) in parts.filter(|(_, assets)| !assets.is_empty()) {
+            let (count, hash) = totals.vulnerabilities.entry(entry.record.id.clone()).or_default();
+            let package = prefix(&Digest::of(entry.record.upgrade_key().as_bytes())) | 1;
+            *count += entry.count_in(&assets);
+            // A sum does not depend on the order of entries or assets, which differs between nodes.
+            for number in &assets {
+                let asset = prefix(&cache.table.asset(number).digest);
+                *hash = hash.wrapping_add(asset.wrapping_mul(package));
+            }
+            all |= assets;
+        }
+        totals.assets = all.iter().map(|number| cache.table.asset(number).name().into()).collect();
+        totals.assets.sort_unstable();
+        let teams = cache.teams.sets.iter().filter(|(_, set)| !set.is_disjoint(&all));
+        totals.teams = teams.map(|(team, _)| team.to_string()).collect();
+        totals
+    }
+}
+
+/// What a decision on a selection would cover.
+#[derive(Debug, Clone, Default)]
+pub struct Proposal {
+    pub coverage: Coverage,
+    pub selected: FindingTotals,
+    /// The selected findings, and those of other current assets that the scope adds.
+    pub covered: FindingTotals,
+    /// Number of selected findings that are left out, because a decision cannot close them.
+    pub closed_count: u64,
+}
+
+/// `closes_findings` leaves out the findings that are closed by something other than a decision.
+pub(super) fn propose(selector: &Selector<'_>, scope: Scope, closes_findings: bool) -> Proposal {
+    let (cache, query) = (selector.cache, selector.query);
+    let is_eligible = |it: &&Candidate<'_>| {
+        it.is_selected && (!closes_findings || it.state == State::Open || it.decision.is_some())
+    };
+    let candidates = selector.candidates();
+    let eligible = || candidates.iter().filter(is_eligible);
+    let coverage = coverage(cache, eligible(), scope);
+    let selected = FindingTotals::new(cache, eligible().map(|it| (it, it.assets())));
+    let all: u64 = candidates.iter().filter(|it| it.is_selected).map(|it| it.count).sum();
+
+    let AssetFilter { containers, .. } = &query.assets;
+    let everything = FindingQuery {
+        assets: AssetFilter { containers: Arc::clone(containers), ..AssetFilter::default() },
+        findings: FindingFilter {
+            states: query.findings.states.clone(),
+            ..FindingFilter::default()
+        },
+        ..FindingQuery::default()
+    };
+    let mut wider = Selector::new(cache, &everything, HashSet::new());
+    wider.scope |= eligible().fold(Numbers::new(), |all, it| all | it.assets());
+    let resolved =
+        Resolved::new(&cache.table, scope, Arc::new(CoverageIndex::new(coverage.clone())));
+    let others = wider.candidates();
+    let covered = others.iter().filter(|it| is_eligible(it) || it.state == State::Open).map(|it| {
+        let sets = resolved.sets_for(&it.entry.record);
+        (it, sets.fold(Numbers::new(), |all, set| all | (it.assets() & set)))
+    });
+    let closed_count = all - selected.finding_count();
+    Proposal { coverage, selected, covered: FindingTotals::new(cache, covered), closed_count }
+}
+
+fn coverage<'a>(
+    cache: &Cache,
+    candidates: impl Iterator<Item = &'a Candidate<'a>>,
+    scope: Scope,
+) -> Coverage {
+    let mut subjects: BTreeMap<(&str, PackageKind, &str, Option<&str>), Numbers> = BTreeMap::new();
+    for candidate in candidates {
+        let record = &candidate.entry.record;
+        let version = Some(record.version.as_str()).filter(|_| scope == Scope::Asset);
+        let key = (record.id.as_str(), record.kind, record.package.as_str(), version);
+        *subjects.entry(key).or_default() |= candidate.assets();
+    }
+    let mut places = Places { cache, scope, indexes: HashMap::new(), of_teams: HashMap::new() };
+    let mut sets: HashMap<Vec<u32>, usize> = HashMap::new();
+    let mut coverage = Coverage::default();
+    for ((vulnerability, kind, package, version), assets) in subjects {
+        let next = sets.len();
+        coverage.subjects.push(Subject {
+            vulnerability: vulnerability.to_owned(),
+            kind,
+            package: package.to_owned(),
+            version: version.map(str::to_owned),
+            set: *sets.entry(places.of(&assets).into_iter().collect()).or_insert(next),
+        });
+    }
+    coverage.sets = in_order(sets);
+    coverage.places = in_order(places.indexes);
+    coverage
+}
+
+fn in_order<K, V: Ord>(indexes: HashMap<K, V>) -> Vec<K> {
+    let mut all: Vec<(K, V)> = indexes.into_iter().collect();
+    all.sort_unstable_by(|(_, a), (_, b)| a.cmp(b));
+    all.into_iter().map(|(key, _)| key).collect()
+}
+
+/// Numbers the places of a coverage.
+struct Places<'a> {
+    cache: &'a Cache,
+    scope: Scope,
+    indexes: HashMap<String, u32>,
+    of_teams: HashMap<&'a str, Numbers>,
+}
+
+impl Places<'_> {
+    fn of(&mut self, assets: &Numbers) -> Numbers {
+        match self.scope {
+            Scope::Account => Numbers::new(),
+            Scope::Asset | Scope::Repository => self.own(assets),
+            Scope::Team => {
+                let mut places = Numbers::new();
+                let teams = self.cache.teams.sets.iter();
+                for (team, set) in teams.filter(|(_, set)| !set.is_disjoint(assets)) {
+                    if &**team == NO_TEAM {
+                        places |= self.own(&(set & assets));
+                        continue;
+                    }
+                    if !self.of_teams.contains_key(&**team) {
+                        // An old image must not add a repository that now belongs to another team.
+                        let latest = self.cache.table.subset(set, |asset| asset.is_latest);
+                        let all = self.own(&latest);
+                        self.of_teams.insert(team, all);
+                    }
+                    places |= self.own(&(set & assets)) | &self.of_teams[&**team];
+                }
+                places
+            }
+        }
+    }
+
+    /// Returns the digests or the repositories of these assets.
+    fn own(&mut self, assets: &Numbers) -> Numbers {
+        let mut places = Numbers::new();
+        for asset in assets.iter().map(|number| self.cache.table.asset(number)) {
+            let names = match self.scope == Scope::Asset {
+                true => vec![asset.digest.to_string()],
+                false => asset.repositories.clone(),
+            };
+            for name in names {
+                let next = u32::try_from(self.indexes.len()).expect("assets have 32-bit numbers");
+                places.insert(*self.indexes.entry(name).or_insert(next));
+            }
+        }
+        places
+    }
+}

@@ -1,0 +1,271 @@
+//! Compares the findings of current assets with the recorded sightings. The differences become
+//! updates to the replicated state, and the news for notifications.
+
+use super::dates::FirstSeen;
+use super::record::State;
+use super::table::Table;
+use crate::limits::{GONE_SIGHTINGS_KEPT_MS, REPOSITORIES_AT_A_TIME, SIGHTINGS_PER_REPOSITORY_MAX};
+use kedge_artifact::digest::Digest;
+use kedge_artifact::time::Timestamp;
+use kedge_estate::Numbers;
+use kedge_model::first_seen::{FindingKey, Sighting, Update, Urgency};
+use kedge_state::row::StateError;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+/// What changed about a finding.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Novelty {
+    /// It is new, has returned, became more severe, or became known to be exploited.
+    pub is_new_or_worse: bool,
+    pub has_new_fix: bool,
+    pub has_started_running: bool,
+}
+
+/// Findings, as the assets that have each key.
+pub type FindingSet = HashMap<FindingKey, Vec<Digest>>;
+
+/// Changes that are not recorded yet.
+#[derive(Debug, Default)]
+pub struct SightingChanges {
+    pub updates: Vec<Update>,
+    /// Whether further changes were left for the next call.
+    pub has_more: bool,
+    news: Vec<(FindingKey, Novelty, Vec<Digest>)>,
+}
+
+impl SightingChanges {
+    #[must_use]
+    pub const fn has_news(&self) -> bool {
+        !self.news.is_empty()
+    }
+
+    /// Returns the findings whose change passes `accept`.
+    pub fn news(&self, accept: impl Fn(Novelty) -> bool) -> FindingSet {
+        let mut set = FindingSet::new();
+        for (key, _, assets) in self.news.iter().filter(|(_, novelty, _)| accept(*novelty)) {
+            set.entry(*key).or_default().extend(assets);
+        }
+        set
+    }
+
+    pub(super) fn size(&self) -> usize {
+        self.updates.iter().map(|update| 1 + update.put.len()).sum()
+    }
+}
+
+/// A finding in the current assets of a repository.
+struct Present {
+    first_seen: FirstSeen,
+    urgency: Urgency,
+    assets: Vec<Digest>,
+}
+
+/// The state of one repository.
+#[derive(Default)]
+struct Repository {
+    known: Option<Vec<Sighting>>,
+    present: BTreeMap<FindingKey, Present>,
+    has_assets: bool,
+    /// Whether all current assets are checked. Otherwise an absent finding may still exist.
+    is_complete: bool,
+}
+
+/// The assets that a comparison covers.
+pub(super) struct CurrentAssets {
+    pub(super) all: Numbers,
+    pub(super) running: Numbers,
+}
+
+/// Compares some repositories whose assets changed, and `empty` ones. Returns false if there were
+/// none.
+pub(super) fn compare(
+    table: &mut Table,
+    (current, empty): (&CurrentAssets, Vec<String>),
+    read: impl Fn(&str) -> Result<Option<Vec<Sighting>>, StateError>,
+    now: Timestamp,
+    changes: &mut SightingChanges,
+) -> Result<bool, StateError> {
+    let checked = &current.all & &table.checked;
+    let changed =
+        (&checked ^ &table.compared) | ((&current.running & &checked) - &table.compared_running);
+    let changed: Numbers = changed.into_iter().take(REPOSITORIES_AT_A_TIME).collect();
+    let mut names: BTreeSet<String> = empty.into_iter().collect();
+    names.extend(changed.iter().flat_map(|number| table.asset(number).repositories.clone()));
+    let mut repositories: BTreeMap<&str, Repository> = BTreeMap::new();
+    let mut assets = Numbers::new();
+    for name in &names {
+        let all: Numbers = table.in_repository(name).iter().collect();
+        let own = &all & &current.all;
+        let (has_assets, is_complete) = (!all.is_empty(), own.is_subset(&table.checked));
+        assets |= own;
+        let known = read(name)?;
+        repositories
+            .insert(name, Repository { known, has_assets, is_complete, present: BTreeMap::new() });
+    }
+    for entry in table.entries.iter().filter(|it| it.record.state != State::Suppressed) {
+        let record = &entry.record;
+        for number in entry.copies.first().map(|set| set & &assets).unwrap_or_default() {
+            let (asset, urgency) =
+                (table.asset(number), record.urgency(current.running.contains(number)));
+            for name in &asset.repositories {
+                let Some(repository) = repositories.get_mut(name.as_str()) else { continue };
+                let first_seen =
+                    FirstSeen::unrecorded(asset, record, repository.known.is_some(), now);
+                let new = || Present { first_seen, urgency, assets: Vec::new() };
+                let present = repository.present.entry(entry.key).or_insert_with(new);
+                present.first_seen = present.first_seen.min(first_seen);
+                present.urgency = present.urgency.or(urgency);
+                present.assets.push(asset.digest);
+            }
+        }
+    }
+    for (name, repository) in repositories {
+        reconcile(name, repository, now, changes);
+    }
+    // An asset with another repository outside this batch stays for a later one.
+    let is_done =
+        |asset: &super::asset::Asset| asset.repositories.iter().all(|it| names.contains(it));
+    let done = table.subset(&assets, is_done) | &changed;
+    table.compared = (&table.compared - &done) | (&done & &checked);
+    table.compared_running |= done & &current.running & &checked;
+    Ok(!(changed.is_empty() && names.is_empty()))
+}
+
+fn reconcile(name: &str, repository: Repository, now: Timestamp, changes: &mut SightingChanges) {
+    let Repository { known, mut present, has_assets, is_complete } = repository;
+    let (is_tracked, known) = (known.is_some(), known.unwrap_or_default());
+    let mut update = Update { repository: name.to_owned(), ..Update::default() };
+    for old in &known {
+        let Some(Present { urgency, assets, .. }) = present.remove(&old.key) else {
+            match old.gone_at.map(Timestamp::from) {
+                _ if !is_complete => {}
+                None => update.put.push(Sighting { gone_at: Some(now.into()), ..*old }),
+                Some(at) if at < now.plus_ms(-GONE_SIGHTINGS_KEPT_MS) => {
+                    update.removed.push(old.key)
+                }
+                Some(_) => {}
+            }
+            continue;
+        };
+        let (before, after) = (old.urgency, old.urgency.or(urgency));
+        let novelty = Novelty {
+            is_new_or_worse: old.gone_at.is_some()
+                || after.severity != before.severity
+                || after.is_exploited != before.is_exploited,
+            has_new_fix: after.is_fixable != before.is_fixable,
+            has_started_running: after.is_running != before.is_running,
+        };
+        if novelty != Novelty::default() {
+            update.put.push(Sighting { gone_at: None, urgency: after, ..*old });
+            changes.news.push((old.key, novelty, assets));
+        }
+    }
+    let room = SIGHTINGS_PER_REPOSITORY_MAX.saturating_sub(known.len());
+    for (key, Present { first_seen, urgency, assets }) in present.into_iter().take(room) {
+        let FirstSeen { at, is_estimate } = first_seen;
+        update.put.push(Sighting { key, first_seen: at, is_estimate, gone_at: None, urgency });
+        if !is_estimate {
+            changes.news.push((
+                key,
+                Novelty { is_new_or_worse: true, ..Novelty::default() },
+                assets,
+            ));
+        }
+    }
+    update.is_deleted = is_tracked && !has_assets && update.removed.len() == known.len();
+    let is_changed = update.is_deleted || !update.put.is_empty() || !update.removed.is_empty();
+    if is_changed || (has_assets && !is_tracked) {
+        changes.updates.push(update);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kedge_artifact::advisory::SeverityRank;
+    use kedge_artifact::package::PackageKind;
+    use kedge_model::triage::DAY_MS;
+
+    fn day(day: i64) -> Timestamp {
+        Timestamp(day * DAY_MS)
+    }
+
+    fn key() -> FindingKey {
+        FindingKey::new("CVE-2030-1", PackageKind::Deb, "openssl")
+    }
+
+    const HIGH: Urgency = Urgency {
+        severity: SeverityRank::High,
+        is_exploited: false,
+        is_fixable: false,
+        is_running: false,
+    };
+
+    fn known(gone_at: Option<i64>) -> Sighting {
+        let gone_at = gone_at.map(|at| day(at).into());
+        Sighting {
+            key: key(),
+            first_seen: day(1).into(),
+            is_estimate: false,
+            gone_at,
+            urgency: HIGH,
+        }
+    }
+
+    /// Reconciles on day 200.
+    fn run(
+        known: Option<Sighting>,
+        present: Option<(Urgency, bool)>,
+        is_complete: bool,
+    ) -> SightingChanges {
+        let present = present.map(|(urgency, is_estimate)| {
+            let first_seen = FirstSeen { at: day(200).into(), is_estimate };
+            (key(), Present { first_seen, urgency, assets: vec![Digest::of(b"image")] })
+        });
+        let (has_assets, present) = (present.is_some(), present.into_iter().collect());
+        let repository =
+            Repository { known: known.map(|it| vec![it]), present, has_assets, is_complete };
+        let mut changes = SightingChanges::default();
+        reconcile("registry/app", repository, day(200), &mut changes);
+        changes
+    }
+
+    fn is_announced(changes: &SightingChanges) -> bool {
+        !changes.news(|novelty| novelty.is_new_or_worse).is_empty()
+    }
+
+    #[test]
+    fn a_rebuild_changes_nothing() {
+        let changes = run(Some(known(None)), Some((HIGH, false)), true);
+        assert!(changes.updates.is_empty() && changes.news.is_empty());
+    }
+
+    #[test]
+    fn an_estimated_finding_is_recorded_but_not_announced() {
+        let changes = run(None, Some((HIGH, true)), true);
+        assert!(changes.updates[0].put[0].is_estimate && !is_announced(&changes));
+        assert!(is_announced(&run(None, Some((HIGH, false)), true)));
+    }
+
+    #[test]
+    fn a_worse_or_returned_finding_is_announced_and_keeps_its_date() {
+        let exploited = Urgency { is_exploited: true, ..HIGH };
+        for (gone_at, urgency) in [(None, exploited), (Some(190), HIGH)] {
+            let changes = run(Some(known(gone_at)), Some((urgency, false)), true);
+            assert!(is_announced(&changes));
+            assert_eq!(changes.updates[0].put, [Sighting { urgency, ..known(None) }]);
+        }
+    }
+
+    #[test]
+    fn a_finding_is_gone_only_if_all_assets_were_checked() {
+        assert!(run(Some(known(None)), None, false).updates.is_empty());
+        assert_eq!(run(Some(known(None)), None, true).updates[0].put, [known(Some(200))]);
+    }
+
+    #[test]
+    fn a_repository_without_assets_is_forgotten_after_the_retention() {
+        assert!(run(Some(known(Some(190))), None, true).updates.is_empty());
+        assert!(run(Some(known(Some(10))), None, true).updates[0].is_deleted);
+    }
+}

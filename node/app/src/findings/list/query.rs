@@ -1,0 +1,322 @@
+//! Converts the parameters of a findings query to the engine's query.
+
+use crate::Context;
+use crate::assets::content::package_type_name;
+use crate::error::AppError;
+use crate::findings::search::anchore::parse_severity;
+use crate::handler::{read_query, unknown};
+use crate::identity::{Identity, forbidden};
+use crate::runtime::inventory::running::{images_running_in, placement};
+use kedge_actors::estate::finding_list::{
+    AssetFilter, AssetKind, FindingFilter, FindingQuery, Grouping, Origin, RowOrder, State,
+};
+use kedge_api::kedge::decisions::{SELECTION_ROWS_MAX, Selection};
+use kedge_api::kedge::finding_list as api;
+use kedge_api::kedge::finding_list::{
+    ALL_STATES, FINDING_PAGE_DEFAULT, FINDING_PAGE_MAX, ListFindingsQuery, UNASSIGNED,
+};
+use kedge_api::query::parse_list;
+use kedge_artifact::digest::Digest;
+use kedge_artifact::package::PackageKind;
+use kedge_artifact::time::Timestamp;
+use kedge_model::permission::Permission;
+use kedge_model::rejection::{Rejection, RejectionCode};
+use kedge_model::tokens::AccountName;
+use kedge_model::triage::DAY_MS;
+use kedge_state::application::{self, ArtifactTarget};
+use kedge_state::row::StateError;
+use kedge_state::triage;
+use std::collections::HashSet;
+use std::sync::Arc;
+
+/// The account of a query, and what its reader may see.
+#[derive(Debug, Clone)]
+pub(crate) struct Reader {
+    pub(crate) account: AccountName,
+    /// The current assets that the reader may see.
+    pub(crate) assets: AssetFilter,
+    /// `None` for the node itself.
+    caller: Option<Identity>,
+}
+
+impl Reader {
+    pub(crate) async fn of_caller(cx: &Context, caller: &Identity) -> Result<Self, AppError> {
+        let mut reader = Self::of_account(cx, &caller.account).await?;
+        reader.caller = Some(caller.clone());
+        // On other routes, the caller has the route's permission for the whole account.
+        if caller.team_route.is_some() {
+            reader.assets.visible_teams = cx.team_limit(caller, Permission::ListImages)?;
+        }
+        if reader.allow(cx, Permission::ListRuntimeInventories).is_err() {
+            reader.assets.containers = Arc::default();
+        }
+        reader.assets.images_only = reader.allow(cx, Permission::ListSources).is_err();
+        Ok(reader)
+    }
+
+    /// Returns a reader who sees everything, for background tasks.
+    pub(crate) async fn of_account(cx: &Context, account: &AccountName) -> Result<Self, AppError> {
+        let (containers, namespaces) = placement(cx, account).await?;
+        let assets =
+            AssetFilter { containers, namespaces: Some(namespaces), ..AssetFilter::default() };
+        Ok(Self { account: account.clone(), assets, caller: None })
+    }
+
+    /// Requires a permission for all assets that the reader may see.
+    fn allow(&self, cx: &Context, permission: Permission) -> Result<(), AppError> {
+        let Some(caller) = &self.caller else { return Ok(()) };
+        match (cx.team_limit(caller, permission)?, &self.assets.visible_teams) {
+            (None, _) => Ok(()),
+            (Some(own), Some(visible)) if visible.iter().all(|team| own.contains(team)) => Ok(()),
+            (Some(_), _) => Err(forbidden(&self.account.0, permission)),
+        }
+    }
+
+    /// Returns the query for a selection. It has no page.
+    pub(crate) async fn select(
+        &self,
+        cx: &Context,
+        Selection { filter, rows }: Selection,
+    ) -> Result<FindingQuery, AppError> {
+        if rows.len() > SELECTION_ROWS_MAX {
+            let text = format!("too many rows (limit: {SELECTION_ROWS_MAX}); select by a filter");
+            return Err(AppError::invalid(text));
+        }
+        let query = ListFindingsQuery { offset: None, limit: Some(0), ..parse_filter(&filter)? };
+        let query = self.query(cx, query).await?;
+        let rows = (!rows.is_empty()).then(|| (query.grouping, rows.into_iter().collect()));
+        Ok(FindingQuery { rows, ..query })
+    }
+
+    pub(crate) async fn query(
+        &self,
+        cx: &Context,
+        query: ListFindingsQuery,
+    ) -> Result<FindingQuery, AppError> {
+        let query = with_view(cx, &self.account, query)?;
+        let findings = finding_filter(&query, cx.now())?;
+        if findings.exploited.is_some() {
+            cx.system().feeds().require_kev_data().await?;
+        }
+        let mut assets = self.asset_filter(cx, &query).await?;
+        assets.needs_details = findings.origin.is_some();
+        assets.include_older |= findings.states.contains(&State::Fixed);
+        let limit = query.limit.unwrap_or(FINDING_PAGE_DEFAULT);
+        if limit > FINDING_PAGE_MAX {
+            return Err(AppError::invalid(format!("limit must be at most {FINDING_PAGE_MAX}")));
+        }
+        Ok(FindingQuery {
+            assets,
+            findings,
+            grouping: query.group.map(from_grouping).unwrap_or_default(),
+            rows: None,
+            order: query.sort.map(from_order).unwrap_or_default(),
+            offset: query.offset.unwrap_or(0),
+            limit,
+        })
+    }
+
+    async fn asset_filter(
+        &self,
+        cx: &Context,
+        query: &ListFindingsQuery,
+    ) -> Result<AssetFilter, AppError> {
+        let (cluster, namespace) = (trimmed(&query.cluster), trimmed(&query.namespace));
+        let has_location = cluster.is_some() || namespace.is_some();
+        if has_location || query.running.is_some() {
+            self.allow(cx, Permission::ListRuntimeInventories)?;
+        }
+        let kind = query.kind.map(from_kind);
+        if kind.is_some_and(|kind| kind != AssetKind::Image) {
+            self.allow(cx, Permission::ListSources)?;
+        }
+        let mut among = match has_location {
+            true => Some(images_running_in(cx, &self.account, cluster, namespace).await?),
+            false => None,
+        };
+        let application = trimmed(&query.application);
+        if let Some(name) = &application {
+            self.allow(cx, Permission::GetApplication)?;
+            let own = application_assets(cx, &self.account, name)?;
+            among = Some(among.map_or(own.clone(), |running| &running & &own));
+        }
+        Ok(AssetFilter {
+            include_older: query.assets == Some(api::AssetScope::All) || application.is_some(),
+            kind,
+            running: query.running,
+            among,
+            repository: trimmed(&query.repository),
+            id: trimmed(&query.asset),
+            teams: query.team.iter().map(|team| team.to_lowercase()).collect(),
+            label: trimmed(&query.label),
+            ..self.assets.clone()
+        })
+    }
+}
+
+/// Parses the query string in a selection or a saved view.
+pub(crate) fn parse_filter(filter: &str) -> Result<ListFindingsQuery, AppError> {
+    read_query(filter.strip_prefix('?').unwrap_or(filter))
+}
+
+/// Adds the parameters of the query's saved view that the query does not set itself.
+fn with_view(
+    cx: &Context,
+    account: &AccountName,
+    query: ListFindingsQuery,
+) -> Result<ListFindingsQuery, AppError> {
+    let Some(name) = trimmed(&query.view) else { return Ok(query) };
+    let Some(saved) = cx.handle().read(|view| triage::saved_view(view, account, &name))? else {
+        let text = format!("saved view '{name}' not found; run 'kedgectl view list'");
+        return Err(Rejection::new(RejectionCode::ViewNotFound, text).into());
+    };
+    let mut pairs = parse_filter(&saved.filter)?.to_pairs();
+    pairs.extend(ListFindingsQuery { view: None, ..query }.to_pairs());
+    read_query(&serde_urlencoded::to_string(pairs).expect("pairs of strings can be encoded"))
+}
+
+/// Returns the stored form of a filter: with its view expanded, and without paging.
+pub(crate) fn normalize(
+    cx: &Context,
+    account: &AccountName,
+    filter: &str,
+) -> Result<String, AppError> {
+    let query = with_view(cx, account, parse_filter(filter)?)?;
+    Ok(ListFindingsQuery { offset: None, limit: None, ..query }.to_filter())
+}
+
+fn finding_filter(query: &ListFindingsQuery, now: Timestamp) -> Result<FindingFilter, AppError> {
+    if query.min_epss.is_some_and(|minimum| !(0.0..=1.0).contains(&minimum)) {
+        return Err(AppError::invalid("min_epss must be a probability from 0 to 1, such as 0.1"));
+    }
+    let severities =
+        query.severity.iter().filter_map(|word| parse_severity(Some(word)).transpose());
+    let ago = |days: u32| now.plus_ms(-i64::from(days) * DAY_MS);
+    let assignee = trimmed(&query.assignee);
+    Ok(FindingFilter {
+        text: trimmed(&query.text),
+        vulnerabilities: parse_list(query.vulnerability.as_deref().unwrap_or_default())
+            .map_err(|error| AppError::invalid(format!("vulnerability: {error}")))?,
+        package: query.package.clone(),
+        package_version: query.package_version.clone(),
+        package_kinds: trimmed(&query.package_type)
+            .map_or(Ok(Vec::new()), |it| parse_kinds(&it))?,
+        severities: severities.collect::<Result<_, _>>()?,
+        min_severity: parse_severity(query.min_severity.as_deref())?,
+        min_severity_unless_attacked: None,
+        exploited: query.exploited,
+        min_epss: query.min_epss,
+        fixable: query.fixable,
+        origin: query.origin.map(from_origin),
+        seen_after: query.max_age_days.map(ago),
+        seen_before: query.min_age_days.map(ago),
+        overdue: query.overdue,
+        assignee: assignee.map(|name| if name == UNASSIGNED { String::new() } else { name }),
+        decision: query.decision,
+        among: None,
+        states: parse_states(&query.state)?,
+    })
+}
+
+/// Returns the assets of `NAME@VERSION`, or of the newest version of the application `NAME`.
+fn application_assets(
+    cx: &Context,
+    account: &AccountName,
+    text: &str,
+) -> Result<HashSet<Digest>, AppError> {
+    let read = cx.handle().read(|view| {
+        for it in application::list(view, account)? {
+            let Some(rest) = text.strip_prefix(&it.name) else { continue };
+            let mut versions = application::versions(view, account, &it.id)?;
+            versions
+                .retain(|version| rest.is_empty() || rest.strip_prefix('@') == Some(&version.name));
+            let Some(version) = versions.iter().max_by_key(|it| it.created_at) else { continue };
+            let mut assets = HashSet::new();
+            for association in application::artifacts(view, version)? {
+                assets.extend(
+                    match application::resolve_artifact(view, account, &association.artifact)? {
+                        ArtifactTarget::Image(image) => Some(image.digest),
+                        ArtifactTarget::Source(source) => Some(source.as_image().digest),
+                        ArtifactTarget::Missing => None,
+                    },
+                );
+            }
+            return Ok(Some(assets));
+        }
+        Ok::<_, StateError>(None)
+    });
+    let text = format!("application version '{text}' not found; use NAME or NAME@VERSION");
+    read?.ok_or_else(|| Rejection::new(RejectionCode::ApplicationNotFound, text).into())
+}
+
+/// Treats a blank parameter, as an HTML form sends it, as absent.
+#[expect(clippy::ref_option, reason = "the callers have fields of this type")]
+fn trimmed(text: &Option<String>) -> Option<String> {
+    text.as_deref().map(str::trim).filter(|text| !text.is_empty()).map(str::to_owned)
+}
+
+/// Parses the type in a row, or else a type of the Anchore API, which may stand for several kinds.
+fn parse_kinds(name: &str) -> Result<Vec<PackageKind>, AppError> {
+    let named = |name_of: fn(PackageKind) -> &'static str| {
+        let kinds =
+            PackageKind::ALL.into_iter().filter(|it| name.eq_ignore_ascii_case(name_of(*it)));
+        Some(kinds.collect::<Vec<_>>()).filter(|kinds| !kinds.is_empty())
+    };
+    let kinds = named(PackageKind::as_str).or_else(|| named(package_type_name));
+    kinds.ok_or_else(|| unknown("package_type", &PackageKind::ALL.map(PackageKind::as_str)))
+}
+
+fn parse_states(words: &[String]) -> Result<Vec<State>, AppError> {
+    let known: Vec<State> = State::ALL.into_iter().chain([State::Fixed]).collect();
+    let names: Vec<&str> = known.iter().map(|state| super::to_state(*state).as_str()).collect();
+    let mut states = Vec::new();
+    for word in words {
+        match names.iter().position(|name| word.eq_ignore_ascii_case(name)) {
+            Some(index) => states.push(known[index]),
+            None if word.eq_ignore_ascii_case(ALL_STATES) => states.extend(State::ALL),
+            None => return Err(unknown("state", &[names.as_slice(), &[ALL_STATES]].concat())),
+        }
+    }
+    if states.contains(&State::Fixed) && states.iter().any(|state| *state != State::Fixed) {
+        return Err(AppError::invalid("state 'fixed' cannot be combined with other states"));
+    }
+    Ok(states)
+}
+
+const fn from_origin(origin: api::FindingOrigin) -> Origin {
+    match origin {
+        api::FindingOrigin::Base => Origin::Base,
+        api::FindingOrigin::Own => Origin::Own,
+        api::FindingOrigin::Unknown => Origin::Unknown,
+    }
+}
+
+const fn from_kind(kind: api::AssetKind) -> AssetKind {
+    match kind {
+        api::AssetKind::Image => AssetKind::Image,
+        api::AssetKind::Source => AssetKind::Source,
+        api::AssetKind::Sbom => AssetKind::Sbom,
+    }
+}
+
+const fn from_grouping(grouping: api::FindingGrouping) -> Grouping {
+    match grouping {
+        api::FindingGrouping::Vulnerability => Grouping::Vulnerability,
+        api::FindingGrouping::Upgrade => Grouping::Upgrade,
+        api::FindingGrouping::Asset => Grouping::Asset,
+        api::FindingGrouping::Team => Grouping::Team,
+        api::FindingGrouping::Finding => Grouping::Finding,
+    }
+}
+
+const fn from_order(order: api::FindingOrder) -> RowOrder {
+    match order {
+        api::FindingOrder::Priority => RowOrder::Priority,
+        api::FindingOrder::Severity => RowOrder::Severity,
+        api::FindingOrder::Epss => RowOrder::Epss,
+        api::FindingOrder::Findings => RowOrder::Findings,
+        api::FindingOrder::Name => RowOrder::Name,
+        api::FindingOrder::FirstSeen => RowOrder::FirstSeen,
+        api::FindingOrder::Due => RowOrder::Due,
+    }
+}

@@ -1,0 +1,145 @@
+//! Builds messages about findings from the findings query.
+
+use crate::Context;
+use crate::error::AppError;
+use crate::identity::Identity;
+use kedge_actors::estate::finding_list::{FindingQuery, FindingRow, Grouping, RowOrder};
+use kedge_model::event::EventLevel;
+use kedge_model::limits::{TOPIC_VULNERABILITIES_MAX, TRIAGE_NAME_BYTES_MAX};
+use kedge_model::notification::{Endpoint, Resource, Topic, Vulnerability};
+use kedge_model::rejection::{Rejection, RejectionCode};
+use kedge_model::tokens::AccountName;
+use kedge_state::notification;
+
+/// Size limits for the texts of a topic. Several topics must fit in one row.
+const LINE_BYTES_MAX: usize = 160;
+const ID_BYTES_MAX: usize = 64;
+
+/// The part of a message that does not come from the findings.
+pub(super) struct Text {
+    pub(super) event: &'static str,
+    pub(super) message: String,
+    pub(super) details: Vec<(String, String)>,
+}
+
+impl Text {
+    pub(super) fn of_user(event: &'static str, caller: &Identity, note: &str) -> Self {
+        let note = Some(note.trim()).filter(|note| !note.is_empty());
+        let details = note.map(|note| ("note".to_owned(), note.to_owned())).into_iter().collect();
+        Self { event, message: format!("findings from {}", caller.user), details }
+    }
+}
+
+fn cut(text: &str, bytes_max: usize) -> String {
+    text[..text.floor_char_boundary(bytes_max)].to_owned()
+}
+
+/// Describes the findings of a query, or returns `None` if it has none.
+pub(super) async fn topic(
+    cx: &Context,
+    account: &AccountName,
+    query: FindingQuery,
+    Text { event, message, mut details }: Text,
+    assets_max: usize,
+) -> Result<Option<Topic>, AppError> {
+    let page = |grouping, limit| {
+        let query = query.regrouped(grouping);
+        let query = FindingQuery { order: RowOrder::Priority, offset: 0, limit, ..query };
+        async move { cx.system().estate().findings(account, query).await.map(|list| list.page) }
+    };
+    let assets = page(Grouping::Asset, assets_max).await?;
+    if assets.rows.is_empty() {
+        return Ok(None);
+    }
+    let vulnerabilities = page(Grouping::Vulnerability, TOPIC_VULNERABILITIES_MAX).await?;
+    let count = |count: u64| u32::try_from(count).unwrap_or(u32::MAX);
+    let resource = |row: &FindingRow| Resource {
+        account: account.clone(),
+        id: cut(row.asset.name(), LINE_BYTES_MAX),
+        note: cut(&describe(row), LINE_BYTES_MAX),
+    };
+    let vulnerability = |row: &FindingRow| Vulnerability {
+        id: cut(&row.record.id, ID_BYTES_MAX),
+        severity: row.record.severity,
+        is_exploited: row.record.is_exploited,
+        has_fix: row.tally.fixable > 0,
+        image_count: count(row.asset_count),
+    };
+    details.push(("findings".to_owned(), assets.tally.total().to_string()));
+    Ok(Some(Topic {
+        event: event.to_owned(),
+        level: EventLevel::Info,
+        message,
+        resource_kind: "asset".to_owned(),
+        count: count(assets.row_count),
+        resources: assets.rows.iter().map(resource).collect(),
+        details,
+        vulnerabilities: vulnerabilities.rows.iter().map(vulnerability).collect(),
+        has_more: vulnerabilities.row_count > vulnerabilities.rows.len() as u64,
+    }))
+}
+
+/// Describes an asset's most urgent finding.
+fn describe(row: &FindingRow) -> String {
+    let record = &row.record;
+    let running = if row.running_asset_count > 0 { "running; " } else { "" };
+    let fix = match row.fixed_in.as_str() {
+        "" => "no fix yet".to_owned(),
+        version => format!("fixed in {version}"),
+    };
+    let more = match row.tally.total() {
+        0 | 1 => String::new(),
+        count => format!("; {} more", count - 1),
+    };
+    format!("{running}{} in {} {}, {fix}{more}", record.id, record.package, record.version)
+}
+
+/// Returns the account's endpoints that can receive messages.
+pub(super) fn enabled_endpoints(
+    cx: &Context,
+    account: &AccountName,
+) -> Result<Vec<Endpoint>, AppError> {
+    let kinds = cx.handle().read(notification::kinds)?;
+    let mut endpoints = cx.handle().read(|view| notification::endpoints(view, account))?;
+    endpoints.retain(|endpoint| notification::is_on(&kinds, endpoint));
+    Ok(endpoints)
+}
+
+/// Returns the ID of the endpoint with this ID or name.
+pub(super) fn endpoint_id(
+    cx: &Context,
+    account: &AccountName,
+    text: &str,
+) -> Result<String, AppError> {
+    let mut all = cx.handle().read(|view| notification::endpoints(view, account))?;
+    all.retain(|endpoint| endpoint.id == text || endpoint.description == text);
+    let shown = cut(text, TRIAGE_NAME_BYTES_MAX);
+    match all.as_slice() {
+        [endpoint] => Ok(endpoint.id.clone()),
+        [] => {
+            let text = format!("notification endpoint '{shown}' not found; use its ID or name");
+            Err(Rejection::new(RejectionCode::EndpointNotFound, text).into())
+        }
+        [..] => Err(AppError::invalid(format!(
+            "several notification endpoints are named '{shown}'; use the ID"
+        ))),
+    }
+}
+
+/// Resolves a new list of endpoints. IDs in the `known` list that were deleted since are dropped.
+pub(super) fn endpoint_ids(
+    cx: &Context,
+    account: &AccountName,
+    texts: &[String],
+    known: &[String],
+) -> Result<Vec<String>, AppError> {
+    let mut ids = Vec::new();
+    for text in texts {
+        match endpoint_id(cx, account, text) {
+            Ok(id) if !ids.contains(&id) => ids.push(id),
+            Err(error) if !known.contains(text) => return Err(error),
+            Ok(_) | Err(_) => {}
+        }
+    }
+    Ok(ids)
+}

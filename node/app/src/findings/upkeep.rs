@@ -1,0 +1,245 @@
+//! The leader's background task for triage. It ends decisions, queues re-evaluations after them,
+//! announces new findings to teams and saved views, and records first-seen times.
+
+use super::list::Reader;
+use super::notices::{self, Text};
+use crate::Context;
+use crate::error::AppError;
+use crate::limits::{TRIAGE_INTERVAL, TRIAGE_PAUSE_FACTOR, TRIAGE_PAUSE_MAX};
+use kedge_actors::estate::finding_list::{FindingQuery, Novelty, SightingChanges};
+use kedge_api::kedge::decisions::Selection;
+use kedge_model::account::AccountState;
+use kedge_model::first_seen::Update;
+use kedge_model::limits::{SIGHTING_UPDATES_MAX, SIGHTINGS_PER_PAGE, TOPIC_RESOURCES_MAX};
+use kedge_model::tokens::{AccountName, Caller};
+use kedge_model::triage::{LEVEL, NEW_FINDINGS_EVENT, Notice};
+use kedge_model::{decision, first_seen, triage};
+use kedge_state::{account, team, version};
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::sync::Arc;
+use tokio::time::Instant;
+
+/// Bytes that a sighting takes at most, and that a command may have. A log entry has up to 64 KiB.
+const SIGHTING_BYTES: usize = 25;
+const COMMAND_BYTES: usize = 48 * 1024;
+
+/// When each account's findings may be compared again.
+#[derive(Default)]
+pub(crate) struct State(Mutex<HashMap<AccountName, Instant>>);
+
+pub(crate) fn start(cx: &Context) {
+    cx.every(TRIAGE_INTERVAL, |cx| {
+        Box::pin(async move {
+            if let Err(error) = run(cx).await {
+                tracing::warn!(%error, "failed to update triage data, retrying");
+            }
+        })
+    });
+}
+
+async fn run(cx: &Context) -> Result<(), AppError> {
+    let duty = cx.system().duty();
+    let is_leader = duty.is_leader && duty.is_settled && !cx.handle().is_drill();
+    if !is_leader || cx.handle().read(version::level)? < LEVEL {
+        return Ok(());
+    }
+    let accounts = cx.handle().read(account::list)?;
+    cx.findings.0.lock().retain(|_, next| *next > Instant::now());
+    for account in accounts.into_iter().filter(|it| it.state == AccountState::Enabled) {
+        let (account, began) = (account.name, Instant::now());
+        if cx.findings.0.lock().contains_key(&account) {
+            continue;
+        }
+        // A failure in one account or step must not stop the others.
+        let settled = settle_decisions(cx, &account).await;
+        let recorded = record_sightings(cx, &account).await;
+        if recorded.is_err() {
+            cx.system().estate().reset_sightings(&account).await;
+        }
+        let pause = match settled.and(recorded) {
+            Ok(()) => (began.elapsed() * TRIAGE_PAUSE_FACTOR).min(TRIAGE_PAUSE_MAX),
+            Err(error) => {
+                tracing::warn!(%account, %error, "failed to update triage data, retrying");
+                TRIAGE_PAUSE_MAX
+            }
+        };
+        cx.findings.0.lock().insert(account, Instant::now() + pause);
+    }
+    Ok(())
+}
+
+fn node(cx: &Context) -> Caller {
+    Caller::Node(cx.system().node())
+}
+
+async fn settle_decisions(cx: &Context, account: &AccountName) -> Result<(), AppError> {
+    let (estate, now, owner) = (cx.system().estate(), cx.system().guarded_now()?, account.clone());
+    let read =
+        move |it: &kedge_cluster::Handle| it.read(|view| kedge_state::decision::list(view, &owner));
+    for mut row in cx.read_blocking(read).await? {
+        let (account, id) = (account.clone(), row.id);
+        if kedge_state::decision::is_expiry_due(&row, now) {
+            let change = decision::Change::CheckExpiry { account: account.clone(), id };
+            if let decision::Answer::Decision(changed) = cx.change(node(cx), change).await? {
+                row = *changed;
+            }
+        }
+        if !row.is_settled {
+            let assets = Reader::of_account(cx, &account).await?.assets;
+            estate
+                .queue_evaluations(&account, &estate.covered_images(&row, &assets).await?)
+                .await?;
+            cx.change(node(cx), decision::Change::Settle { account, id, revision: row.revision })
+                .await?;
+        }
+    }
+    Ok(())
+}
+
+async fn record_sightings(cx: &Context, account: &AccountName) -> Result<(), AppError> {
+    loop {
+        let reader = Reader::of_account(cx, account).await?;
+        let changes = cx.system().estate().sighting_changes(account, &reader.assets).await?;
+        // Announce first: after a failure, a repeated message is better than a lost one.
+        announce(cx, &reader, &changes).await?;
+        for updates in batches(changes.updates) {
+            cx.change(node(cx), first_seen::Change::Record { account: account.clone(), updates })
+                .await?;
+        }
+        if !changes.has_more {
+            return Ok(());
+        }
+    }
+}
+
+/// Splits updates into commands that fit a log entry.
+fn batches(updates: Vec<Update>) -> Vec<Vec<Update>> {
+    let (mut batches, mut bytes): (Vec<Vec<Update>>, usize) = (Vec::new(), 0);
+    for mut update in updates {
+        loop {
+            let put = update.put.split_off(update.put.len().saturating_sub(SIGHTINGS_PER_PAGE));
+            let room = SIGHTINGS_PER_PAGE - put.len();
+            let removed = update.removed.split_off(update.removed.len().saturating_sub(room));
+            let is_last = update.put.is_empty() && update.removed.is_empty();
+            let (repository, is_deleted) =
+                (update.repository.clone(), update.is_deleted && is_last);
+            let size = repository.len() + (1 + put.len() + removed.len()) * SIGHTING_BYTES;
+            let is_full = |batch: &Vec<Update>| batch.len() == SIGHTING_UPDATES_MAX;
+            if batches.last().is_none_or(is_full) || bytes + size > COMMAND_BYTES {
+                batches.push(Vec::new());
+                bytes = 0;
+            }
+            bytes += size;
+            let batch = batches.last_mut().expect("a batch was just added if there was none");
+            batch.push(Update { repository, put, removed, is_deleted });
+            if is_last {
+                break;
+            }
+        }
+    }
+    batches
+}
+
+/// A team or a saved view that receives its new findings.
+struct Rule {
+    /// `team` or `view`, and the name.
+    subject: (&'static str, String),
+    endpoints: Vec<String>,
+    query: FindingQuery,
+    /// Whether an image can enter the rule by starting to run.
+    depends_on_running: bool,
+}
+
+async fn rules(cx: &Context, reader: &Reader) -> Result<Vec<Rule>, AppError> {
+    let (account, mut rules) = (&reader.account, Vec::new());
+    let team_rules = cx.handle().read(|view| team::rules(view, account))?.rules;
+    let by_workload = |team: &String| {
+        team_rules.iter().any(|it| it.needs_workload() && (it.team.is_empty() || it.team == *team))
+    };
+    for team in cx.handle().read(|view| team::list(view, account))? {
+        let mut query = FindingQuery { assets: reader.assets.clone(), ..FindingQuery::default() };
+        query.assets.teams = vec![team.name.clone()];
+        query.findings.min_severity_unless_attacked = Some(team.min_severity);
+        let (depends_on_running, endpoints) = (by_workload(&team.name), team.endpoints);
+        rules.push(Rule { subject: ("team", team.name), endpoints, query, depends_on_running });
+    }
+    let views = cx.handle().read(|view| kedge_state::triage::views(view, account))?;
+    for view in views.into_iter().filter(|view| !view.endpoints.is_empty()) {
+        let query = match reader
+            .select(cx, Selection { filter: view.filter, rows: Vec::new() })
+            .await
+        {
+            Ok(query) => query,
+            // For example, its application was deleted.
+            Err(error) => {
+                tracing::warn!(%account, view = %view.name, %error, "failed to evaluate notification rule");
+                continue;
+            }
+        };
+        let assets = &query.assets;
+        let depends_on_running = assets.running.is_some()
+            || assets.among.is_some()
+            || assets.teams.iter().any(by_workload);
+        let (subject, endpoints) = (("view", view.name), view.endpoints);
+        rules.push(Rule { subject, endpoints, query, depends_on_running });
+    }
+    rules.retain(|rule| !rule.endpoints.is_empty());
+    Ok(rules)
+}
+
+async fn announce(
+    cx: &Context,
+    reader: &Reader,
+    changes: &SightingChanges,
+) -> Result<(), AppError> {
+    if !changes.has_news() {
+        return Ok(());
+    }
+    let (account, mut news) = (&reader.account, HashMap::new());
+    for Rule { subject: (kind, name), endpoints, mut query, depends_on_running } in
+        rules(cx, reader).await?
+    {
+        let needs_fix = query.findings.fixable == Some(true);
+        let is_news = |it: Novelty| {
+            it.is_new_or_worse
+                || (needs_fix && it.has_new_fix)
+                || (depends_on_running && it.has_started_running)
+        };
+        let own = news
+            .entry((needs_fix, depends_on_running))
+            .or_insert_with(|| Arc::new(changes.news(is_news)));
+        query.findings.among = Some(Arc::clone(own));
+        let message = format!("new findings for {kind} {name}");
+        let text =
+            Text { event: NEW_FINDINGS_EVENT, message, details: vec![(kind.to_owned(), name)] };
+        if let Some(topic) = notices::topic(cx, account, query, text, TOPIC_RESOURCES_MAX).await? {
+            let notice = Box::new(Notice { endpoints, topic });
+            cx.change(node(cx), triage::Change::Send { account: account.clone(), notice }).await?;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kedge_artifact::package::PackageKind;
+    use kedge_model::first_seen::FindingKey;
+
+    #[test]
+    fn a_large_update_is_split_and_deleted_last() {
+        let key = |number: usize| FindingKey::new(&number.to_string(), PackageKind::Deb, "a");
+        let removed = (0..5 * SIGHTINGS_PER_PAGE).map(key).collect();
+        let large = Update { repository: "a".into(), put: Vec::new(), removed, is_deleted: true };
+        let small = (0..2 * SIGHTING_UPDATES_MAX).map(|_| Update::default());
+        let batches = batches(std::iter::once(large).chain(small).collect());
+        for batch in &batches {
+            let keys: usize = batch.iter().map(|update| update.removed.len()).sum();
+            assert!(batch.len() <= SIGHTING_UPDATES_MAX && keys * SIGHTING_BYTES <= COMMAND_BYTES);
+        }
+        let parts: Vec<Update> = batches.concat();
+        assert_eq!(parts.len(), 5 + 2 * SIGHTING_UPDATES_MAX);
+        assert_eq!(parts.iter().position(|part| part.is_deleted), Some(4));
+    }
+}

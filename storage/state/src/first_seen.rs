@@ -1,0 +1,98 @@
+//! First-seen times, stored in pages by repository.
+
+use crate::apply::{Result, Work, reject};
+use crate::row::{self, StateError, at, rows};
+use kedge_model::account::{Account, AccountState};
+use kedge_model::first_seen::{Answer, Change, FindingKey, Sighting, SightingPage, Update};
+use kedge_model::limits::{SIGHTING_UPDATES_MAX, SIGHTINGS_PER_PAGE};
+use kedge_model::message;
+use kedge_model::rejection::RejectionCode;
+use kedge_model::tokens::AccountName;
+use kedge_storage::keyspaces::{Key, KeyReader, Keyspace};
+use kedge_storage::kv::{View, prefix_end};
+use std::collections::BTreeMap;
+
+rows! {
+    SightingPage => Sightings, 1, "page of sightings", [];
+}
+
+type Read<T> = std::result::Result<T, StateError>;
+
+fn pages(account: &AccountName, repository: &str) -> Key {
+    Key::new(Keyspace::Sightings).text(&account.0).text(repository)
+}
+
+fn changes(account: &AccountName) -> Key {
+    Key::new(Keyspace::SightingChanges).text(&account.0)
+}
+
+/// Returns a repository's sightings, sorted by key, or `None` if it is not tracked.
+pub fn of_repository(
+    view: &dyn View,
+    account: &AccountName,
+    repository: &str,
+) -> Read<Option<Vec<Sighting>>> {
+    let pages: Vec<SightingPage> = row::all(view, &pages(account, repository))?;
+    Ok((!pages.is_empty()).then(|| pages.into_iter().flat_map(|page| page.sightings).collect()))
+}
+
+/// Returns up to `limit` tracked repositories whose revision is higher than `after`, each with its
+/// revision, in ascending order.
+pub fn changed_since(
+    view: &dyn View,
+    account: &AccountName,
+    after: u64,
+    limit: usize,
+) -> Read<Vec<(u64, String)>> {
+    let (start, end) = (changes(account).number(after + 1), prefix_end(&changes(account).build()));
+    let found = view.range(&start.build(), end.as_deref(), false, limit)?;
+    let parse = |key: &[u8]| {
+        let mut reader = KeyReader::new(Keyspace::SightingChanges, key)?;
+        reader.text()?;
+        reader.number().zip(reader.text())
+    };
+    Ok(found.iter().filter_map(|(key, _)| parse(key)).collect())
+}
+
+pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> {
+    let Change::Record { account, updates } = change;
+    if updates.len() > SIGHTING_UPDATES_MAX {
+        let text = message::sighting_batch_too_large(&SIGHTING_UPDATES_MAX);
+        return reject(RejectionCode::Limit, text);
+    }
+    // An account that is being deleted must not get new rows.
+    let owner: Option<Account> = row::get(&work.txn, at::account(account))?;
+    if owner.is_some_and(|owner| owner.state == AccountState::Enabled) {
+        updates.iter().try_for_each(|update| record(work, account, update))?;
+    }
+    Ok(Answer::Done)
+}
+
+fn record(work: &mut Work<'_, '_>, account: &AccountName, update: &Update) -> Result<()> {
+    let prefix = pages(account, &update.repository);
+    let change = |revision| changes(account).number(revision).text(&update.repository);
+    let mut all: BTreeMap<FindingKey, Sighting> = BTreeMap::new();
+    for (number, page) in (0..).zip(row::all::<SightingPage>(&work.txn, &prefix)?) {
+        row::delete(&mut work.txn, prefix.clone().number(number))?;
+        row::delete(&mut work.txn, change(page.revision))?;
+        all.extend(page.sightings.into_iter().map(|sighting| (sighting.key, sighting)));
+    }
+    if update.is_deleted {
+        return Ok(());
+    }
+    for key in &update.removed {
+        all.remove(key);
+    }
+    for new in &update.put {
+        let known = all.entry(new.key).or_insert(*new);
+        let earlier = if new.first_seen < known.first_seen { *new } else { *known };
+        *known = Sighting { gone_at: new.gone_at, urgency: new.urgency, ..earlier };
+    }
+    let (revision, all) = (work.fresh(), all.into_values().collect::<Vec<_>>());
+    let parts = all.chunks(SIGHTINGS_PER_PAGE).chain(all.is_empty().then_some(all.as_slice()));
+    for (number, part) in (0..).zip(parts) {
+        let page = SightingPage { revision, sightings: part.to_vec() };
+        row::put(&mut work.txn, prefix.clone().number(number), &page)?;
+    }
+    Ok(row::mark(&mut work.txn, change(revision))?)
+}
