@@ -1,4 +1,4 @@
-//! The decisions of an account that affect its findings: VEX documents, corrections, exceptions and
+//! The inputs of an account that affect matching: VEX documents, corrections, exceptions and
 //! annotations.
 
 use super::asset::Asset;
@@ -17,9 +17,9 @@ use kedge_model::tokens::AccountName;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// The decisions that were in effect at one time.
+/// The inputs that were in effect at one time.
 #[derive(Default)]
-pub(super) struct Decisions {
+pub(super) struct MatchInputs {
     pub(super) vex: Arc<Statements>,
     pub(super) corrections: Vec<Correction>,
     /// By ID.
@@ -28,8 +28,8 @@ pub(super) struct Decisions {
     pub(super) annotations: HashMap<Digest, Vec<Annotation>>,
 }
 
-impl Decisions {
-    /// Reads the decisions that have not expired. Blocks.
+impl MatchInputs {
+    /// Reads the inputs that have not expired. Blocks.
     pub(super) fn read(
         shared: &Shared,
         account: &AccountName,
@@ -51,10 +51,10 @@ impl Decisions {
         })
     }
 
-    /// Returns false if none of these decisions can have caused the record's state in the asset.
+    /// Returns false if none of these inputs can have caused the record's state in the asset.
     pub(super) fn can_explain(&self, asset: &Asset, record: &Record) -> bool {
         match record.state {
-            State::Open | State::Suppressed => true,
+            State::Open | State::Suppressed | State::Fixed => true,
             State::Accepted => self.exceptions.values().any(|Exception { subject, .. }| {
                 record.is_about(&subject.vulnerability) && asset.may_be_in(&subject.scope)
             }),

@@ -15,11 +15,11 @@ use kedge_actors::checks::alerts::Reasons;
 use kedge_artifact::time::Timestamp;
 use kedge_cluster::Handle;
 use kedge_model::alert::{Alert, Answer, Change, Edit};
+use kedge_model::evaluation::Evaluation;
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_state::alert as state;
 use kedge_state::row::StateError;
-use kedge_storage::kv::View;
 use std::sync::Arc;
 
 /// The default and maximum page size.
@@ -133,15 +133,15 @@ impl AlertMatcher {
         Ok(Self { filter, after, before, now })
     }
 
-    /// Also tries the other tags that share the alert.
-    fn matches_any_tag(&self, view: &dyn View, alert: &Alert) -> bool {
+    /// Also tries the other tags that share the alert, whose verdicts `shared` returns.
+    fn matches_any_tag(&self, alert: &Alert, shared: impl FnOnce() -> Vec<Evaluation>) -> bool {
         if self.matches(alert) {
             return true;
         }
         if self.filter.text.is_none() && self.filter.labels.is_empty() {
             return false;
         }
-        let mut others = state::shared_with(view, alert).into_iter().flatten();
+        let mut others = shared().into_iter();
         others.any(|verdict| self.matches(&Alert { tag: verdict.tag, ..alert.clone() }))
     }
 
@@ -181,7 +181,11 @@ pub(crate) async fn list_alerts(
         let mut alerts = Vec::new();
         for is_closed in matcher.filter.state.closed_flags() {
             alerts.extend(handle.read(|view| {
-                let accept = |alert: &Alert| matcher.matches_any_tag(view, alert);
+                let accept = |alert: &Alert| {
+                    matcher.matches_any_tag(alert, || {
+                        state::shared_with(view, alert).unwrap_or_default()
+                    })
+                };
                 state::list(view, &account, *is_closed, &accept, count_max)
             })?);
         }

@@ -115,6 +115,7 @@ async fn a_changed_or_empty_selection_is_refused() {
     assert!(refused.text.contains(change), "{}", refused.text);
     let refused = admin.post(DECISIONS, &accept("repository=absent", "account")).await;
     assert!(refused.text.contains("No asset matches"), "{}", refused.text);
+    assert_eq!(admin.post(DECISIONS, &accept("repository=", "account")).await.status, 400);
     assert_eq!(get(admin, DECISIONS).await["total"], 0);
 }
 

@@ -6,6 +6,7 @@ use crate::error::AppError;
 use crate::findings::search::anchore::parse_severity;
 use crate::handler::{read_query, unknown};
 use crate::identity::{Identity, forbidden};
+use crate::limits::ECHO_CHARS_MAX;
 use crate::runtime::inventory::running::{images_running_in, placement};
 use kedge_actors::estate::finding_list::{
     AssetFilter, AssetKind, FindingFilter, FindingQuery, Grouping, Origin, RowOrder, State,
@@ -81,6 +82,15 @@ impl Reader {
         if rows.len() > SELECTION_ROWS_MAX {
             let text = format!("too many rows (limit: {SELECTION_ROWS_MAX}); select by a filter");
             return Err(AppError::invalid(text));
+        }
+        // An unset variable in a script must not widen a decision to all findings.
+        let mut pairs = url::form_urlencoded::parse(filter.trim_start_matches('?').as_bytes());
+        if let Some((name, _)) = pairs.find(|(_, value)| value.trim_matches([' ', ',']).is_empty())
+        {
+            let name: String = name.chars().take(ECHO_CHARS_MAX).collect();
+            return Err(AppError::invalid(format!(
+                "filter: '{name}' has no value; set or omit it"
+            )));
         }
         let query = ListFindingsQuery { offset: None, limit: Some(0), ..parse_filter(&filter)? };
         let query = self.query(cx, query).await?;
