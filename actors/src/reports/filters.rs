@@ -1,6 +1,6 @@
 //! Parses and validates a report's filters.
 
-use super::template::Template;
+use super::template::{Source, Template};
 use crate::estate::ImageFilter;
 use crate::estate::finding_list::FindingFilter;
 use kedge_artifact::advisory::SeverityRank;
@@ -21,6 +21,8 @@ pub(super) struct ReportFilters {
     pub(super) exploited: bool,
     pub(super) fixable: bool,
     pub(super) days: Option<u32>,
+    pub(super) teams: Vec<String>,
+    has_view: bool,
 }
 
 fn bad(name: &str, value: &str, expected: &str) -> String {
@@ -48,6 +50,12 @@ impl ReportFilters {
                 ));
             }
             choice.set(name, value.trim())?;
+        }
+        if template.source == Source::View && !choice.has_view {
+            return Err(format!(
+                "template {} requires the filter 'view'; run 'kedgectl view list' for the names",
+                template.name
+            ));
         }
         Ok(choice)
     }
@@ -81,6 +89,15 @@ impl ReportFilters {
                 let expected = format!("a number from 1 to {DAYS_MAX}");
                 self.days = Some(days.ok_or_else(|| bad(name, value, &expected))?);
             }
+            "team" => {
+                self.teams = value.split(',').map(|team| team.trim().to_lowercase()).collect();
+                if self.teams.iter().any(String::is_empty) {
+                    return Err(bad(name, value, "a comma-separated list of teams"));
+                }
+            }
+            // The caller resolves these two; see `ResolvedView`.
+            "view" => self.has_view = !value.is_empty(),
+            "group" => {}
             _ => return Err(format!("unknown filter '{name}'")),
         }
         Ok(())
@@ -126,6 +143,8 @@ mod tests {
             ("vulnerabilities", "days", "0", "from 1"),
             ("vulnerabilities", "exploited", "yes", "true or false"),
             ("compliance", "verdict", "fail", "stop"),
+            ("vulnerabilities", "team", "shop,", "list of teams"),
+            ("saved-view", "view", " ", "requires"),
             ("licences", "severity", "high", "no filter"),
         ] {
             let error = read(template, &[(name, value)]).unwrap_err();

@@ -194,7 +194,8 @@ pub(super) fn groups(images: &[Arc<ReportImage>]) -> impl Iterator<Item = &[Arc<
     std::iter::once(first).chain(rest.chunks(REPORT_IMAGES_AT_A_TIME))
 }
 
-/// Writes the rows for running images that were never added, and returns the closing remarks.
+/// Writes the rows for running images that were never added and the notes about the whole report,
+/// and returns the closing remarks.
 async fn end(
     images: &Images,
     mut seen: ImageCounts,
@@ -211,6 +212,10 @@ async fn end(
             note: NOT_ADDED.to_owned(),
         };
         output.push(&row).await?;
+    }
+    for note in images.notes.iter().cloned() {
+        let (image, containers) = (Subject::Report, Cell::Absent);
+        output.push(&Row { image, containers, hit: None, has_kev_data: false, note }).await?;
     }
     Ok(seen.notes())
 }

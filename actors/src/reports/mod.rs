@@ -3,7 +3,8 @@
 //! reads them (`output`), or saved to a blob (`stored`).
 //!
 //! Memory is bounded for any number of rows: images are processed in batches, each distinct finding
-//! is held once, and only a few hundred rows are buffered.
+//! is held once, and only a few hundred rows are buffered. The report of a saved `view` is the
+//! exception: it holds a compact copy of its rows, whose number is limited.
 
 mod filters;
 mod findings;
@@ -15,14 +16,16 @@ mod stored;
 mod subject;
 mod template;
 mod verdicts;
+mod view;
 
 pub use kedge_report::{Cell, Column, Format, Head, Writer};
 pub use subject::NotAdded;
 pub use template::{Source, TEMPLATES, Template};
+pub use view::ResolvedView;
 
 use crate::checks::matcher::Matcher;
-use crate::estate::finding_list::FindingFilter;
-use crate::estate::{Estate, ReportImage};
+use crate::estate::finding_list::{AssetFilter, AssetKind, FindingFilter, FindingQuery};
+use crate::estate::{Estate, ImageFilter, ReportImage};
 use crate::limits::{REPORT_PIECES_WAITING, REPORT_QUEUE_TIMEOUT, REPORTS_AT_ONCE};
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::Shared;
@@ -33,9 +36,10 @@ use kedge_artifact::time::Timestamp;
 use kedge_feeds::dataset::Dataset;
 use kedge_fetch::schedule::Schedule;
 use kedge_model::report::{Definition, Report};
+use kedge_model::team::NO_TEAM;
 use kedge_model::tokens::AccountName;
 use output::{Field, Output, Piece, Stop};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -50,6 +54,8 @@ const EXPLOITED_UNKNOWN: &str = "CISA KEV data is missing, so exploited vulnerab
 /// Label of the filter list in a report's header. Do not reword it: `result_has_runtime_data` finds
 /// the filters of a stored result by this label to authorize access.
 const FILTERS_FACT: &str = "Only";
+/// Label of a saved view's filter in the header. Do not reword it, for the same reason.
+const VIEW_FACT: &str = "View filter";
 
 /// Generates reports. Cheap to share.
 pub struct Reports {
@@ -68,6 +74,10 @@ pub struct ReportRequest {
     pub containers: Option<Arc<HashMap<Digest, u64>>>,
     /// Running images that were never added. A report on running images has a row for each.
     pub not_added: Vec<NotAdded>,
+    /// The current assets that the caller may see.
+    pub assets: AssetFilter,
+    /// Required by the template for a saved view.
+    pub view: Option<ResolvedView>,
     /// Maximum number of rows.
     pub limit: Option<u64>,
 }
@@ -102,6 +112,8 @@ struct Images {
     all: Vec<Arc<ReportImage>>,
     not_added: Vec<NotAdded>,
     containers: Option<Arc<HashMap<Digest, u64>>>,
+    /// Notes about the selection, each of which becomes a row.
+    notes: Vec<String>,
 }
 
 impl Images {
@@ -180,6 +192,12 @@ pub fn result_has_runtime_data(head: &Head) -> bool {
         || filters.any(|(_, list)| list.split(", ").any(|filter| filter == "running=true"))
 }
 
+/// Returns the filter of the saved view that a stored result is based on, if any.
+#[must_use]
+pub fn result_view_filter(head: &Head) -> Option<&str> {
+    head.facts.iter().find(|(name, _)| name == VIEW_FACT).map(|(_, filter)| filter.as_str())
+}
+
 /// Parses a report's schedule. Returns `None` for empty text.
 pub fn schedule(text: &str) -> Result<Option<Schedule>, Fault> {
     if text.trim().is_empty() {
@@ -210,14 +228,20 @@ impl Reports {
         let order =
             ReportContext { account, template, choice, takes, now: self.shared.now(), data };
         let mut not_added = request.not_added.clone();
-        not_added.retain(|it| order.choice.running && it.fits(&order.choice.images));
+        let ReportFilters { running, images, teams, .. } = &order.choice;
+        let includes_no_team = teams.is_empty() || teams.iter().any(|team| team == NO_TEAM);
+        not_added.retain(|it| *running && includes_no_team && it.fits(images));
+        let all = self.images(&order, &request).await?;
         let images = Images {
             not_added,
-            all: self.images(&order, &request).await?,
+            notes: self.selection_notes(&order, &request, all.is_empty()).await?,
+            all,
             containers: request.containers.clone(),
         };
+        let of_view = request.view.as_ref().map(|it| view::columns(it.query.grouping));
+        let defaults = of_view.as_deref().unwrap_or(template.columns);
         let columns = match request.definition.columns.as_slice() {
-            [] => template.columns.iter().map(|&name| name.to_owned()).collect(),
+            [] => defaults.iter().map(|&name| name.to_owned()).collect(),
             columns => columns.to_vec(),
         };
         let mut head = Head {
@@ -245,6 +269,13 @@ impl Reports {
                 let output = output(fixes::FIELDS, to, &mut head)?;
                 kedge_task::spawn(making.fixes(output))
             }
+            Source::View => {
+                let ResolvedView { filter, query } =
+                    request.view.ok_or_else(|| invalid("the report has no saved view"))?;
+                head.facts.push((VIEW_FACT.to_owned(), filter));
+                let output = output(view::FIELDS, to, &mut head)?;
+                kedge_task::spawn(making.view(query, output))
+            }
         };
         Ok(Table { head, pieces, _maker: AbortOnDrop(maker) })
     }
@@ -267,7 +298,7 @@ impl Reports {
     ) -> Result<Vec<Arc<ReportImage>>, Fault> {
         match order.template.source {
             Source::Findings | Source::Vulnerabilities | Source::Verdicts => {}
-            Source::Licenses | Source::Fixes => return Ok(Vec::new()),
+            Source::Licenses | Source::Fixes | Source::View => return Ok(Vec::new()),
         }
         let mut filter = order.choice.images.clone();
         if order.choice.running {
@@ -279,8 +310,52 @@ impl Reports {
             // Include running images even if their tags have moved.
             filter.history = true;
         }
-        let images = self.estate.subjects(&order.account, &filter).await?;
+        let mut images = self.estate.subjects(&order.account, &filter).await?;
+        if !order.choice.teams.is_empty() {
+            let teams = order.choice.teams.clone();
+            let filter = AssetFilter { teams, include_older: true, ..request.assets.clone() };
+            let own = self.estate.report_assets(&order.account, filter).await?;
+            let own: HashSet<Digest> = own.iter().map(|asset| asset.digest).collect();
+            images.retain(|image| own.contains(&image.digest));
+        }
         Ok(images.into_iter().map(Arc::new).collect())
+    }
+
+    /// Returns notes about the assets that a report of findings by image does not cover.
+    async fn selection_notes(
+        &self,
+        order: &ReportContext,
+        request: &ReportRequest,
+        is_empty: bool,
+    ) -> Result<Vec<String>, Fault> {
+        let mut notes = Vec::new();
+        if !matches!(order.template.source, Source::Findings | Source::Vulnerabilities) {
+            return Ok(notes);
+        }
+        let ReportFilters { images, running, teams, .. } = &order.choice;
+        if is_empty && !teams.is_empty() {
+            notes.push(format!("no image of team {} matches the filters", teams.join(" or ")));
+        }
+        let ImageFilter { registry, repository, text, verdict, distro, .. } =
+            images.clone().prepared();
+        // These filters ask for images, so the reader does not expect other assets.
+        if *running || registry.is_some() || verdict.is_some() || distro.is_some() {
+            return Ok(notes);
+        }
+        let filter = AssetFilter { repository, teams: teams.clone(), ..request.assets.clone() };
+        let mut others = self.estate.report_assets(&order.account, filter).await?;
+        others.retain(|asset| {
+            asset.kind != AssetKind::Image
+                && text.as_ref().is_none_or(|text| asset.name().to_lowercase().contains(text))
+        });
+        if !others.is_empty() {
+            notes.push(format!(
+                "sources and uploaded SBOMs not included: {}; use the template saved-view to \
+                 include them",
+                others.len()
+            ));
+        }
+        Ok(notes)
     }
 }
 
@@ -344,9 +419,11 @@ impl ReportRun {
             Source::Vulnerabilities => {
                 findings::by_vulnerability(with, &self.images, &mut output).await
             }
-            Source::Findings | Source::Verdicts | Source::Licenses | Source::Fixes => {
-                findings::by_image(with, &self.images, &mut output).await
-            }
+            Source::Findings
+            | Source::Verdicts
+            | Source::Licenses
+            | Source::Fixes
+            | Source::View => findings::by_image(with, &self.images, &mut output).await,
         };
         output.end(log_failure(ended.map(|notes| self.order.remarked(notes)))).await;
     }
@@ -360,6 +437,12 @@ impl ReportRun {
     async fn licenses(self, mut output: Output<licenses::Row>) {
         let ended = licenses::write((&*self.reports.estate, &self.order), &mut output).await;
         output.end(log_failure(ended)).await;
+    }
+
+    async fn view(self, query: FindingQuery, mut output: Output<view::Row>) {
+        let with = (&*self.reports.estate, &self.order);
+        let ended = view::write(with, query, self.images.containers.is_some(), &mut output).await;
+        output.end(log_failure(ended.map(|notes| self.order.remarked(notes)))).await;
     }
 
     async fn fixes(self, mut output: Output<fixes::Row>) {

@@ -83,6 +83,10 @@ impl<T> Output<T> {
         Self { fields, sender, waiting: Vec::new(), left: limit.unwrap_or(u64::MAX) }
     }
 
+    pub(super) const fn rows_left(&self) -> u64 {
+        self.left
+    }
+
     /// Adds a row, waiting if the buffer is full.
     pub(super) async fn push(&mut self, row: &T) -> Result<(), Stop> {
         if self.left == 0 {

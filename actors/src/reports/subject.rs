@@ -38,6 +38,8 @@ impl NotAdded {
 pub(super) enum Subject {
     Added(Arc<ReportImage>),
     NotAdded(NotAdded),
+    /// The row is a note about the whole report.
+    Report,
 }
 
 impl Subject {
@@ -46,6 +48,7 @@ impl Subject {
         match self {
             Self::Added(image) => cell(image),
             Self::NotAdded(_) => Cell::Unknown,
+            Self::Report => Cell::Absent,
         }
     }
 
@@ -53,6 +56,7 @@ impl Subject {
         match self {
             Self::Added(image) => Cell::text(image.name()),
             Self::NotAdded(image) => Cell::text(image.name.as_str()),
+            Self::Report => Cell::Absent,
         }
     }
 
@@ -61,6 +65,7 @@ impl Subject {
             Self::Added(image) => Cell::text(image.digest.to_string()),
             Self::NotAdded(image) if image.digest.is_empty() => Cell::Unknown,
             Self::NotAdded(image) => Cell::text(image.digest.as_str()),
+            Self::Report => Cell::Absent,
         }
     }
 

@@ -13,6 +13,8 @@ pub enum Source {
     Licenses,
     /// When vulnerabilities appeared in and disappeared from each tag.
     Fixes,
+    /// The rows of the findings list for a saved view.
+    View,
 }
 
 /// A built-in report.
@@ -135,6 +137,14 @@ pub const TEMPLATES: &[Template] = &[
         ],
         preset: &[],
     },
+    Template {
+        name: "saved-view",
+        title: "Saved view",
+        about: "The findings of a saved view, in images, sources and uploaded SBOMs",
+        source: Source::View,
+        columns: super::view::FINDING_COLUMNS,
+        preset: &[],
+    },
 ];
 
 impl Template {
@@ -151,6 +161,7 @@ impl Template {
             Source::Verdicts => names(super::verdicts::FIELDS),
             Source::Licenses => names(super::licenses::FIELDS),
             Source::Fixes => names(super::fixes::FIELDS),
+            Source::View => names(super::view::FIELDS),
         }
     }
 
@@ -171,7 +182,9 @@ impl Template {
                 "exploited",
                 "fixable",
                 "days",
+                "team",
             ],
+            Source::View => &["view", "group"],
             Source::Verdicts => {
                 &["registry", "repository", "text", "distribution", "verdict", "running"]
             }

@@ -43,7 +43,7 @@ pub(super) const FIELDS: &[Field<Row>] = &[
     field("containers", "Containers", 8, |row| row.containers.clone()),
     field("distribution", "Distribution", 10, |row| row.image.distribution()),
     field("note", "Note", 14, |row| match (&row.evaluation, &row.image) {
-        (Some(_), _) => Cell::Absent,
+        (Some(_), _) | (None, Subject::Report) => Cell::Absent,
         (None, Subject::NotAdded(_)) => Cell::text(NOT_ADDED),
         (None, Subject::Added(image)) if image.content.is_some() => Cell::text("not evaluated yet"),
         (None, Subject::Added(image)) => {

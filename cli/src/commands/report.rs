@@ -87,6 +87,15 @@ pub(crate) struct Filters {
     /// Include only results that first appeared within this many days
     #[arg(long, value_name = "COUNT")]
     days: Option<u32>,
+    /// Filter by comma-separated teams; 'none' selects images without a team
+    #[arg(long, value_name = "NAMES")]
+    team: Option<String>,
+    /// Report the findings of this saved view (template saved-view)
+    #[arg(long, value_name = "NAME")]
+    view: Option<String>,
+    /// Override the view's grouping: vulnerability, upgrade, asset, team, finding
+    #[arg(long, value_name = "UNIT", requires = "view")]
+    group: Option<String>,
 }
 
 impl Filters {
@@ -109,6 +118,9 @@ impl Filters {
             exploited: flag(self.exploited),
             fixable: flag(self.fixable),
             days: self.days,
+            team: self.team,
+            view: self.view,
+            group: self.group,
         }
     }
 

@@ -3,6 +3,7 @@
 mod fixture;
 mod oracle;
 mod random;
+mod reports;
 mod triage;
 
 use fixture::{Fixture, Upload, column, get, list, python_image, upload};

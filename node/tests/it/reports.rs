@@ -120,12 +120,14 @@ async fn a_report_applies_corrections_and_annotations() {
 async fn every_template_comes_in_every_format() {
     let world = World::new().await;
     let admin = &world.node.admin;
+    admin.put("/kedge/v1/views/all", &json!({"filter": ""})).await;
     let list = admin.get("/kedge/v1/report-templates").await.json();
     for template in list["templates"].as_array().unwrap() {
         let name = template["name"].as_str().unwrap();
         let columns = texts_of(&template["all_columns"]);
+        let view = if name == "saved-view" { "&view=all" } else { "" };
         for format in texts_of(&list["formats"]) {
-            let path = format!("/kedge/v1/report-templates/{name}/report?format={format}");
+            let path = format!("/kedge/v1/report-templates/{name}/report?format={format}{view}");
             for path in [path.clone(), format!("{path}&columns={}", columns.join(","))] {
                 let answer = admin.get(&path).await;
                 assert_eq!(answer.status, StatusCode::OK, "{path}: {}", answer.text);
@@ -133,7 +135,7 @@ async fn every_template_comes_in_every_format() {
                 assert!(file.ends_with(&format!(".{format}\"")), "{file}");
             }
         }
-        let page = admin.get(&format!("/console/reports?template={name}")).await;
+        let page = admin.get(&format!("/console/reports?template={name}{view}")).await;
         assert_eq!(page.status, StatusCode::OK, "{name}: {}", page.text);
     }
     let licences = world.rows("/kedge/v1/report-templates/licences/report").await;

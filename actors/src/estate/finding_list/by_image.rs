@@ -1,10 +1,15 @@
-//! Returns the open findings of each of many images, for reports.
+//! Reads the table for reports: the open findings of each of many images, or all rows of a query.
 
+use super::FindingList;
+use super::asset::Asset;
 use super::cache::Cache;
 use super::coverage::gaps;
 use super::filter::{AssetFilter, FindingFilter};
+use super::query::{FindingQuery, Grouping};
 use super::record::{Record, State, stated};
+use super::row::FindingRow;
 use crate::estate::{Estate, off_thread};
+use crate::limits::INDEX_WAIT_TIMEOUT;
 use crate::runtime::fault::Fault;
 use kedge_artifact::advisory::{FixState, SeverityRank};
 use kedge_artifact::digest::Digest;
@@ -13,8 +18,17 @@ use kedge_artifact::time::Timestamp;
 use kedge_estate::Numbers;
 use kedge_feeds::dataset::Dataset;
 use kedge_model::tokens::AccountName;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
+use tokio::time::Instant;
+
+/// Maximum number of rows in an export. It bounds the memory, about 100 bytes for each finding, and
+/// the time for which the account's other queries wait.
+const EXPORT_ROWS_MAX: usize = 1_000_000;
+/// Findings that an export builds at a time, about 20 MB. Each batch runs the query again.
+const EXPORT_FINDINGS_AT_A_TIME: usize = 40_000;
+/// Groups that an export builds at a time. Each has sets of assets, packages and vulnerabilities.
+const EXPORT_GROUPS_AT_A_TIME: usize = 2_000;
 
 /// The columns of a finding in a report, in the order that reports are sorted by.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -91,6 +105,58 @@ pub(crate) struct ImageHits {
 }
 
 impl Estate {
+    /// Returns up to `query.limit` rows, as converted by `compact`, and the query's counts. All rows
+    /// are from one state of the table, which stays locked meanwhile. They have no paths.
+    pub(crate) async fn export_findings<T: Send + 'static>(
+        &self,
+        account: &AccountName,
+        query: FindingQuery,
+        mut compact: impl FnMut(FindingRow) -> T + Send + 'static,
+    ) -> Result<(Vec<T>, FindingList), Fault> {
+        self.indexer.catch_up(Some(account), Instant::now() + INDEX_WAIT_TIMEOUT).await?;
+        let (mut cache, data) = self.completed(account, &query.assets).await?;
+        off_thread(move || {
+            let mut read = |offset: usize, limit| {
+                let query = FindingQuery { offset: offset as u64, limit, ..query.clone() };
+                super::answer(&mut cache, query, data.as_deref())
+            };
+            let counts = read(0, 0)?;
+            let row_count = counts.page.row_count;
+            let count = usize::try_from(row_count).unwrap_or(usize::MAX).min(query.limit);
+            if count > EXPORT_ROWS_MAX {
+                let text = format!(
+                    "the view has {row_count} rows (limit: {EXPORT_ROWS_MAX}); add filters or \
+                     group the rows"
+                );
+                return Err(Fault::permanent("invalid", 400, text));
+            }
+            let batch = match query.grouping == Grouping::Finding {
+                true => EXPORT_FINDINGS_AT_A_TIME,
+                false => EXPORT_GROUPS_AT_A_TIME,
+            };
+            let mut rows = Vec::with_capacity(count);
+            for offset in (0..count).step_by(batch) {
+                let page = read(offset, batch.min(count - offset))?.page;
+                rows.extend(page.rows.into_iter().map(&mut compact));
+            }
+            Ok((rows, counts))
+        })
+        .await
+    }
+
+    /// Like [`Self::select_assets`], but waits until the labels that assign teams have been read.
+    pub(crate) async fn report_assets(
+        &self,
+        account: &AccountName,
+        filter: AssetFilter,
+    ) -> Result<Vec<Arc<Asset>>, Fault> {
+        if !filter.teams.is_empty() {
+            let none = AssetFilter { among: Some(HashSet::new()), ..filter.all_current() };
+            drop(self.completed(account, &none).await?);
+        }
+        self.select_assets(account, filter).await
+    }
+
     /// Returns the results for analyzed images, in order, with an error message for each unreadable
     /// image. All results are based on `data`, even if it is no longer the active generation.
     pub(crate) async fn findings_in(

@@ -70,7 +70,7 @@ pub struct ReportTemplate {
     /// Display name.
     pub title: String,
     pub description: String,
-    /// Default columns.
+    /// Default columns. Those of `saved-view` apply to ungrouped findings.
     pub columns: Vec<String>,
     /// All available columns.
     pub all_columns: Vec<String>,
@@ -135,6 +135,15 @@ pub struct RunReportQuery {
     /// Include only items that appeared within this many days.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub days: Option<u32>,
+    /// Comma-separated teams. `none` selects the images without a team.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub team: Option<String>,
+    /// The name of a saved view. Required by the template `saved-view`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub view: Option<String>,
+    /// Overrides the view's grouping: `vulnerability`, `upgrade`, `asset`, `team` or `finding`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
 }
 
 /// Query for running a saved report or downloading a result.

@@ -9,6 +9,7 @@ use kedge_api::kedge::reports::{
     DeleteReport, KeepReport, ListReportTemplates, ListReports, PutReport, ReportRequest,
     ReportTemplate, ReportTemplateList, RunReport, RunReportQuery,
 };
+use kedge_api::kedge::triage::ListViews;
 use kedge_api::query::parse_flag;
 use minijinja::value::Serde;
 use minijinja::{Value, context};
@@ -74,6 +75,9 @@ fn query(chosen: &BTreeMap<String, String>) -> Result<RunReportQuery, PageError>
         exploited: flag("exploited")?,
         fixable: flag("fixable")?,
         days: text("days").map(|text| parse::number("days", &text)).transpose()?,
+        team: text("team"),
+        view: text("view"),
+        group: text("group"),
     })
 }
 
@@ -112,7 +116,17 @@ pub(super) async fn show(visit: Visit) -> Content {
         template: name.to_owned(),
         query: RunReportQuery { format: Some(format.to_owned()), limit, ..query.clone() },
     };
-    let preview = visit.client.call_as::<Preview>(report("json", Some(ROWS))).await?;
+    let has_view = template.filters.iter().any(|name| name == "view");
+    let views = match has_view {
+        true => visit.client.call(ListViews {}).await?.views,
+        false => Vec::new(),
+    };
+    let views: Vec<String> = views.into_iter().map(|view| view.name).collect();
+    let needs_view = has_view && query.view.is_none();
+    let preview = match needs_view {
+        true => Preview::default(),
+        false => visit.client.call_as::<Preview>(report("json", Some(ROWS))).await?,
+    };
     let download = |format: &String| {
         let path = download::link(report(format, None));
         context! { format, path }
@@ -125,6 +139,8 @@ pub(super) async fn show(visit: Visit) -> Content {
         rows => preview.cells(),
         notes => preview.notes,
         flags,
+        views,
+        needs_view,
         templates => Serde(templates),
         saved => Serde(saved.reports),
     })

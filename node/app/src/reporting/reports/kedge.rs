@@ -1,20 +1,24 @@
 //! kedge API handlers for report templates, on-demand reports and saved reports.
 
-use super::{download, not_found, open_report, open_result, schedule};
+use super::{download, not_found, open_report, open_result, schedule, view};
 use crate::Context;
 use crate::error::AppError;
+use crate::findings::list::Reader;
 use crate::handler::{Handlers, Response};
 use crate::identity::Identity;
-use kedge_actors::reports::{self, Format, TEMPLATES, Template};
+use kedge_actors::reports::{self, Format, Source, TEMPLATES, Template};
 use kedge_api::kedge::reports as api;
 use kedge_api::kedge::reports::{
     DeleteReport, GetReportResult, KeepReport, ListReportTemplates, ListReports, Operations,
     PutReport, RunReport, RunReportQuery, RunSavedReport,
 };
 use kedge_model::permission::Permission;
+use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::report::{Answer, Change, Definition, Outcome, Report, Run};
+use kedge_model::triage;
 use kedge_state::report as state;
 use kedge_state::row::StateError;
+use kedge_state::version;
 
 /// The default retention of stored results.
 const DEFAULT_KEEP_DAYS: u32 = 30;
@@ -49,7 +53,11 @@ async fn stream_report(
 ) -> Result<Response, AppError> {
     cx.allow(caller, Permission::ViewReports)?;
     let include_runtime_data = cx.allow(caller, Permission::ListRuntimeInventories).is_ok();
-    let table = open_report(cx, &caller.account, definition, include_runtime_data, limit).await?;
+    if reports::check(&definition)?.source == Source::View {
+        cx.allow(caller, Permission::ListImages)?;
+    }
+    let reader = Reader::of_caller(cx, caller).await?;
+    let table = open_report(cx, reader, definition, include_runtime_data, limit).await?;
     download::stream(table, format).await
 }
 
@@ -99,6 +107,9 @@ async fn run_report(
         exploited,
         fixable,
         days,
+        team,
+        view,
+        group,
     } = query;
     let format = parse_format(format_name)?;
     let flag = |value: Option<bool>| value.map(|value| value.to_string());
@@ -116,6 +127,9 @@ async fn run_report(
         ("exploited", flag(exploited)),
         ("fixable", flag(fixable)),
         ("days", days.map(|days| days.to_string())),
+        ("team", team),
+        ("view", view),
+        ("group", group),
     ];
     // HTML forms also submit empty fields.
     let filters = filters.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
@@ -180,6 +194,19 @@ async fn list_reports(
     Ok(api::ReportList { reports: reports.collect() })
 }
 
+/// Rejects the filters that older nodes do not know, because any node may run a saved report.
+fn check_cluster_version(definition: &Definition, level: u32) -> Result<(), AppError> {
+    let mut names = definition.filters.iter().map(|(name, _)| name.as_str());
+    let newer = names.find(|name| ["view", "team"].contains(name));
+    let Some(name) = newer.filter(|_| level < triage::LEVEL) else { return Ok(()) };
+    let text = format!(
+        "a saved report with the filter '{name}' requires cluster version {}, but the cluster has \
+         version {level}; finalize the upgrade first",
+        triage::LEVEL
+    );
+    Err(Rejection::new(RejectionCode::ClusterVersion, text).into())
+}
+
 async fn put_report(
     cx: &Context,
     caller: &Identity,
@@ -189,6 +216,11 @@ async fn put_report(
     let filters = filters.into_iter().filter(|(_, value)| !value.is_empty()).collect();
     let definition = Definition { template, filters, columns };
     reports::check(&definition)?;
+    check_cluster_version(&definition, cx.handle().read(version::level)?)?;
+    let reader = Reader::of_caller(cx, caller).await?;
+    if let Some(view) = view::resolve(cx, &reader, &definition).await? {
+        view::allow_result(cx, caller, &view.filter)?;
+    }
     if reports::has_runtime_data(&definition) {
         cx.allow(caller, Permission::ListRuntimeInventories)?;
     }
@@ -250,4 +282,19 @@ async fn get_report_result(
     let run = run.filter(|run| run.report == name).ok_or_else(not_found)?;
     let table = open_result(cx, caller, &run).await?;
     download::stream(table, format).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn new_filters_need_a_newer_cluster_version() {
+        for (name, is_known) in [("view", false), ("team", false), ("severity", true)] {
+            let filters = vec![(name.to_owned(), "low".to_owned())];
+            let definition = Definition { filters, ..Definition::default() };
+            assert_eq!(check_cluster_version(&definition, 11).is_ok(), is_known, "{name}");
+            assert!(check_cluster_version(&definition, 12).is_ok(), "{name}");
+        }
+    }
 }

@@ -3,6 +3,7 @@
 use super::{not_found, open_report};
 use crate::Context;
 use crate::error::AppError;
+use crate::findings::list::Reader;
 use crate::limits::{REPORT_RUN_TIMEOUT, REPORT_SCHEDULE_POLL_INTERVAL};
 use kedge_actors::reports;
 use kedge_model::account::AccountState;
@@ -122,8 +123,9 @@ async fn execute_run(cx: &Context, run: Run) {
 async fn generate_result(cx: &Context, run: &Run) -> Result<Outcome, AppError> {
     let report = cx.handle().read(|view| state::get(view, &run.account, &run.report))?;
     let report = report.ok_or_else(not_found)?;
+    let reader = Reader::of_account(cx, &run.account).await?;
     // Saving a report with runtime data already required permission to list inventories.
-    let table = open_report(cx, &run.account, report.definition, true, None).await?;
+    let table = open_report(cx, reader, report.definition, true, None).await?;
     let (document, row_count) = cx.system().reports().store(table).await?;
     Ok(Outcome::Done { document, row_count })
 }

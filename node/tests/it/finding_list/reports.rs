@@ -1,0 +1,180 @@
+//! Reports of saved views, and the assets that the other reports omit.
+
+use super::fixture::{Fixture, Upload, column, delete, get, post, put, python_image, text, upload};
+use super::{DJANGO, FLASK, REQUESTS};
+use kedge_testkit::image::ImageBuilder;
+use serde_json::{Value, json};
+
+const VIEW: &str = "/kedge/v1/report-templates/saved-view/report?format=json";
+const SAVED: &str = "/kedge/v1/reports";
+
+/// Starts a node with two images, a source, an SBOM, the team `shop` and the view `all`.
+async fn start() -> Fixture {
+    let fixture = Fixture::start().await;
+    let admin = &fixture.node.admin;
+    let web = fixture.add_image("shop/web", &python_image(&[DJANGO, FLASK])).await;
+    fixture.add_image("data/etl", &python_image(&[DJANGO, REQUESTS])).await;
+    let source = Upload { host: "git.example.com", name: "api", version: "1", packages: &[FLASK] };
+    upload(admin, &source).await;
+    upload(admin, &Upload { host: "", name: "firmware", ..source }).await;
+    let rules = json!({"rules": [{"team": "shop", "repository": "shop/*"}]});
+    put(admin, "/kedge/v1/team-rules", &rules).await;
+    put(admin, "/kedge/v1/views/all", &json!({"filter": "state=all&group=finding"})).await;
+    fixture.report_running("prod", "shop", &[&web]).await;
+    fixture
+}
+
+/// Returns a value of each row, without the notes of a report.
+fn values(page: &Value, pointer: &str) -> Vec<Value> {
+    let rows = page["rows"].as_array().unwrap().iter().filter(|row| row["note"].is_null());
+    rows.map(|row| row.pointer(pointer).cloned().unwrap_or_default()).collect()
+}
+
+fn notes(report: &Value) -> String {
+    report["rows"].as_array().unwrap().iter().filter_map(|row| row["note"].as_str()).collect()
+}
+
+/// Runs the saved report `weekly`, and returns the run after it has ended.
+async fn run(fixture: &Fixture) -> Value {
+    let admin = &fixture.node.admin;
+    let id = post(admin, &format!("{SAVED}/weekly/results"), &Value::Null).await["id"].clone();
+    let ended = |list: &Value| {
+        let mut runs = list["reports"][0]["runs"].as_array().unwrap().iter();
+        runs.find(|run| run["id"] == id && run["state"] != "running").cloned()
+    };
+    ended(&admin.until(SAVED, |list| ended(list).is_some()).await).unwrap()
+}
+
+#[tokio::test]
+async fn a_view_report_has_the_rows_of_the_list() {
+    let fixture = start().await;
+    let admin = &fixture.node.admin;
+    let accept = json!({"selection": {"filter": "package=requests"}, "action": "accept",
+        "scope": "repository", "reason": "isolated"});
+    post(admin, "/kedge/v1/decisions", &accept).await;
+    let columns = [
+        ("asset_id", "/asset/id"),
+        ("kind", "/asset/kind"),
+        ("vulnerability", "/vulnerability/id"),
+        ("package", "/package/name"),
+        ("state", "/state"),
+        ("origin", "/origin"),
+        ("findings", "/finding_count"),
+        ("assets", "/asset_count"),
+        ("running_assets", "/running_asset_count"),
+    ];
+    let names = columns.map(|(name, _)| name).join(",");
+    for group in ["vulnerability", "upgrade", "asset", "team", "finding"] {
+        let query = format!("view=all&group={group}");
+        let page = fixture.list(&query).await;
+        let report = get(admin, &format!("{VIEW}&{query}&columns={names},note")).await;
+        for (name, pointer) in columns {
+            let cells = values(&report, &format!("/{name}"));
+            assert_eq!(cells, values(&page, pointer), "{group}: {name}");
+        }
+        let defaults = get(admin, &format!("{VIEW}&{query}")).await;
+        assert_eq!(json!(values(&defaults, "/team").len()), page["row_count"], "{group}");
+    }
+    let report = get(admin, &format!("{VIEW}&view=all")).await;
+    assert_eq!(values(&report, "/asset").len(), 6, "{report}");
+    let first = &report["rows"][0];
+    assert_eq!((&first["team"], &first["running"]), (&json!("shop"), &json!(true)), "{first}");
+    assert!(text(&first["first_seen"]).starts_with("20"), "{first}");
+    let preview = get(admin, &format!("{VIEW}&view=all&limit=2")).await;
+    assert_eq!(values(&preview, "/asset"), values(&report, "/asset")[..2]);
+    assert_eq!(preview["notes"], json!(["There are more rows."]));
+
+    let page = admin.get("/console/reports?template=saved-view").await;
+    assert!(page.text.contains("Choose a view above"), "{}", page.text);
+    for (query, status) in [("", 400), ("&view=all&group=color", 400), ("&view=absent", 404)] {
+        assert_eq!(admin.get(&format!("{VIEW}{query}")).await.status, status, "{query}");
+    }
+}
+
+#[tokio::test]
+async fn a_view_report_notes_incomplete_coverage() {
+    let fixture = Fixture::start().await;
+    let admin = &fixture.node.admin;
+    put(admin, "/kedge/v1/views/all", &json!({"filter": ""})).await;
+    let path = format!("{VIEW}&view=all");
+    assert!(notes(&get(admin, &path).await).contains("no asset matches"));
+    let alpine = ImageBuilder::new().layer(&[
+        ("etc/os-release", b"ID=alpine\nVERSION_ID=3.19.0\n"),
+        ("lib/apk/db/installed", b"P:musl\nV:1.2.4-r0\nA:x86_64\no:musl\n\n"),
+    ]);
+    fixture.add_image("team/alpine", &alpine.build()).await;
+    let report = get(admin, &path).await;
+    assert_eq!(column(&report, "/vulnerability"), ["unknown"]);
+    assert!(notes(&report).contains("no vulnerability data for alpine"), "{report}");
+}
+
+#[tokio::test]
+async fn a_saved_report_follows_its_view_until_that_is_deleted() {
+    let fixture = start().await;
+    let admin = &fixture.node.admin;
+    let request = json!({"name": "weekly", "template": "saved-view", "filters": {"view": "all"}});
+    post(admin, SAVED, &request).await;
+    put(admin, "/kedge/v1/views/all", &json!({"filter": "kind=sbom&group=finding"})).await;
+    let id = text(&run(&fixture).await["id"]);
+    let result = format!("{SAVED}/weekly/results/{id}?format=json");
+    assert_eq!(values(&get(admin, &result).await, "/asset"), ["firmware@1"]);
+
+    delete(admin, "/kedge/v1/views/all").await;
+    let failed = run(&fixture).await;
+    assert_eq!(failed["state"], "failed", "{failed}");
+    assert!(text(&failed["problem"]).contains("saved view 'all' not found"), "{failed}");
+    assert_eq!(admin.post(SAVED, &request).await.status, 404);
+    assert_eq!(values(&get(admin, &result).await, "/asset"), ["firmware@1"]);
+}
+
+#[tokio::test]
+async fn a_view_report_reveals_no_more_than_the_list() {
+    let fixture = Fixture::start().await;
+    let owner = fixture.add_account("team").await;
+    let team = fixture.node.admin.acting_in("team");
+    fixture.add_registry(&team).await;
+    fixture.add_image_as(&team, "team/web", &python_image(&[DJANGO])).await;
+    upload(&owner, &Upload { host: "", name: "firmware", version: "1", packages: &[FLASK] }).await;
+    put(&owner, "/kedge/v1/views/all", &json!({"filter": "group=finding"})).await;
+    put(&owner, "/kedge/v1/views/running", &json!({"filter": "running=true"})).await;
+    let role = json!({"permissions": ["listImages", "viewReports", "updateReports"]});
+    put(&fixture.node.admin, "/kedge/v1/roles/reporter", &role).await;
+    let reporter = fixture.add_user("team", "reporter", "reporter").await;
+
+    let report = get(&reporter, &format!("{VIEW}&view=all")).await;
+    assert_eq!(values(&report, "/package"), ["django"]);
+    assert_eq!(values(&report, "/running"), ["unknown"]);
+    assert!(notes(&report).contains("listSources"), "{report}");
+    assert_eq!(reporter.get(&format!("{VIEW}&view=running")).await.status, 403);
+
+    let request = json!({"name": "weekly", "template": "saved-view", "filters": {"view": "all"}});
+    assert_eq!(reporter.post(SAVED, &request).await.status, 403);
+    post(&owner, SAVED, &request).await;
+    let id = text(&post(&owner, &format!("{SAVED}/weekly/results"), &Value::Null).await["id"]);
+    owner.until(SAVED, |list| list["reports"][0]["runs"][0]["state"] == "done").await;
+    let result = format!("{SAVED}/weekly/results/{id}?format=json");
+    assert_eq!(values(&get(&owner, &result).await, "/package"), ["flask", "django"]);
+    assert_eq!(reporter.get(&result).await.status, 403);
+}
+
+#[tokio::test]
+async fn image_reports_count_the_omitted_assets_and_filter_by_team() {
+    let fixture = start().await;
+    for template in ["vulnerabilities", "images"] {
+        let report = async |query: &str| {
+            let path = format!("/kedge/v1/report-templates/{template}/report?format=json{query}");
+            get(&fixture.node.admin, &path).await
+        };
+        let all = report("").await;
+        assert_eq!(values(&all, "/package").len(), 4, "{all}");
+        assert!(notes(&all).contains("SBOMs not included: 2;"), "{all}");
+        assert!(notes(&report("&text=FIRM").await).contains("SBOMs not included: 1;"));
+
+        let shop = report("&team=Shop").await;
+        let images = values(&shop, "/image");
+        assert_eq!(images.len(), 2, "{shop}");
+        assert!(images.iter().all(|image| text(image).ends_with("/shop/web:1")), "{shop}");
+        assert!(!notes(&shop).contains("not included"), "{shop}");
+        assert!(notes(&report("&team=shpo").await).contains("no image of team shpo"));
+    }
+}
