@@ -2,6 +2,7 @@
 
 mod findings;
 mod sources;
+mod teams;
 mod triage;
 
 use kedge_testkit::image::{ImageBuilder, debian_layers};

@@ -59,6 +59,20 @@ static SECTIONS: [Section; 8] = [
     },
 ];
 
+/// The pages that work with a role that is limited to teams.
+const TEAM_PAGES: &[&str] = &[
+    "/",
+    "/findings",
+    "/decisions",
+    "/vulnerabilities",
+    "/images",
+    "/settings",
+    "/feeds",
+    "/teams",
+    "/access",
+    "/api",
+];
+
 /// Returns true if both paths have the same first segment.
 fn is_below(path: &str, entry: &str) -> bool {
     path.split('/').nth(1) == entry.split('/').nth(1)
@@ -69,12 +83,13 @@ impl Section {
         self.groups.iter().flat_map(|(_, links)| links.iter().copied())
     }
 
-    fn value(&self, current: &str) -> Value {
+    fn value(&self, current: &str, is_shown: impl Fn(&&Link) -> bool) -> Value {
         let entry = |&(label, path): &Link| {
             context! { label, path, current => is_below(current, path) }
         };
         let groups = self.groups.iter().map(|&(label, links)| {
-            context! { label, entries => links.iter().map(entry).collect::<Vec<_>>() }
+            let entries: Vec<_> = links.iter().filter(&is_shown).map(entry).collect();
+            context! { label, entries }
         });
         let has_current = self.pages().any(|(_, path)| is_below(current, path));
         let (label, path) = self.link;
@@ -95,8 +110,10 @@ pub(crate) fn links() -> impl Iterator<Item = Link> {
 }
 
 /// Returns the sections for the layout of the page at `path`.
-pub(crate) fn sections(path: &str) -> Vec<Value> {
-    SECTIONS.iter().map(|section| section.value(path)).collect()
+pub(crate) fn sections(path: &str, is_team_limited: bool) -> Vec<Value> {
+    let is_shown = |link: &&Link| !is_team_limited || TEAM_PAGES.contains(&link.1);
+    let shown = SECTIONS.iter().filter(|section| is_shown(&&section.link));
+    shown.map(|section| section.value(path, is_shown)).collect()
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use crate::menu;
 use futures::future::BoxFuture;
 use http::StatusCode;
 use kedge_api::anchore::users::GetUser;
+use kedge_api::kedge::roles::{AccessQuery, ExplainAccess};
 use minijinja::{Value, context};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -241,6 +242,18 @@ impl Pagination {
     }
 }
 
+/// Returns true if the visitor may list images without a role in the account, which requires a role
+/// in a team. The result only hides links: the API enforces the limit.
+async fn is_team_limited(visit: &Visit, home: &str) -> bool {
+    // Members of `admin` need no role.
+    if home == "admin" {
+        return false;
+    }
+    let query = AccessQuery { permission: "listImages".to_owned(), username: None, account: None };
+    let report = visit.client.call(ExplainAccess { query }).await;
+    report.is_ok_and(|report| report.allowed && report.held.is_empty())
+}
+
 /// Loads the context for the shared layout: the menu and the current user.
 pub(crate) async fn frame(page: &'static Page, visit: Visit) -> Content {
     let user = visit.client.call(GetUser {}).await?;
@@ -248,8 +261,10 @@ pub(crate) async fn frame(page: &'static Page, visit: Visit) -> Content {
     // A confirmation may end with a number, as in `decided-7`.
     let done = visit.query("done").unwrap_or_default();
     let (done, number) = done.split_once('-').unwrap_or((done, ""));
+    let is_team_limited = is_team_limited(&visit, &user.account_name).await;
     Ok(context! {
-        sections => menu::sections(page.path),
+        sections => menu::sections(page.path, is_team_limited),
+        is_team_limited,
         user => user.username,
         home => user.account_name,
         account,

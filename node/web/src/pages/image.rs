@@ -144,7 +144,7 @@ pub(super) async fn overview(visit: Visit) -> Content {
         fixes => Serde(fixes::of(&findings.findings)),
         suppressed => findings.suppressed.len(),
         gaps => Serde(findings.not_checked),
-        ancestors => Serde(ancestors?),
+        ancestors => if_allowed(ancestors)?.map(Serde),
         ..head
     })
 }

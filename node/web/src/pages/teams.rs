@@ -1,10 +1,14 @@
-//! Teams, their notification settings, and the rules that assign assets to them.
+//! Teams, their members and notification settings, and the rules that assign assets to them.
 
 use crate::form::Form;
-use crate::page::{Content, PageError, Visit};
+use crate::page::{Content, PageError, Visit, if_allowed};
 use crate::pages::notifications::endpoint_choices;
-use crate::parse;
+use crate::{links, parse};
 use futures::join;
+use kedge_api::anchore::roles::ListRoles;
+use kedge_api::kedge::team_roles::{
+    GrantTeamRole, ListTeamMembers, RevokeTeamRole, RevokeTeamRoleQuery, TeamGrantRequest,
+};
 use kedge_api::kedge::teams::{
     DeleteTeam, GetTeamRules, ListTeams, PreviewTeamRules, PutTeam, PutTeamRules, Team, TeamRule,
     TeamRules, TeamSettings,
@@ -68,17 +72,50 @@ async fn editor(visit: &Visit) -> Content {
     Ok(context! { rules => Serde(rules), ..result })
 }
 
+/// Loads a team's members and the roles to choose from, if the visitor may list them.
+async fn members(visit: &Visit, team: Option<&Team>) -> Content {
+    let Some(team) = team else { return Ok(context! { members => () }) };
+    let (members, roles) = join!(
+        visit.client.call(ListTeamMembers { name: team.name.clone() }),
+        visit.client.call(ListRoles {}),
+    );
+    Ok(context! {
+        members => if_allowed(members)?.map(|list| Serde(list.members)),
+        roles => if_allowed(roles)?.map(Serde),
+    })
+}
+
+/// Grants or revokes a role in a team.
+async fn change_member(visit: &Visit, form: &Form) -> Result<String, PageError> {
+    let (name, role) = (form.text("name").to_owned(), form.text("role").to_owned());
+    let (username, group) = match form.text("holder") {
+        "group" => (None, form.optional("member")),
+        _ => (form.optional("member"), None),
+    };
+    let query = [("team".to_owned(), name.clone()), ("done".to_owned(), "saved".to_owned())];
+    if form.action() == "grant" {
+        let expires_at = form.optional("until").map(|day| format!("{day}T23:59:59Z"));
+        let body = TeamGrantRequest { username, group, role, expires_at };
+        visit.client.send(GrantTeamRole { name, body }).await?;
+    } else {
+        let query = RevokeTeamRoleQuery { username, group, role };
+        visit.client.send(RevokeTeamRole { name, query }).await?;
+    }
+    Ok(links::place("/teams", &query.into()))
+}
+
 pub(super) async fn show(visit: Visit) -> Content {
     let (list, editor, endpoints) =
         join!(visit.client.call(ListTeams {}), editor(&visit), endpoint_choices(&visit));
     let (list, editor) = (list?, editor?);
     let stored = list.teams.iter().find(|team| Some(team.name.as_str()) == visit.query("team"));
     let edited = visit.form().filter(|form| form.action() == "save-team").map(read_team);
+    let members = members(&visit, stored).await?;
     Ok(context! {
         edited => edited.or(stored.cloned()).map(Serde),
         listing => Serde(&list),
         endpoints => endpoints?,
-        ..editor
+        ..minijinja::value::merge_maps([editor, members])
     })
 }
 
@@ -90,6 +127,7 @@ pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
             let body = TeamSettings { description, endpoints, min_severity };
             visit.client.send(PutTeam { name, body }).await?;
         }
+        "grant" | "revoke" => return change_member(&visit, &form).await,
         "delete-team" => {
             visit.client.send(DeleteTeam { name: form.text("name").to_owned() }).await?;
             return Ok("/teams?done=deleted".to_owned());

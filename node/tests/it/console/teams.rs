@@ -1,0 +1,75 @@
+//! Roles that are limited to a team, in the console.
+
+use super::findings::{node_with_assets, page};
+use super::{assert_is_page, links};
+use kedge_testkit::node::{Client, TestNode};
+use kedge_testkit::registry::FakeRegistry;
+use reqwest::StatusCode;
+use serde_json::json;
+
+const SHOP: &str = "/console/teams?team=shop";
+
+async fn change_member(node: &TestNode, action: &str) {
+    let member = [("name", "shop"), ("holder", "user"), ("member", "ann"), ("role", "read-write")];
+    let fields = [[("action", action)].as_slice(), &member].concat();
+    let answer = node.admin.submit(SHOP, &fields).await;
+    assert_eq!(answer.status, StatusCode::SEE_OTHER, "{}", answer.text);
+}
+
+/// Also returns a client of ann, whose only role in `admin` is in the team that owns the image.
+async fn node_with_member() -> (TestNode, FakeRegistry, Client) {
+    let (node, registry) = node_with_assets().await;
+    let rules = json!({"rules": [{"team": "shop", "repository": "team/*"}]});
+    node.admin.put("/kedge/v1/team-rules", &rules).await;
+    node.admin.until("/kedge/v1/findings?team=shop", |page| page["coverage"]["checked"] == 1).await;
+    node.admin.post("/v2/accounts", &json!({"name": "dev"})).await;
+    let user = json!({"username": "ann", "password": "ann's password"});
+    node.admin.post("/v2/accounts/dev/users", &user).await;
+    change_member(&node, "grant").await;
+    let ann = node.client("ann", "ann's password").sending("cookie", "kedge-account=admin");
+    (node, registry, ann)
+}
+
+#[tokio::test]
+async fn a_role_in_a_team_is_listed_until_it_is_revoked() {
+    let (node, _registry, ann) = node_with_member().await;
+    assert!(page(&node, SHOP).await.contains("<strong>ann</strong>"));
+    assert_eq!(ann.get("/console/findings").await.status, StatusCode::OK);
+    change_member(&node, "revoke").await;
+    assert!(page(&node, SHOP).await.contains("No user or user group has a role in this team."));
+    assert_eq!(ann.get("/console/findings").await.status, StatusCode::FORBIDDEN);
+}
+
+#[tokio::test]
+async fn a_team_member_can_follow_the_menu_and_triage_the_team_image() {
+    let (node, _registry, ann) = node_with_member().await;
+    let fields = [
+        ("action", "confirm"),
+        ("filter", "vulnerability=CVE-2030-0002"),
+        ("all", "on"),
+        ("scope", "repository"),
+        ("shown_scope", "repository"),
+        ("expiry", "30"),
+        ("reason", "not reachable"),
+    ];
+    let made = ann.submit("/console/findings/triage", &fields).await;
+    assert_eq!(made.status, StatusCode::SEE_OTHER, "{}", made.text);
+
+    let images = node.admin.get("/kedge/v1/images").await.json();
+    let digest = images["images"][0]["image_digest"].as_str().unwrap();
+    let image = format!("/console/images/{digest}");
+    let vulnerability = "/console/vulnerabilities/CVE-2030-0001";
+    for path in ["/console/", "/console/settings", "/console/decisions/1", vulnerability, &image] {
+        let answer = ann.get(path).await;
+        assert_is_page(path, &answer);
+        assert!(answer.text.contains("Your teams only"), "{path}: {}", answer.text);
+        assert!(!answer.text.contains("supplier-app"), "{path}: {}", answer.text);
+        for link in links(&answer.text) {
+            assert_is_page(&link, &ann.get(&link).await);
+        }
+    }
+    assert!(page(&node, vulnerability).await.contains("supplier-app"));
+
+    let at_home = node.client("ann", "ann's password").get("/console/").await.text;
+    assert!(at_home.contains(">Policies<") && !at_home.contains("Your teams only"), "{at_home}");
+}
