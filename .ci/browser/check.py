@@ -73,6 +73,30 @@ def filter_findings(visitor: Visitor) -> None:
     visitor.sees("--state accepted --text no-such-package")
 
 
+def triage(visitor: Visitor) -> None:
+    """Accepts a selected row, then renews and revokes the decision."""
+    visitor.press("Findings")
+    visitor.click(f"//tr[contains(., '{VULNERABILITY}')]//input[@name='row']")
+    visitor.press("Accept risk")
+    visitor.sees("Triage 1 vulnerability", "team/app:1")
+    visitor.inspect("triage")
+    visitor.fill("Reason", f"not reachable {MARKUP}")
+    visitor.click("//button[@value='confirm']")
+    visitor.sees("is in effect.")
+    visitor.reaches("/console/findings?state=accepted", VULNERABILITY)
+    visitor.press("Decisions")
+    visitor.press("#1 Risk accepted")
+    visitor.sees("Edit or renew", MARKUP)
+    visitor.inspect("decision")
+    visitor.click("//label[normalize-space()='90 days']")
+    visitor.press("Save changes")
+    visitor.sees("Edited by admin")
+    visitor.press("Revoke")
+    visitor.until("the confirmation", lambda: visitor.browser.switch_to.alert).accept()
+    visitor.sees("Revoked by admin")
+    visitor.reaches("/console/findings", VULNERABILITY)
+
+
 def accept(visitor: Visitor, image: str) -> None:
     """From a vulnerability's page to an exception, after which the finding does not count."""
     visitor.search(VULNERABILITY)
@@ -88,6 +112,7 @@ def accept(visitor: Visitor, image: str) -> None:
     visitor.fill("Owner", FORMULA)
     visitor.press("Accept the risk")
     visitor.sees("The risk is accepted.", "No finding fits this filter" if "?q=" in visitor.browser.current_url else "do not count")
+    visitor.press("Findings")
     visitor.press("Exceptions")
     visitor.sees(VULNERABILITY, "only reachable from within", MARKUP)
     visitor.inspect("exceptions")
@@ -164,10 +189,19 @@ def kind_of(page: str) -> tuple[str, int]:
     return "/".join(parts[1:2] + parts[3:]), len(parts)
 
 
+def menu_pages(visitor: Visitor) -> list[str]:
+    """Returns every page of the menu, which lists only the pages of the open section."""
+    pages: list[str] = []
+    for section in visitor.links(".side > ul > li > a"):
+        visitor.open(section)
+        pages += visitor.links(".side li a")
+    return list(dict.fromkeys(pages))
+
+
 def look_everywhere(visitor: Visitor, registry: str, image: str, password: str, nowhere: str) -> None:
     """An image whose texts are markup and formulas, whatever else can be named so, and every page with all
     of them."""
-    visitor.press("Images")
+    visitor.press("Assets")
     visitor.press("Add image")
     visitor.fill("Image", f"{registry}/team/odd:1")
     visitor.visible("//dialog//button[normalize-space()='Add image']").click()
@@ -185,9 +219,8 @@ def look_everywhere(visitor: Visitor, registry: str, image: str, password: str, 
     visitor.click("//tr[contains(., 'HYPERLINK')]//a[normalize-space()='Why?']")
     visitor.sees("Required by", "required by odd-shop", "top-level package")
     visitor.inspect("image-package")
-    visitor.open(f"{image}/packages")
     asked = ["search?q=kedge", "vulnerabilities?exploited=yes", "packages?q=kedge-demo-web"]
-    pages = [*visitor.links(".side li a"), *(f"/console/{page}" for page in asked)]
+    pages = [*menu_pages(visitor), *(f"/console/{page}" for page in asked)]
     kinds = {kind_of(page) for page in pages} | {kind_of(f"{odd}/{tab}") for tab in ("", "vulnerabilities/x")}
     for page in pages:
         visitor.open(page)
@@ -203,6 +236,7 @@ def look_everywhere(visitor: Visitor, registry: str, image: str, password: str, 
 
 def try_the_api(visitor: Visitor) -> None:
     """A question, and a change that is asked about first."""
+    visitor.press("Settings")
     visitor.press("API")
     visitor.press("GET /kedge/v1/images")
     visitor.fill("text", "team/odd")
@@ -233,7 +267,7 @@ def switch_account(visitor: Visitor) -> None:
     visitor.visible("//dialog//button[normalize-space()='Add user']").click()
     visitor.sees("read-only in second")
     visitor.press("Back to admin")
-    visitor.press("Images")
+    visitor.press("Assets")
     visitor.sees("team/app")
 
 
@@ -255,6 +289,7 @@ def main() -> None:
                 visitor.open("/")
                 find(visitor)
             filter_findings(visitor)
+            triage(visitor)
             accept(visitor, image)
             add_document(visitor)
             change_policy(visitor)
