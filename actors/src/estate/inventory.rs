@@ -35,6 +35,8 @@ pub(super) struct Images {
     families: BTreeSet<(Digest, Digest)>,
     pub(super) lists: Lists,
     pub(super) assets: HashMap<Digest, Arc<Asset>>,
+    /// Replaced with each change to `assets`, so that its identity shows whether they changed.
+    pub(super) version: Arc<()>,
     /// ID of the policy whose verdicts are in `lists`.
     pub(super) policy: String,
 }
@@ -68,6 +70,7 @@ impl Inventory {
         let images = self.accounts.entry(image.account.clone()).or_default();
         images.lists.put(facts);
         images.assets.insert(image.digest, Arc::new(Asset::of_image(image, facts)));
+        images.version = Arc::default();
         let content = image.result.as_ref().map(|result| result.sbom_content);
         let (parent, known) = (image.parent_digest, images.by_digest.get(&image.digest));
         let is_same = |known: &ImageEntry| known.content == content && known.parent == parent;
@@ -101,6 +104,7 @@ impl Inventory {
             images.remove(digest);
             images.lists.remove(digest);
             images.assets.remove(digest);
+            images.version = Arc::default();
         }
     }
 

@@ -217,8 +217,6 @@ fn subject_of(change: &Entity) -> String {
         // The request path identifies the subject.
         Entity::Archive(_) => String::new(),
         Entity::Lifecycle(lifecycle::Change::Put { settings, .. }) => settings.name.clone(),
-        // The request path identifies the subject.
-        Entity::Lifecycle(lifecycle::Change::Delete { .. }) => String::new(),
         Entity::OwnRole(
             own_role::Change::Grant { user, account, role, .. }
             | own_role::Change::Revoke { user, account, role },
@@ -226,37 +224,31 @@ fn subject_of(change: &Entity) -> String {
         Entity::Notification(notification::Change::Put { endpoint, .. }) => {
             format!("{}: {}", endpoint.target.kind().as_str(), endpoint.description)
         }
-        // The request path identifies the subject.
-        Entity::Notification(_) => String::new(),
-        // The request path identifies the subject.
-        Entity::OwnRole(_) | Entity::Group(_) | Entity::Provider(_) => String::new(),
         Entity::Import(import::Change::Image(import)) => import.add.digest.to_string(),
         Entity::Source(source::Change::Put(import)) => import.name.to_string(),
         Entity::Application(
             application::Change::Create { name, .. }
             | application::Change::CreateVersion { name, .. },
         ) => name.clone(),
-        // The request path identifies the subject.
+        Entity::Decision(decision::Change::Create(it)) => it.summary.vulnerabilities.join(" "),
+        // The request path identifies the subject of the remaining changes.
         Entity::Import(_) | Entity::Source(_) | Entity::Application(_) => String::new(),
-        Entity::Decision(decision::Change::Create(create)) => {
-            create.summary.vulnerabilities.join(" ")
+        Entity::OwnRole(_) | Entity::Group(_) | Entity::Provider(_) => String::new(),
+        Entity::Lifecycle(lifecycle::Change::Delete { .. }) | Entity::Notification(_) => {
+            String::new()
         }
-        // The request path identifies the subject.
+        Entity::Decision(_) | Entity::Triage(_) | Entity::FirstSeen(_) => String::new(),
         Entity::Report(_)
-        | Entity::Decision(_)
-        | Entity::Triage(_)
         | Entity::Team(_)
         | Entity::TeamRole(_)
-        | Entity::FirstSeen(_)
         | Entity::Alert(_)
         | Entity::ActionPlan(_)
         | Entity::Annotation(_)
         | Entity::Correction(_)
         | Entity::Stig(_)
         | Entity::Relationship(_)
-        | Entity::Revocation(_) => String::new(),
-        // The request path identifies the subject.
-        Entity::Exception(exception::Change::Delete { .. } | exception::Change::End { .. })
+        | Entity::Revocation(_)
+        | Entity::Exception(exception::Change::Delete { .. } | exception::Change::End { .. })
         | Entity::Progress(_)
         | Entity::Subscription(_)
         | Entity::Key(key::Change::Used(_))

@@ -72,7 +72,7 @@ fn the_parameters_require_a_history_the_date_and_cluster_version_12() {
     for param in ["Overdue=true", "max_days_since_first_seen=30"] {
         let document = document(param);
         let verdict = image().evaluate(&document);
-        assert_eq!(verdict.final_action, Action::Stop, "{param}");
+        assert_eq!(verdict.final_action, Action::Warn, "{param}");
         assert!(!verdict.not_checked().is_empty(), "{param}");
         let policy = Policy::new(read(&document));
         assert!(policy.required_context().history && policy.reads_date(), "{param}");

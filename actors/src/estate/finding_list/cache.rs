@@ -1,10 +1,10 @@
 //! Keeps an account's table up to date with its assets, its decisions and the active generation.
 
-use super::asset::{Asset, AssetKind};
+use super::asset::Asset;
 use super::bulk;
 use super::coverage::gaps;
 use super::dates::DateReader;
-use super::details::Details;
+use super::details::{self, Details};
 use super::filter::AssetFilter;
 use super::inputs::MatchInputs;
 use super::overlay::Overlay;
@@ -23,6 +23,7 @@ use kedge_artifact::finding::Matches;
 use kedge_artifact::time::Timestamp;
 use kedge_estate::Numbers;
 use kedge_feeds::dataset::Dataset;
+use kedge_model::source::Source;
 use kedge_model::tokens::AccountName;
 use kedge_model::triage::Targets;
 use kedge_state::{team, triage};
@@ -49,10 +50,12 @@ pub(super) struct Cache {
     /// The time of the last update.
     pub(super) now: Timestamp,
     /// The images whose labels were read since the last update.
-    pub(super) relabeled: Numbers,
+    relabeled: Numbers,
     /// The ID and build time of the generation.
     generation: Option<(String, Timestamp)>,
     inputs: MatchInputs,
+    /// The version of the images, and the sources, that the table has.
+    assets: (Option<Arc<()>>, Vec<Source>),
     /// The unchecked assets that the index cannot provide findings for.
     individual: Numbers,
     last_failure: Option<Instant>,
@@ -84,11 +87,17 @@ impl Cache {
         if self.last_failure.take_if(|at| at.elapsed() >= INDEX_RETRY).is_some() {
             self.table.failed.clear();
         }
-        let sources: Vec<Arc<Asset>> =
-            Asset::of_sources(&sources).into_iter().map(Arc::new).collect();
         let inventory = indexer.inventory.read();
-        let images = inventory.of(account).into_iter().flat_map(|images| images.assets.values());
-        self.table.set_assets(images.chain(&sources));
+        let images = inventory.of(account);
+        let version = images.map(|images| Arc::clone(&images.version));
+        let (known_version, known_sources) = &self.assets;
+        let is_same = version.as_ref().map(Arc::as_ptr) == known_version.as_ref().map(Arc::as_ptr);
+        if !is_same || sources != *known_sources {
+            let own: Vec<Arc<Asset>> =
+                Asset::of_sources(&sources).into_iter().map(Arc::new).collect();
+            self.table.set_assets(images.into_iter().flat_map(|it| it.assets.values()).chain(&own));
+            self.assets = (version, sources);
+        }
         Ok(())
     }
 
@@ -118,11 +127,21 @@ impl Cache {
 
     /// Returns the next images whose details should be read. A query that does not need them waits
     /// only for a few.
-    pub(super) fn next_details(&self, filter: &AssetFilter) -> Vec<(u32, Digest)> {
+    pub(super) fn next_details(&self, filter: &AssetFilter) -> Vec<Digest> {
         let missing = &self.details.missing;
         let is_wanted = self.needs_details(filter) || missing.len() <= DETAILS_AT_A_TIME as u64;
         let next = missing.iter().take(if is_wanted { DETAILS_AT_A_TIME } else { 0 });
-        next.map(|number| (number, self.table.asset(number).digest)).collect()
+        next.map(|number| self.table.asset(number).digest).collect()
+    }
+
+    pub(super) fn insert_details(&mut self, image: Digest, read: Option<details::Source>) {
+        // The image may have been deleted, or read by another query.
+        if let Some(number) =
+            self.table.number(&image).filter(|it| self.details.missing.contains(*it))
+        {
+            self.details.insert((number, image), read);
+            self.relabeled.insert(number);
+        }
     }
 
     /// Returns the selected assets and their base images.
@@ -135,7 +154,7 @@ impl Cache {
     pub(super) fn pending(&self, scope: &Numbers) -> Numbers {
         let mut unchecked = scope - &self.table.checked;
         unchecked -= self.table.failed.keys().copied().collect::<Numbers>();
-        self.table.subset(&unchecked, |asset| asset.inputs.content.is_some())
+        unchecked & &self.table.sets.analyzed
     }
 
     /// Takes as many findings as possible from the index, and returns the next assets to match
@@ -148,7 +167,7 @@ impl Cache {
     ) -> Result<Vec<Arc<Asset>>, Fault> {
         let pending = self.pending(&self.needed(filter));
         let is_indexed = |content: Digest| indexer.index.number(content.as_bytes()).is_some();
-        let images = self.table.subset(&pending, |asset| asset.kind == AssetKind::Image);
+        let images = &pending & &self.table.sets.images;
         let mut waiting =
             self.table.subset(&images, |it| !it.inputs.content.is_some_and(is_indexed));
         let indexed = images - &waiting - &self.individual;

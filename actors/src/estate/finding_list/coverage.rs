@@ -1,6 +1,5 @@
 //! Reports which of the selected assets a result does not fully cover.
 
-use super::asset::AssetKind;
 use super::cache::Cache;
 use super::filter::AssetFilter;
 use crate::estate::IndexCoverage;
@@ -59,9 +58,9 @@ impl AssetCoverage {
     pub(super) fn new(cache: &Cache, filter: &AssetFilter, scope: &Numbers) -> Self {
         let table = &cache.table;
         let checked = scope & &table.checked;
-        let analyzed = table.subset(scope, |asset| asset.inputs.content.is_some());
-        let images = table.subset(&analyzed, |asset| asset.kind == AssetKind::Image);
-        let unread = table.subset(&checked, |asset| asset.has_unread_files);
+        let analyzed = scope & &table.sets.analyzed;
+        let images = &analyzed & &table.sets.images;
+        let unread = &checked & &table.sets.with_unread_files;
         let gaps = table.gaps.iter().map(|(gap, assets)| (gap.clone(), assets & &checked));
         let mut gaps: Vec<_> = gaps.chain([("incomplete analysis".to_owned(), unread)]).collect();
         gaps.retain(|(_, assets)| !assets.is_empty());

@@ -23,6 +23,9 @@ pub enum Origin {
     Unknown,
 }
 
+/// The labels and layers in an image's configuration and manifest.
+pub(super) type Source = (BTreeMap<String, String>, Lineage);
+
 struct ImageDetails {
     labels: Box<[(Arc<str>, Arc<str>)]>,
     /// The first bytes of the chain ID of each layer, lowest first.
@@ -71,11 +74,7 @@ impl Details {
         }
     }
 
-    pub(super) fn insert(
-        &mut self,
-        (number, digest): (u32, Digest),
-        read: Option<(BTreeMap<String, String>, Lineage)>,
-    ) {
+    pub(super) fn insert(&mut self, (number, digest): (u32, Digest), read: Option<Source>) {
         self.missing.remove(number);
         self.is_outdated = true;
         let Some((labels, lineage)) = read else {

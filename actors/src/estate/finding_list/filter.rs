@@ -1,6 +1,6 @@
 //! The filters of a findings query.
 
-use super::asset::{Asset, AssetKind};
+use super::asset::AssetKind;
 use super::cache::Cache;
 use super::details::Origin;
 use super::record::{Record, State};
@@ -40,7 +40,7 @@ pub struct AssetFilter {
     pub among: Option<HashSet<Digest>>,
     /// A name with or without its host, in which `*` matches any text.
     pub repository: Option<String>,
-    /// See [`Asset::id`]. The asset need not be current.
+    /// See [`super::Asset::id`]. The asset need not be current.
     pub id: Option<String>,
 }
 
@@ -105,28 +105,35 @@ impl AssetFilter {
     }
 
     fn select_without_teams(&self, table: &Table) -> Numbers {
-        let repository = self.repository.as_deref().map(str::to_lowercase);
-        let digest = self.id.as_deref().and_then(|id| id.parse::<Digest>().ok());
-        let has_id = |asset: &Asset, id: &str| match &asset.source_id {
-            Some(own) => own.eq_ignore_ascii_case(id),
-            None => digest == Some(asset.digest),
+        let (sets, running) = (&table.sets, self.running_assets(table));
+        let mut assets = match &self.id {
+            Some(id) => match id.parse::<Digest>() {
+                Ok(digest) => table.number(&digest).into_iter().collect::<Numbers>() & &sets.images,
+                Err(_) => {
+                    table.subset(&(&sets.all - &sets.images), |it| it.id().eq_ignore_ascii_case(id))
+                }
+            },
+            None if self.include_older => table.all(),
+            None => &sets.latest | &running,
         };
-        table.select(|asset| {
-            let is_in_scope = match &self.id {
-                Some(id) => has_id(asset, id),
-                None => self.include_older || asset.is_latest || self.is_running(asset),
-            };
-            is_in_scope
-                && (!self.images_only || asset.kind == AssetKind::Image)
-                && self.kind.is_none_or(|kind| kind == asset.kind)
-                && self.running.is_none_or(|running| running == self.is_running(asset))
-                && self.among.as_ref().is_none_or(|images| images.contains(&asset.digest))
-                && repository.as_ref().is_none_or(|pattern| asset.is_in_repository(pattern))
-        })
-    }
-
-    fn is_running(&self, asset: &Asset) -> bool {
-        self.containers.contains_key(&asset.digest)
+        if self.images_only {
+            assets &= &sets.images;
+        }
+        match self.running {
+            Some(true) => assets &= running,
+            Some(false) => assets -= running,
+            None => {}
+        }
+        if let Some(among) = &self.among {
+            assets &= among.iter().filter_map(|digest| table.number(digest)).collect::<Numbers>();
+        }
+        if let Some(kind) = self.kind {
+            assets = table.subset(&assets, |asset| asset.kind == kind);
+        }
+        match self.repository.as_deref().map(str::to_lowercase) {
+            Some(pattern) => table.subset(&assets, |asset| asset.is_in_repository(&pattern)),
+            None => assets,
+        }
     }
 
     pub(super) fn running_assets(&self, table: &Table) -> Numbers {

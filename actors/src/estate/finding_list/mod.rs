@@ -178,7 +178,6 @@ impl Estate {
                 return Ok((cache, data));
             }
             has_matched = true;
-            self.read_details(account, &mut cache, unread).await;
             // An exception that changes meanwhile is found by the next iteration's update.
             for asset in next {
                 let matches = self.match_asset(account, &asset, data.clone()).await;
@@ -187,16 +186,23 @@ impl Estate {
                     break;
                 }
             }
+            if !unread.is_empty() {
+                // Other queries can run meanwhile, because these blobs never change.
+                drop(cache);
+                let details = self.read_details(account, unread).await;
+                cache = self.cache(account).await;
+                details.into_iter().for_each(|(digest, read)| cache.insert_details(digest, read));
+            }
         }
     }
 
+    /// Returns the labels and layers of each image, or `None` if they cannot be read.
     async fn read_details(
         &self,
         account: &AccountName,
-        cache: &mut Cache,
-        images: Vec<(u32, Digest)>,
-    ) {
-        let read = |(number, digest)| async move {
+        images: Vec<Digest>,
+    ) -> Vec<(Digest, Option<details::Source>)> {
+        let read = |digest| async move {
             let read = async {
                 let image = self.indexer.read(account, [digest])?.pop().ok_or_else(deleted)?;
                 self.results.labels_and_lineage(&image).await
@@ -204,13 +210,9 @@ impl Estate {
             let details = read.await.inspect_err(|error| {
                 tracing::warn!(image = %digest, %error, "failed to read image labels");
             });
-            (number, digest, details.ok())
+            (digest, details.ok())
         };
-        let mut all = futures::stream::iter(images).map(read).buffer_unordered(INDEXED_AT_A_TIME);
-        while let Some((number, digest, details)) = all.next().await {
-            cache.details.insert((number, digest), details);
-            cache.relabeled.insert(number);
-        }
+        futures::stream::iter(images).map(read).buffer_unordered(INDEXED_AT_A_TIME).collect().await
     }
 
     /// Returns an asset's findings as they are before triage decisions.

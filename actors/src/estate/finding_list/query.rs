@@ -3,7 +3,6 @@
 //! Groups are first ranked by counts alone. The details, which need set operations, are computed
 //! only for the groups on the requested page.
 
-use super::asset::AssetKind;
 use super::candidates::{Candidate, Selector};
 use super::counts::Tally;
 use super::filter::{AssetFilter, FindingFilter};
@@ -130,7 +129,7 @@ pub(super) fn run(selector: &Selector<'_>) -> FindingRows {
         Grouping::Team => pager.by_team(),
         Grouping::Finding => (pager.ungrouped(), tally.total()),
     };
-    let exploited_images = table.subset(&exploited, |asset| asset.kind == AssetKind::Image).len();
+    let exploited_images = exploited.intersection_len(&table.sets.images);
     FindingRows { rows, row_count, tally, exploited_images }
 }
 

@@ -1,6 +1,6 @@
 //! The in-memory findings of one account: each distinct record, with the set of its assets.
 
-use super::asset::Asset;
+use super::asset::{Asset, AssetKind};
 use super::dates::Dates;
 use super::record::Record;
 use kedge_artifact::digest::Digest;
@@ -18,6 +18,7 @@ pub(super) struct Table {
     assets: Vec<Option<Arc<Asset>>>,
     numbers: HashMap<Digest, u32>,
     free: Vec<u32>,
+    pub(super) sets: AssetSets,
     repositories: HashMap<String, Vec<u32>>,
     /// The assets that were added, renamed, annotated or deleted since the set was last cleared.
     pub(super) changed: Numbers,
@@ -37,6 +38,34 @@ pub(super) struct Table {
     pub(super) gaps: BTreeMap<String, Numbers>,
     /// The assets that could not be matched, with the error.
     pub(super) failed: BTreeMap<u32, String>,
+}
+
+/// The assets with each property that every query needs.
+#[derive(Debug, Default)]
+pub(super) struct AssetSets {
+    pub(super) all: Numbers,
+    pub(super) latest: Numbers,
+    pub(super) images: Numbers,
+    pub(super) analyzed: Numbers,
+    pub(super) with_unread_files: Numbers,
+}
+
+impl AssetSets {
+    fn set(&mut self, number: u32, asset: Option<&Asset>) {
+        for (set, is_member) in [
+            (&mut self.all, asset.is_some()),
+            (&mut self.latest, asset.is_some_and(|it| it.is_latest)),
+            (&mut self.images, asset.is_some_and(|it| it.kind == AssetKind::Image)),
+            (&mut self.analyzed, asset.is_some_and(|it| it.inputs.content.is_some())),
+            (&mut self.with_unread_files, asset.is_some_and(|it| it.has_unread_files)),
+        ] {
+            if is_member {
+                set.insert(number);
+            } else {
+                set.remove(number);
+            }
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -81,9 +110,7 @@ impl Table {
     }
 
     pub(super) fn all(&self) -> Numbers {
-        let mut all = Numbers::new();
-        all.insert_range(0..u32::try_from(self.assets.len()).unwrap_or(u32::MAX));
-        all - self.free.iter().collect::<Numbers>()
+        self.sets.all.clone()
     }
 
     pub(super) fn in_repository(&self, name: &str) -> &[u32] {
@@ -92,14 +119,8 @@ impl Table {
 
     /// Drops all findings, and keeps the assets with their numbers.
     pub(super) fn clear_findings(&mut self) {
-        let Self { assets, numbers, free, repositories, changed, .. } = std::mem::take(self);
-        *self = Self { assets, numbers, free, repositories, changed, ..Self::default() };
-    }
-
-    /// Returns the numbers of the assets that pass `accept`.
-    pub(super) fn select(&self, accept: impl Fn(&Asset) -> bool) -> Numbers {
-        let numbered = (0..).zip(&self.assets);
-        numbered.filter(|(_, it)| it.as_deref().is_some_and(&accept)).map(|(it, _)| it).collect()
+        let Self { assets, numbers, free, sets, repositories, changed, .. } = std::mem::take(self);
+        *self = Self { assets, numbers, free, sets, repositories, changed, ..Self::default() };
     }
 
     /// Returns the subset of `assets` that passes `accept`.
@@ -121,6 +142,7 @@ impl Table {
             if !Arc::ptr_eq(known, asset) {
                 outdated.extend((known.inputs != asset.inputs).then_some(number));
                 if known.inputs == asset.inputs && known.annotations == asset.annotations {
+                    self.sets.set(number, Some(asset));
                     self.assets[number as usize] = Some(Arc::clone(asset));
                 } else {
                     self.take(number);
@@ -151,6 +173,7 @@ impl Table {
             self.repositories.entry(name.clone()).or_default().push(number);
         }
         self.changed.insert(number);
+        self.sets.set(number, Some(&asset));
         self.numbers.insert(asset.digest, number);
         self.assets[number as usize] = Some(asset);
     }
@@ -165,6 +188,7 @@ impl Table {
             }
         }
         self.changed.insert(number);
+        self.sets.set(number, None);
         self.numbers.remove(&asset.digest);
         Some(asset)
     }

@@ -1,6 +1,5 @@
 //! The operations of triage that need the findings table: decisions, teams and first-seen times.
 
-use super::asset::AssetKind;
 use super::coverage::AssetCoverage;
 use super::filter::AssetFilter;
 use super::overlay::Resolved;
@@ -71,7 +70,7 @@ impl Estate {
                     covered |= set & own;
                 }
             }
-            let images = table.subset(&covered, |asset| asset.kind == AssetKind::Image);
+            let images = covered & &table.sets.images;
             Ok(images.iter().map(|number| table.asset(number).digest).collect())
         })
         .await

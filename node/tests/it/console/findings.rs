@@ -31,6 +31,7 @@ fn counts(page: &str) -> Vec<(String, u64)> {
         let link = links(anchor).next().filter(|link| link.starts_with("/console/findings?"))?;
         let mut texts = anchor.split('<').filter_map(|part| Some(part.split_once('>')?.1));
         let text = texts.find(|text| !text.trim().is_empty())?;
+        let text = text.trim().trim_start_matches("1 of ");
         Some((link, text.split_whitespace().next()?.parse().ok()?))
     };
     page.split("<a ").skip(1).filter_map(count).collect()

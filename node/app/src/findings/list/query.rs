@@ -17,6 +17,7 @@ use kedge_api::kedge::finding_list::{
     ALL_STATES, FINDING_PAGE_DEFAULT, FINDING_PAGE_MAX, ListFindingsQuery, UNASSIGNED,
 };
 use kedge_api::query::parse_list;
+use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::package::PackageKind;
 use kedge_artifact::time::Timestamp;
@@ -103,64 +104,36 @@ impl Reader {
         cx: &Context,
         query: ListFindingsQuery,
     ) -> Result<FindingQuery, AppError> {
-        let query = with_view(cx, &self.account, query)?;
-        let findings = finding_filter(&query, cx.now())?;
-        if findings.exploited.is_some() {
-            cx.system().feeds().require_kev_data().await?;
-        }
-        let mut assets = self.asset_filter(cx, &query).await?;
-        assets.needs_details = findings.origin.is_some();
-        assets.include_older |= findings.states.contains(&State::Fixed);
-        let limit = query.limit.unwrap_or(FINDING_PAGE_DEFAULT);
-        if limit > FINDING_PAGE_MAX {
+        let (mut query, places) =
+            parse(with_view(cx, &self.account, query)?, &self.assets, cx.now())?;
+        if query.limit > FINDING_PAGE_MAX {
             return Err(AppError::invalid(format!("limit must be at most {FINDING_PAGE_MAX}")));
         }
-        Ok(FindingQuery {
-            assets,
-            findings,
-            grouping: query.group.map(from_grouping).unwrap_or_default(),
-            rows: None,
-            order: query.sort.map(from_order).unwrap_or_default(),
-            offset: query.offset.unwrap_or(0),
-            limit,
-        })
-    }
-
-    async fn asset_filter(
-        &self,
-        cx: &Context,
-        query: &ListFindingsQuery,
-    ) -> Result<AssetFilter, AppError> {
-        let (cluster, namespace) = (trimmed(&query.cluster), trimmed(&query.namespace));
+        if query.findings.exploited.is_some() {
+            cx.system().feeds().require_kev_data().await?;
+        }
+        let (assets, [cluster, namespace, application]) = (&mut query.assets, places);
+        assets.needs_details = query.findings.origin.is_some();
+        assets.include_older |= query.findings.states.contains(&State::Fixed);
         let has_location = cluster.is_some() || namespace.is_some();
-        if has_location || query.running.is_some() {
+        if has_location || assets.running.is_some() {
             self.allow(cx, Permission::ListRuntimeInventories)?;
         }
-        let kind = query.kind.map(from_kind);
-        if kind.is_some_and(|kind| kind != AssetKind::Image) {
+        if assets.kind.is_some_and(|kind| kind != AssetKind::Image) {
             self.allow(cx, Permission::ListSources)?;
         }
-        let mut among = match has_location {
-            true => Some(images_running_in(cx, &self.account, cluster, namespace).await?),
-            false => None,
-        };
-        let application = trimmed(&query.application);
+        if has_location {
+            assets.among = Some(images_running_in(cx, &self.account, cluster, namespace).await?);
+        }
         if let Some(name) = &application {
             self.allow(cx, Permission::GetApplication)?;
-            let own = application_assets(cx, &self.account, name)?;
-            among = Some(among.map_or(own.clone(), |running| &running & &own));
+            let mut own = application_assets(cx, &self.account, name)?;
+            own.retain(|digest| {
+                assets.among.as_ref().is_none_or(|running| running.contains(digest))
+            });
+            (assets.among, assets.include_older) = (Some(own), true);
         }
-        Ok(AssetFilter {
-            include_older: query.assets == Some(api::AssetScope::All) || application.is_some(),
-            kind,
-            running: query.running,
-            among,
-            repository: trimmed(&query.repository),
-            id: trimmed(&query.asset),
-            teams: query.team.iter().map(|team| team.to_lowercase()).collect(),
-            label: trimmed(&query.label),
-            ..self.assets.clone()
-        })
+        Ok(query)
     }
 }
 
@@ -173,15 +146,15 @@ pub(crate) fn parse_filter(filter: &str) -> Result<ListFindingsQuery, AppError> 
 fn with_view(
     cx: &Context,
     account: &AccountName,
-    query: ListFindingsQuery,
+    mut query: ListFindingsQuery,
 ) -> Result<ListFindingsQuery, AppError> {
-    let Some(name) = trimmed(&query.view) else { return Ok(query) };
+    let Some(name) = trimmed(query.view.take()) else { return Ok(query) };
     let Some(saved) = cx.handle().read(|view| triage::saved_view(view, account, &name))? else {
         let text = format!("saved view '{name}' not found; run 'kedgectl view list'");
         return Err(Rejection::new(RejectionCode::ViewNotFound, text).into());
     };
     let mut pairs = parse_filter(&saved.filter)?.to_pairs();
-    pairs.extend(ListFindingsQuery { view: None, ..query }.to_pairs());
+    pairs.extend(query.to_pairs());
     read_query(&serde_urlencoded::to_string(pairs).expect("pairs of strings can be encoded"))
 }
 
@@ -195,37 +168,102 @@ pub(crate) fn normalize(
     Ok(ListFindingsQuery { offset: None, limit: None, ..query }.to_filter())
 }
 
-fn finding_filter(query: &ListFindingsQuery, now: Timestamp) -> Result<FindingFilter, AppError> {
-    if query.min_epss.is_some_and(|minimum| !(0.0..=1.0).contains(&minimum)) {
-        return Err(AppError::invalid("min_epss must be a probability from 0 to 1, such as 0.1"));
-    }
-    let severities =
-        query.severity.iter().filter_map(|word| parse_severity(Some(word)).transpose());
+/// The cluster, namespace and application, which are resolved with the state.
+type Places = [Option<String>; 3];
+
+/// Converts a query whose view is expanded. `visible` selects the assets that the reader may see.
+fn parse(
+    query: ListFindingsQuery,
+    visible: &AssetFilter,
+    now: Timestamp,
+) -> Result<(FindingQuery, Places), AppError> {
+    let ListFindingsQuery {
+        text,
+        vulnerability,
+        package,
+        package_version,
+        package_type,
+        severity,
+        min_severity,
+        exploited,
+        min_epss,
+        fixable,
+        state,
+        origin,
+        max_age_days,
+        min_age_days,
+        overdue,
+        assignee,
+        decision,
+        team,
+        label,
+        application,
+        running,
+        cluster,
+        namespace,
+        repository,
+        asset,
+        kind,
+        assets,
+        group,
+        sort,
+        view,
+        offset,
+        limit,
+    } = query;
+    debug_assert!(view.is_none());
     let ago = |days: u32| now.plus_ms(-i64::from(days) * DAY_MS);
-    let assignee = trimmed(&query.assignee);
-    Ok(FindingFilter {
-        text: trimmed(&query.text),
-        vulnerabilities: parse_list(query.vulnerability.as_deref().unwrap_or_default())
-            .map_err(|error| AppError::invalid(format!("vulnerability: {error}")))?,
-        package: query.package.clone(),
-        package_version: query.package_version.clone(),
-        package_kinds: trimmed(&query.package_type)
-            .map_or(Ok(Vec::new()), |it| parse_kinds(&it))?,
-        severities: severities.collect::<Result<_, _>>()?,
-        min_severity: parse_severity(query.min_severity.as_deref())?,
-        min_severity_unless_attacked: None,
-        exploited: query.exploited,
-        min_epss: query.min_epss,
-        fixable: query.fixable,
-        origin: query.origin.map(from_origin),
-        seen_after: query.max_age_days.map(ago),
-        seen_before: query.min_age_days.map(ago),
-        overdue: query.overdue,
-        assignee: assignee.map(|name| if name == UNASSIGNED { String::new() } else { name }),
-        decision: query.decision,
-        among: None,
-        states: parse_states(&query.state)?,
-    })
+    let findings = FindingFilter {
+        text: trimmed(text),
+        vulnerabilities: parse_ids(vulnerability)?,
+        package,
+        package_version,
+        package_kinds: trimmed(package_type).map_or(Ok(Vec::new()), |it| parse_kinds(&it))?,
+        severities: parse_severities(&severity)?,
+        min_severity: parse_severity(min_severity.as_deref())?,
+        exploited,
+        min_epss: check_epss(min_epss)?,
+        fixable,
+        origin: origin.map(from_origin),
+        seen_after: max_age_days.map(ago),
+        seen_before: min_age_days.map(ago),
+        overdue,
+        assignee: trimmed(assignee).map(|it| if it == UNASSIGNED { String::new() } else { it }),
+        decision,
+        states: parse_states(&state)?,
+        ..FindingFilter::default()
+    };
+    let assets = AssetFilter {
+        include_older: assets == Some(api::AssetScope::All),
+        kind: kind.map(from_kind),
+        running,
+        repository: trimmed(repository),
+        id: trimmed(asset),
+        teams: team.iter().map(|team| team.to_lowercase()).collect(),
+        label: trimmed(label),
+        ..visible.clone()
+    };
+    let grouping = group.map(from_grouping).unwrap_or_default();
+    let order = sort.map(from_order).unwrap_or_default();
+    let (offset, limit) = (offset.unwrap_or(0), limit.unwrap_or(FINDING_PAGE_DEFAULT));
+    let query = FindingQuery { assets, findings, grouping, rows: None, order, offset, limit };
+    Ok((query, [cluster, namespace, application].map(trimmed)))
+}
+
+fn parse_ids(text: Option<String>) -> Result<Vec<String>, AppError> {
+    parse_list(&text.unwrap_or_default())
+        .map_err(|error| AppError::invalid(format!("vulnerability: {error}")))
+}
+
+fn parse_severities(words: &[String]) -> Result<Vec<SeverityRank>, AppError> {
+    words.iter().filter_map(|word| parse_severity(Some(word)).transpose()).collect()
+}
+
+fn check_epss(minimum: Option<f64>) -> Result<Option<f64>, AppError> {
+    match minimum.is_none_or(|minimum| (0.0..=1.0).contains(&minimum)) {
+        true => Ok(minimum),
+        false => Err(AppError::invalid("min_epss must be a probability from 0 to 1, such as 0.1")),
+    }
 }
 
 /// Returns the assets of `NAME@VERSION`, or of the newest version of the application `NAME`.
@@ -260,9 +298,8 @@ fn application_assets(
 }
 
 /// Treats a blank parameter, as an HTML form sends it, as absent.
-#[expect(clippy::ref_option, reason = "the callers have fields of this type")]
-fn trimmed(text: &Option<String>) -> Option<String> {
-    text.as_deref().map(str::trim).filter(|text| !text.is_empty()).map(str::to_owned)
+fn trimmed(text: Option<String>) -> Option<String> {
+    text.map(|text| text.trim().to_owned()).filter(|text| !text.is_empty())
 }
 
 /// Parses the type in a row, or else a type of the Anchore API, which may stand for several kinds.
