@@ -17,6 +17,7 @@ PAGE = 50
 FINDINGS = "/kedge/v1/findings"
 # One row for each finding, so that no query needs a join.
 TABLE = f"""
+set client_min_messages = warning;
 drop table if exists finding;
 create table finding as select a.vulnerability, a.exploited, has.package, has.image, has.image % {TEAMS} as team
 from affected a join has on has.package = a.package;
@@ -101,7 +102,7 @@ def main(url: str, rounds: str, socket: str = "") -> None:
         rows = int(postgres.psql(socket, ["\\pset tuples_only on\nselect count(*) from finding;\n"]))
         if rows != total:
             raise SystemExit(f"PostgreSQL has {rows} findings, and the node has {total}")
-    print(f"One node holds {client.total():,} images with {total:,} open findings, in {TEAMS} teams. kedge is queried")
+    print(f"\nOne node holds {client.total():,} images with {total:,} open findings, in {TEAMS} teams. kedge is queried")
     print(f"through the REST API, {rounds} times for each query. PostgreSQL holds one indexed row for each finding, and")
     print("is queried over a socket with prepared statements. Each ratio is PostgreSQL's time divided by kedge's.\n")
     compare(client, int(rounds), socket)

@@ -185,7 +185,11 @@ async fn review(
     session.confirm(&format!("{verb} the request of {} for decision {id}?", request.by))?;
     let revision = revision.unwrap_or(known.revision);
     let body = ReviewRequest { revision, approve, comment: comment.unwrap_or_default() };
-    show(session, &output, &client.call(ReviewDecision { id, body }).await?)
+    let reviewed = client.call(ReviewDecision { id, body }).await?;
+    if !approve && reviewed.status != DecisionStatus::Rejected {
+        session.ui.note("the change was rejected, and the earlier terms remain");
+    }
+    show(session, &output, &reviewed)
 }
 
 /// Reports a decision after a change. The user has seen its details, so they need `--output`.

@@ -12,6 +12,9 @@ use kedge_artifact::package::PackageKind;
 use kedge_artifact::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
+/// The assignee that removes an assignment.
+pub const UNASSIGNED: &str = "none";
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Decision {
     pub account: AccountName,

@@ -160,6 +160,16 @@ fn plain_subject(command: &Command, outcome: &Outcome) -> String {
     }
 }
 
+/// For other changes, the request path identifies the subject.
+fn of_archive(change: &archive::Change) -> String {
+    if let archive::Change::Archive { images, .. } = change {
+        let digests: Vec<String> = images.iter().map(|(digest, _)| digest.to_string()).collect();
+        return digests.join(" ");
+    }
+    let archive::Change::Restore { digest, .. } = change else { return String::new() };
+    digest.to_string()
+}
+
 fn of_inventory(change: &inventory::Change) -> String {
     match change {
         inventory::Change::Delete { cluster, .. } => cluster.clone(),
@@ -208,14 +218,7 @@ fn subject_of(change: &Entity) -> String {
         Entity::Provider(provider::Change::Put(provider)) => provider.name.clone(),
         Entity::Provider(provider::Change::PutWithSignatures(provider, _)) => provider.name.clone(),
         Entity::Reach(_) => String::new(),
-        Entity::Archive(archive::Change::Archive { images, .. }) => {
-            let digests: Vec<String> =
-                images.iter().map(|(digest, _)| digest.to_string()).collect();
-            digests.join(" ")
-        }
-        Entity::Archive(archive::Change::Restore { digest, .. }) => digest.to_string(),
-        // The request path identifies the subject.
-        Entity::Archive(_) => String::new(),
+        Entity::Archive(change) => of_archive(change),
         Entity::Lifecycle(lifecycle::Change::Put { settings, .. }) => settings.name.clone(),
         Entity::OwnRole(
             own_role::Change::Grant { user, account, role, .. }

@@ -8,7 +8,7 @@ use super::table::{Entry, Table};
 use crate::checks::decisions::ActiveDecision;
 use kedge_artifact::time::Timestamp;
 use kedge_estate::Numbers;
-use kedge_model::decision::Action;
+use kedge_model::decision::{Action, UNASSIGNED};
 use kedge_model::first_seen::FindingKey;
 use kedge_model::triage::DAY_MS;
 use std::borrow::Cow;
@@ -156,8 +156,8 @@ impl<'a> Selector<'a> {
         Some(within)
     }
 
-    /// Returns the assets in which the entry's latest assignee is `name`. An empty name selects
-    /// unassigned findings.
+    /// Returns the assets in which the entry's latest assignee is `name`. [`UNASSIGNED`] also
+    /// selects the findings that were never assigned.
     fn assigned(&self, entry: &Entry, mut unassigned: Numbers, name: &str) -> Numbers {
         let mut assigned = Numbers::new();
         for (decision, assets) in self.cache.overlay.about(&entry.record) {
@@ -168,7 +168,7 @@ impl<'a> Selector<'a> {
                 unassigned -= assets;
             }
         }
-        if name.is_empty() { unassigned } else { assigned }
+        if name.eq_ignore_ascii_case(UNASSIGNED) { assigned | unassigned } else { assigned }
     }
 
     /// Returns the time that an open finding may take to fix.

@@ -13,6 +13,9 @@ use kedge_state::first_seen;
 use kedge_state::row::StateError;
 use std::collections::HashMap;
 
+/// Number of items that are scanned before a binary search.
+const NEAR: usize = 24;
+
 /// When a finding was first seen. The derived order puts the earliest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FirstSeen {
@@ -46,10 +49,9 @@ impl Dates {
     pub(super) fn of<'a>(&'a self, assets: &'a Numbers) -> impl Iterator<Item = (u32, FirstSeen)> {
         let mut rest = self.0.as_slice();
         assets.iter().filter_map(move |asset| {
-            // Usually the very next item.
-            if rest.first()?.0 < asset {
-                rest = &rest[rest.partition_point(|(own, _)| *own < asset)..];
-            }
+            // The asset is usually among the next few items.
+            let near = rest.iter().take(NEAR).position(|(own, _)| *own >= asset);
+            rest = &rest[near.unwrap_or_else(|| rest.partition_point(|(own, _)| *own < asset))..];
             let found = rest.first().copied().filter(|(own, _)| *own == asset)?;
             rest = &rest[1..];
             Some(found)

@@ -52,6 +52,8 @@ pub struct FindingFilter {
     /// IDs or aliases, of which one must match. Empty matches all.
     pub vulnerabilities: Vec<String>,
     pub package: Option<String>,
+    /// Also matches `package` in another case, or without its Maven group.
+    pub is_package_loose: bool,
     pub package_version: Option<String>,
     /// Empty matches all.
     pub package_kinds: Vec<PackageKind>,
@@ -68,7 +70,6 @@ pub struct FindingFilter {
     pub seen_after: Option<Timestamp>,
     pub seen_before: Option<Timestamp>,
     pub overdue: Option<bool>,
-    /// An empty name matches unassigned findings.
     pub assignee: Option<String>,
     /// The ID of an active decision that covers the finding.
     pub decision: Option<u64>,
@@ -154,9 +155,16 @@ impl FindingFilter {
             && self.min_epss.is_none_or(|minimum| record.epss().is_some_and(|it| it >= minimum))
             && (self.vulnerabilities.is_empty()
                 || self.vulnerabilities.iter().any(|id| record.is_about(id)))
-            && self.package.as_ref().is_none_or(|name| *name == record.package)
+            && self.package.as_ref().is_none_or(|name| self.is_package(name, &record.package))
             && self.package_version.as_ref().is_none_or(|version| *version == record.version)
             && (self.package_kinds.is_empty() || self.package_kinds.contains(&record.kind))
+    }
+
+    fn is_package(&self, name: &str, package: &str) -> bool {
+        let artifact = || package.rsplit(':').next().unwrap_or(package);
+        name == package
+            || (self.is_package_loose
+                && [package, artifact()].iter().any(|it| it.eq_ignore_ascii_case(name)))
     }
 
     pub(super) fn selects(&self, state: State) -> bool {

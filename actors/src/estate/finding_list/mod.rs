@@ -256,6 +256,10 @@ fn prepare(
     query: &mut FindingQuery,
     data: Option<&Dataset>,
 ) -> Result<(HashSet<usize>, Option<bool>), Fault> {
+    // An exact name, as in the link of a row, must select only that row's package.
+    let is_unknown =
+        |name: &String| cache.table.entries.iter().all(|it| it.record.package != *name);
+    query.findings.is_package_loose = query.findings.package.as_ref().is_some_and(is_unknown);
     let (Some(data), mut are_known) = (data, None) else { return Ok((HashSet::new(), None)) };
     for id in query.findings.vulnerabilities.clone() {
         let cves = titles::cves_of(data, &id)?;

@@ -41,6 +41,10 @@ impl Resolved {
         Self { sets: coverage.sets.iter().map(resolve).collect(), coverage }
     }
 
+    pub(super) fn reaches(&self, assets: &Numbers) -> bool {
+        self.sets.iter().any(|set| !set.is_disjoint(assets))
+    }
+
     /// Returns the sets of assets in which the record is covered.
     pub(super) fn sets_for<'a>(&'a self, record: &'a Record) -> impl Iterator<Item = &'a Numbers> {
         let subjects = ids(record).filter_map(|id| self.coverage.subjects.get(id)).flatten();

@@ -248,33 +248,45 @@ impl<'a> Pager<'a> {
         (rows.collect(), row_count)
     }
 
+    /// There are few teams, so their details are computed together with their ranks.
     fn by_team(&self) -> (Vec<FindingRow>, u64) {
-        let teams = &self.rows.selector.cache.teams;
-        let mut ranks: BTreeMap<&str, Rank> = BTreeMap::new();
-        for (number, of_asset) in self.asset_ranks() {
-            let rank = ranks.entry(teams.of(number)).or_default();
-            rank.priority = rank.priority.max(of_asset.priority);
-            rank.severity = rank.severity.max(of_asset.severity);
-            rank.epss = rank.epss.max(of_asset.epss);
-            rank.date = rank.date.max(of_asset.date);
-            rank.count += of_asset.count;
+        let (teams, scope) = (&self.rows.selector.cache.teams.sets, &self.rows.selector.scope);
+        let mut positions = vec![0; scope.max().map_or(0, |highest| highest as usize + 1)];
+        let mut groups: Vec<(&str, Rank, Group<'_>)> = Vec::new();
+        for (name, set) in teams {
+            (set & scope).iter().for_each(|number| positions[number as usize] = groups.len());
+            groups.push((name, Rank::default(), Group::default()));
         }
-        let row_count = ranks.len() as u64;
-        let page = self.page(ranks.into_iter().collect(), |a: &(&str, Rank), b| {
-            a.1.compare(&b.1, self.query.order).then(a.0.cmp(b.0))
-        });
-        let mut groups: Vec<(&Numbers, Group<'_>)> =
-            page.iter().map(|(name, _)| (&teams.sets[*name], Group::default())).collect();
-        for candidate in self.candidates.iter().filter(|_| !page.is_empty()) {
-            let assets = candidate.assets();
-            for (set, group) in &mut groups {
-                let own = &assets & *set;
-                if !own.is_empty() {
-                    self.rows.add(group, candidate, own);
+        let (mut shares, mut used) = (vec![Vec::new(); groups.len()], Vec::new());
+        for candidate in &self.candidates {
+            candidate.assets().iter().for_each(|number| {
+                let position = positions[number as usize];
+                used.extend(shares[position].is_empty().then_some(position));
+                shares[position].push(number);
+            });
+            for position in used.drain(..) {
+                let own = Numbers::from_sorted_iter(shares[position].drain(..));
+                let own = own.expect("a set is iterated in order");
+                let (_, rank, group) = &mut groups[position];
+                if candidate.is_selected {
+                    rank.add(&candidate.entry.record, !own.is_disjoint(&self.rows.running), 0);
                 }
+                self.rows.add(group, candidate, own);
             }
         }
-        (groups.into_iter().filter_map(|(_, group)| self.rows.row(group)).collect(), row_count)
+        for (_, rank, Group { dates, tally, .. }) in &mut groups {
+            let is_by_due = self.query.order == RowOrder::Due;
+            rank.add_date(if is_by_due {
+                dates.due_at
+            } else {
+                dates.first_seen.map(|it| it.at.into())
+            });
+            rank.count = tally.total();
+        }
+        groups.retain(|(_, rank, _)| rank.count > 0);
+        let row_count = groups.len() as u64;
+        let page = self.page(groups, |a, b| a.1.compare(&b.1, self.query.order).then(a.0.cmp(b.0)));
+        (page.into_iter().filter_map(|(_, _, group)| self.rows.row(group)).collect(), row_count)
     }
 
     /// Splits the selected findings into parts whose findings have the same rank.

@@ -68,8 +68,8 @@ pub(super) struct Group<'a> {
     /// The candidate with the highest priority, and its assets.
     first: Option<(Priority, &'a Candidate<'a>, Numbers)>,
     fixed_in: &'a str,
-    dates: RowDates,
-    tally: Tally,
+    pub(super) dates: RowDates,
+    pub(super) tally: Tally,
     vulnerabilities: HashSet<usize>,
     packages: HashSet<usize>,
     assets: Numbers,
@@ -126,15 +126,17 @@ impl<'a> RowBuilder<'a> {
     fn add_dates(&self, dates: &mut RowDates, candidate: &Candidate<'_>, assets: &Numbers) {
         let (entry, now) = (candidate.entry, self.selector.cache.now);
         let target = self.selector.target_ms(entry, candidate.state);
+        let due_at = |first: FirstSeen| Some(Timestamp::from(first.at).plus_ms(target?));
+        let mut earliest: Option<FirstSeen> = None;
         for (asset, first) in entry.dates.of(assets) {
-            let due_at = target.map(|target| Timestamp::from(first.at).plus_ms(target));
-            dates.first_seen = earlier(dates.first_seen, Some(first));
-            dates.due_at = earlier(dates.due_at, due_at);
-            if due_at.is_some_and(|due_at| due_at < now) {
+            earliest = Some(earliest.map_or(first, |known| known.min(first)));
+            if due_at(first).is_some_and(|due_at| due_at < now) {
                 let extra = entry.copies[1..].iter().filter(|set| set.contains(asset)).count();
                 dates.overdue_count += 1 + extra as u64;
             }
         }
+        dates.first_seen = earlier(dates.first_seen, earliest);
+        dates.due_at = earlier(dates.due_at, earliest.and_then(due_at));
     }
 
     pub(super) fn finding(

@@ -3,9 +3,11 @@
 use super::asset::Asset;
 use super::cache::Cache;
 use super::filter::AssetFilter;
+use super::overlay::Resolved;
 use crate::estate::{Estate, off_thread};
 use crate::limits::INDEX_WAIT_TIMEOUT;
 use crate::runtime::fault::Fault;
+use kedge_model::decision::Decision;
 use kedge_model::tokens::AccountName;
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -39,6 +41,21 @@ impl Estate {
             let others = filter.current(&cache.table) - filter.select(&cache);
             let mut assets = repositories.iter().flat_map(|name| cache.table.in_repository(name));
             Ok(assets.any(|number| others.contains(*number)))
+        })
+        .await
+    }
+
+    /// Returns true if the decision's places include a current asset that the filter does not select.
+    pub async fn reaches_other_assets(
+        &self,
+        decision: &Decision,
+        filter: AssetFilter,
+    ) -> Result<bool, Fault> {
+        let (scope, coverage) = (decision.scope, Arc::new(self.load_coverage(decision).await?));
+        let cache = self.assigned(&decision.account, &filter).await?;
+        off_thread(move || {
+            let others = filter.current(&cache.table) - filter.select(&cache);
+            Ok(Resolved::new(&cache.table, scope, coverage).reaches(&others))
         })
         .await
     }

@@ -220,9 +220,15 @@ async fn find_exact(client: &Client, text: &str) -> Result<AnchoreImage, Failure
             }
         }
         ImageName::Tag(tag) => {
-            let query = ListImagesQuery { full_tag: Some(tag), ..Default::default() };
-            let list = client.call(ListImages { query }).await?;
-            list.items.into_iter().next().ok_or_else(missing)
+            let query = ListImagesQuery { full_tag: Some(tag.clone()), ..Default::default() };
+            let refusal = match client.call(ListImages { query }).await.map_err(Failure::from) {
+                Ok(list) => return list.items.into_iter().next().ok_or_else(missing),
+                Err(failure) if failure.exit == Exit::Auth => failure,
+                Err(failure) => return Err(failure),
+            };
+            // A role in a team allows the search, but not the list.
+            let digest = short_name::digest_of(client, &tag).await.map_err(|_| refusal)?;
+            Ok(client.call(GetImage { image_digest: digest.ok_or_else(missing)? }).await?)
         }
     }
 }

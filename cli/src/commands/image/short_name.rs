@@ -58,6 +58,15 @@ async fn search(client: &Client, text: &str) -> (BTreeSet<String>, bool) {
     (details.map(|detail| detail.full_tag).collect(), page.next.is_none())
 }
 
+/// Searches for the image that a full tag points to.
+pub(super) async fn digest_of(client: &Client, full_tag: &str) -> Result<Option<String>, Failure> {
+    let text = Some(full_tag.to_owned());
+    let query = SearchImagesQuery { text, limit: Some(SEARCH_LIMIT), ..Default::default() };
+    let images = client.call(SearchImages { query }).await?.images.into_iter();
+    let mut named = images.filter(|it| it.image_detail.iter().any(|it| it.full_tag == full_tag));
+    Ok(named.next().map(|image| image.image_digest.to_string()))
+}
+
 fn short(full_tag: &str) -> &str {
     full_tag.split_once('/').map_or(full_tag, |(_, rest)| rest)
 }

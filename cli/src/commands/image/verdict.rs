@@ -108,12 +108,12 @@ fn gaps(result: &PolicyEvaluationResult) -> Vec<NotChecked> {
 
 /// Returns the tag from the command line, or else the image's first tag.
 fn tag_to_evaluate(typed: &str, first: &Option<String>) -> String {
-    let typed: Option<Reference> = typed.parse().ok();
+    // A bare digest parses as a reference with the repository `sha256`.
+    let typed: Option<Reference> = typed.parse().ok().filter(|_| !typed.starts_with("sha256:"));
     let typed = typed.and_then(|reference| {
         let tag = reference.tag.as_ref().filter(|_| reference.digest.is_none())?;
         Some(format!("{}:{tag}", reference.name()))
     });
-    // A bare digest parses as a reference but names no tag.
     typed.or_else(|| first.clone()).unwrap_or_default()
 }
 
@@ -201,5 +201,6 @@ mod tests {
         assert_eq!(tag_to_evaluate("q.io/a:2", &first), "q.io/a:2");
         let digest = format!("sha256:{}", "0".repeat(64));
         assert_eq!(tag_to_evaluate(&format!("q.io/a@{digest}"), &first), "q.io/a:1");
+        assert_eq!(tag_to_evaluate(&digest, &first), "q.io/a:1");
     }
 }

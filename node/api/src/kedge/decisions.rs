@@ -167,7 +167,7 @@ pub struct DecisionRequest {
     /// For `not_affected`: an OpenVEX justification, such as `vulnerable_code_not_present`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub justification: Option<String>,
-    /// Required for `assign`: a user or any other name.
+    /// Required for `assign`: a user or any other name. `none` removes the assignment.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub assignee: Option<String>,
     /// Required for `ticket`: the ID or name of a notification endpoint, usually Jira or GitHub.

@@ -25,7 +25,7 @@ pub const FINDING_PAGE_DEFAULT: usize = 50;
 /// Maximum number of rows on a page. Each row of an ungrouped list may read one SBOM.
 pub const FINDING_PAGE_MAX: usize = 500;
 /// The value of `assignee` that selects the findings without one.
-pub const UNASSIGNED: &str = "none";
+pub use kedge_model::decision::UNASSIGNED;
 /// The value of `state` that selects every state except `fixed`.
 pub const ALL_STATES: &str = "all";
 
@@ -39,7 +39,8 @@ pub struct ListFindingsQuery {
     pub text: Option<String>,
     /// Comma-separated vulnerability IDs or aliases. An advisory's ID also selects the CVEs that it is about.
     pub vulnerability: Option<String>,
-    /// A package name, exactly as in a row.
+    /// A package name as in a row. If no package has exactly this name, case and the Maven group are
+    /// ignored.
     pub package: Option<String>,
     /// An installed package version.
     pub package_version: Option<String>,

@@ -16,7 +16,7 @@ use kedge_model::team::is_team_name;
 use kedge_model::team_role::{Answer, Change, Holder, TeamGrant, TeamRole};
 use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
-use kedge_state::{group, team, team_role as state};
+use kedge_state::{group, team, team_role as state, user};
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new().add(list_team_members).add(grant_team_role).add(revoke_team_role)
@@ -48,6 +48,14 @@ async fn grant_team_role(
     let TeamGrantRequest { username, group, role, expires_at } = body;
     check_team(cx, &caller.account, &team).await?;
     let holder = find_holder(cx, username, group)?;
+    if let Holder::User(name) = &holder
+        && cx.handle().read(|view| user::user(view, name))?.is_some_and(|it| it.account.is_admin())
+    {
+        return Err(AppError::invalid(format!(
+            "{name} belongs to the account 'admin', whose users always have full access, so a team \
+             role cannot limit them; create the user in another account and grant the role again"
+        )));
+    }
     find_role(cx, &role)?;
     let expires_at = expires_at.map(|text| time("expires_at", &text)).transpose()?;
     let of = TeamRole { account: caller.account.clone(), team, holder, role };

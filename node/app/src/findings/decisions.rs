@@ -298,7 +298,26 @@ async fn edit_decision(
 ) -> Result<api::Decision, AppError> {
     let api::EditRequest { revision, reason, expires_at } = body;
     let (account, terms) = (caller.account.clone(), parse_terms(&reason, expires_at.as_deref())?);
+    check_present_teams(cx, caller, id).await?;
     change(cx, caller, Change::Edit { account, id, revision, terms }).await
+}
+
+/// Refuses to extend a decision whose assets have since moved to a team outside the caller's role.
+/// The state checks only the teams at the time of the decision.
+async fn check_present_teams(cx: &Context, caller: &Identity, id: u64) -> Result<(), AppError> {
+    let limit = cx.team_limit(caller, Permission::UpdateVulnAnnotation)?;
+    let row = cx.handle().read(|view| state::get(view, &caller.account, id))?;
+    let row = row.filter(|row| is_within(row, &limit));
+    let Some((row, teams)) = row.zip(limit) else { return Ok(()) };
+    let own = cx.team_assets(&caller.account, teams).await?;
+    if cx.system().estate().reaches_other_assets(&row, own).await? {
+        let text = format!(
+            "decision {id} now covers assets outside your teams; make a new decision for your own \
+             assets"
+        );
+        return Err(Rejection::new(RejectionCode::Forbidden, text).into());
+    }
+    Ok(())
 }
 
 async fn review_decision(
@@ -308,6 +327,9 @@ async fn review_decision(
 ) -> Result<api::Decision, AppError> {
     let api::ReviewRequest { revision, approve: is_approved, comment } = body;
     let account = caller.account.clone();
+    if is_approved {
+        check_present_teams(cx, caller, id).await?;
+    }
     change(cx, caller, Change::Review { account, id, revision, is_approved, comment }).await
 }
 

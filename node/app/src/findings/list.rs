@@ -109,7 +109,9 @@ fn to_row(row: &FindingRow, filter: &AssetFilter, has_kev_data: bool) -> api::Fi
     let (record, asset) = (&*row.record, &row.asset);
     let containers = filter.containers.get(&asset.digest).copied();
     let assignee = row.assignment.as_ref().and_then(|it| match &it.row.action {
-        Action::Assign(assignee) => Some(assignee.clone()),
+        Action::Assign(assignee) => {
+            Some(assignee.clone()).filter(|it| !it.eq_ignore_ascii_case(api::UNASSIGNED))
+        }
         Action::Accept | Action::NotAffected(_) | Action::Ticket(_) => None,
     });
     let (closed_by, first_seen) = (row.closed_by.as_ref(), row.dates.first_seen);

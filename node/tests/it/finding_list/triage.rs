@@ -169,6 +169,11 @@ async fn the_latest_assignment_counts_and_findings_stay_open() {
         assert_eq!(column(&page, "/package/name"), [package]);
     }
     assert_eq!(fixture.list("package=flask").await["rows"][0]["assignee"], "backend");
+    let selection = json!({"filter": "package=Flask"});
+    fixture.decide(&json!({"selection": selection, "action": "assign", "assignee": "none"})).await;
+    let page = fixture.list("assignee=none").await;
+    assert_eq!(column(&page, "/package/name"), ["flask", "requests"]);
+    assert!(page["rows"][0]["assignee"].is_null(), "{page}");
 }
 
 #[tokio::test]

@@ -14,7 +14,7 @@ use kedge_actors::estate::finding_list::{
 use kedge_api::kedge::decisions::{SELECTION_ROWS_MAX, Selection};
 use kedge_api::kedge::finding_list as api;
 use kedge_api::kedge::finding_list::{
-    ALL_STATES, FINDING_PAGE_DEFAULT, FINDING_PAGE_MAX, ListFindingsQuery, UNASSIGNED,
+    ALL_STATES, FINDING_PAGE_DEFAULT, FINDING_PAGE_MAX, ListFindingsQuery,
 };
 use kedge_api::query::parse_list;
 use kedge_artifact::advisory::SeverityRank;
@@ -228,7 +228,7 @@ fn parse(
         seen_after: max_age_days.map(ago),
         seen_before: min_age_days.map(ago),
         overdue,
-        assignee: trimmed(assignee).map(|it| if it == UNASSIGNED { String::new() } else { it }),
+        assignee: trimmed(assignee),
         decision,
         states: parse_states(&state)?,
         ..FindingFilter::default()

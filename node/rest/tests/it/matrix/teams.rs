@@ -175,6 +175,24 @@ async fn a_decision_cannot_reach_another_team() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_decision_cannot_be_extended_after_its_asset_moved_to_another_team() {
+    let (world, _) = start().await;
+    let id = decide(&world, TESS, "", "asset").await.expect(200).json()["id"].clone();
+    let rules = json!({"rules": [{"team": "red-team", "repository": "*"}]});
+    world.send("PUT", "/kedge/v1/team-rules", ALICE, &rules).await.expect(200);
+    let (path, edit) = (format!("/kedge/v1/decisions/{id}"), json!({"revision": 1, "reason": "x"}));
+    world.send("PUT", &path, TESS, &edit).await.expect(403);
+    world.send("PUT", &path, ALICE, &edit).await.expect(200);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_administrator_cannot_be_limited_to_a_team() {
+    let (world, _) = start().await;
+    let grant = json!({"username": ADMIN.0, "role": "read-only"});
+    world.send("POST", MEMBERS, ALICE, &grant).await.expect(400);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn key_scopes_and_revocation_apply() {
     let (world, _) = start().await;
     let key = json!({"name": "ci", "scope": "read-only", "expires_at": super::later(3_600)});
