@@ -55,6 +55,8 @@ def set_up(client: Client) -> int:
     wait_until("all findings are matched", is_complete)
     # This filter waits for the base images, which are otherwise read during the measurement.
     wait_until("all labels are read", lambda: "labels" not in str(client.get(f"{FINDINGS}?limit=0&origin=own")))
+    # The decisions of an earlier run on the same data leave policy evaluations behind.
+    wait_until("all jobs have ended", client.is_idle)
     return int(client.get(f"{FINDINGS}?limit=0")["finding_count"])
 
 
@@ -106,6 +108,7 @@ def main(url: str, rounds: str, socket: str = "") -> None:
     print(f"through the REST API, {rounds} times for each query. PostgreSQL holds one indexed row for each finding, and")
     print("is queried over a socket with prepared statements. Each ratio is PostgreSQL's time divided by kedge's.\n")
     compare(client, int(rounds), socket)
+    print("\nAfter a decision, the node re-evaluates the covered images in the background. That is not included here.")
     print("\n| Measure | Result |\n|---|---|")
     for scope in ("asset", "repository", "account"):
         client.call("DELETE", f"/kedge/v1/decisions/{decide(client, total, scope)['id']}")

@@ -70,6 +70,13 @@ struct Repository {
     is_complete: bool,
 }
 
+#[derive(Clone, Copy)]
+pub(super) struct Clock {
+    pub(super) now: Timestamp,
+    /// Lags after a jump or a downtime, so it is used only for deleting.
+    pub(super) guarded: Timestamp,
+}
+
 /// The assets that a comparison covers.
 pub(super) struct CurrentAssets {
     pub(super) all: Numbers,
@@ -82,7 +89,7 @@ pub(super) fn compare(
     table: &mut Table,
     (current, empty): (&CurrentAssets, Vec<String>),
     read: impl Fn(&str) -> Result<Option<Vec<Sighting>>, StateError>,
-    now: Timestamp,
+    clock: Clock,
     changes: &mut SightingChanges,
 ) -> Result<bool, StateError> {
     let checked = &current.all & &table.checked;
@@ -110,7 +117,7 @@ pub(super) fn compare(
             for name in &asset.repositories {
                 let Some(repository) = repositories.get_mut(name.as_str()) else { continue };
                 let first_seen =
-                    FirstSeen::unrecorded(asset, record, repository.known.is_some(), now);
+                    FirstSeen::unrecorded(asset, record, repository.known.is_some(), clock.now);
                 let new = || Present { first_seen, urgency, assets: Vec::new() };
                 let present = repository.present.entry(entry.key).or_insert_with(new);
                 present.first_seen = present.first_seen.min(first_seen);
@@ -120,7 +127,7 @@ pub(super) fn compare(
         }
     }
     for (name, repository) in repositories {
-        reconcile(name, repository, now, changes);
+        reconcile(name, repository, clock, changes);
     }
     // An asset with another repository outside this batch stays for a later one.
     let is_done =
@@ -131,7 +138,8 @@ pub(super) fn compare(
     Ok(!(changed.is_empty() && names.is_empty()))
 }
 
-fn reconcile(name: &str, repository: Repository, now: Timestamp, changes: &mut SightingChanges) {
+fn reconcile(name: &str, repository: Repository, clock: Clock, changes: &mut SightingChanges) {
+    let Clock { now, guarded } = clock;
     let Repository { known, mut present, has_assets, is_complete } = repository;
     let (is_tracked, known) = (known.is_some(), known.unwrap_or_default());
     let mut update = Update { repository: name.to_owned(), ..Update::default() };
@@ -140,7 +148,7 @@ fn reconcile(name: &str, repository: Repository, now: Timestamp, changes: &mut S
             match old.gone_at.map(Timestamp::from) {
                 _ if !is_complete => {}
                 None => update.put.push(Sighting { gone_at: Some(now.into()), ..*old }),
-                Some(at) if at < now.plus_ms(-GONE_SIGHTINGS_KEPT_MS) => {
+                Some(at) if at < guarded.plus_ms(-GONE_SIGHTINGS_KEPT_MS) => {
                     update.removed.push(old.key)
                 }
                 Some(_) => {}
@@ -155,8 +163,11 @@ fn reconcile(name: &str, repository: Repository, now: Timestamp, changes: &mut S
             has_new_fix: after.is_fixable != before.is_fixable,
             has_started_running: after.is_running != before.is_running,
         };
+        // A time in the future was recorded by a clock that was ahead.
+        let first_seen = old.first_seen.min(now.into());
+        let new = Sighting { first_seen, gone_at: None, urgency: after, ..*old };
+        update.put.extend((new != *old).then_some(new));
         if novelty != Novelty::default() {
-            update.put.push(Sighting { gone_at: None, urgency: after, ..*old });
             changes.news.push((old.key, novelty, assets));
         }
     }
@@ -226,7 +237,12 @@ mod tests {
         let repository =
             Repository { known: known.map(|it| vec![it]), present, has_assets, is_complete };
         let mut changes = SightingChanges::default();
-        reconcile("registry/app", repository, day(200), &mut changes);
+        reconcile(
+            "registry/app",
+            repository,
+            Clock { now: day(200), guarded: day(200) },
+            &mut changes,
+        );
         changes
     }
 
@@ -238,6 +254,14 @@ mod tests {
     fn a_rebuild_changes_nothing() {
         let changes = run(Some(known(None)), Some((HIGH, false)), true);
         assert!(changes.updates.is_empty() && changes.news.is_empty());
+    }
+
+    #[test]
+    fn a_time_in_the_future_is_corrected_silently() {
+        let ahead = Sighting { first_seen: day(900).into(), ..known(None) };
+        let changes = run(Some(ahead), Some((HIGH, false)), true);
+        assert_eq!(changes.updates[0].put[0].first_seen, day(200).into());
+        assert!(changes.news.is_empty());
     }
 
     #[test]

@@ -5,7 +5,7 @@ use super::filter::AssetFilter;
 use super::overlay::Resolved;
 use super::query::FindingQuery;
 use super::selection::{self, Proposal};
-use super::sightings::{self, CurrentAssets, SightingChanges};
+use super::sightings::{self, Clock, CurrentAssets, SightingChanges};
 use super::teams::{TeamReport, Teams};
 use crate::checks::decisions::CoverageIndex;
 use crate::estate::{Estate, off_thread};
@@ -126,9 +126,10 @@ impl Estate {
                         .handle
                         .read(|it| kedge_state::first_seen::of_repository(it, &account, name))
                 };
-                let (table, now) = (&mut cache.table, shared.guarded_now()?);
+                let clock = Clock { now: shared.now(), guarded: shared.guarded_now()? };
+                let table = &mut cache.table;
                 let has_more =
-                    sightings::compare(table, (&current, empty), read, now, &mut changes)?;
+                    sightings::compare(table, (&current, empty), read, clock, &mut changes)?;
                 Ok((changes, has_more))
             };
             (changes, has_more) = off_thread(compare).await?;
