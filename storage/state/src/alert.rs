@@ -1,7 +1,7 @@
 //! Alerts. They are opened and closed in the same entry that records the verdict, so no verdict is
 //! missed.
 //!
-//! From [`ONE_PER_IMAGE_LEVEL`] on, the failing tags of an image share one alert. It is stored under
+//! From `ONE_PER_IMAGE_LEVEL` on, the failing tags of an image share one alert. It is stored under
 //! one of the tags, and moves to another when that tag no longer fails with the image.
 
 use crate::apply::{Result, Work, reject};

@@ -1,8 +1,8 @@
 //! Access for callers whose role is limited to teams.
 //!
-//! Such a role counts only on the routes that are listed here, and [`Context::allow`] never accepts
-//! it. The handler of a listed route must limit its response with [`Context::team_limit`] or
-//! [`Context::is_visible`].
+//! Such a role counts only on the routes that are listed here, and `Context::allow` never accepts
+//! it. The handler of a listed route must limit its response with `Context::team_limit` or
+//! `Context::is_visible`.
 
 use crate::Context;
 use crate::error::AppError;
