@@ -52,7 +52,7 @@ impl Services {
         let (s, r, m) = parts();
         let estate = Arc::new(Estate::new(s, r, m, index));
         let (s, m) = (Arc::clone(&shared), Arc::clone(&matcher));
-        let reports = Arc::new(Reports::new(s, Arc::clone(&estate), m));
+        let reports = Arc::new(Reports::new(s, Arc::clone(&estate), m, Arc::clone(&evaluator)));
         let registries = Arc::new(Registries::new(Arc::clone(&shared)));
         let watches = Arc::new(Watches::new(Arc::clone(&shared), Arc::clone(&registries)));
         let identities = Identities::new(Arc::clone(&shared));

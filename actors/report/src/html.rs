@@ -10,12 +10,16 @@ h1{font-size:1.4rem;margin:0 0 .5rem}
 dl{display:grid;grid-template-columns:max-content 1fr;gap:.1rem 1rem;margin:0 0 1.2rem}
 dt{color:GrayText}dd{margin:0;overflow-wrap:anywhere}
 table{border-collapse:collapse;width:100%}
-th,td{text-align:left;vertical-align:top;padding:.3rem .5rem;border-bottom:1px solid #8884;overflow-wrap:anywhere}
-th{position:sticky;top:0;background:Canvas;white-space:nowrap}
+th,td{text-align:left;vertical-align:top;padding:.3rem .5rem;border-bottom:1px solid #8884;white-space:nowrap}
+td.l{white-space:normal;overflow-wrap:anywhere;min-width:14em}
+th{position:sticky;top:0;background:Canvas}
 td.n{text-align:right;font-variant-numeric:tabular-nums}
 p{margin:.5rem 0}
 @page{size:A4 landscape;margin:12mm}
-@media print{body{font-size:8pt;margin:0}th{position:static}tr{break-inside:avoid}thead{display:table-header-group}}";
+@media print{body{font-size:8pt;margin:0}th{position:static}td{white-space:normal}td.l{min-width:8em}tr{break-inside:avoid}thead{display:table-header-group}}";
+
+/// Longer values wrap. Shorter values, such as IDs, versions and dates, stay on one line.
+const UNBROKEN_CHARS_MAX: usize = 24;
 
 pub(crate) struct Html {
     is_empty: bool,
@@ -62,9 +66,14 @@ impl Encoder for Html {
         self.is_empty = false;
         out.extend_from_slice(b"<tr>");
         for cell in cells {
-            let begin: &[u8] = if cell.is_number() { b"<td class=\"n\">" } else { b"<td>" };
+            let text = cell.shown();
+            let begin: &[u8] = match (cell.is_number(), text.chars().count() > UNBROKEN_CHARS_MAX) {
+                (true, _) => b"<td class=\"n\">",
+                (false, true) => b"<td class=\"l\">",
+                (false, false) => b"<td>",
+            };
             out.extend_from_slice(begin);
-            out.extend_from_slice(escape(&cell.shown()).as_bytes());
+            out.extend_from_slice(escape(&text).as_bytes());
             out.extend_from_slice(b"</td>");
         }
         out.extend_from_slice(b"</tr>\n");

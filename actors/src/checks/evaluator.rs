@@ -389,7 +389,7 @@ impl Evaluator {
     }
 }
 
-pub(super) const fn action(action: kedge_policy::Action) -> Action {
+pub(crate) const fn action(action: kedge_policy::Action) -> Action {
     match action {
         kedge_policy::Action::Go => Action::Go,
         kedge_policy::Action::Warn => Action::Warn,

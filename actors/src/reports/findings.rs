@@ -1,6 +1,6 @@
 //! Reports of findings, by image or by vulnerability.
 
-use super::output::{Field, Output, Stop};
+use super::output::{Field, Output, Stop, field};
 use super::smallest::Smallest;
 use super::subject::{NOT_ADDED, Subject};
 use super::{Images, ReportContext};
@@ -65,15 +65,6 @@ pub(super) fn fixed_in(hit: &Hit) -> Cell {
     }
 }
 
-const fn field(
-    name: &'static str,
-    title: &'static str,
-    share: u16,
-    cell: fn(&Row) -> Cell,
-) -> Field<Row> {
-    Field { name, title, share, cell }
-}
-
 pub(super) const FIELDS: &[Field<Row>] = &[
     field("image", "Image", 24, |row| row.image.name()),
     field("digest", "Digest", 24, |row| row.image.digest()),
@@ -127,7 +118,8 @@ fn gaps(order: &ReportContext, image: &ReportImage, result: &ImageHits) -> Optio
         gaps.push("CISA KEV data is missing".to_owned());
     }
     if image.problem_count > 0 {
-        gaps.push(format!("unreadable items in the image: {}", image.problem_count));
+        let kind = if image.source.is_some() { "SBOM" } else { "image" };
+        gaps.push(format!("unreadable items in the {kind}: {}", image.problem_count));
     }
     (!gaps.is_empty()).then(|| format!("results may be incomplete: {}", gaps.join("; ")))
 }
@@ -141,12 +133,13 @@ pub(super) struct ImageCounts {
 }
 
 impl ImageCounts {
-    fn notes(&self) -> Vec<String> {
+    fn notes(&self, has_sources: bool) -> Vec<String> {
         let Self { images, clean, unknown } = self;
+        let kind = if has_sources { "Assets" } else { "Images" };
         let mut notes =
-            vec![format!("Images checked: {images}. Without matching findings: {clean}.")];
+            vec![format!("{kind} checked: {images}. Without matching findings: {clean}.")];
         if *unknown > 0 {
-            notes.push(format!("Images with incomplete results: {unknown}. See their notes."));
+            notes.push(format!("{kind} with incomplete results: {unknown}. See their notes."));
         }
         notes
     }
@@ -217,7 +210,7 @@ async fn end(
         let (image, containers) = (Subject::Report, Cell::Absent);
         output.push(&Row { image, containers, hit: None, has_kev_data: false, note }).await?;
     }
-    Ok(seen.notes())
+    Ok(seen.notes(images.all.iter().any(|image| image.source.is_some())))
 }
 
 /// Writes findings by image, most severe first.

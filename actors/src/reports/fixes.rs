@@ -1,9 +1,9 @@
 //! The time-to-fix report. It measures the time from a tag's first image with a vulnerability to
 //! the tag's first image without that vulnerability.
 
-use super::ReportContext;
 use super::findings::{exploited, fixed_in, severity};
-use super::output::{Field, Output, Stop};
+use super::output::{Field, Output, Stop, field};
+use super::{Images, ReportContext};
 use crate::estate::{Estate, Hit, ImageHits};
 use crate::limits::REPORT_IMAGES_AT_A_TIME;
 use crate::runtime::shared::Shared;
@@ -11,11 +11,12 @@ use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
 use kedge_model::image::Tag;
+use kedge_model::source::Source;
 use kedge_report::Cell;
 use kedge_state::row::StateError;
 use kedge_state::{image, tag};
 use kedge_storage::kv::View;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 const DAY_MS: f64 = 86_400_000.0;
@@ -36,15 +37,6 @@ impl Row {
     fn of_hit(&self, cell: impl Fn(&Hit) -> Cell) -> Cell {
         self.hit.as_deref().map_or(Cell::Unknown, cell)
     }
-}
-
-const fn field(
-    name: &'static str,
-    title: &'static str,
-    share: u16,
-    cell: fn(&Row) -> Cell,
-) -> Field<Row> {
-    Field { name, title, share, cell }
 }
 
 pub(super) const FIELDS: &[Field<Row>] = &[
@@ -145,8 +137,32 @@ fn history(
     Ok((images, missing))
 }
 
+/// Returns the name of each current source or SBOM with its uploads, oldest first. Other branches
+/// and other current versions are left out, because they fix nothing in this version.
+fn source_histories(current: &[&Source], all: &[Source]) -> Vec<(String, Vec<TagImage>)> {
+    fn line(source: &Source) -> (&str, &str, BTreeSet<&str>) {
+        let branches = source.builds.iter().map(|build| build.branch.as_str());
+        (source.name.host.as_str(), source.name.repository.as_str(), branches.collect())
+    }
+    let ids: BTreeSet<&String> = current.iter().map(|source| &source.id).collect();
+    let mut older: BTreeMap<_, Vec<TagImage>> = BTreeMap::new();
+    for source in all.iter().filter(|source| !ids.contains(&source.id)) {
+        older.entry(line(source)).or_default().push((source.created_at, source.as_image().digest));
+    }
+    let mut histories = Vec::new();
+    for source in current {
+        let mut uploads = older.get(&line(source)).cloned().unwrap_or_default();
+        uploads.retain(|(at, _)| *at <= source.created_at);
+        uploads.sort_by_key(|(at, _)| *at);
+        uploads.push((source.created_at, source.as_image().digest));
+        histories.push((source.name.to_string(), uploads));
+    }
+    histories
+}
+
 pub(super) async fn write(
     (estate, shared, order): (&Estate, &Shared, &ReportContext),
+    selected: &Images,
     output: &mut Output<Row>,
 ) -> Result<Vec<String>, Stop> {
     let Some(data) = &order.data else {
@@ -158,11 +174,18 @@ pub(super) async fn write(
     let mut tags = shared.handle.read(|view| tag::tags(view, &order.account))?;
     tags.retain(|tag| filter.matches_name(&name(tag).to_lowercase()));
     let (mut means, mut waiting, mut count) = (Means::default(), Vec::new(), 0);
-    let last = tags.len();
-    for (place, tag) in tags.into_iter().enumerate() {
-        let (images, missing) = shared.handle.read(|view| history(view, &tag, order))?;
+    let current: Vec<&Source> = selected.all.iter().filter_map(|it| it.source.as_deref()).collect();
+    let mut sources = source_histories(&current, &estate.all_sources(&order.account).await?);
+    let last = tags.len() + sources.len();
+    for place in 0..last {
+        let (name, (images, missing)) = if let Some(tag) = tags.get(place) {
+            (name(tag), shared.handle.read(|view| history(view, tag, order))?)
+        } else {
+            let (name, uploads) = std::mem::take(&mut sources[place - tags.len()]);
+            (name, (uploads, 0))
+        };
         count += images.len();
-        waiting.push((name(&tag), images, missing));
+        waiting.push((name, images, missing));
         if count < REPORT_IMAGES_AT_A_TIME && place + 1 < last {
             continue;
         }
@@ -183,7 +206,10 @@ pub(super) async fn write(
                 output.push(&Row { tag: tag.clone(), has_kev_data, ..row }).await?;
             }
             if unknown > 0 {
-                let note = format!("images in this tag's history without results: {unknown}");
+                let note = match current.iter().any(|source| source.name.to_string() == tag) {
+                    true => format!("uploads without results: {unknown}"),
+                    false => format!("images in this tag's history without results: {unknown}"),
+                };
                 let (found, fixed, days) = (order.now, None, 0.0);
                 let row = Row { tag, hit: None, found, fixed, days, has_kev_data, note };
                 output.push(&row).await?;

@@ -1,7 +1,7 @@
 //! The report of packages by license.
 
 use super::ReportContext;
-use super::output::{Field, Output, Stop};
+use super::output::{Field, Output, Stop, field};
 use super::smallest::Smallest;
 use crate::estate::{DistinctPackage, Estate, PackageFilter};
 use crate::limits::REPORT_DISTINCT_MAX;
@@ -21,18 +21,11 @@ pub(super) struct Key {
 }
 
 pub(super) struct Row {
-    /// `None` for the row that counts unindexed images.
+    /// `None` for the row that counts unindexed assets.
     key: Option<Key>,
     images: u64,
-}
-
-const fn field(
-    name: &'static str,
-    title: &'static str,
-    share: u16,
-    cell: fn(&Row) -> Cell,
-) -> Field<Row> {
-    Field { name, title, share, cell }
+    /// `None` if the caller may not see sources and uploaded SBOMs.
+    sources: Option<u64>,
 }
 
 impl Row {
@@ -52,8 +45,12 @@ pub(super) const FIELDS: &[Field<Row>] = &[
     field("images", "Images", 7, |row| Cell::Count(row.images)),
     field("note", "Note", 18, |row| match &row.key {
         Some(_) => Cell::Absent,
+        None if row.sources.is_some_and(|count| count > 0) => {
+            Cell::text("assets that are unreadable or not indexed yet")
+        }
         None => Cell::text("images not indexed yet"),
     }),
+    field("sources", "Sources", 7, |row| row.sources.map_or(Cell::Unknown, Cell::Count)),
 ];
 
 pub(super) async fn write(
@@ -66,13 +63,20 @@ pub(super) async fn write(
         license: choice.license.clone(),
         ..PackageFilter::default()
     };
-    let mut found: Smallest<Key, u64> = Smallest::new(REPORT_DISTINCT_MAX);
+    let include_sources = !order.images_only;
+    let row =
+        |key, images, sources| Row { key, images, sources: include_sources.then_some(sources) };
+    let mut found: Smallest<Key, (u64, u64)> = Smallest::new(REPORT_DISTINCT_MAX);
     loop {
-        let mut after = None;
+        let (mut after, mut missing_sources) = (None, 0_u64);
         let indexed = loop {
-            let (page, _) =
-                estate.packages(&order.account, filter.clone(), false, after, PAGE).await?;
-            for DistinctPackage { name, version, kind, licenses, image_count, .. } in page.items {
+            let (page, missing) = estate
+                .packages(&order.account, filter.clone(), include_sources, after, PAGE)
+                .await?;
+            missing_sources = missing_sources.max(missing);
+            for DistinctPackage { name, version, kind, licenses, image_count, sources } in
+                page.items
+            {
                 let licenses: Vec<Option<String>> = match licenses.is_empty() {
                     true => vec![None],
                     false => licenses.into_iter().map(Some).collect(),
@@ -80,7 +84,7 @@ pub(super) async fn write(
                 for license in licenses {
                     let (package, version) = (name.clone(), version.clone());
                     if let Some(count) = found.entry(Key { license, package, version, kind }) {
-                        *count = image_count;
+                        *count = (image_count, sources.count);
                     }
                 }
             }
@@ -89,15 +93,15 @@ pub(super) async fn write(
                 break page.indexed;
             }
         };
-        for (key, images) in found.take() {
-            output.push(&Row { key: Some(key), images }).await?;
+        for (key, (images, sources)) in found.take() {
+            output.push(&row(Some(key), images, sources)).await?;
         }
         if found.has_more() {
             continue;
         }
         let missing = indexed.images.saturating_sub(indexed.indexed);
-        if missing > 0 {
-            output.push(&Row { key: None, images: missing }).await?;
+        if missing > 0 || missing_sources > 0 {
+            output.push(&row(None, missing, missing_sources)).await?;
         }
         return Ok(vec![format!("Images checked: {}.", indexed.indexed)]);
     }

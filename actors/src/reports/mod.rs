@@ -1,4 +1,4 @@
-//! Reports on all images of an account, generated from live data. A *template* defines a report's
+//! Reports on the assets of an account, generated from live data. A *template* defines a report's
 //! rows, columns and filters (`template`, `filters`). Rows are generated as fast as the client
 //! reads them (`output`), or saved to a blob (`stored`).
 //!
@@ -11,6 +11,7 @@ mod findings;
 mod fixes;
 mod licenses;
 mod output;
+mod selection;
 mod smallest;
 mod stored;
 mod subject;
@@ -23,9 +24,10 @@ pub use subject::NotAdded;
 pub use template::{Source, TEMPLATES, Template};
 pub use view::ResolvedView;
 
+use crate::checks::evaluator::Evaluator;
 use crate::checks::matcher::Matcher;
-use crate::estate::finding_list::{AssetFilter, AssetKind, FindingFilter, FindingQuery};
-use crate::estate::{Estate, ImageFilter, ReportImage};
+use crate::estate::finding_list::{AssetFilter, FindingFilter, FindingQuery};
+use crate::estate::{Estate, ReportImage};
 use crate::limits::{REPORT_PIECES_WAITING, REPORT_QUEUE_TIMEOUT, REPORTS_AT_ONCE};
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::Shared;
@@ -39,7 +41,7 @@ use kedge_model::report::{Definition, Report};
 use kedge_model::team::NO_TEAM;
 use kedge_model::tokens::AccountName;
 use output::{Field, Output, Piece, Stop};
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::sync::Arc;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -56,12 +58,15 @@ const EXPLOITED_UNKNOWN: &str = "CISA KEV data is missing, so exploited vulnerab
 const FILTERS_FACT: &str = "Only";
 /// Label of a saved view's filter in the header. Do not reword it, for the same reason.
 const VIEW_FACT: &str = "View filter";
+/// Label of the number of sources in the header. Do not reword it, for the same reason.
+const SOURCES_FACT: &str = "Sources and SBOMs";
 
 /// Generates reports. Cheap to share.
 pub struct Reports {
     shared: Arc<Shared>,
     estate: Arc<Estate>,
     matcher: Arc<Matcher>,
+    evaluator: Arc<Evaluator>,
     places: Arc<Semaphore>,
 }
 
@@ -90,6 +95,8 @@ struct ReportContext {
     takes: FindingFilter,
     now: Timestamp,
     data: Option<Arc<Dataset>>,
+    /// The caller may not see sources and uploaded SBOMs.
+    images_only: bool,
 }
 
 impl ReportContext {
@@ -107,7 +114,7 @@ impl ReportContext {
     }
 }
 
-/// The images in a report.
+/// The images in a report, followed by its sources and uploaded SBOMs.
 struct Images {
     all: Vec<Arc<ReportImage>>,
     not_added: Vec<NotAdded>,
@@ -192,6 +199,13 @@ pub fn result_has_runtime_data(head: &Head) -> bool {
         || filters.any(|(_, list)| list.split(", ").any(|filter| filter == "running=true"))
 }
 
+/// Returns true if a stored result covers sources or uploaded SBOMs, which requires a separate
+/// permission.
+#[must_use]
+pub fn result_has_sources(head: &Head) -> bool {
+    head.facts.iter().any(|(name, _)| name == SOURCES_FACT)
+}
+
 /// Returns the filter of the saved view that a stored result is based on, if any.
 #[must_use]
 pub fn result_view_filter(head: &Head) -> Option<&str> {
@@ -213,8 +227,14 @@ pub fn next_run(report: &Report) -> Option<Timestamp> {
 }
 
 impl Reports {
-    pub(crate) fn new(shared: Arc<Shared>, estate: Arc<Estate>, matcher: Arc<Matcher>) -> Self {
-        Self { shared, estate, matcher, places: Arc::new(Semaphore::new(REPORTS_AT_ONCE)) }
+    pub(crate) fn new(
+        shared: Arc<Shared>,
+        estate: Arc<Estate>,
+        matcher: Arc<Matcher>,
+        evaluator: Arc<Evaluator>,
+    ) -> Self {
+        let places = Arc::new(Semaphore::new(REPORTS_AT_ONCE));
+        Self { shared, estate, matcher, evaluator, places }
     }
 
     /// Starts generating a report. Returns status 400 for a definition that [`check`] rejects, and
@@ -225,16 +245,17 @@ impl Reports {
         let choice = ReportFilters::read(template, &request.definition.filters).map_err(invalid)?;
         let data = self.matcher.dataset().await?;
         let (account, takes) = (request.account.clone(), choice.finding_filter());
-        let order =
-            ReportContext { account, template, choice, takes, now: self.shared.now(), data };
+        let (now, images_only) = (self.shared.now(), request.assets.images_only);
+        let order = ReportContext { account, template, choice, takes, now, data, images_only };
         let mut not_added = request.not_added.clone();
         let ReportFilters { running, images, teams, .. } = &order.choice;
         let includes_no_team = teams.is_empty() || teams.iter().any(|team| team == NO_TEAM);
         not_added.retain(|it| *running && includes_no_team && it.fits(images));
-        let all = self.images(&order, &request).await?;
+        let mut all = self.images(&order, &request).await?;
+        all.extend(self.sources(&order, &request).await?);
         let images = Images {
             not_added,
-            notes: self.selection_notes(&order, &request, all.is_empty()).await?,
+            notes: selection::notes(&order, all.is_empty()),
             all,
             containers: request.containers.clone(),
         };
@@ -290,73 +311,6 @@ impl Reports {
             }
         }
     }
-
-    async fn images(
-        &self,
-        order: &ReportContext,
-        request: &ReportRequest,
-    ) -> Result<Vec<Arc<ReportImage>>, Fault> {
-        match order.template.source {
-            Source::Findings | Source::Vulnerabilities | Source::Verdicts => {}
-            Source::Licenses | Source::Fixes | Source::View => return Ok(Vec::new()),
-        }
-        let mut filter = order.choice.images.clone();
-        if order.choice.running {
-            let Some(containers) = &request.containers else {
-                let text = "the 'running' filter requires the listRuntimeInventories permission";
-                return Err(Fault::permanent("forbidden", 403, text));
-            };
-            filter.only = Some(containers.keys().copied().collect());
-            // Include running images even if their tags have moved.
-            filter.history = true;
-        }
-        let mut images = self.estate.subjects(&order.account, &filter).await?;
-        if !order.choice.teams.is_empty() {
-            let teams = order.choice.teams.clone();
-            let filter = AssetFilter { teams, include_older: true, ..request.assets.clone() };
-            let own = self.estate.report_assets(&order.account, filter).await?;
-            let own: HashSet<Digest> = own.iter().map(|asset| asset.digest).collect();
-            images.retain(|image| own.contains(&image.digest));
-        }
-        Ok(images.into_iter().map(Arc::new).collect())
-    }
-
-    /// Returns notes about the assets that a report of findings by image does not cover.
-    async fn selection_notes(
-        &self,
-        order: &ReportContext,
-        request: &ReportRequest,
-        is_empty: bool,
-    ) -> Result<Vec<String>, Fault> {
-        let mut notes = Vec::new();
-        if !matches!(order.template.source, Source::Findings | Source::Vulnerabilities) {
-            return Ok(notes);
-        }
-        let ReportFilters { images, running, teams, .. } = &order.choice;
-        if is_empty && !teams.is_empty() {
-            notes.push(format!("no image of team {} matches the filters", teams.join(" or ")));
-        }
-        let ImageFilter { registry, repository, text, verdict, distro, .. } =
-            images.clone().prepared();
-        // These filters ask for images, so the reader does not expect other assets.
-        if *running || registry.is_some() || verdict.is_some() || distro.is_some() {
-            return Ok(notes);
-        }
-        let filter = AssetFilter { repository, teams: teams.clone(), ..request.assets.clone() };
-        let mut others = self.estate.report_assets(&order.account, filter).await?;
-        others.retain(|asset| {
-            asset.kind != AssetKind::Image
-                && text.as_ref().is_none_or(|text| asset.name().to_lowercase().contains(text))
-        });
-        if !others.is_empty() {
-            notes.push(format!(
-                "sources and uploaded SBOMs not included: {}; use the template saved-view to \
-                 include them",
-                others.len()
-            ));
-        }
-        Ok(notes)
-    }
 }
 
 /// Selects a report's columns and creates its output.
@@ -390,8 +344,13 @@ fn facts(order: &ReportContext, definition: &Definition, images: &Images) -> Vec
         },
     );
     facts.push(("Vulnerability data".to_owned(), data));
-    if !images.all.is_empty() {
-        facts.push(("Images".to_owned(), images.all.len().to_string()));
+    let sources = images.all.iter().filter(|image| image.source.is_some()).count();
+    let counts = [("Images", images.all.len() - sources), (SOURCES_FACT, sources)];
+    let counts = counts.into_iter().filter(|(_, count)| *count > 0);
+    facts.extend(counts.map(|(name, count)| (name.to_owned(), count.to_string())));
+    if order.images_only {
+        let text = "sources and SBOMs, which require the listSources permission";
+        facts.push(("Not included".to_owned(), text.to_owned()));
     }
     let preset = order.template.preset.iter().map(|(name, value)| (*name, *value));
     let preset = preset.filter(|(name, _)| definition.filters.iter().all(|(own, _)| own != name));
@@ -429,7 +388,7 @@ impl ReportRun {
     }
 
     async fn verdicts(self, mut output: Output<verdicts::Row>) {
-        let with = (&*self.reports.shared, &self.order);
+        let with = (&*self.reports, &self.order);
         let ended = verdicts::write(with, &self.images, &mut output).await;
         output.end(log_failure(ended)).await;
     }
@@ -447,7 +406,7 @@ impl ReportRun {
 
     async fn fixes(self, mut output: Output<fixes::Row>) {
         let with = (&*self.reports.estate, &*self.reports.shared, &self.order);
-        let ended = fixes::write(with, &mut output).await;
+        let ended = fixes::write(with, &self.images, &mut output).await;
         output.end(log_failure(ended.map(|notes| self.order.remarked(notes)))).await;
     }
 }

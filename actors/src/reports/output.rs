@@ -15,6 +15,15 @@ pub(super) struct Field<T: 'static> {
     pub(super) cell: fn(&T) -> Cell,
 }
 
+pub(super) const fn field<T>(
+    name: &'static str,
+    title: &'static str,
+    share: u16,
+    cell: fn(&T) -> Cell,
+) -> Field<T> {
+    Field { name, title, share, cell }
+}
+
 /// A part of a report.
 #[derive(Debug)]
 pub(super) enum Piece {

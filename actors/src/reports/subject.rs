@@ -62,7 +62,7 @@ impl Subject {
 
     pub(super) fn digest(&self) -> Cell {
         match self {
-            Self::Added(image) => Cell::text(image.digest.to_string()),
+            Self::Added(image) => Cell::text(image.id()),
             Self::NotAdded(image) if image.digest.is_empty() => Cell::Unknown,
             Self::NotAdded(image) => Cell::text(image.digest.as_str()),
             Self::Report => Cell::Absent,

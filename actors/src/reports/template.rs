@@ -83,7 +83,7 @@ pub const TEMPLATES: &[Template] = &[
         title: "Licenses",
         about: "Packages by license, and how many images contain them",
         source: Source::Licenses,
-        columns: &["licence", "package", "version", "type", "images", "note"],
+        columns: &["licence", "package", "version", "type", "images", "note", "sources"],
         preset: &[],
     },
     Template {

@@ -1,13 +1,18 @@
-//! The report of the active policy's verdicts, by tag.
+//! The report of the active policy's verdicts, by tag, source and uploaded SBOM.
 
-use super::output::{Field, Output, Stop};
+use super::output::{Field, Output, Stop, field};
 use super::subject::{NOT_ADDED, Subject};
-use super::{Images, ReportContext};
-use crate::runtime::shared::Shared;
-use kedge_model::evaluation::Evaluation;
+use super::{Images, ReportContext, Reports};
+use kedge_artifact::time::Timestamp;
+use kedge_model::evaluation::Action;
 use kedge_report::Cell;
 use kedge_state::{evaluation, policy};
 use std::sync::Arc;
+
+struct Evaluation {
+    action: Action,
+    at: Timestamp,
+}
 
 /// The verdict for an image under one tag.
 pub(super) struct Row {
@@ -16,21 +21,14 @@ pub(super) struct Row {
     containers: Cell,
     evaluation: Option<Evaluation>,
     policy: String,
+    /// Why the evaluation of a source failed.
+    failure: Option<String>,
 }
 
 impl Row {
     fn of_evaluation(&self, cell: fn(&Evaluation) -> Cell) -> Cell {
         self.evaluation.as_ref().map_or(Cell::Unknown, cell)
     }
-}
-
-const fn field(
-    name: &'static str,
-    title: &'static str,
-    share: u16,
-    cell: fn(&Row) -> Cell,
-) -> Field<Row> {
-    Field { name, title, share, cell }
 }
 
 pub(super) const FIELDS: &[Field<Row>] = &[
@@ -45,7 +43,9 @@ pub(super) const FIELDS: &[Field<Row>] = &[
     field("note", "Note", 14, |row| match (&row.evaluation, &row.image) {
         (Some(_), _) | (None, Subject::Report) => Cell::Absent,
         (None, Subject::NotAdded(_)) => Cell::text(NOT_ADDED),
-        (None, Subject::Added(image)) if image.content.is_some() => Cell::text("not evaluated yet"),
+        (None, Subject::Added(image)) if image.content.is_some() => {
+            Cell::text(row.failure.as_deref().unwrap_or("not evaluated yet"))
+        }
         (None, Subject::Added(image)) => {
             Cell::text(super::findings::no_results_reason(image.state))
         }
@@ -53,11 +53,11 @@ pub(super) const FIELDS: &[Field<Row>] = &[
 ];
 
 pub(super) async fn write(
-    (shared, order): (&Shared, &ReportContext),
+    (reports, order): (&Reports, &ReportContext),
     images: &Images,
     output: &mut Output<Row>,
 ) -> Result<Vec<String>, Stop> {
-    let account = &order.account;
+    let (account, shared) = (&order.account, &reports.shared);
     let policy = shared.handle.read(|view| policy::active(view, account))?;
     let Some(policy) = policy else {
         return Ok(vec!["No policy is active, so there are no verdicts.".to_owned()]);
@@ -68,15 +68,24 @@ pub(super) async fn write(
         // Use the digest for an image without tags.
         let tags = if image.tags.is_empty() { own.as_slice() } else { image.tags.as_slice() };
         for tag in tags {
-            let evaluation = shared
-                .handle
-                .read(|view| evaluation::latest(view, account, &image.digest, tag, &policy.id))?;
+            let (evaluation, failure) = if let Some(source) = &image.source {
+                match reports.source_verdict(source).await {
+                    Ok(action) => (Some(Evaluation { action, at: shared.now() }), None),
+                    Err(fault) => (None, Some(format!("cannot be evaluated: {}", fault.message))),
+                }
+            } else {
+                let stored = shared.handle.read(|view| {
+                    evaluation::latest(view, account, &image.digest, tag, &policy.id)
+                })?;
+                (stored.map(|it| Evaluation { action: it.action, at: it.at }), None)
+            };
             counts[usize::from(evaluation.is_some())] += 1;
             let row = Row {
                 image: Subject::Added(Arc::clone(image)),
                 tag: tag.clone(),
                 containers: images.containers(image),
                 evaluation,
+                failure,
                 policy: policy.name.clone(),
             };
             output.push(&row).await?;
@@ -89,10 +98,13 @@ pub(super) async fn write(
             tag: image.name.clone(),
             containers: Cell::Count(image.container_count),
             evaluation: None,
+            failure: None,
             policy: policy.name.clone(),
         };
         output.push(&row).await?;
     }
     let [without, with] = counts;
-    Ok(vec![format!("Tags with a verdict: {with}. Without a verdict yet: {without}.")])
+    let has_sources = images.all.iter().any(|image| image.source.is_some());
+    let kind = if has_sources { "Tags, sources and SBOMs" } else { "Tags" };
+    Ok(vec![format!("{kind} with a verdict: {with}. Without a verdict yet: {without}.")])
 }

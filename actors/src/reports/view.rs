@@ -2,7 +2,7 @@
 
 use super::ReportContext;
 use super::findings::severity;
-use super::output::{Field, Output, Stop};
+use super::output::{Field, Output, Stop, field};
 use crate::checks::decisions::ActiveDecision;
 use crate::estate::Estate;
 use crate::estate::finding_list::{
@@ -151,15 +151,6 @@ impl Row {
     fn if_known(&self, is_known: bool, cell: impl Fn(&Finding) -> Cell) -> Cell {
         if is_known { self.of(cell) } else { Cell::Unknown }
     }
-}
-
-const fn field(
-    name: &'static str,
-    title: &'static str,
-    share: u16,
-    cell: fn(&Row) -> Cell,
-) -> Field<Row> {
-    Field { name, title, share, cell }
 }
 
 pub(super) const FIELDS: &[Field<Row>] = &[

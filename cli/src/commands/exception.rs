@@ -114,7 +114,14 @@ async fn add(session: &Session, args: AddArgs) -> Result<(), Failure> {
             wide("IMAGE DIGEST", |found| found.image.image_digest.to_string().into()),
         ];
         args.output.list(session.out, "ExceptionPreview", &found.images, &columns)?;
-        if found.images.is_empty() {
+        if !found.sources.is_empty() {
+            let (count, names) = (found.sources.len(), found.sources.join(", "));
+            session.ui.note(&format!("affected sources and SBOMs: {count} ({names})"));
+        }
+        for warning in &found.warnings {
+            session.ui.warn(warning);
+        }
+        if found.images.is_empty() && found.sources.is_empty() && found.warnings.is_empty() {
             session.ui.note("the exception would not match any current findings");
         }
         return Ok(());
@@ -122,6 +129,13 @@ async fn add(session: &Session, args: AddArgs) -> Result<(), Failure> {
     let (reason, owner, expires_at) = (args.reason, args.owner, args.expires);
     let body = ExceptionRequest { subject, reason, owner, expires_at };
     let made = client.call(PutException { body }).await?;
+    if made.subject.image.is_some() || made.subject.repository.is_some() {
+        // The exception is already stored, so a failed preview must not fail the command.
+        let preview = client.call(PreviewException { body: made.subject.clone() }).await;
+        for warning in preview.map(|it| it.warnings).unwrap_or_default() {
+            session.ui.warn(&warning);
+        }
+    }
     let facts = vec![
         ("id", made.id.as_str().into()),
         ("vulnerability", made.subject.vulnerability.as_str().into()),

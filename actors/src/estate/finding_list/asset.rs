@@ -131,6 +131,12 @@ impl Asset {
         })
     }
 
+    /// Returns the repository names with which an exception matches the asset.
+    pub(in crate::estate) fn exception_repositories(&self) -> impl Iterator<Item = String> {
+        let host = if self.kind == AssetKind::Sbom { "/" } else { "" };
+        self.repositories.iter().map(move |name| format!("{host}{name}"))
+    }
+
     /// Returns false if an exception with this scope cannot apply to the asset.
     pub(super) fn may_be_in(&self, scope: &Scope) -> bool {
         match scope {

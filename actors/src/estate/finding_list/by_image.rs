@@ -17,6 +17,7 @@ use kedge_artifact::package::PackageKind;
 use kedge_artifact::time::Timestamp;
 use kedge_estate::Numbers;
 use kedge_feeds::dataset::Dataset;
+use kedge_model::source::Source;
 use kedge_model::tokens::AccountName;
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -204,7 +205,11 @@ impl Estate {
         data: &Arc<Dataset>,
         filter: &FindingFilter,
     ) -> Result<ImageHits, Fault> {
-        let image = self.indexer.read(account, [digest])?.pop();
+        let mut image = self.indexer.read(account, [digest])?.pop();
+        if image.is_none() {
+            let sources = self.all_sources(account).await?;
+            image = sources.iter().map(Source::as_image).find(|it| it.digest == digest);
+        }
         let image = image.ok_or_else(super::deleted)?;
         let statements = self.matcher.statements(&image).await?;
         let matches = self.match_image(&image, Some(Arc::clone(data)), statements).await?;

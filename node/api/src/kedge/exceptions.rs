@@ -110,4 +110,10 @@ pub struct ExceptionPreview {
     pub has_more: bool,
     /// Number of images searched.
     pub looked_at: LookedAt,
+    /// Names of the affected current sources and uploaded SBOMs. Requires `listSources`.
+    #[serde(default)]
+    pub sources: Vec<String>,
+    /// Reasons why the exception matches nothing, or why the preview is incomplete.
+    #[serde(default)]
+    pub warnings: Vec<String>,
 }

@@ -2,6 +2,7 @@
 
 use crate::Context;
 use crate::error::AppError;
+use crate::findings::list::Reader;
 use crate::findings::search;
 use crate::findings::search::anchore::to_search_coverage;
 use crate::findings::search::kedge::vulnerable_image;
@@ -75,7 +76,17 @@ async fn preview_exception(
     check_package(&subject.package)?;
     let found = cx.system().estate().covered(&caller.account, &subject).await?;
     let found = search::with_tags(cx, found).await?;
+    let (estate, account) = (cx.system().estate(), &caller.account);
+    let assets = Reader::of_caller(cx, caller).await?.assets;
+    let (sources, unchecked) = estate.covered_sources(account, &subject, assets.clone()).await?;
+    let mut warnings = Vec::new();
+    if unchecked > 0 {
+        warnings.push(format!("sources and SBOMs that could not be checked: {unchecked}"));
+    }
+    warnings.extend(estate.scope_warning(account, &subject.scope, assets).await?);
     Ok(api::ExceptionPreview {
+        sources,
+        warnings,
         images: found.images.iter().map(vulnerable_image).collect(),
         has_more: found.has_more,
         looked_at: to_search_coverage(found.indexed),

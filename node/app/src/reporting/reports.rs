@@ -67,6 +67,9 @@ async fn open_result(cx: &Context, caller: &Identity, run: &Run) -> Result<Table
     if reports::result_has_runtime_data(&table.head) {
         cx.allow(caller, Permission::ListRuntimeInventories)?;
     }
+    if reports::result_has_sources(&table.head) {
+        cx.allow(caller, Permission::ListSources)?;
+    }
     if let Some(filter) = reports::result_view_filter(&table.head) {
         view::allow_result(cx, caller, filter)?;
     }

@@ -1,4 +1,4 @@
-//! Reports of saved views, and the assets that the other reports omit.
+//! Reports of saved views, and sources and SBOMs in the other reports and in exception previews.
 
 use super::fixture::{Fixture, Upload, column, delete, get, post, put, python_image, text, upload};
 use super::{DJANGO, FLASK, REQUESTS};
@@ -158,7 +158,7 @@ async fn a_view_report_reveals_no_more_than_the_list() {
 }
 
 #[tokio::test]
-async fn image_reports_count_the_omitted_assets_and_filter_by_team() {
+async fn finding_reports_cover_all_assets_and_filter_by_team() {
     let fixture = start().await;
     for template in ["vulnerabilities", "images"] {
         let report = async |query: &str| {
@@ -166,15 +166,58 @@ async fn image_reports_count_the_omitted_assets_and_filter_by_team() {
             get(&fixture.node.admin, &path).await
         };
         let all = report("").await;
-        assert_eq!(values(&all, "/package").len(), 4, "{all}");
-        assert!(notes(&all).contains("SBOMs not included: 2;"), "{all}");
-        assert!(notes(&report("&text=FIRM").await).contains("SBOMs not included: 1;"));
+        let list = get(&fixture.node.admin, "/kedge/v1/findings?group=finding").await;
+        assert_eq!(values(&all, "/package").len(), 6, "{all}");
+        assert_eq!(values(&list, "/package").len(), 6, "{list}");
+        assert_eq!(values(&report("&text=FIRM").await, "/image"), ["firmware@1"]);
+        assert_eq!(values(&report("&repository=api").await, "/image"), ["git.example.com/api@1"]);
 
         let shop = report("&team=Shop").await;
         let images = values(&shop, "/image");
         assert_eq!(images.len(), 2, "{shop}");
         assert!(images.iter().all(|image| text(image).ends_with("/shop/web:1")), "{shop}");
-        assert!(!notes(&shop).contains("not included"), "{shop}");
-        assert!(notes(&report("&team=shpo").await).contains("no image of team shpo"));
+        assert!(notes(&report("&team=shpo").await).contains("no asset of team shpo"));
     }
+}
+
+#[tokio::test]
+async fn every_template_covers_sources_for_callers_who_may_list_them() {
+    let fixture = start().await;
+    let admin = &fixture.node.admin;
+    let role = json!({"permissions": ["listImages", "viewReports"]});
+    put(admin, "/kedge/v1/roles/reporter", &role).await;
+    let reporter = fixture.add_user("admin", "reporter", "reporter").await;
+    let path = |name: &str| format!("/kedge/v1/report-templates/{name}/report?format=json");
+    for template in ["vulnerabilities", "compliance", "time-to-fix"] {
+        let report = get(admin, &path(template)).await;
+        assert!(values(&report, "/image").contains(&json!("firmware@1")), "{report}");
+        let report = get(&reporter, &path(template)).await.to_string();
+        assert!(!report.contains("firmware") && report.contains("shop/web"), "{report}");
+    }
+    let licenses = format!("{}&package=flask", path("licences"));
+    assert!(values(&get(admin, &licenses).await, "/sources").contains(&json!(2)));
+    assert_eq!(values(&get(&reporter, &licenses).await, "/sources"), ["unknown"]);
+
+    post(admin, SAVED, &json!({"name": "weekly", "template": "vulnerabilities"})).await;
+    let result = format!("{SAVED}/weekly/results/{}?format=json", text(&run(&fixture).await["id"]));
+    assert!(values(&get(admin, &result).await, "/image").contains(&json!("firmware@1")));
+    assert_eq!(reporter.get(&result).await.status, 403);
+}
+
+#[tokio::test]
+async fn an_exception_preview_lists_sources_and_warns_about_an_empty_scope() {
+    let fixture = start().await;
+    let admin = &fixture.node.admin;
+    let list = get(admin, "/kedge/v1/findings?group=finding&package=flask").await;
+    let id = &list["rows"][0]["vulnerability"]["id"];
+    let preview = async |repository: Option<&str>| {
+        let subject = json!({"vulnerability": id, "repository": repository});
+        post(admin, "/kedge/v1/exceptions/preview", &subject).await
+    };
+    assert_eq!(preview(None).await["sources"], json!(["firmware@1", "git.example.com/api@1"]));
+    let full = preview(Some("git.example.com/api")).await;
+    assert_eq!(full["sources"], json!(["git.example.com/api@1"]));
+    assert_eq!(full["warnings"], json!([]));
+    let warning = text(&preview(Some("shop/web")).await["warnings"][0]);
+    assert!(warning.contains("use the full name: ") && warning.ends_with("/shop/web"), "{warning}");
 }
