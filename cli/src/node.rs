@@ -130,6 +130,8 @@ fn permission_hint(refusal: &Refusal) -> Option<String> {
 /// Returns a hint for an error response.
 fn hint(exit: Exit, refusal: &Refusal) -> Option<&'static str> {
     match exit {
+        // A message of the form "cause; fix" needs no hint.
+        Exit::Auth if refusal.status != 401 && refusal.message.contains("; ") => None,
         Exit::Auth if refusal.status != 401 => {
             Some("try another user, or another account with --account")
         }
@@ -197,6 +199,12 @@ mod tests {
                 (Some("c"), Some("r1"))
             );
         }
+    }
+
+    #[test]
+    fn a_refusal_that_names_its_fix_has_no_hint() {
+        let text = "you requested decision 1; another user must approve it";
+        assert_eq!(refused(refusal(403, text)).hint, None);
     }
 
     #[test]

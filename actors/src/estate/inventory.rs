@@ -8,7 +8,7 @@ use kedge_artifact::digest::Digest;
 use kedge_estate::{Index, Numbers};
 use kedge_model::image::Image;
 use kedge_model::tokens::AccountName;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -232,6 +232,16 @@ impl Images {
     pub(super) fn indexed(&self) -> IndexCoverage {
         let indexed = self.by_number.len() as u64;
         IndexCoverage { indexed, images: indexed + self.waiting.len() as u64 }
+    }
+
+    /// Returns the documents and the coverage of some of the images.
+    pub(super) fn among(&self, digests: &HashSet<Digest>) -> (Numbers, IndexCoverage) {
+        let numbers = || digests.iter().filter_map(|digest| self.by_digest.get(digest)?.number);
+        let indexed = numbers().count() as u64;
+        let analyzed =
+            |digest: &&Digest| self.by_digest.get(*digest).is_some_and(|it| it.content.is_some());
+        let images = digests.iter().filter(analyzed).count() as u64;
+        (numbers().collect(), IndexCoverage { indexed, images })
     }
 
     /// Returns the account's document numbers.

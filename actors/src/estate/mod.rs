@@ -35,7 +35,7 @@ pub use facts::ImageFilter;
 pub(crate) use finding_list::{Hit, ImageHits};
 pub use inventory::IndexCoverage;
 pub use lists::{ImageCursor as ImagePlace, Order};
-pub use packages::{DistinctPackage, PackageCursor as PackagePlace, PackageFilter};
+pub use packages::{DistinctPackage, PackageCursor as PackagePlace, PackageFilter, PackageScope};
 pub use sources::SourceMatches;
 pub(crate) use subjects::ReportImage;
 pub use summary::Summary;
@@ -57,7 +57,7 @@ use kedge_model::image::Image;
 use kedge_model::tokens::AccountName;
 use kedge_storage::codec::Stored;
 use row::Row;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -269,17 +269,41 @@ impl Estate {
         after: Option<PackagePlace>,
         limit: usize,
     ) -> Result<(Page<DistinctPackage, PackagePlace>, u64), Fault> {
+        let scope = PackageScope { images: None, sources: (!include_sources).then(HashSet::new) };
+        self.packages_in(account, filter, scope, after, limit).await
+    }
+
+    /// Like [`Self::packages`], but rows and counts cover only the assets in `scope`.
+    pub async fn packages_in(
+        &self,
+        account: &AccountName,
+        filter: PackageFilter,
+        scope: PackageScope,
+        after: Option<PackagePlace>,
+        limit: usize,
+    ) -> Result<(Page<DistinctPackage, PackagePlace>, u64), Fault> {
         let until = Instant::now() + INDEX_WAIT_TIMEOUT;
-        let indexed = self.ready(account).await?;
-        let sources = match include_sources {
-            true => self.indexer.index_sources(account, until).await?,
-            false => sources::IndexedSources::default(),
+        let all = self.ready(account).await?;
+        let sources = match scope.sources.as_ref() {
+            Some(among) if among.is_empty() => sources::IndexedSources::default(),
+            among => self.indexer.index_sources(account, among, until).await?,
         };
         let missing_count = sources.missing_count;
         let (indexer, account) = (Arc::clone(&self.indexer), account.clone());
-        let find = move || indexer.packages(&account, &sources, &filter, after.as_ref(), limit);
-        let (items, next) = off_thread(find).await?;
-        Ok((Page { items, next, indexed }, missing_count))
+        off_thread(move || {
+            let (images, indexed) = match &scope.images {
+                Some(among) => {
+                    let inventory = indexer.inventory.read();
+                    let none = || (Numbers::new(), IndexCoverage { indexed: 0, images: 0 });
+                    inventory.of(&account).map_or_else(none, |images| images.among(among))
+                }
+                None => (indexer.own(&account), all),
+            };
+            let (items, next) =
+                indexer.packages(&images, &sources, &filter, after.as_ref(), limit)?;
+            Ok((Page { items, next, indexed }, missing_count))
+        })
+        .await
     }
 
     /// Returns the images with a finding for the selected vulnerabilities that passes `accept`.

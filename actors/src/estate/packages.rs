@@ -6,11 +6,12 @@ use super::pattern;
 use super::row::{self, Row};
 use super::sources::{IndexedSources, SourceMatches};
 use crate::runtime::fault::Fault;
+use kedge_artifact::digest::Digest;
 use kedge_artifact::package::{Package, PackageKind};
 use kedge_estate::Numbers;
 use kedge_model::tokens::AccountName;
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::ops::Bound;
 
 /// Maximum number of names examined per page. If nearly all are filtered out, the page is short and
@@ -31,6 +32,13 @@ pub struct PackageFilter {
     pub kinds: Vec<PackageKind>,
     /// A license, alone or within an expression.
     pub license: Option<String>,
+}
+
+/// The assets that a package search covers, by digest. `None` covers all of that kind.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct PackageScope {
+    pub images: Option<HashSet<Digest>>,
+    pub sources: Option<HashSet<Digest>>,
 }
 
 /// A pagination cursor: name, kind and version.
@@ -184,18 +192,18 @@ impl Indexer {
         Ok(Some(terms))
     }
 
-    /// Returns the account's matching packages after a cursor, sorted by name, kind and version,
+    /// Returns the assets' matching packages after a cursor, sorted by name, kind and version,
     /// and the next cursor if more may follow.
     pub(super) fn packages(
         &self,
-        account: &AccountName,
+        images: &Numbers,
         sources: &IndexedSources,
         filter: &PackageFilter,
         after: Option<&PackageCursor>,
         limit: usize,
     ) -> Result<(Vec<DistinctPackage>, Option<PackageCursor>), Fault> {
-        let (selector, images) = (PackageSelector::new(filter), self.own(account));
-        let own = &images | &sources.numbers;
+        let selector = PackageSelector::new(filter);
+        let own = images | &sources.numbers;
         let accept = |row: &Row| selector.matches(&row.package);
         let wanted = RowFilter { within: Some(&own), accept: &accept };
         let mut found: BTreeMap<PackageCursor, (DistinctPackage, Numbers)> = BTreeMap::new();
@@ -238,7 +246,7 @@ impl Indexer {
             None
         };
         let counted = |(distinct, numbers): (DistinctPackage, Numbers)| DistinctPackage {
-            image_count: numbers.intersection_len(&images),
+            image_count: numbers.intersection_len(images),
             sources: sources.in_documents(&numbers),
             ..distinct
         };

@@ -4,12 +4,14 @@
 use super::indexer::Indexer;
 use super::off_thread;
 use crate::runtime::fault::Fault;
+use kedge_artifact::digest::Digest;
 use kedge_estate::Numbers;
 use kedge_model::source::Source;
 use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
 use kedge_state::{account, source};
 use std::cmp::Reverse;
+use std::collections::HashSet;
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -44,15 +46,17 @@ impl IndexedSources {
 }
 
 impl Indexer {
-    /// Indexes the account's new sources until `until`.
+    /// Indexes the account's new sources until `until`. `among` limits the sources.
     pub(super) async fn index_sources(
         self: &Arc<Self>,
         account: &AccountName,
+        among: Option<&HashSet<Digest>>,
         until: Instant,
     ) -> Result<IndexedSources, Fault> {
         let (handle, account) = (self.shared.handle.clone(), account.clone());
         let mut all =
             off_thread(move || Ok(handle.read(|view| source::list(view, &account))?)).await?;
+        all.retain(|source| among.is_none_or(|among| among.contains(&source.as_image().digest)));
         all.sort_by_key(|source| Reverse(source.last_updated));
         let mut indexed = IndexedSources::default();
         for source in all {

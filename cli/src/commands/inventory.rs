@@ -40,6 +40,9 @@ pub(crate) struct ListArgs {
     /// Filter by namespace
     #[arg(long, value_name = "NAME")]
     namespace: Option<String>,
+    /// Filter by team; none selects assets without a team
+    #[arg(long, value_name = "TEAM,…", value_delimiter = ',', value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    team: Vec<String>,
     /// Filter by image digest
     #[arg(long, value_name = "DIGEST")]
     image: Option<String>,
@@ -73,6 +76,7 @@ pub(crate) async fn run(session: &Session, command: InventoryCommand) -> Result<
             let query = RunningQuery {
                 cluster: args.cluster,
                 namespace: args.namespace,
+                team: args.team,
                 image_digest: args.image,
                 history: args.history.then_some(true),
             };

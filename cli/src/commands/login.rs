@@ -11,6 +11,7 @@ use base64::Engine as _;
 use clap::Args;
 use kedge_api::anchore::system::Ping;
 use kedge_api::anchore::users::GetUser;
+use kedge_api::kedge::teams::ListTeams;
 use kedge_artifact::digest::Digest;
 use kedge_client::Client;
 use std::io::Write;
@@ -218,11 +219,19 @@ pub(crate) fn logout(session: &Session) -> Result<Exit, Failure> {
 pub(crate) async fn whoami(session: &Session, output: &ListOutput) -> Result<Exit, Failure> {
     let client = session.client()?;
     let user = client.call(GetUser {}).await?;
-    let roles: Vec<String> = user
+    let mut roles: Vec<String> = user
         .unified_roles
         .iter()
         .map(|r| format!("{} in {}", r.role_name, r.domain_name))
         .collect();
+    let account = session.overrides().account.as_ref().unwrap_or(&user.account_name);
+    let has_role =
+        user.unified_roles.iter().any(|it| it.domain_name == *account || it.domain_name == "*");
+    if !has_role && user.account_name != "admin" {
+        // Without a role in the account, the node lists only the user's own teams.
+        let teams = client.call(ListTeams {}).await.unwrap_or_default().teams;
+        roles.extend(teams.iter().map(|team| format!("a role in team {}", team.name)));
+    }
     let facts = vec![
         ("user", user.username.as_str().into()),
         ("account", user.account_name.as_str().into()),

@@ -31,6 +31,9 @@ pub(crate) struct SearchArgs {
     /// Filter by license, on its own or within a license expression
     #[arg(long, value_name = "LICENSE")]
     license: Option<String>,
+    /// Filter by team; none selects assets without a team
+    #[arg(long, value_name = "TEAM,…", value_delimiter = ',', value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    team: Vec<String>,
     /// Maximum number of results
     #[arg(long, value_name = "COUNT", default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..))]
     limit: u32,
@@ -64,6 +67,7 @@ async fn search(session: &Session, args: SearchArgs) -> Result<(), Failure> {
             package: package.clone(),
             kind: args.kind.clone(),
             license: args.license.clone(),
+            team: args.team.clone(),
             limit: Some(limit - rows.len()),
             after,
         };

@@ -14,6 +14,8 @@ use kedge_api::kedge::roles::{
     AccessQuery, DeleteRole, ExplainAccess, GrantRequest, GrantRole, ListAccountsMembers, Member,
     MembersQuery, PutRole, RoleRequest,
 };
+use kedge_api::kedge::team_roles::ListTeamMembers;
+use kedge_api::kedge::teams::ListTeams;
 use kedge_client::Client;
 
 /// Manage roles and permissions (RBAC)
@@ -152,12 +154,30 @@ pub(crate) async fn run(session: &Session, command: RoleCommand) -> Result<Exit,
         RoleCommand::Members(args) => {
             let account = args.account.or_else(|| session.overrides().account.clone());
             let query = MembersQuery { account, role: args.role, username: args.username };
-            let list = client.call(ListAccountsMembers { query }).await?;
+            let list = client.call(ListAccountsMembers { query: query.clone() }).await?;
             args.output.list(session.out, "RoleMemberList", &list.members, &columns())?;
+            if query.account == session.overrides().account {
+                note_team_roles(session, &client, &query).await;
+            }
         }
         RoleCommand::Why(args) => why(session, &client, args).await?,
     }
     Ok(Exit::Ok)
+}
+
+/// Reports the roles in the current account's teams, if the caller may list them.
+async fn note_team_roles(session: &Session, client: &Client, query: &MembersQuery) {
+    for team in client.call(ListTeams {}).await.unwrap_or_default().teams {
+        let Ok(list) = client.call(ListTeamMembers { name: team.name }).await else { return };
+        let mut members = list.members;
+        members.retain(|it| query.role.as_ref().is_none_or(|role| it.role == *role));
+        members.retain(|it| query.username.is_none() || it.username == query.username);
+        for member in members {
+            let group = member.group.map(|name| format!("group {name}"));
+            let holder = member.username.or(group).unwrap_or_default();
+            session.ui.note(&format!("{holder} has {} in team {}", member.role, member.team));
+        }
+    }
 }
 
 /// Returns the account from `--in`, else from `--account`, else the user's own.

@@ -221,9 +221,11 @@ pub(crate) async fn id(client: &Client, text: &str) -> Result<String, Failure> {
     let mut all = list.items.into_iter();
     let is_it = |row: &Source| {
         // The name of an uploaded SBOM may look like a repository with a host.
-        let is_sbom = row.host.is_empty() && row.repository_name == format!("{host}/{repository}");
-        (is_sbom || (row.host == host && row.repository_name == repository))
-            && row.revision == revision
+        // Its version may contain '@'.
+        let is_sbom =
+            row.host.is_empty() && text == format!("{}@{}", row.repository_name, row.revision);
+        is_sbom
+            || (row.host == host && row.repository_name == repository && row.revision == revision)
     };
     let missing = || {
         Failure::not_found(format!("source repository {text} not found"))

@@ -178,7 +178,9 @@ fn fixed_in(row: &FindingRow) -> Cell {
 fn states(row: &FindingRow) -> Cell {
     let present = by_state(row.states).into_iter().filter(|(_, count)| *count > 0);
     let parts = present.map(|(state, count)| format!("{count} {}", state_name(state)));
-    parts.collect::<Vec<_>>().join(", ").into()
+    let text = parts.collect::<Vec<_>>().join(", ");
+    // Fixed findings have no count by state.
+    if text.is_empty() { state_name(row.state).into() } else { text.into() }
 }
 
 fn exploited_count(row: &FindingRow) -> Cell {

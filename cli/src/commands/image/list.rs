@@ -64,6 +64,9 @@ struct ImageFilters {
     /// Show only images that have a package with this license
     #[arg(long, value_name = "LICENSE")]
     license: Option<String>,
+    /// Filter by team; none selects assets without a team
+    #[arg(long, value_name = "TEAM,…", value_delimiter = ',', value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    team: Vec<String>,
     /// Sort order
     #[arg(long, value_name = "ORDER")]
     sort: Option<Order>,
@@ -191,6 +194,7 @@ async fn list_filtered(session: &Session, args: ListArgs) -> Result<(), Failure>
             distro: choice.distro.clone(),
             annotation: choice.annotation.clone(),
             license: choice.license.clone(),
+            team: choice.team.clone(),
             sort: choice.sort.map(Order::api),
             limit: Some((limit - images.len()).min(PAGE)),
             after,

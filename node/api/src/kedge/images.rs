@@ -2,7 +2,7 @@
 
 use crate::anchore::images::{AnalysisStatus, AnchoreImage, VerdictAction};
 use crate::anchore::search::LookedAt;
-use crate::query::flag;
+use crate::query::{flag, list};
 use crate::routes::Access::InAccount;
 use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
@@ -65,6 +65,10 @@ pub struct SearchImagesQuery {
     /// Include images that no tag points to anymore.
     #[serde(default, deserialize_with = "flag")]
     pub history: Option<bool>,
+    /// Comma-separated teams. `none` selects the assets without a team.
+    #[serde(default, deserialize_with = "list")]
+    #[cfg_attr(test, param(value_type = Option<String>))]
+    pub team: Vec<String>,
     /// Sort order (default: `newest`).
     #[cfg_attr(test, param(inline))]
     pub sort: Option<ImageOrder>,

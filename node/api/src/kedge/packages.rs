@@ -1,6 +1,7 @@
 //! Package search across an account's images, sources and uploaded SBOMs.
 
 use crate::anchore::search::LookedAt;
+use crate::query::list;
 use crate::routes::Access::InAccount;
 use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
@@ -30,6 +31,10 @@ pub struct SearchPackagesQuery {
     pub kind: Option<String>,
     /// Filter by license, on its own or within a license expression.
     pub license: Option<String>,
+    /// Comma-separated teams. `none` selects the assets without a team.
+    #[serde(default, deserialize_with = "list")]
+    #[cfg_attr(test, param(value_type = Option<String>))]
+    pub team: Vec<String>,
     /// Page size (default: 100, maximum: 1,000).
     pub limit: Option<usize>,
     /// Pagination cursor: `next` from the previous page.

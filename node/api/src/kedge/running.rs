@@ -1,6 +1,6 @@
 //! Running images and their analysis status.
 
-use crate::query::flag;
+use crate::query::{flag, list};
 use crate::routes::Access::InAccount;
 use crate::routes::ApiFamily;
 use kedge_artifact::digest::Digest;
@@ -48,6 +48,10 @@ pub struct RunningQuery {
     pub cluster: Option<String>,
     /// Filter by namespace.
     pub namespace: Option<String>,
+    /// Comma-separated teams. `none` selects the assets without a team.
+    #[serde(default, deserialize_with = "list")]
+    #[cfg_attr(test, param(value_type = Option<String>))]
+    pub team: Vec<String>,
     /// Filter by image digest.
     pub image_digest: Option<String>,
     /// Include images that ran in the last 120 days but are no longer reported.

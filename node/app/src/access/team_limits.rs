@@ -14,16 +14,19 @@ use kedge_artifact::digest::Digest;
 use kedge_model::permission::Permission;
 use kedge_model::tokens::AccountName;
 use kedge_state::team_role;
+use std::collections::HashSet;
 
 const READS: &[&str] = &[
     "/kedge/v1/decisions",
     "/kedge/v1/decisions/{id}",
     "/kedge/v1/findings",
     "/kedge/v1/images",
+    "/kedge/v1/packages",
     "/kedge/v1/summary",
     "/kedge/v1/teams",
     "/kedge/v1/triage-settings",
     "/kedge/v1/views",
+    "/v2/sources",
     // These find their image with `existing_image`.
     "/kedge/v1/images/{image_digest}/analyzers",
     "/kedge/v1/images/{image_digest}/explain/{vulnerability}",
@@ -87,6 +90,12 @@ pub(crate) fn intersect(one: TeamLimit, other: TeamLimit) -> TeamLimit {
     }
 }
 
+/// Narrows a limit to the teams of a `team` filter. An empty filter selects all teams.
+pub(crate) fn with_requested(limit: TeamLimit, requested: &[String]) -> TeamLimit {
+    let teams = requested.iter().map(|team| team.to_lowercase());
+    intersect(limit, (!requested.is_empty()).then(|| teams.collect()))
+}
+
 impl Context {
     /// Requires a permission in the account or, if the request's route accepts that, in a team.
     pub(crate) fn team_limit(
@@ -132,6 +141,20 @@ impl Context {
         let filter = AssetFilter { include_older: true, kind: Some(AssetKind::Image), ..own };
         let assets = self.system().estate().select_assets(account, filter).await?;
         Ok(assets.iter().map(|asset| asset.digest).collect())
+    }
+
+    /// Returns the digests of the assets of any age that are within `limit` and belong to one of the
+    /// `requested` teams, or `None` if neither restricts the assets.
+    pub(crate) async fn team_digests(
+        &self,
+        account: &AccountName,
+        limit: TeamLimit,
+        requested: &[String],
+    ) -> Result<Option<HashSet<Digest>>, AppError> {
+        let Some(teams) = with_requested(limit, requested) else { return Ok(None) };
+        let filter = AssetFilter { include_older: true, ..self.team_assets(account, teams).await? };
+        let assets = self.system().estate().select_assets(account, filter).await?;
+        Ok(Some(assets.iter().map(|asset| asset.digest).collect()))
     }
 
     /// Returns the filter for the current assets of the teams.

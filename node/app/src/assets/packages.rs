@@ -1,6 +1,7 @@
 //! Package search across all assets of an account.
 
 use crate::Context;
+use crate::access::team_limits::intersect;
 use crate::assets::content::package_type_name;
 use crate::cursor;
 use crate::error::AppError;
@@ -8,12 +9,13 @@ use crate::findings::search::anchore::to_search_coverage;
 use crate::handler::Handlers;
 use crate::identity::Identity;
 use crate::limits::{SEARCH_PAGE_DEFAULT, SEARCH_PAGE_MAX};
-use kedge_actors::estate::{DistinctPackage, PackageFilter};
+use kedge_actors::estate::{DistinctPackage, PackageFilter, PackageScope};
 use kedge_api::kedge::packages::{
     Operations, PackageInImages, PackageList, PackageSource, SearchPackages, SearchPackagesQuery,
 };
 use kedge_artifact::package::PackageKind;
 use kedge_model::permission::Permission;
+use std::collections::HashSet;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new().add(search_packages)
@@ -87,13 +89,20 @@ async fn search_packages(
     caller: &Identity,
     SearchPackages { query }: SearchPackages,
 ) -> Result<PackageList, AppError> {
-    let SearchPackagesQuery { package, kind, license, limit, after } = query;
+    let SearchPackagesQuery { package, kind, license, team, limit, after } = query;
     let filter = parse_package_filter(package.as_deref(), kind.as_deref(), license)?;
     let after = after.as_deref().map(cursor::read).transpose()?;
     let estate = cx.system().estate();
-    let include_sources = cx.allow(caller, Permission::ListSources).is_ok();
+    let teams = cx.team_limit(caller, Permission::ListImages)?;
+    let images = cx.team_digests(&caller.account, teams.clone(), &team).await?;
+    let sources = match cx.team_limit(caller, Permission::ListSources) {
+        Ok(own) if own == teams => images.clone(),
+        Ok(own) => cx.team_digests(&caller.account, intersect(own, teams), &team).await?,
+        Err(_) => Some(HashSet::new()),
+    };
+    let scope = PackageScope { images, sources };
     let (page, unsearched_source_count) =
-        estate.packages(&caller.account, filter, include_sources, after, page_limit(limit)).await?;
+        estate.packages_in(&caller.account, filter, scope, after, page_limit(limit)).await?;
     Ok(PackageList {
         packages: page.items.into_iter().map(package_in_images).collect(),
         next: page.next.as_ref().map(cursor::write),

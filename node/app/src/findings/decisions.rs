@@ -25,7 +25,7 @@ use kedge_model::message;
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::triage::{Notice, TICKET_EVENT};
-use kedge_state::{decision as state, triage};
+use kedge_state::{decision as state, team, triage};
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new()
@@ -168,10 +168,14 @@ async fn preview_decision(
 ) -> Result<api::DecisionPreview, AppError> {
     let settings = cx.handle().read(|view| triage::settings(view, &caller.account))?;
     let needs_approval = settings.requires_approval && closes_findings(body.action);
-    let Draft { proposal, warnings, .. } = draft(cx, caller, body).await?;
+    let Draft { query, proposal, warnings, .. } = draft(cx, caller, body).await?;
+    let has_inventory = !query.assets.containers.is_empty();
     Ok(api::DecisionPreview {
         selected: to_summary(summarize(&proposal.selected, 0)),
         covered: to_summary(summarize(&proposal.covered, 0)),
+        running_asset_count: has_inventory.then_some(proposal.covered.running_count),
+        container_count: has_inventory.then_some(proposal.covered.container_count),
+        blocked_asset_count: proposal.covered.blocked_count,
         needs_approval,
         warnings,
         token: token::of(&proposal.selected.vulnerabilities),
@@ -267,9 +271,22 @@ fn parse_action(
         }
         DecisionAction::NotAffected => return Err(unknown("justification", &JUSTIFICATIONS)),
         DecisionAction::Assign => Action::Assign(value),
-        DecisionAction::Ticket => {
-            Action::Ticket(notices::endpoint_id(cx, &caller.account, &value)?)
-        }
+        DecisionAction::Ticket => Action::Ticket(ticket_endpoint(cx, caller, &value)?),
+    })
+}
+
+/// Resolves a ticket's endpoint. A role that is limited to teams reaches only their endpoints.
+fn ticket_endpoint(cx: &Context, caller: &Identity, text: &str) -> Result<String, AppError> {
+    let found = notices::endpoint_id(cx, &caller.account, text);
+    let Some(own) = cx.team_limit(caller, Permission::CreateVulnAnnotation)? else { return found };
+    let mut teams = cx.handle().read(|view| team::list(view, &caller.account))?;
+    teams.retain(|team| own.contains(&team.name));
+    // A missing endpoint returns the same error, which hides the names of other endpoints.
+    found.ok().filter(|id| teams.iter().any(|team| team.endpoints.contains(id))).ok_or_else(|| {
+        let text = "the notification endpoint is not an endpoint of your teams; use an ID from \
+                    'kedgectl team list -o json', or ask an administrator to add the endpoint to \
+                    your team";
+        Rejection::new(RejectionCode::Forbidden, text).into()
     })
 }
 

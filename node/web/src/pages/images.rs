@@ -16,7 +16,7 @@ use minijinja::value::Serde;
 const ROWS: usize = 50;
 
 /// The query parameters that filter the list.
-const FILTERS: [&str; 5] = ["q", "state", "verdict", "running", "after"];
+const FILTERS: [&str; 6] = ["q", "team", "state", "verdict", "running", "after"];
 
 pub(super) async fn show(visit: Visit) -> Content {
     let query = SearchImagesQuery {
@@ -24,6 +24,7 @@ pub(super) async fn show(visit: Visit) -> Content {
         analysis_status: visit.query_as("state", parse::variant)?,
         verdict: visit.query_as("verdict", parse::variant)?,
         running: visit.query_as("running", parse::flag)?,
+        team: super::teams::selected(&visit),
         after: visit.query_text("after"),
         limit: Some(ROWS),
         ..Default::default()
@@ -31,7 +32,8 @@ pub(super) async fn show(visit: Visit) -> Content {
     let found = visit.client.call(SearchImages { query }).await?;
     let next = found.next.map(|next| visit.link("after", &next));
     let is_filtered = FILTERS.into_iter().any(|name| visit.query(name).is_some());
-    Ok(context! { total => found.total, images => Serde(found.images), is_filtered, next })
+    let teams = super::teams::names(&visit).await?;
+    Ok(context! { teams, total => found.total, images => Serde(found.images), is_filtered, next })
 }
 
 pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {

@@ -20,6 +20,7 @@ pub(super) async fn show(visit: Visit) -> Content {
         cluster: visit.query_text("cluster"),
         namespace: visit.query_text("namespace"),
         history: visit.query_as("history", parse::flag)?,
+        team: super::teams::selected(&visit),
         image_digest: None,
     };
     let (running, agents, analysis) = join!(
@@ -34,11 +35,13 @@ pub(super) async fn show(visit: Visit) -> Content {
         .map(|place| place.namespace.clone())
         .filter(|namespace| !namespace.is_empty())
         .collect();
+    let teams = super::teams::names(&visit).await?;
     let total = running.len();
     running.truncate(ROWS);
     Ok(context! {
         more => total - running.len(),
         images => Serde(running),
+        teams,
         clusters,
         namespaces,
         // Not named `analysis`, because the template imports a macro with that name.

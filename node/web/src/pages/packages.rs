@@ -1,8 +1,9 @@
 //! Package search: a package's versions and the images that contain it.
 
-use crate::page::{Content, Visit};
+use crate::page::{Content, Visit, if_allowed};
 use futures::join;
 use kedge_api::anchore::search::{QueryByPackageQuery, QueryImagesByPackage};
+use kedge_api::kedge::images::{SearchImages, SearchImagesQuery};
 use kedge_api::kedge::packages::{SearchPackages, SearchPackagesQuery, containing};
 use minijinja::context;
 use minijinja::value::Serde;
@@ -16,8 +17,10 @@ pub(super) async fn show(visit: Visit) -> Content {
     let name = if is_exact { typed.to_owned() } else { containing(typed) };
     let range = visit.query("version").unwrap_or_default();
     let wanted = if range.is_empty() { name.clone() } else { format!("{name}@{range}") };
+    let (team, teams) = (super::teams::selected(&visit), super::teams::names(&visit).await?);
     let query = SearchPackagesQuery {
-        package: (!name.is_empty()).then_some(wanted),
+        package: (!name.is_empty()).then(|| wanted.clone()),
+        team: team.clone(),
         after: visit.query_text("after"),
         limit: Some(ROWS as usize),
         ..Default::default()
@@ -27,7 +30,7 @@ pub(super) async fn show(visit: Visit) -> Content {
         let versions = visit.client.call(versions).await?;
         let next = versions.next.map(|next| visit.link("after", &next));
         return Ok(
-            context! { versions => Serde(versions.packages), images => (), next, unsearched => versions.unsearched_source_count },
+            context! { teams, versions => Serde(versions.packages), images => (), next, unsearched => versions.unsearched_source_count },
         );
     }
     let page = visit.page();
@@ -40,9 +43,28 @@ pub(super) async fn show(visit: Visit) -> Content {
     };
     let (versions, images) =
         join!(visit.client.call(versions), visit.client.call(QueryImagesByPackage { query }));
-    let (versions, images) = (versions?, images?);
+    let versions = versions?;
+    // The Anchore API has no team filter, and refuses a role that is limited to teams.
+    let Some(images) = if_allowed(images)?.filter(|_| team.is_empty()) else {
+        let (package, history, limit) = (Some(wanted), Some(true), Some(ROWS as usize));
+        let after = visit.query_text("after_image");
+        let query =
+            SearchImagesQuery { package, team, history, limit, after, ..Default::default() };
+        let found = visit.client.call(SearchImages { query }).await?;
+        return Ok(context! {
+            teams,
+            more_versions => versions.next.map(|next| visit.link("after", &next)),
+            versions => Serde(versions.packages),
+            unsearched => versions.unsearched_source_count,
+            images => (),
+            team_images => Serde(found.images),
+            looked_at => Serde(versions.looked_at),
+            more_images => found.next.map(|next| visit.link("after_image", &next)),
+        });
+    };
     let link = |page: u32| visit.link("page", &page.to_string());
     Ok(context! {
+        teams,
         more_versions => versions.next.map(|next| visit.link("after", &next)),
         versions => Serde(versions.packages),
         unsearched => versions.unsearched_source_count,

@@ -85,6 +85,18 @@ async fn members(visit: &Visit, team: Option<&Team>) -> Content {
     })
 }
 
+/// Returns the teams that the `team` parameter of a list page selects.
+pub(super) fn selected(visit: &Visit) -> Vec<String> {
+    let names = visit.query("team").unwrap_or_default().split(',').map(str::trim);
+    names.filter(|name| !name.is_empty()).map(str::to_owned).collect()
+}
+
+/// Returns the options of a list page's team filter.
+pub(super) async fn names(visit: &Visit) -> Result<Vec<String>, PageError> {
+    let list = if_allowed(visit.client.call(ListTeams {}).await)?.unwrap_or_default();
+    Ok(list.teams.into_iter().map(|team| team.name).collect())
+}
+
 /// Grants or revokes a role in a team.
 async fn change_member(visit: &Visit, form: &Form) -> Result<String, PageError> {
     let (name, role) = (form.text("name").to_owned(), form.text("role").to_owned());

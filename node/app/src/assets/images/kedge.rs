@@ -2,6 +2,7 @@
 
 use super::ImageView;
 use super::anchore::{analysis_state, anchore_image};
+use crate::access::team_limits::with_requested;
 use crate::assets::packages::{page_limit, parse_package_filter};
 use crate::error::AppError;
 use crate::findings::search::anchore::to_search_coverage;
@@ -83,6 +84,7 @@ async fn search_images(
         license,
         running,
         history,
+        team,
         sort,
         limit,
         after,
@@ -95,7 +97,7 @@ async fn search_images(
     let running = running.unwrap_or(false);
     // A running image matches even if its tag has moved to another image.
     let history = running || history.unwrap_or(false);
-    let own = match cx.team_limit(caller, Permission::ListImages)? {
+    let own = match with_requested(cx.team_limit(caller, Permission::ListImages)?, &team) {
         Some(teams) => Some(cx.team_images(&caller.account, teams).await?),
         None => None,
     };

@@ -28,6 +28,7 @@ use kedge_api::kedge::findings::convert::not_checked;
 use kedge_artifact::advisory::FixState;
 use kedge_artifact::finding::Matches;
 use kedge_cluster::Handle;
+use kedge_model::permission::Permission;
 use kedge_model::source;
 use kedge_model::tokens::uuid_of;
 use kedge_sbom::{DocumentInfo, Format, write};
@@ -88,8 +89,11 @@ async fn list_sources(
     _: ListSources,
 ) -> Result<Serialized<SourcesList>, AppError> {
     let account = caller.account.clone();
+    let teams = cx.team_limit(caller, Permission::ListSources)?;
+    let own = cx.team_digests(&account, teams, &[]).await?;
     let read = move |handle: &Handle| {
         let mut all = handle.read(|view| state::list(view, &account))?;
+        all.retain(|it| own.as_ref().is_none_or(|own| own.contains(&it.as_image().digest)));
         all.sort_by(|a, b| (&a.name, &a.id).cmp(&(&b.name, &b.id)));
         Ok::<_, StateError>(all)
     };

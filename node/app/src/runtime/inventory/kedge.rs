@@ -10,6 +10,7 @@ use kedge_api::kedge::running::{
     GetRunningAnalysis, ListRunningImages, Operations, RunningAnalysis, RunningImage,
     RunningImageList, RunningPlace, RunningQuery, SetRunningAnalysis,
 };
+use kedge_api::kedge::teams::NO_TEAM;
 use kedge_model::inventory::Change;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
@@ -45,7 +46,7 @@ async fn list_running_images(
     caller: &Identity,
     ListRunningImages { query }: ListRunningImages,
 ) -> Result<Serialized<RunningImageList>, AppError> {
-    let RunningQuery { cluster, namespace, image_digest, history } = query;
+    let RunningQuery { cluster, namespace, team, image_digest, history } = query;
     let malformed = |error| AppError::Malformed(format!("query parameter image_digest: {error}"));
     let filter = RunningFilter {
         cluster,
@@ -53,7 +54,12 @@ async fn list_running_images(
         digest: image_digest.map(|text| text.parse()).transpose().map_err(malformed)?,
         history: history.unwrap_or_default(),
     };
-    let usages = list_running(cx, &caller.account, &filter).await?;
+    let mut usages = list_running(cx, &caller.account, &filter).await?;
+    if let Some(own) = cx.team_digests(&caller.account, None, &team).await? {
+        // Team rules apply only to images that have been added to the account.
+        let has_none = team.iter().any(|name| name.eq_ignore_ascii_case(NO_TEAM));
+        usages.retain(|it| it.image.as_ref().map_or(has_none, |image| own.contains(&image.digest)));
+    }
     large(move || Ok(RunningImageList { images: usages.into_iter().map(to_api_image).collect() }))
         .await
 }

@@ -135,6 +135,11 @@ async fn counts_and_search_cover_only_the_own_team() {
         ("images", "/total", 2, 1),
         ("images?package=zlib1g&history=true", "/total", 2, 1),
         ("images?text=team/app", "/total", 1, 0),
+        ("images?team=red-team", "/total", 1, 0),
+        ("images?team=Blue,none", "/total", 1, 1),
+        ("packages?package=zlib1g", "/looked_at/images", 2, 1),
+        ("packages?team=red-team", "/looked_at/images", 1, 0),
+        ("packages?package=zlib1g&team=blue", "/packages/0/image_count", 1, 1),
     ] {
         for (user, count) in [(ALICE, all), (TESS, own)] {
             let found = world.get(&format!("/kedge/v1/{path}"), user).await.expect(200).json();
@@ -153,9 +158,29 @@ async fn counts_and_search_cover_only_the_own_team() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn packages_and_sources_follow_the_team_rules() {
+    let (world, _) = start().await;
+    import_source(&world).await;
+    let found = world.get("/kedge/v1/packages", TESS).await.expect(200).json();
+    let row = &found["packages"][0];
+    assert_eq!([&row["image_count"], &row["source_count"]], [1, 1], "{found}");
+    let sources = world.get("/v2/sources", TESS).await.expect(200).json();
+    assert_eq!(sources["items"][0]["repository_name"], "blue/lib", "{sources}");
+
+    let rules = json!({"rules": [{"team": "red-team", "repository": "*"}]});
+    world.send("PUT", "/kedge/v1/team-rules", ALICE, &rules).await.expect(200);
+    assert_eq!(world.get("/kedge/v1/packages", TESS).await.json()["packages"], json!([]));
+    assert_eq!(world.get("/v2/sources", TESS).await.json()["items"], json!([]));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_decision_cannot_reach_another_team() {
     let (world, _) = start().await;
     decide(&world, TESS, "", "account").await.expect(403);
+    let ticket = json!({"selection": {"filter": ""}, "action": "ticket", "scope": "asset",
+        "endpoint": "other"});
+    let refused = world.send("POST", "/kedge/v1/decisions", TESS, &ticket).await.expect(403);
+    assert!(refused.text.contains("endpoint of your teams"), "{}", refused.text);
     decide(&world, TESS, "team=red-team", "asset").await.expect(409);
     // The other team takes over a second image in the repository.
     objects::import(&world, ALICE, "9", "q.io/blue/app:2", &sbom()).await;
