@@ -14,6 +14,8 @@ import tempfile
 from pathlib import Path
 from urllib.parse import unquote
 
+from selenium.webdriver.common.keys import Keys
+
 from fields import FORMULA, MARKUP, SHOWN, Api, closed_port, fill
 from visitor import Visitor
 
@@ -62,6 +64,11 @@ def filter_findings(visitor: Visitor) -> None:
     visitor.press("Findings")
     visitor.sees("open finding", VULNERABILITY, "kedgectl finding list")
     visitor.inspect("findings")
+    visitor.press("Columns")
+    for is_shown in (False, True):
+        visitor.click("//label[normalize-space()='First seen']")
+        assert visitor.browser.find_element("css selector", "td.cell-first_seen").is_displayed() == is_shown
+    visitor.press("Columns")
     for group in ("Upgrade", "Asset", "None"):
         visitor.press(group)
         visitor.sees(f"--group {'finding' if group == 'None' else group.lower()}")
@@ -73,6 +80,23 @@ def filter_findings(visitor: Visitor) -> None:
     visitor.sees("--state accepted --text no-such-package")
 
 
+def check_triage_dialog(visitor: Visitor) -> None:
+    """An error appears in the open dialog, and Escape returns to the list with its selection."""
+    browser, dialog = visitor.browser, "//dialog[@id='triage']"
+    assert browser.current_url.endswith("/findings"), browser.current_url
+    assert browser.switch_to.active_element.get_attribute("name") == "reason"
+    visitor.fill("Reason", "draft")
+    visitor.click(f"{dialog}//label[.//input[@name='expiry' and @value='date']]")
+    visitor.click(f"{dialog}//button[@value='confirm']")
+    visitor.visible(f"{dialog}//*[@role='alert'][contains(., 'Enter the expiry date')]")
+    assert visitor.visible(f"{dialog}//textarea").get_attribute("value") == "draft"
+    assert all("status of 400" in line for line in visitor.log())
+    browser.switch_to.active_element.send_keys(Keys.ESCAPE)
+    visitor.until("the dialog to close", lambda: "Triage 1 vulnerability" not in visitor.text())
+    assert browser.switch_to.active_element.text == "Accept risk"
+    visitor.press("Accept risk")
+
+
 def triage(visitor: Visitor) -> None:
     """Accepts a selected row, then renews and revokes the decision."""
     visitor.press("Findings")
@@ -80,6 +104,7 @@ def triage(visitor: Visitor) -> None:
     visitor.press("Accept risk")
     visitor.sees("Triage 1 vulnerability", "team/app:1")
     visitor.inspect("triage")
+    check_triage_dialog(visitor)
     visitor.fill("Reason", f"not reachable {MARKUP}")
     visitor.click("//button[@value='confirm']")
     visitor.sees("is in effect.")

@@ -13,9 +13,9 @@ const make = (tag, attributes, ...children) => {
   return element;
 };
 
-/** @param {string} address */
-const read = async (address) => {
-  const answer = await fetch(address);
+/** @param {string} address @param {RequestInit} [request] */
+const read = async (address, request) => {
+  const answer = await fetch(address, request);
   const page = new DOMParser().parseFromString(await answer.text(), "text/html");
   return { answer, page };
 };
@@ -225,11 +225,119 @@ addEventListener("change", ({ target }) => {
 // The Back button restores checkboxes after the script has run.
 addEventListener("pageshow", () => showSelection());
 
+/** Requests the triage page and returns its form and its error. @param {string} address @param {URLSearchParams} [body] */
+async function readTriage(address, body) {
+  const headers = { "content-type": "application/x-www-form-urlencoded" };
+  try {
+    const { answer, page } = await read(address, body && { method: "POST", headers, body });
+    if (answer.redirected) return { next: answer.url };
+    const form = page.querySelector("form.triage");
+    const error = form ? page.querySelector("#main > [role=alert] strong")?.textContent : (page.querySelector("main p")?.textContent ?? `The request failed with status ${answer.status}.`);
+    return { form, error };
+  } catch {
+    const isConfirmation = body?.get("action") === "confirm";
+    return { error: `kedge did not respond. ${isConfirmation ? "Check the Decisions page before you try again." : "Try again."}` };
+  }
+}
+
+function openTriageDialog() {
+  const close = make("form", { method: "dialog" }, make("header", {}, make("h2", {}, "Triage")), make("footer", {}, make("button", { class: "button" }, "Close")));
+  const dialog = /** @type {HTMLDialogElement} */ (make("dialog", { id: "triage", "aria-label": "Triage" }, close));
+  dialog.addEventListener("close", () => dialog.remove());
+  document.querySelector("#main")?.append(dialog);
+  dialog.showModal();
+  return dialog;
+}
+
+/** Replaces the dialog's form, and keeps the focus and the text typed during the request. @param {Element} dialog @param {Element} form */
+function replaceTriageForm(dialog, form) {
+  const { name, value, type } = /** @type {HTMLInputElement} */ (document.activeElement);
+  const [typed, reason] = [dialog, form].map((it) => it.querySelector("textarea"));
+  if (typed && reason) reason.value = typed.value;
+  dialog.replaceChildren(form);
+  const selector = `[name="${CSS.escape(name ?? "")}"]${["radio", "submit"].includes(type) ? `[value="${CSS.escape(value)}"]` : ""}`;
+  const focused = /** @type {HTMLElement | null} */ (form.querySelector(`${selector}:not([type=hidden], [data-preview], :disabled)`));
+  (focused ?? reason)?.focus();
+}
+
+let triageRequestCount = 0;
+let isConfirming = false;
+
+/** Shows the triage page in a dialog over the list. @param {string} address @param {URLSearchParams} [body] */
+async function showTriage(address, body) {
+  if (isConfirming) return;
+  const [number, previous] = [++triageRequestCount, document.querySelector("#triage")];
+  const isConfirmation = (isConfirming = body?.get("action") === "confirm");
+  const { next, form, error } = await readTriage(address, body);
+  // Confirming stays blocked until the next page has loaded.
+  if (next) return location.assign(next);
+  if (isConfirmation) isConfirming = false;
+  // A closed dialog opens again only to report that the decision failed.
+  if (number !== triageRequestCount || (previous && !previous.isConnected && !isConfirmation)) return;
+  const dialog = document.querySelector("#triage") ?? openTriageDialog();
+  if (form) replaceTriageForm(dialog, form);
+  dialog.querySelector("form > [role=alert]")?.remove();
+  if (!error) return;
+  const note = make("p", { class: "note bad", role: "alert" }, error);
+  dialog.querySelector("header")?.after(note);
+  note.scrollIntoView({ block: "nearest" });
+}
+
+addEventListener("submit", (event) => {
+  const form = /** @type {HTMLFormElement} */ (event.target);
+  const address = form.getAttribute("action") ?? "";
+  if (!address.endsWith("/findings/triage") || !form.matches("#selection, #triage form")) return;
+  event.preventDefault();
+  showTriage(address, new URLSearchParams(/** @type {any} */ (new FormData(form, event.submitter))));
+});
+
+addEventListener("click", (event) => {
+  const link = /** @type {Element} */ (event.target).closest("a[data-triage], #triage [data-cancel]");
+  if (!(link instanceof HTMLAnchorElement) || event.ctrlKey || event.metaKey || event.shiftKey) return;
+  event.preventDefault();
+  if (link.matches("[data-triage]")) showTriage(link.href);
+  else link.closest("dialog")?.close();
+});
+
+// The Back button can restore a page whose decision is already made.
+addEventListener("pageshow", () => {
+  if (isConfirming) document.querySelector("#triage")?.remove();
+  isConfirming = false;
+});
+
+// --- Columns ---
+
+/** Adds the menu that hides columns. The choice is stored in this browser. @param {HTMLElement} place */
+function showColumns(place) {
+  const table = place.closest(".card")?.querySelector("table");
+  if (!table) return;
+  const key = `hidden columns ${place.dataset.columns}`;
+  const hidden = new Set(localStorage.getItem(key)?.split(" "));
+  // The first column names the row.
+  const heads = /** @type {HTMLTableCellElement[]} */ ([...table.querySelectorAll("th[data-column]")]).slice(1);
+  const choices = heads.map((head) => {
+    const name = head.dataset.column ?? "";
+    const box = /** @type {HTMLInputElement} */ (make("input", { type: "checkbox" }));
+    const apply = () => each(`tr > :nth-child(${head.cellIndex + 1})`, (cell) => cell.toggleAttribute("hidden", !box.checked), table);
+    box.checked = !hidden.has(name);
+    box.addEventListener("change", () => {
+      if (box.checked) hidden.delete(name);
+      else hidden.add(name);
+      localStorage.setItem(key, [...hidden].join(" "));
+      apply();
+    });
+    apply();
+    return make("label", { class: "tick" }, box, head.textContent?.split(",")[0].trim() ?? "");
+  });
+  place.replaceChildren(make("details", { class: "menu columns" }, make("summary", { class: "button small" }, "Columns"), make("div", {}, ...choices)));
+}
+
 // --- Live parts ---
 
 /** Takes the cards of a page over from its newest version. @param {string} address */
 async function refresh(address) {
   const { answer, page } = await read(address);
+  if (document.querySelector("#triage")) return;
   if (!answer.ok || answer.redirected) return location.assign(address);
   const [here, there] = [document, page].map((it) => /** @type {Element} */ (it.querySelector("#main")));
   if (here.children.length !== there.children.length) here.replaceWith(there);
@@ -403,6 +511,7 @@ function complete() {
   drawProgress();
   showSelection();
   each("[data-views]", showViews);
+  each("[data-columns]", showColumns);
   follow();
 }
 complete();

@@ -12,6 +12,7 @@ use kedge_artifact::digest::Digest;
 use kedge_artifact::package::PackageKind;
 use kedge_estate::Numbers;
 use kedge_model::decision::{Coverage, Scope, Subject};
+use kedge_model::evaluation::Action;
 use kedge_model::team::NO_TEAM;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -24,6 +25,11 @@ pub struct FindingTotals {
     /// The names of the assets, sorted.
     pub assets: Vec<String>,
     pub teams: BTreeSet<String>,
+    /// Number of assets that run, and of their containers.
+    pub running_count: u64,
+    pub container_count: u64,
+    /// Number of assets whose current verdict is `stop`.
+    pub blocked_count: u64,
 }
 
 impl FindingTotals {
@@ -32,7 +38,11 @@ impl FindingTotals {
         self.vulnerabilities.values().map(|(count, _)| count).sum()
     }
 
-    fn new<'a>(cache: &Cache, parts: impl Iterator<Item = (&'a Candidate<'a>, Numbers)>) -> Self {
+    fn new<'a>(
+        cache: &Cache,
+        containers: &HashMap<Digest, u64>,
+        parts: impl Iterator<Item = (&'a Candidate<'a>, Numbers)>,
+    ) -> Self {
         let (mut totals, mut all) = (Self::default(), Numbers::new());
         for (Candidate { entry, .. }, assets) in parts.filter(|(_, assets)| !assets.is_empty()) {
             let (count, hash) = totals.vulnerabilities.entry(entry.record.id.clone()).or_default();
@@ -47,6 +57,12 @@ impl FindingTotals {
         }
         totals.assets = all.iter().map(|number| cache.table.asset(number).name().into()).collect();
         totals.assets.sort_unstable();
+        for asset in all.iter().map(|number| cache.table.asset(number)) {
+            let count = containers.get(&asset.digest).copied().unwrap_or(0);
+            totals.running_count += u64::from(count > 0);
+            totals.container_count += count;
+            totals.blocked_count += u64::from(asset.verdict == Some(Action::Stop));
+        }
         let teams = cache.teams.sets.iter().filter(|(_, set)| !set.is_disjoint(&all));
         totals.teams = teams.map(|(team, _)| team.to_string()).collect();
         totals
@@ -73,10 +89,10 @@ pub(super) fn propose(selector: &Selector<'_>, scope: Scope, closes_findings: bo
     let candidates = selector.candidates();
     let eligible = || candidates.iter().filter(is_eligible);
     let coverage = coverage(cache, eligible(), scope);
-    let selected = FindingTotals::new(cache, eligible().map(|it| (it, it.assets())));
+    let AssetFilter { containers, .. } = &query.assets;
+    let selected = FindingTotals::new(cache, containers, eligible().map(|it| (it, it.assets())));
     let all: u64 = candidates.iter().filter(|it| it.is_selected).map(|it| it.count).sum();
 
-    let AssetFilter { containers, .. } = &query.assets;
     let everything = FindingQuery {
         assets: AssetFilter { containers: Arc::clone(containers), ..AssetFilter::default() },
         findings: FindingFilter {
@@ -95,7 +111,8 @@ pub(super) fn propose(selector: &Selector<'_>, scope: Scope, closes_findings: bo
         (it, sets.fold(Numbers::new(), |all, set| all | (it.assets() & set)))
     });
     let closed_count = all - selected.finding_count();
-    Proposal { coverage, selected, covered: FindingTotals::new(cache, covered), closed_count }
+    let covered = FindingTotals::new(cache, containers, covered);
+    Proposal { coverage, selected, covered, closed_count }
 }
 
 fn coverage<'a>(

@@ -213,6 +213,16 @@ pub struct DecisionPreview {
     pub selected: FindingSummary,
     /// The selected findings, and those of other current assets that the scope adds.
     pub covered: FindingSummary,
+    /// Number of covered assets that are running. Omitted if no running image is known, or if the
+    /// caller may not list runtime inventories.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub running_asset_count: Option<u64>,
+    /// Number of running containers of the covered assets. Omitted with `running_asset_count`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub container_count: Option<u64>,
+    /// Number of covered assets that the policy blocks now. The preview does not predict verdicts.
+    #[serde(default)]
+    pub blocked_asset_count: u64,
     /// Whether the decision would take effect only after a second user's approval.
     pub needs_approval: bool,
     /// Reasons why the selection may be incomplete or empty.

@@ -2,7 +2,7 @@
 
 use crate::anchore::images::VerdictAction;
 use crate::anchore::search::{ImageReference, LookedAt};
-use crate::kedge::findings::{Epss, Kev, NotChecked};
+use crate::kedge::findings::{Epss, Kev, NotChecked, SeverityStatement};
 use crate::query::{flag, limit, list, page};
 use crate::routes::Access::{AnyUser, InAccount};
 use crate::routes::ApiFamily;
@@ -194,6 +194,9 @@ pub struct VulnerabilityRecord {
     pub status: RecordStatus,
     /// Severity, in lowercase.
     pub severity: String,
+    /// The advisory's own ratings, such as CVSS vectors.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub severities: Vec<SeverityStatement>,
     /// One-line summary.
     pub summary: String,
     /// Full description.

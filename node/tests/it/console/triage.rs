@@ -42,6 +42,21 @@ async fn accept(node: &TestNode, changes: &[(&str, &str)]) -> TestResponse {
 }
 
 #[tokio::test]
+async fn an_unknown_parameter_never_selects_all_findings() {
+    let (node, _registry) = node_with_assets().await;
+    for (path, name) in [
+        ("/console/findings/triage?package=libssl3", "package"),
+        ("/console/findings/triage?filter=pakage%3Dlibssl3", "pakage"),
+        ("/console/findings?pakage=libssl3", "pakage"),
+    ] {
+        let text = node.admin.get(path).await.text;
+        let errors = ["has no parameter", "has no field", "unknown field"];
+        assert!(errors.iter().any(|error| text.contains(error)), "{path}: {text}");
+        assert!(text.contains(name) && !text.contains("You selected"), "{path}: {text}");
+    }
+}
+
+#[tokio::test]
 async fn a_decision_closes_the_selected_row_until_it_is_revoked() {
     let (node, _registry) = node_with_assets().await;
     let list = page(&node, "/console/findings?package=libssl3").await;

@@ -1,7 +1,7 @@
 //! Converts match results to their API types, for both the server and local scans.
 
 use crate::kedge::findings as api;
-use kedge_artifact::advisory::{Epss, FixState, Kev, SeverityScheme};
+use kedge_artifact::advisory::{Epss, FixState, Kev, Severity, SeverityScheme};
 use kedge_artifact::finding::{Coverage, Finding, MatchRule, Suppressed};
 use kedge_artifact::not_checked::NotChecked;
 use kedge_artifact::problem::{Problem, ProblemSeverity};
@@ -14,7 +14,7 @@ pub fn finding(finding: &Finding) -> api::Finding {
         aliases: finding.aliases.clone(),
         cves: finding.cves.clone(),
         severity: finding.severity.as_str().to_owned(),
-        severities: severities(finding),
+        severities: severities(&finding.severities),
         package: api::FindingPackage {
             id: finding.package.0.clone(),
             kind: finding.package_kind.as_str().to_owned(),
@@ -39,8 +39,10 @@ pub fn finding(finding: &Finding) -> api::Finding {
     }
 }
 
-fn severities(finding: &Finding) -> Vec<api::SeverityStatement> {
-    let statements = finding.severities.iter().map(|severity| api::SeverityStatement {
+/// Converts severity ratings.
+#[must_use]
+pub fn severities(ratings: &[Severity]) -> Vec<api::SeverityStatement> {
+    let statements = ratings.iter().map(|severity| api::SeverityStatement {
         scheme: scheme_word(severity.scheme).to_owned(),
         value: severity.value.clone(),
         source: severity.source.clone(),

@@ -15,7 +15,7 @@ use crate::runtime::inventory::running::running_counts;
 use kedge_actors::estate::{Occurrence, VulnerabilitySelector, Window};
 use kedge_actors::feeds::search::{Record, Search};
 use kedge_api::anchore::search::SEARCH_PAGE_MAX;
-use kedge_api::kedge::findings::convert::{epss, fix_word, kev, not_checked};
+use kedge_api::kedge::findings::convert::{epss, fix_word, kev, not_checked, severities};
 use kedge_api::kedge::search as api;
 use kedge_api::kedge::search::{Operations, QueryImagesByVulnerability, SearchVulnerabilities};
 use kedge_artifact::advisory::{Affected, FixState, Verdict, VulnerabilityStatus};
@@ -236,6 +236,7 @@ fn to_api_record(record: &Record) -> api::VulnerabilityRecord {
         upstream: vulnerability.upstream.clone(),
         status: record_status(vulnerability.status, vulnerability.withdrawn.is_some()),
         severity: record.severity.as_str().to_owned(),
+        severities: severities(&vulnerability.severities),
         summary: vulnerability.summary.clone(),
         details: vulnerability.details.clone(),
         references: vulnerability.references.iter().map(|link| link.url.clone()).collect(),

@@ -22,6 +22,9 @@ use std::collections::BTreeMap;
 /// The value of `kind` that sends messages. Every other value is the action of a decision.
 const NOTIFY: &str = "notify";
 
+/// The parameters of the page's URL.
+const PARAMETERS: [&str; 4] = ["filter", "kind", "scope", "from"];
+
 /// The fields that determine the preview.
 struct Draft {
     selection: Selection,
@@ -34,6 +37,14 @@ struct Draft {
 
 impl Draft {
     fn read(visit: &Visit, form: Option<&Form>) -> Result<Self, PageError> {
+        // An ignored filter would widen the selection to all findings.
+        let mut names = visit.parameters().keys();
+        if let Some(name) = names.find(|name| !PARAMETERS.contains(&name.as_str())) {
+            return Err(PageError::invalid(&format!(
+                "The triage page has no parameter '{name}'. Select the findings on the Findings \
+                 page, or pass URL-encoded filters in 'filter', as in filter=team%3Dpayments."
+            )));
+        }
         let field = |name: &str| match form {
             Some(form) => form.optional(name),
             None => visit.query_text(name),
