@@ -84,9 +84,11 @@ addEventListener("click", async (event) => {
   const target = /** @type {HTMLElement} */ (event.target);
   if (!target.closest(".search")) document.querySelector(".found")?.remove();
   each("details.menu[open]", (menu) => menu.toggleAttribute("open", menu.contains(target)));
-  const copy = /** @type {HTMLElement | null} */ (target.closest("[data-copy]"));
+  const list = document.querySelector("table.list");
+  if (target.closest("[data-download]") && list instanceof HTMLTableElement) download(list);
+  const copy = /** @type {HTMLElement | null} */ (target.closest("[data-copy], [data-triage-command]"));
   if (copy) {
-    await navigator.clipboard?.writeText(copy.dataset.copy ?? "");
+    await navigator.clipboard?.writeText(copy.dataset.copy ?? triageCommand(copy) ?? "");
     copy.classList.add("copied");
     setTimeout(() => copy.classList.remove("copied"), 1500);
   }
@@ -222,8 +224,53 @@ addEventListener("change", ({ target }) => {
   else if (target.matches("[data-expiry]") && target.value) each("[name=expiry][value=date]", (radio) => radio.click(), target.form ?? document);
 });
 
+addEventListener("click", ({ target }) => {
+  const page = document.querySelector("[data-select-page]");
+  if (!(target instanceof Element && target.closest("[data-clear]") && page instanceof HTMLInputElement)) return;
+  page.checked = false;
+  page.focus({ preventScroll: true });
+  showSelection(page);
+});
+
 // The Back button restores checkboxes after the script has run.
 addEventListener("pageshow", () => showSelection());
+
+/**
+ * Returns the filters that select exactly these rows, or null if there are none.
+ * @param {string} group @param {string[]} keys @returns {Record<string, string> | null}
+ */
+function rowFilters(group, keys) {
+  if (keys.length === 0) return {};
+  if (group === "vulnerability" || group === "team") return { [group]: keys.join(",") };
+  if (keys.length > 1) return null;
+  if (group === "asset") return { asset: keys[0] };
+  const pattern = group === "upgrade" ? /^(?<package_type>[^/]+)\/(?<package>.+)@(?<package_version>.+)$/ : /^(?<asset>\S+) (?<vulnerability>\S+) (?<package_type>[^/]+)\/(?<package>.+)@(?<package_version>.+)$/;
+  return pattern.exec(keys[0])?.groups ?? null;
+}
+
+/** Returns the command for the triage form, or null if no command has the same selection. @param {Element} button */
+function triageCommand(button) {
+  const fields = new FormData(/** @type {HTMLFormElement} */ (button.closest("form")));
+  const text = (/** @type {string} */ name) => String(fields.get(name) ?? "").trim();
+  const { group = "vulnerability", sort, limit, offset, ...filters } = Object.fromEntries(new URLSearchParams(text("filter")));
+  const rows = rowFilters(group, fields.getAll("row").map(String));
+  if (!rows) return null;
+  // With `=`, booleans and values that start with a hyphen are also valid.
+  const flags = (/** @type {Record<string, string>} */ values) =>
+    Object.entries(values).filter(([, value]) => value).map(([name, value]) => ` ${shell(`--${name.replaceAll("_", "-")}`)}=${shell(value)}`).join("");
+  const [kind, expiry] = [text("kind"), text("expiry")];
+  const command = `kedgectl finding ${kind.replace("_", "-")}${flags({ ...filters, ...rows }) || " --all"}`;
+  if (kind === "notify") return command + flags({ note: text("reason") });
+  const expires = expiry === "never" ? expiry : expiry === "date" ? `${text("date")}T23:59:59Z` : `${expiry}d`;
+  return command + flags({ scope: text("scope"), expires, justification: text("justification"), to: text("assignee"), endpoint: text("endpoint"), reason: text("reason") });
+}
+
+/** Disables the copy button, with the reason, if it cannot work. @param {HTMLElement} button */
+function checkTriageCommand(button) {
+  if (!navigator.clipboard) button.title = "The browser allows copying only over HTTPS.";
+  else if (!triageCommand(button)) button.title = "No single command selects these rows. Select one row, or all rows.";
+  button.toggleAttribute("disabled", button.title !== "");
+}
 
 /** Requests the triage page and returns its form and its error. @param {string} address @param {URLSearchParams} [body] */
 async function readTriage(address, body) {
@@ -255,6 +302,7 @@ function replaceTriageForm(dialog, form) {
   const [typed, reason] = [dialog, form].map((it) => it.querySelector("textarea"));
   if (typed && reason) reason.value = typed.value;
   dialog.replaceChildren(form);
+  each("[data-triage-command]", checkTriageCommand, form);
   const selector = `[name="${CSS.escape(name ?? "")}"]${["radio", "submit"].includes(type) ? `[value="${CSS.escape(value)}"]` : ""}`;
   const focused = /** @type {HTMLElement | null} */ (form.querySelector(`${selector}:not([type=hidden], [data-preview], :disabled)`));
   (focused ?? reason)?.focus();
@@ -503,6 +551,7 @@ function complete() {
     const card = table.closest(".card");
     const place = card?.querySelector("[data-export]");
     if (!table.querySelector("thead") || !card || place?.firstChild || table.nextElementSibling?.matches(".csv")) return;
+    if (table.matches(".list") && document.querySelector("[data-download]")) return;
     const button = make("button", { class: "button small", type: "button" }, "Download CSV");
     button.addEventListener("click", () => download(/** @type {HTMLTableElement} */ (table)));
     if (place) place.append(button);
@@ -512,6 +561,7 @@ function complete() {
   showSelection();
   each("[data-views]", showViews);
   each("[data-columns]", showColumns);
+  each("[data-triage-command]", checkTriageCommand);
   follow();
 }
 complete();
