@@ -89,6 +89,10 @@ pub const DAY_INTERVAL: Duration = Duration::from_secs(3_600);
 /// Interval between checks for expired exceptions. This is also the maximum delay before their
 /// images are re-evaluated.
 pub const EXCEPTIONS_INTERVAL: Duration = Duration::from_secs(60);
+/// Interval between searches for sources whose recorded verdict may be out of date.
+pub const SOURCE_VERDICTS_INTERVAL: Duration = Duration::from_secs(15);
+/// How long after its upload a source is evaluated even if it is not a current asset.
+pub const NEW_SOURCE_MS: i64 = 3_600_000;
 /// How often alerts are reconciled and images are checked for verdicts from an older policy.
 pub const ALERTS_INTERVAL: Duration = Duration::from_secs(60);
 /// Images re-evaluated per run after a policy change. The account's other images wait for the next

@@ -273,6 +273,8 @@ keyspaces! {
     SightingChanges = 0xc7, Account;
     /// Roles limited to a team, by (account, user or group, team, role).
     TeamGrants = 0xc8, Account;
+    /// Verdict history of sources, by (account, source, number), newest first.
+    SourceVerdicts = 0xc9, Account;
 }
 
 /// Builds a key component by component.

@@ -120,7 +120,7 @@ fn resource_path(row: &Row, id: &str, name: &str) -> Option<String> {
         _ if id.is_empty() || row.event.ends_with(".deleted") => None,
         // The tag may since have moved, so a digest is the better link.
         IMAGE_DIGEST => Some(format!("asset?name={}", encode(id))),
-        IMAGE_TAG | ASSET => Some(format!("asset?name={}", encode(name))),
+        IMAGE_TAG | ASSET | "source" => Some(format!("asset?name={}", encode(name))),
         "decision" => Some(format!("decisions/{}", encode(id))),
         _ => None,
     }

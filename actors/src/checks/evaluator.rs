@@ -5,6 +5,7 @@ use crate::checks::cached_facts::CachedFacts;
 use crate::checks::matcher::Matcher;
 use crate::checks::memory::MemoryBudget;
 use crate::checks::preview::Previews;
+use crate::checks::source_history::EvaluatedSources;
 use crate::images::contents::Contents;
 use crate::images::results::{Dockerfile, Results, result};
 use crate::limits::{
@@ -135,6 +136,7 @@ pub struct Evaluator {
     /// For each account, the active policy document for which evaluation of all images was
     /// requested.
     pub(super) applied: Mutex<BTreeMap<AccountName, Digest>>,
+    pub(super) evaluated_sources: EvaluatedSources,
 }
 
 impl Evaluator {
@@ -145,8 +147,19 @@ impl Evaluator {
         let policies = RecentCache::new(POLICIES_KEPT_MAX, POLICIES_KEPT_BYTES_MAX);
         let previews = Previews::default();
         let reasons = RecentCache::new(REASONS_KEPT_MAX, REASONS_KEPT_STOPS_MAX);
-        let applied = Mutex::default();
-        Self { shared, results, matcher, policies, large, processors, previews, reasons, applied }
+        let (applied, evaluated_sources) = Default::default();
+        Self {
+            shared,
+            results,
+            matcher,
+            policies,
+            large,
+            processors,
+            previews,
+            reasons,
+            applied,
+            evaluated_sources,
+        }
     }
 
     /// Returns the memory budget for the verdicts of one request; see [`MemoryBudget`].
@@ -375,18 +388,21 @@ impl Evaluator {
         // A reanalysis can produce the same SBOM but different analyzer results or a different
         // Dockerfile.
         let is_of_analysis = image.analyzed_at.is_none_or(|at| stored.at >= at);
-        let day = |at: Timestamp| at.0.div_euclid(86_400_000);
         let (now, policy) = (self.shared.now(), self.compiled(stored.document).await?);
         let context = self.context_rows(image, &parts(image, &stored.tag), &[&*policy]).await?;
-        let is_of_today = !policy.has_expiry_between(stored.at, now)
-            && (day(stored.at) == day(now) || !policy.reads_date());
         Ok(is_of_analysis
-            && is_of_today
+            && !has_aged(&policy, stored.at, now)
             && stored.sbom == result(image)?.sbom_content
             && stored.generation == generation
             && stored.engine == self.matcher.engine(image).await? + &context.mark()
             && row.is_some_and(|row| row.document == stored.document))
     }
+}
+
+/// Returns true if time alone may have changed a verdict since it was computed at `then`.
+pub(super) fn has_aged(policy: &Policy, then: Timestamp, now: Timestamp) -> bool {
+    let day = |at: Timestamp| at.0.div_euclid(86_400_000);
+    policy.has_expiry_between(then, now) || (day(then) != day(now) && policy.reads_date())
 }
 
 pub(crate) const fn action(action: kedge_policy::Action) -> Action {

@@ -1,8 +1,35 @@
 //! Explains a re-evaluation by comparing a verdict's inputs with those of the previous verdict.
 
+use kedge_artifact::digest::Digest;
+use kedge_artifact::time::Timestamp;
 use kedge_model::evaluation::Evaluation;
+use kedge_model::source::RecordedVerdict;
 
 const DAY_MS: i64 = 86_400_000;
+
+/// The inputs of a verdict for an image or a source.
+#[derive(Debug, Clone, Copy)]
+pub struct Inputs<'a> {
+    document: Digest,
+    sbom: Digest,
+    generation: &'a str,
+    engine: &'a str,
+    at: Timestamp,
+}
+
+impl<'a> From<&'a Evaluation> for Inputs<'a> {
+    fn from(row: &'a Evaluation) -> Self {
+        let Evaluation { document, sbom, ref generation, ref engine, at, .. } = *row;
+        Self { document, sbom, generation, engine, at }
+    }
+}
+
+impl<'a> From<&'a RecordedVerdict> for Inputs<'a> {
+    fn from(row: &'a RecordedVerdict) -> Self {
+        let RecordedVerdict { document, sbom_content, ref generation, ref engine, at, .. } = *row;
+        Self { document, sbom: sbom_content, generation, engine, at }
+    }
+}
 
 /// Splits [`Evaluation::engine`] into the engine version, the VEX key and the policy context key.
 fn parts(engine: &str) -> [&str; 3] {
@@ -15,8 +42,9 @@ fn parts(engine: &str) -> [&str; 3] {
 /// nothing else changed, because most verdicts are from different days and few rules depend on the
 /// date.
 #[must_use]
-pub fn changed_inputs(before: &Evaluation, after: &Evaluation) -> Vec<&'static str> {
-    let (was, is) = (parts(&before.engine), parts(&after.engine));
+pub fn changed_inputs<'a, T: Into<Inputs<'a>>>(before: T, after: T) -> Vec<&'static str> {
+    let (before, after): (Inputs<'_>, Inputs<'_>) = (before.into(), after.into());
+    let (was, is) = (parts(before.engine), parts(after.engine));
     let inputs = [
         ("policy", before.document != after.document),
         ("sbom", before.sbom != after.sbom),
@@ -36,8 +64,6 @@ pub fn changed_inputs(before: &Evaluation, after: &Evaluation) -> Vec<&'static s
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kedge_artifact::digest::Digest;
-    use kedge_artifact::time::Timestamp;
     use kedge_model::evaluation::Action;
 
     #[test]

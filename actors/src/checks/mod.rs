@@ -20,5 +20,6 @@ pub mod matcher;
 pub mod memory;
 mod policy_context;
 pub mod preview;
+mod source_history;
 pub mod sources;
 pub mod vex;

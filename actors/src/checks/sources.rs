@@ -1,6 +1,6 @@
-//! Policy evaluation for sources. It is cheap, so verdicts are computed on request and not stored.
+//! Policy evaluation for sources. It is cheap, so each request computes its verdict.
 
-use crate::checks::evaluator::Evaluator;
+use crate::checks::evaluator::{CompiledPolicy, Evaluator};
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::blocking;
 use kedge_model::source::Source;
@@ -28,6 +28,14 @@ impl Evaluator {
         policy: Option<&str>,
     ) -> Result<SourceVerdict, Fault> {
         let applied = self.policy(&source.account, policy).await?;
+        self.evaluate_source_with(source, &applied).await
+    }
+
+    pub(super) async fn evaluate_source_with(
+        &self,
+        source: &Source,
+        applied: &CompiledPolicy,
+    ) -> Result<SourceVerdict, Fault> {
         let mut image = source.as_image();
         let facts = self.gather(&image).await?;
         let (now, policy) = (self.shared.now(), Arc::clone(&applied.policy));
@@ -42,6 +50,7 @@ impl Evaluator {
             Ok(kedge_policy::evaluate_source(&policy, &facts, now))
         };
         let (detail, mapping) = blocking(evaluate).await?;
-        Ok(SourceVerdict { policy_id: applied.id, policy: applied.policy, mapping, detail })
+        let (policy_id, policy) = (applied.id.clone(), Arc::clone(&applied.policy));
+        Ok(SourceVerdict { policy_id, policy, mapping, detail })
     }
 }

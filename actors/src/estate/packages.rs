@@ -216,14 +216,14 @@ impl Indexer {
             }
             found.len()
         };
-        let (mut reached, mut looked_at) = (String::new(), 0);
+        let (mut reached, mut looked_at, mut paused_at) = (String::new(), 0, None);
         if let Some(name) = filter.exact() {
             take(lookup::rows(&self.index, [name], &wanted)?);
         } else {
             let under = self.allowed_terms(filter)?;
             // The cursor's name may have more versions than fit on the previous page.
             let mut first = after.map(|(name, ..)| vec![row::name_term(name)]);
-            while looked_at < NAMES_MAX {
+            while paused_at.is_none() {
                 let next = || self.terms(under.as_ref(), &reached);
                 let terms = first.take().unwrap_or_else(next);
                 let Some(last) = terms.last() else { break };
@@ -232,18 +232,21 @@ impl Indexer {
                 if take(lookup::rows_of(&self.index, &terms, &wanted)?) > limit {
                     break;
                 }
+                // The index is shared, and a cursor must not reveal another account's package.
+                if looked_at >= NAMES_MAX {
+                    let any = RowFilter { within: Some(&own), accept: &|_: &Row| true };
+                    let rows = lookup::rows_of(&self.index, &terms, &any)?;
+                    paused_at = rows.iter().map(|(row, _)| place(&row.package).0).max();
+                }
             }
         }
         selector.check()?;
         let next = if found.len() > limit {
             limit.checked_sub(1).and_then(|last| found.keys().nth(last)).cloned()
-        } else if looked_at >= NAMES_MAX {
+        } else {
             // All packages with the last name were examined, so use a kind that sorts after all
             // real kinds.
-            let name = reached.strip_prefix(row::NAME).unwrap_or_default();
-            Some((name.to_owned(), char::MAX.to_string(), String::new()))
-        } else {
-            None
+            paused_at.map(|name| (name, char::MAX.to_string(), String::new()))
         };
         let counted = |(distinct, numbers): (DistinctPackage, Numbers)| DistinctPackage {
             image_count: numbers.intersection_len(images),

@@ -167,23 +167,23 @@ pub(super) const FIELDS: &[Field<Row>] = &[
         row.if_known(row.has_kev_data, |it| Cell::Flag(it.record.is_exploited))
     }),
     field("epss", "EPSS", 7, |row| row.of(|it| it.record.epss().map_or(Cell::Absent, Cell::Score))),
-    field("package", "Package", 14, |row| row.of(|it| Cell::text(it.record.package.as_str()))),
+    field("package", "Package", 16, |row| row.of(|it| Cell::text(it.record.package.as_str()))),
     field("version", "Version", 11, |row| row.of(|it| Cell::text(it.record.version.as_str()))),
     field("type", "Type", 7, |row| row.of(|it| Cell::text(it.record.kind.as_str()))),
-    field("fixed_in", "Fixed in", 11, |row| row.of(Finding::fixed_in)),
+    field("fixed_in", "Fixed in", 13, |row| row.of(Finding::fixed_in)),
     field("team", "Team", 10, |row| row.of(|it| Cell::text(&*it.teams))),
-    field("state", "State", 9, |row| row.of(Finding::state)),
+    field("state", "State", 11, |row| row.of(Finding::state)),
     field("reason", "Reason", 24, |row| row.of(Finding::reason)),
-    field("first_seen", "First seen", 12, |row| {
+    field("first_seen", "First seen", 11, |row| {
         row.of(|it| it.first_seen.map_or(Cell::Unknown, |first| Cell::Time(first.at.into())))
     }),
     field("first_seen_estimated", "Estimated", 9, |row| {
         row.of(|it| it.first_seen.map_or(Cell::Unknown, |first| Cell::Flag(first.is_estimate)))
     }),
-    field("due", "Due", 12, |row| row.of(|it| it.due_at.map_or(Cell::Absent, Cell::Time))),
+    field("due", "Due", 11, |row| row.of(|it| it.due_at.map_or(Cell::Absent, Cell::Time))),
     field("origin", "Origin", 9, |row| row.of(Finding::origin)),
     field("assignee", "Assignee", 10, |row| row.of(Finding::assignee)),
-    field("running", "Running", 8, |row| {
+    field("running", "Running", 9, |row| {
         row.if_known(row.has_runtime_data, |it| Cell::Flag(it.is_running))
     }),
     field("findings", "Findings", 8, |row| row.of(|it| it.count(|group| group.finding_count, 1))),
@@ -199,7 +199,7 @@ pub(super) const FIELDS: &[Field<Row>] = &[
             it.count(|group| group.running_asset_count, it.is_running.into())
         })
     }),
-    field("note", "Note", 14, |row| Cell::text(row.note.as_str())),
+    field("note", "Note", 10, |row| Cell::text(row.note.as_str())),
 ];
 
 pub(super) const FINDING_COLUMNS: &[&str] = &[

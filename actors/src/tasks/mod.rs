@@ -11,6 +11,7 @@ mod count_findings;
 mod delete_accounts;
 mod end_annotations;
 mod end_exceptions;
+mod evaluate_sources;
 mod expiry_reminders;
 mod index_images;
 mod make_backups;
@@ -46,6 +47,7 @@ const TASKS: &[Task<Services>] = &[
     delete_accounts::TASK,
     end_annotations::TASK,
     end_exceptions::TASK,
+    evaluate_sources::TASK,
     index_images::TASK,
     make_backups::TASK,
     prune_rows::TASK,

@@ -17,6 +17,7 @@ use crate::text;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand, ValueEnum};
 use kedge_api::anchore::checks::PolicyStatus;
+use kedge_api::anchore::images::VerdictAction;
 use kedge_api::anchore::imports::SourceImportMetadata;
 use kedge_api::anchore::sources::{
     CheckSourceQuery, DeleteSource, GetSource, GetSourcePolicyCheck, GetSourceSbomCyclonedxJson,
@@ -25,6 +26,7 @@ use kedge_api::anchore::sources::{
 };
 use kedge_api::anchore::vulnerabilities::{ImagePackageVulnerability, NOT_CHECKED};
 use kedge_api::kedge::imports::ImportSource;
+use kedge_api::kedge::sources::{ListSourceVerdicts, SourceVerdict};
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::enrichment::KEV_MISSING;
 use kedge_client::{Client, Request};
@@ -134,6 +136,9 @@ pub(crate) struct CheckArgs {
     /// Exit with code 2 if the source fails the policy
     #[arg(long)]
     gate: bool,
+    /// List the recorded changes of the verdict under the active policy
+    #[arg(long, conflicts_with_all = ["policy", "gate"])]
+    history: bool,
     #[command(flatten)]
     accepted: AllowedGaps,
     #[command(flatten)]
@@ -173,6 +178,7 @@ pub(crate) async fn run(session: &Session, command: SourceCommand) -> Result<Exi
             show(session, &args.output, &source)?;
         }
         SourceCommand::Vuln(args) => return vuln(session, &client, &args).await,
+        SourceCommand::Check(args) if args.history => history(session, &client, &args).await?,
         SourceCommand::Check(args) => return check(session, &client, &args).await,
         SourceCommand::Sbom(args) => {
             let source_id = id(&client, &args.source).await?;
@@ -399,6 +405,30 @@ async fn check(session: &Session, client: &Client, args: &CheckArgs) -> Result<E
         (true, PolicyStatus::Fail) => Ok(Exit::GateFailed),
         (true, PolicyStatus::Pass) => args.accepted.check_gaps(&gaps).map(|()| Exit::Ok),
     }
+}
+
+async fn history(session: &Session, client: &Client, args: &CheckArgs) -> Result<(), Failure> {
+    let source_id = id(client, &args.source).await?;
+    let rows = client.call(ListSourceVerdicts { source_id }).await?.verdicts;
+    if rows.is_empty() {
+        session.ui.note("no verdict is recorded yet; omit --history to evaluate the source now");
+    }
+    let columns = [
+        whole("SINCE", |row: &SourceVerdict| row.evaluated_at.to_string().into()),
+        column("ACTION", |row| match row.action {
+            _ if !row.mapped => "no rules".into(),
+            VerdictAction::Go => action_cell("go"),
+            VerdictAction::Warn => action_cell("warn"),
+            VerdictAction::Stop => action_cell("stop"),
+        }),
+        column("STOPS", |row| row.stop_count.to_string().into()),
+        column("WARNINGS", |row| row.warn_count.to_string().into()),
+        wraps("CHANGED", |row| row.changed.join(", ").into()),
+        wraps("NOT CHECKED", |row| row.not_checked.join(", ").into()),
+        wide("POLICY", |row| row.policy_id.as_str().into()),
+        wide("BLOCKED BY", |row| row.blocked_by.join(", ").into()),
+    ];
+    args.output.list(session.out, "SourceVerdictList", &rows, &columns)
 }
 
 #[cfg(test)]

@@ -319,3 +319,6 @@ pub const SELECTION_CHANGES_NAMED_MAX: usize = 10;
 pub const NOTICE_ASSETS_MAX: usize = 50;
 /// Assets that the preview of team rules lists.
 pub const TEAM_MOVES_LISTED_MAX: usize = 100;
+
+/// Minimum time between two messages about the same saved view that cannot be evaluated.
+pub(crate) const BROKEN_VIEW_INTERVAL: Duration = Duration::from_secs(24 * 3_600);

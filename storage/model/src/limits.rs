@@ -49,7 +49,7 @@ pub const PRUNE_ROUND_MS: i64 = 60_000;
 /// schedules stop following the clock. The value is long enough for restarts and elections, and
 /// short compared with retention periods of days.
 pub const CLOCK_TOLERANCE_MS: i64 = 3_600_000;
-/// Evaluations kept per image, tag and policy; returned with `history=true`.
+/// Evaluations kept per image, tag and policy, and verdicts kept per source.
 pub const EVALUATIONS_KEPT_MAX: usize = 32;
 /// Bytes of the error message stored with a job or image.
 pub const ERROR_BYTES_MAX: usize = 2_048;
@@ -291,6 +291,10 @@ pub const SOURCE_BUILDS_MAX: usize = 20;
 pub const SOURCE_TEXT_BYTES_MAX: usize = 512;
 /// Sources per account: ten commits each of 10,000 repositories.
 pub const SOURCES_MAX: u64 = 100_000;
+/// Blocking policy findings that a source's recorded verdict names, and the bytes of each name.
+pub const VERDICT_STOPS_MAX: usize = 5;
+/// See [`VERDICT_STOPS_MAX`].
+pub const VERDICT_STOP_BYTES_MAX: usize = 120;
 /// Applications per account. All are read when one is added.
 pub const APPLICATIONS_MAX: usize = 2_000;
 /// Versions per application: weekly releases for ten years.

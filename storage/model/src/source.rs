@@ -2,6 +2,7 @@
 
 use crate::command::entities::Rules;
 use crate::command::{Needs, PutVex};
+use crate::evaluation::Action;
 use crate::image::{AnalysisResult, AnalysisState, Image, ImageTag};
 use crate::permission::Permission;
 use crate::tokens::{AccountName, uuid_of};
@@ -12,6 +13,12 @@ use serde::{Deserialize, Serialize};
 
 /// The first cluster version that supports these commands.
 const LEVEL: u32 = 8;
+
+/// The first cluster version that records the verdicts of sources.
+pub const VERDICT_LEVEL: u32 = 13;
+
+/// Event type for a source that starts or stops failing the active policy.
+pub const VERDICT_EVENT: &str = "user.checks.source.policy_evaluation.update";
 
 /// A source repository at one commit.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -126,11 +133,49 @@ pub struct SourceImport {
     pub vex: Option<PutVex>,
 }
 
+/// An entry in the verdict history of a source.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecordedVerdict {
+    pub outcome: Outcome,
+    pub at: Timestamp,
+    /// The policy's document at that time.
+    pub document: Digest,
+    pub sbom_content: Digest,
+    pub generation: String,
+    /// As in [`crate::evaluation::Evaluation::engine`].
+    pub engine: String,
+}
+
+impl RecordedVerdict {
+    /// Returns the blobs that this row protects from garbage collection.
+    #[must_use]
+    pub fn blobs(&self) -> Vec<Digest> {
+        vec![self.document]
+    }
+}
+
+/// The result of an evaluation. The history gets a new entry only when this changes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Outcome {
+    /// ID of the active policy.
+    pub policy: String,
+    pub action: Action,
+    /// Whether a mapping selected any rules. Otherwise nothing was evaluated.
+    pub is_mapped: bool,
+    pub stop_count: u32,
+    pub warn_count: u32,
+    /// The trigger IDs of the first `VERDICT_STOPS_MAX` blocking findings.
+    pub stops: Vec<String>,
+    /// The codes of the evaluation's gaps.
+    pub gaps: Vec<String>,
+}
+
 /// The commands of this module.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {
     Put(Box<SourceImport>),
     Delete { account: AccountName, id: String },
+    RecordVerdict { account: AccountName, id: String, verdict: Box<RecordedVerdict> },
 }
 
 /// The result of a [`Change`].
@@ -145,11 +190,15 @@ impl Rules for Change {
         match self {
             Self::Put(import) => Needs::Account(&import.account, Permission::ImportSource),
             Self::Delete { account, .. } => Needs::Account(account, Permission::DeleteSource),
+            Self::RecordVerdict { .. } => Needs::Node,
         }
     }
 
     fn level(&self) -> u32 {
-        LEVEL
+        match self {
+            Self::Put(_) | Self::Delete { .. } => LEVEL,
+            Self::RecordVerdict { .. } => VERDICT_LEVEL,
+        }
     }
 
     fn allowed_when_disk_full(&self) -> bool {

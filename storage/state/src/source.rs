@@ -1,4 +1,4 @@
-//! Source repositories.
+//! Source repositories and their verdict history.
 
 use crate::apply::{Result, Work, reject};
 use crate::event::{self, Draft};
@@ -6,20 +6,27 @@ use crate::import;
 use crate::row::{self, StateError, rows};
 use kedge_model::event::EventLevel;
 use kedge_model::import::Subject;
-use kedge_model::limits::{SOURCE_BUILDS_MAX, SOURCE_TEXT_BYTES_MAX, SOURCES_MAX};
+use kedge_model::limits::{
+    EVALUATIONS_KEPT_MAX, SOURCE_BUILDS_MAX, SOURCE_TEXT_BYTES_MAX, SOURCES_MAX,
+};
 use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
-use kedge_model::source::{Answer, Build, Change, Source, SourceImport, SourceName};
+use kedge_model::source::{
+    Answer, Build, Change, RecordedVerdict, Source, SourceImport, SourceName, VERDICT_EVENT,
+};
 use kedge_model::tokens::AccountName;
 use kedge_storage::keyspaces::{Key, Keyspace};
 use kedge_storage::kv::View;
 
 rows! {
     Source => Sources, 1, "source", [Source::blobs];
+    RecordedVerdict => SourceVerdicts, 1, "verdict of a source", [RecordedVerdict::blobs];
 }
 
 /// Name of the per-account counter of source repositories.
 const COUNTER: &str = "sources";
+/// Name of the per-account counter of recorded verdicts.
+const VERDICT_COUNTER: &str = "source_verdicts";
 
 fn all(account: &AccountName) -> Key {
     Key::new(Keyspace::Sources).text(&account.0)
@@ -27,6 +34,29 @@ fn all(account: &AccountName) -> Key {
 
 fn at(account: &AccountName, id: &str) -> Key {
     all(account).text(id)
+}
+
+fn verdicts_of(account: &AccountName, id: &str) -> Key {
+    Key::new(Keyspace::SourceVerdicts).text(&account.0).text(id)
+}
+
+/// Returns up to `limit` verdicts of a source, newest first.
+pub fn verdicts(
+    view: &dyn View,
+    account: &AccountName,
+    id: &str,
+    limit: usize,
+) -> std::result::Result<Vec<RecordedVerdict>, StateError> {
+    let page = row::page(view, verdicts_of(account, id), None, limit)?;
+    Ok(page.into_iter().map(|(_, verdict)| verdict).collect())
+}
+
+/// Returns a number that increases with each verdict that is recorded in the account.
+pub fn verdict_revision(
+    view: &dyn View,
+    account: &AccountName,
+) -> std::result::Result<u64, StateError> {
+    row::counter(view, row::at::counter(VERDICT_COUNTER, account))
 }
 
 pub fn list(
@@ -52,10 +82,59 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
                 return reject(RejectionCode::SourceNotFound, message::source_not_found());
             }
             row::delete(&mut work.txn, at(account, id))?;
+            for key in row::keys(&work.txn, &verdicts_of(account, id), usize::MAX)? {
+                work.txn.delete(key).map_err(StateError::from)?;
+            }
             count(work, account, |count| count.saturating_sub(1))?;
             Ok(Answer::Done)
         }
+        Change::RecordVerdict { account, id, verdict } => {
+            // The source may have been deleted or replaced during the evaluation.
+            let source = get(&work.txn, account, id)?;
+            if let Some(source) = source.filter(|it| it.result.sbom_content == verdict.sbom_content)
+            {
+                record_verdict(work, &source, verdict)?;
+            }
+            Ok(Answer::Done)
+        }
     }
+}
+
+fn record_verdict(work: &mut Work<'_, '_>, source: &Source, new: &RecordedVerdict) -> Result<()> {
+    let Source { account, id, .. } = source;
+    let before = verdicts(&work.txn, account, id, 1)?.pop();
+    if before.as_ref().is_some_and(|before| before.outcome == new.outcome) {
+        return Ok(());
+    }
+    let (prefix, number) = (verdicts_of(account, id), work.fresh());
+    row::put(&mut work.txn, prefix.clone().newest_first(number), new)?;
+    // The first verdict stays, because the source was released with it.
+    let keys = row::keys(&work.txn, &prefix, usize::MAX)?;
+    if keys.len() > EVALUATIONS_KEPT_MAX {
+        work.txn.delete(keys[keys.len() - 2].clone()).map_err(StateError::from)?;
+    }
+    let revision = verdict_revision(&work.txn, account)? + 1;
+    row::set_counter(&mut work.txn, row::at::counter(VERDICT_COUNTER, account), revision)?;
+    let current = new.outcome.action.status();
+    let last = before.map(|before| before.outcome.action.status());
+    let Some(last) = last.filter(|last| *last != current) else { return Ok(()) };
+    let details = [
+        ("current", current),
+        ("last", last),
+        ("policy_id", &new.outcome.policy),
+        ("source_id", id),
+        ("blocked_by", &new.outcome.stops.join(", ")),
+    ];
+    let details = details.into_iter().filter(|(_, value)| !value.is_empty());
+    let draft = Draft {
+        kind: VERDICT_EVENT,
+        level: EventLevel::Info,
+        resource: ("source", &source.name.to_string()),
+        message: message::evaluation_changed(),
+        details: details.map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
+        service: "policy_engine",
+    };
+    event::record_for(work, account, draft)
 }
 
 fn count(

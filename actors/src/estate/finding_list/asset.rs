@@ -56,19 +56,24 @@ pub(super) struct AssetInputs {
     pub(super) extended_support: Option<String>,
 }
 
+/// Returns the IDs of the current assets among all sources and SBOMs of an account.
+pub(crate) fn current_sources(sources: &[Source]) -> BTreeSet<String> {
+    let mut by_name: HashMap<_, Vec<&Source>> = HashMap::new();
+    for source in sources {
+        by_name.entry((&source.name.host, &source.name.repository)).or_default().push(source);
+    }
+    by_name.into_values().flat_map(latest_versions).cloned().collect()
+}
+
 impl Asset {
     pub(in crate::estate) fn of_image(image: &Image, facts: &Facts) -> Self {
         let names = facts.tags.iter().chain(&facts.old_tags).cloned().collect();
         Self { is_latest: facts.is_current(), verdict: facts.verdict, ..Self::new(image, names) }
     }
 
-    /// Converts all sources and SBOMs of an account.
+    /// Converts all sources and SBOMs of an account, without their verdicts.
     pub(super) fn of_sources(sources: &[Source]) -> Vec<Self> {
-        let mut by_name: HashMap<_, Vec<&Source>> = HashMap::new();
-        for source in sources {
-            by_name.entry((&source.name.host, &source.name.repository)).or_default().push(source);
-        }
-        let latest: BTreeSet<&String> = by_name.into_values().flat_map(latest_versions).collect();
+        let latest = current_sources(sources);
         let convert = |source: &Source| Self {
             kind: if source.name.is_repository() { AssetKind::Source } else { AssetKind::Sbom },
             source_id: Some(source.id.clone()),

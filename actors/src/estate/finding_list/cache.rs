@@ -26,7 +26,9 @@ use kedge_feeds::dataset::Dataset;
 use kedge_model::source::Source;
 use kedge_model::tokens::AccountName;
 use kedge_model::triage::Targets;
-use kedge_state::{team, triage};
+use kedge_state::row::StateError;
+use kedge_state::{source, team, triage};
+use kedge_storage::kv::View;
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -54,11 +56,28 @@ pub(super) struct Cache {
     /// The ID and build time of the generation.
     generation: Option<(String, Timestamp)>,
     inputs: MatchInputs,
-    /// The version of the images, and the sources, that the table has.
-    assets: (Option<Arc<()>>, Vec<Source>),
+    /// The version of the images, the sources and the revision of their verdicts in the table.
+    assets: (Option<Arc<()>>, Vec<Source>, u64),
+    /// The sources, converted.
+    sources: Vec<Arc<Asset>>,
     /// The unchecked assets that the index cannot provide findings for.
     individual: Numbers,
     last_failure: Option<Instant>,
+}
+
+/// Converts an account's sources. Only current sources have a verdict, because the recorded
+/// verdicts of the others are not kept up to date.
+fn source_assets(
+    view: &dyn View,
+    account: &AccountName,
+    sources: &[Source],
+) -> Result<Vec<Arc<Asset>>, StateError> {
+    let mut assets = Asset::of_sources(sources);
+    for asset in assets.iter_mut().filter(|asset| asset.is_latest) {
+        let newest = source::verdicts(view, account, &asset.id(), 1)?.pop();
+        asset.verdict = newest.filter(|it| it.outcome.is_mapped).map(|it| it.outcome.action);
+    }
+    Ok(assets.into_iter().map(Arc::new).collect())
 }
 
 impl Cache {
@@ -72,8 +91,13 @@ impl Cache {
     ) -> Result<(), Fault> {
         indexer.refresh_policy(account)?;
         let inputs = MatchInputs::read(&indexer.shared, account, vex)?;
-        let sources =
-            indexer.shared.handle.read(|view| kedge_state::source::list(view, account))?;
+        let handle = &indexer.shared.handle;
+        let sources = handle.read(|view| source::list(view, account))?;
+        let revision = handle.read(|view| source::verdict_revision(view, account))?;
+        let are_sources_same = sources == self.assets.1 && revision == self.assets.2;
+        if !are_sources_same {
+            self.sources = handle.read(|view| source_assets(view, account, &sources))?;
+        }
         let generation =
             data.map(|data| (data.manifest().generation.clone(), data.manifest().built));
         if generation != self.generation || inputs.affects_all(&self.inputs) {
@@ -90,13 +114,12 @@ impl Cache {
         let inventory = indexer.inventory.read();
         let images = inventory.of(account);
         let version = images.map(|images| Arc::clone(&images.version));
-        let (known_version, known_sources) = &self.assets;
+        let known_version = &self.assets.0;
         let is_same = version.as_ref().map(Arc::as_ptr) == known_version.as_ref().map(Arc::as_ptr);
-        if !is_same || sources != *known_sources {
-            let own: Vec<Arc<Asset>> =
-                Asset::of_sources(&sources).into_iter().map(Arc::new).collect();
-            self.table.set_assets(images.into_iter().flat_map(|it| it.assets.values()).chain(&own));
-            self.assets = (version, sources);
+        if !is_same || !are_sources_same {
+            let own = &self.sources;
+            self.table.set_assets(images.into_iter().flat_map(|it| it.assets.values()).chain(own));
+            self.assets = (version, sources, revision);
         }
         Ok(())
     }

@@ -33,6 +33,7 @@ mod titles;
 mod triage;
 mod visibility;
 
+pub(crate) use asset::current_sources;
 pub use asset::{Asset, AssetKind};
 pub(crate) use by_image::{Hit, ImageHits};
 pub use counts::Tally;

@@ -32,6 +32,7 @@ pub mod roles;
 pub mod running;
 pub mod search;
 pub mod sessions;
+pub mod sources;
 pub mod stream;
 pub mod summary;
 pub mod support;
@@ -80,5 +81,6 @@ join_operations!(
     archives,
     reports,
     imports,
+    sources,
     applications,
 );

@@ -48,6 +48,7 @@ const READS: &[&str] = &[
     "/v2/images/{image_digest}/vuln",
     "/v2/images/{image_digest}/vuln/{vuln_type}",
     // These find their source with `find_source`.
+    "/kedge/v1/sources/{source_id}/verdicts",
     "/v2/sources/{source_id}",
     "/v2/sources/{source_id}/check",
     "/v2/sources/{source_id}/content",

@@ -84,6 +84,11 @@ pub(crate) const EVENT_TYPES: &[EventType] = &[
     event("user.alert.closed", "image_tag", "An alert was closed"),
     event("user.alert.opened", "image_tag", "A tag failed the active policy"),
     event(
+        "user.checks.source.policy_evaluation.update",
+        "source",
+        "The policy verdict of a source or uploaded SBOM changed",
+    ),
+    event(
         "user.checks.tag.policy_evaluation.update",
         "image_tag",
         "A tag's policy verdict changed",

@@ -39,6 +39,7 @@ pub(crate) fn handlers() -> Vec<Handler> {
         relationships::handlers().into_vec(),
         repositories::handlers().into_vec(),
         sources::anchore::handlers().into_vec(),
+        sources::kedge::handlers().into_vec(),
         stigs::handlers().into_vec(),
         subscriptions::handlers().into_vec(),
     ];

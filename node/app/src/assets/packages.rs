@@ -6,6 +6,7 @@ use crate::assets::content::package_type_name;
 use crate::cursor;
 use crate::error::AppError;
 use crate::findings::search::anchore::to_search_coverage;
+use crate::findings::teams;
 use crate::handler::Handlers;
 use crate::identity::Identity;
 use crate::limits::{SEARCH_PAGE_DEFAULT, SEARCH_PAGE_MAX};
@@ -93,6 +94,7 @@ async fn search_packages(
     let filter = parse_package_filter(package.as_deref(), kind.as_deref(), license)?;
     let after = after.as_deref().map(cursor::read).transpose()?;
     let estate = cx.system().estate();
+    teams::check_filter(cx, caller, &team).await?;
     let teams = cx.team_limit(caller, Permission::ListImages)?;
     let images = cx.team_digests(&caller.account, teams.clone(), &team).await?;
     let sources = match cx.team_limit(caller, Permission::ListSources) {

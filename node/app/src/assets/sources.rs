@@ -3,6 +3,7 @@
 //! This module looks up sources for the handlers in `anchore` and for other features.
 
 pub(crate) mod anchore;
+pub(crate) mod kedge;
 
 use crate::Context;
 use crate::error::AppError;

@@ -20,7 +20,7 @@ mod notices;
 pub(crate) mod policies;
 pub(crate) mod search;
 mod summary;
-mod teams;
+pub(crate) mod teams;
 mod triage;
 mod upkeep;
 pub(crate) mod vex;

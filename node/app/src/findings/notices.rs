@@ -14,6 +14,10 @@ use kedge_state::notification;
 /// Size limits for the texts of a topic. Several topics must fit in one row.
 const LINE_BYTES_MAX: usize = 160;
 const ID_BYTES_MAX: usize = 64;
+const WARNING_BYTES_MAX: usize = 300;
+
+/// Event type of the message about a saved view that cannot be evaluated.
+const BROKEN_VIEW_EVENT: &str = "user.view.failed";
 
 /// The part of a message that does not come from the findings.
 pub(super) struct Text {
@@ -45,13 +49,14 @@ pub(super) async fn topic(
     let page = |grouping, limit| {
         let query = query.regrouped(grouping);
         let query = FindingQuery { order: RowOrder::Priority, offset: 0, limit, ..query };
-        async move { cx.system().estate().findings(account, query).await.map(|list| list.page) }
+        async move { cx.system().estate().findings(account, query).await }
     };
-    let assets = page(Grouping::Asset, assets_max).await?;
+    let list = page(Grouping::Asset, assets_max).await?;
+    let assets = list.page;
     if assets.rows.is_empty() {
         return Ok(None);
     }
-    let vulnerabilities = page(Grouping::Vulnerability, TOPIC_VULNERABILITIES_MAX).await?;
+    let vulnerabilities = page(Grouping::Vulnerability, TOPIC_VULNERABILITIES_MAX).await?.page;
     let count = |count: u64| u32::try_from(count).unwrap_or(u32::MAX);
     let resource = |row: &FindingRow| Resource {
         account: account.clone(),
@@ -66,6 +71,10 @@ pub(super) async fn topic(
         image_count: count(row.asset_count),
     };
     details.push(("findings".to_owned(), assets.tally.total().to_string()));
+    let warnings = super::list::coverage_warnings(&list.coverage).join(" ");
+    if !warnings.is_empty() {
+        details.push(("warning".to_owned(), cut(&warnings, WARNING_BYTES_MAX)));
+    }
     Ok(Some(Topic {
         event: event.to_owned(),
         level: EventLevel::Info,
@@ -77,6 +86,22 @@ pub(super) async fn topic(
         vulnerabilities: vulnerabilities.rows.iter().map(vulnerability).collect(),
         has_more: vulnerabilities.row_count > vulnerabilities.rows.len() as u64,
     }))
+}
+
+/// Describes a saved view whose filter cannot be evaluated.
+pub(super) fn broken_view(account: &AccountName, view: String, error: &AppError) -> Topic {
+    let note = cut(&error.to_string(), WARNING_BYTES_MAX);
+    Topic {
+        event: BROKEN_VIEW_EVENT.to_owned(),
+        level: EventLevel::Error,
+        message: "new findings are not sent until the saved view's filter is valid".to_owned(),
+        resource_kind: "view".to_owned(),
+        count: 1,
+        resources: vec![Resource { account: account.clone(), id: view, note }],
+        details: Vec::new(),
+        vulnerabilities: Vec::new(),
+        has_more: false,
+    }
 }
 
 /// Describes an asset's most urgent finding.

@@ -7,7 +7,7 @@ use crate::error::AppError;
 use crate::findings::search::anchore::parse_severity;
 use crate::handler::Handlers;
 use crate::identity::Identity;
-use crate::limits::TEAM_MOVES_LISTED_MAX;
+use crate::limits::{ECHO_CHARS_MAX, TEAM_MOVES_LISTED_MAX};
 use kedge_actors::estate::finding_list::TeamReport;
 use kedge_api::kedge::teams as api;
 use kedge_api::kedge::teams::{
@@ -43,6 +43,28 @@ async fn list_teams(
     let mut list = to_list(cx, caller, &rules, &report)?;
     list.teams.retain(|team| visible.as_ref().is_none_or(|own| own.contains(&team.name)));
     Ok(list)
+}
+
+/// Rejects a `team` filter with an unknown team, whose empty result would look like "not affected".
+/// A caller who is limited to teams must not learn which other teams exist, so only the caller's
+/// own teams count as known.
+pub(crate) async fn check_filter(
+    cx: &Context,
+    caller: &Identity,
+    requested: &[String],
+) -> Result<(), AppError> {
+    if requested.is_empty() {
+        return Ok(());
+    }
+    let known = list_teams(cx, caller, ListTeams {}).await?.teams;
+    let is_known = |name: &&String| {
+        let mut names = known.iter().map(|team| team.name.as_str()).chain([NO_TEAM]);
+        names.any(|known| known.eq_ignore_ascii_case(name))
+    };
+    let Some(name) = requested.iter().find(|name| !is_known(name)) else { return Ok(()) };
+    let name: String = name.chars().take(ECHO_CHARS_MAX).collect();
+    let text = format!("team '{name}' not found; run 'kedgectl team list'");
+    Err(Rejection::new(RejectionCode::TeamNotFound, text).into())
 }
 
 fn to_list(

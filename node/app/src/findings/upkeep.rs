@@ -5,14 +5,14 @@ use super::list::Reader;
 use super::notices::{self, Text};
 use crate::Context;
 use crate::error::AppError;
-use crate::limits::{TRIAGE_INTERVAL, TRIAGE_PAUSE_FACTOR, TRIAGE_PAUSE_MAX};
+use crate::limits::{BROKEN_VIEW_INTERVAL, TRIAGE_INTERVAL, TRIAGE_PAUSE_FACTOR, TRIAGE_PAUSE_MAX};
 use kedge_actors::estate::finding_list::{FindingQuery, Novelty, SightingChanges};
 use kedge_api::kedge::decisions::Selection;
 use kedge_model::account::AccountState;
 use kedge_model::first_seen::Update;
 use kedge_model::limits::{SIGHTING_UPDATES_MAX, SIGHTINGS_PER_PAGE, TOPIC_RESOURCES_MAX};
 use kedge_model::tokens::{AccountName, Caller};
-use kedge_model::triage::{LEVEL, NEW_FINDINGS_EVENT, Notice};
+use kedge_model::triage::{LEVEL, NEW_FINDINGS_EVENT, Notice, SavedView};
 use kedge_model::{decision, first_seen, triage};
 use kedge_state::{account, team, version};
 use parking_lot::Mutex;
@@ -24,9 +24,13 @@ use tokio::time::Instant;
 const SIGHTING_BYTES: usize = 25;
 const COMMAND_BYTES: usize = 48 * 1024;
 
-/// When each account's findings may be compared again.
 #[derive(Default)]
-pub(crate) struct State(Mutex<HashMap<AccountName, Instant>>);
+pub(crate) struct State {
+    /// When each account's findings may be compared again.
+    next_runs: Mutex<HashMap<AccountName, Instant>>,
+    /// When each saved view was last reported as broken.
+    broken_views: Mutex<HashMap<(AccountName, String), Instant>>,
+}
 
 pub(crate) fn start(cx: &Context) {
     cx.every(TRIAGE_INTERVAL, |cx| {
@@ -45,10 +49,10 @@ async fn run(cx: &Context) -> Result<(), AppError> {
         return Ok(());
     }
     let accounts = cx.handle().read(account::list)?;
-    cx.findings.0.lock().retain(|_, next| *next > Instant::now());
+    cx.findings.next_runs.lock().retain(|_, next| *next > Instant::now());
     for account in accounts.into_iter().filter(|it| it.state == AccountState::Enabled) {
         let (account, began) = (account.name, Instant::now());
-        if cx.findings.0.lock().contains_key(&account) {
+        if cx.findings.next_runs.lock().contains_key(&account) {
             continue;
         }
         // A failure in one account or step must not stop the others.
@@ -64,7 +68,7 @@ async fn run(cx: &Context) -> Result<(), AppError> {
                 TRIAGE_PAUSE_MAX
             }
         };
-        cx.findings.0.lock().insert(account, Instant::now() + pause);
+        cx.findings.next_runs.lock().insert(account, Instant::now() + pause);
     }
     Ok(())
 }
@@ -166,14 +170,14 @@ async fn rules(cx: &Context, reader: &Reader) -> Result<Vec<Rule>, AppError> {
     }
     let views = cx.handle().read(|view| kedge_state::triage::views(view, account))?;
     for view in views.into_iter().filter(|view| !view.endpoints.is_empty()) {
-        let query = match reader
-            .select(cx, Selection { filter: view.filter, rows: Vec::new() })
-            .await
-        {
+        let selection = Selection { filter: view.filter.clone(), rows: Vec::new() };
+        let query = match reader.select(cx, selection).await {
             Ok(query) => query,
-            // For example, its application was deleted.
+            // The round is repeated, with the same news.
+            Err(error) if error.status() >= 500 => return Err(error),
+            // For example, its application was deleted. The other rules must not wait for a repair.
             Err(error) => {
-                tracing::warn!(%account, view = %view.name, %error, "failed to evaluate notification rule");
+                report_broken_view(cx, account, view, &error).await?;
                 continue;
             }
         };
@@ -186,6 +190,26 @@ async fn rules(cx: &Context, reader: &Reader) -> Result<Vec<Rule>, AppError> {
     }
     rules.retain(|rule| !rule.endpoints.is_empty());
     Ok(rules)
+}
+
+/// Sends the cause to the endpoints of a view that misses new findings, at most once in an interval.
+async fn report_broken_view(
+    cx: &Context,
+    account: &AccountName,
+    view: SavedView,
+    error: &AppError,
+) -> Result<(), AppError> {
+    let (key, reported) = ((account.clone(), view.name.clone()), &cx.findings.broken_views);
+    reported.lock().retain(|_, at| at.elapsed() < BROKEN_VIEW_INTERVAL);
+    if reported.lock().contains_key(&key) {
+        return Ok(());
+    }
+    tracing::warn!(%account, view = %view.name, %error, "failed to evaluate notification rule");
+    let topic = notices::broken_view(account, view.name, error);
+    let notice = Box::new(Notice { endpoints: view.endpoints, topic });
+    cx.change(node(cx), triage::Change::Send { account: account.clone(), notice }).await?;
+    reported.lock().insert(key, Instant::now());
+    Ok(())
 }
 
 async fn announce(

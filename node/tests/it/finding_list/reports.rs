@@ -3,6 +3,7 @@
 use super::fixture::{Fixture, Upload, column, delete, get, post, put, python_image, text, upload};
 use super::{DJANGO, FLASK, REQUESTS};
 use kedge_testkit::image::ImageBuilder;
+use kedge_testkit::node::Client;
 use serde_json::{Value, json};
 
 const VIEW: &str = "/kedge/v1/report-templates/saved-view/report?format=json";
@@ -35,8 +36,7 @@ fn notes(report: &Value) -> String {
 }
 
 /// Runs the saved report `weekly`, and returns the run after it has ended.
-async fn run(fixture: &Fixture) -> Value {
-    let admin = &fixture.node.admin;
+async fn run(admin: &Client) -> Value {
     let id = post(admin, &format!("{SAVED}/weekly/results"), &Value::Null).await["id"].clone();
     let ended = |list: &Value| {
         let mut runs = list["reports"][0]["runs"].as_array().unwrap().iter();
@@ -115,12 +115,12 @@ async fn a_saved_report_follows_its_view_until_that_is_deleted() {
     let request = json!({"name": "weekly", "template": "saved-view", "filters": {"view": "all"}});
     post(admin, SAVED, &request).await;
     put(admin, "/kedge/v1/views/all", &json!({"filter": "kind=sbom&group=finding"})).await;
-    let id = text(&run(&fixture).await["id"]);
+    let id = text(&run(&fixture.node.admin).await["id"]);
     let result = format!("{SAVED}/weekly/results/{id}?format=json");
     assert_eq!(values(&get(admin, &result).await, "/asset"), ["firmware@1"]);
 
     delete(admin, "/kedge/v1/views/all").await;
-    let failed = run(&fixture).await;
+    let failed = run(&fixture.node.admin).await;
     assert_eq!(failed["state"], "failed", "{failed}");
     assert!(text(&failed["problem"]).contains("saved view 'all' not found"), "{failed}");
     assert_eq!(admin.post(SAVED, &request).await.status, 404);
@@ -182,11 +182,16 @@ async fn finding_reports_cover_all_assets_and_filter_by_team() {
 
 #[tokio::test]
 async fn every_template_covers_sources_for_callers_who_may_list_them() {
-    let fixture = start().await;
-    let admin = &fixture.node.admin;
+    let fixture = Fixture::start().await;
     let role = json!({"permissions": ["listImages", "viewReports"]});
-    put(admin, "/kedge/v1/roles/reporter", &role).await;
-    let reporter = fixture.add_user("admin", "reporter", "reporter").await;
+    put(&fixture.node.admin, "/kedge/v1/roles/reporter", &role).await;
+    let admin = &fixture.add_account("acme").await;
+    let reporter = fixture.add_user("acme", "reporter", "reporter").await;
+    fixture.add_registry(admin).await;
+    fixture.add_image_as(admin, "shop/web", &python_image(&[DJANGO, FLASK])).await;
+    let source = Upload { host: "git.example.com", name: "api", version: "1", packages: &[FLASK] };
+    upload(admin, &source).await;
+    upload(admin, &Upload { host: "", name: "firmware", ..source }).await;
     let path = |name: &str| format!("/kedge/v1/report-templates/{name}/report?format=json");
     for template in ["vulnerabilities", "compliance", "time-to-fix"] {
         let report = get(admin, &path(template)).await;
@@ -199,7 +204,7 @@ async fn every_template_covers_sources_for_callers_who_may_list_them() {
     assert_eq!(values(&get(&reporter, &licenses).await, "/sources"), ["unknown"]);
 
     post(admin, SAVED, &json!({"name": "weekly", "template": "vulnerabilities"})).await;
-    let result = format!("{SAVED}/weekly/results/{}?format=json", text(&run(&fixture).await["id"]));
+    let result = format!("{SAVED}/weekly/results/{}?format=json", text(&run(admin).await["id"]));
     assert!(values(&get(admin, &result).await, "/image").contains(&json!("firmware@1")));
     assert_eq!(reporter.get(&result).await.status, 403);
 }

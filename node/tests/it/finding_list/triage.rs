@@ -294,6 +294,53 @@ async fn teams_and_views_receive_each_new_finding_once() {
 }
 
 #[tokio::test]
+async fn a_view_that_cannot_be_evaluated_reports_that_once() {
+    let fixture = Fixture::start().await;
+    let admin = &fixture.node.admin;
+    let (broken, all) = (fixture.add_endpoint("broken").await, fixture.add_endpoint("all").await);
+    let application = post(admin, "/v2/applications", &json!({"name": "store"})).await;
+    let path = format!("/v2/applications/{}", text(&application["application_id"]));
+    let version = post(admin, &format!("{path}/versions"), &json!({"version_name": "1"})).await;
+    let view = json!({"filter": "application=store", "endpoints": [broken]});
+    put(admin, "/kedge/v1/views/store", &view).await;
+    put(admin, "/kedge/v1/views/all", &json!({"filter": "state=open", "endpoints": [all]})).await;
+    delete(admin, &format!("{path}/versions/{}", text(&version["application_version_id"]))).await;
+    for (number, name) in [(1, "shop/web"), (2, "shop/cart")] {
+        fixture.add_image(name, &python_image(&[FLASK])).await;
+        fixture.messages(&all, number).await;
+    }
+    let message = fixture.messages(&broken, 1).await.remove(0);
+    assert!(message.contains("application version 'store' not found"), "{message}");
+}
+
+#[tokio::test]
+async fn an_sbom_has_a_verdict_history_and_reports_a_change() {
+    let fixture = Fixture::start().await;
+    let admin = &fixture.node.admin;
+    let firmware = Upload { host: "", name: "firmware", version: "1", packages: &[DJANGO, FLASK] };
+    let path = format!("/kedge/v1/sources/{}/verdicts", upload(admin, &firmware).await);
+    let history = async |count: usize| {
+        assert!(fixture.node.node().system().tasks().run_now("evaluate_sources"));
+        let has_all = |page: &Value| page["verdicts"].as_array().unwrap().len() == count;
+        admin.until(&path, has_all).await["verdicts"].clone()
+    };
+    let verdict = async || fixture.list("state=all").await["rows"][0]["asset"]["verdict"].clone();
+    let first = history(1).await[0].clone();
+    assert_eq!((&first["action"], verdict().await), (&json!("stop"), json!("stop")));
+    assert!(first["blocked_by"].to_string().contains("django"), "{first}");
+
+    fixture.decide(&accept("", "repository")).await;
+    let verdicts = history(2).await;
+    assert_eq!((&verdicts[0]["stop_count"], &verdicts[1]), (&json!(0), &first));
+    assert_eq!(verdicts[0]["changed"], json!(["exceptions"]));
+    assert_eq!(verdict().await, verdicts[0]["action"]);
+    let events = "/v2/events?event_type=user.checks.source.policy_evaluation.update";
+    let events = get(admin, events).await["results"].clone();
+    assert_eq!(events.as_array().unwrap().len(), 1, "{events}");
+    assert_eq!(events[0]["event"]["resource"]["id"], "firmware@1");
+}
+
+#[tokio::test]
 async fn a_ticket_and_a_team_message_name_only_the_selected_findings() {
     let fixture = Fixture::start().await;
     let admin = &fixture.node.admin;

@@ -16,10 +16,11 @@ use minijinja::value::Serde;
 
 /// The event checkboxes: field name, event type and level. An endpoint's other selectors are left
 /// unchanged.
-const CHOICES: [(&str, &str, Option<&str>); 7] = [
+const CHOICES: [(&str, &str, Option<&str>); 8] = [
     ("failures", "*", Some("error")),
     ("alerts", "user.alert.*", None),
     ("verdicts", "user.checks.tag.policy_evaluation.update", None),
+    ("sources", "user.checks.source.policy_evaluation.update", None),
     ("vulnerabilities", "user.checks.tag.vulnerabilities.update", None),
     ("images", "user.image.*", None),
     ("endings", "user.*.expiring", None),
@@ -40,7 +41,7 @@ fn choice(selector: &Selector) -> Option<&'static str> {
 fn ticked(selectors: &[Selector]) -> Vec<&'static str> {
     let mut ticked: Vec<&str> = selectors.iter().filter_map(choice).collect();
     if selectors.iter().any(|selector| selector.event_type == CHECKS) {
-        ticked.extend(["verdicts", "vulnerabilities"]);
+        ticked.extend(["verdicts", "sources", "vulnerabilities"]);
     }
     ticked
 }
@@ -257,7 +258,7 @@ mod tests {
             ..Selector::default()
         };
         let usual = [selector("*", Some("error")), selector(CHECKS, None)];
-        assert_eq!(ticked(&usual), ["failures", "verdicts", "vulnerabilities"]);
+        assert_eq!(ticked(&usual), ["failures", "verdicts", "sources", "vulnerabilities"]);
         assert_eq!(ticked(&[selector("*", None)]), ["everything"]);
         assert!(ticked(&[selector("system.*", None)]).is_empty());
     }

@@ -13,6 +13,7 @@ use kedge_api::anchore::sources::{
 };
 use kedge_api::anchore::vulnerabilities::NOT_CHECKED;
 use kedge_api::kedge::imports::ImportSource;
+use kedge_api::kedge::sources::ListSourceVerdicts;
 use minijinja::value::Serde;
 use minijinja::{Value, context};
 
@@ -55,10 +56,11 @@ pub(super) async fn one(visit: Visit) -> Content {
         query: SourceVulnerabilitiesQuery::default(),
     };
     let query = CheckSourceQuery { policy_id: None, kedge_allow_incomplete: Some(true) };
-    let (source, found, evaluation, sbom) = join!(
+    let (source, found, evaluation, history, sbom) = join!(
         visit.client.call(GetSource { source_id: id() }),
         visit.client.call(found),
         visit.client.call(GetSourcePolicyCheck { source_id: id(), query }),
+        visit.client.call(ListSourceVerdicts { source_id: id() }),
         visit.client.call(GetSourceSbomNativeJson { source_id: id() }),
     );
     // An SBOM that is too large to list must not hide the findings or the Delete button.
@@ -82,6 +84,7 @@ pub(super) async fn one(visit: Visit) -> Content {
         vulnerabilities => Serde(rows),
         gaps => found.kedge_not_checked.map(Serde),
         evaluation => if_allowed(evaluation)?.map(Serde),
+        verdicts => Serde(history?.verdicts),
         ..packages
     })
 }

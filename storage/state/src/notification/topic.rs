@@ -5,6 +5,7 @@ use crate::apply::cut;
 use kedge_model::event::EventRecord;
 use kedge_model::limits::{TOPIC_RESOURCES_MAX, TOPIC_VULNERABILITIES_MAX, TOPICS_MAX};
 use kedge_model::notification::{Delivery, Resource, Topic, Vulnerability, VulnerabilityFact};
+use kedge_model::source::VERDICT_EVENT;
 use kedge_model::triage::NEW_FINDINGS_EVENT;
 
 /// Size limits for an event's ID, note and details. A message must fit in one row.
@@ -18,7 +19,7 @@ const VERDICT: &str = "user.checks.tag.policy_evaluation.update";
 /// Returns the note that distinguishes an event from others of its type.
 fn note(event: &EventRecord) -> String {
     let detail = |name: &str| event.details.iter().find(|(key, _)| key == name);
-    if event.kind == VERDICT
+    if [VERDICT, VERDICT_EVENT].contains(&event.kind.as_str())
         && let (Some((_, last)), Some((_, current))) = (detail("last"), detail("current"))
     {
         return format!("{last} -> {current}");

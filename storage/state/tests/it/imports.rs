@@ -5,6 +5,7 @@ use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
 use kedge_model::application::{self, Artifact};
 use kedge_model::command::{AddImage, Command, PutVex, Response, entities};
+use kedge_model::evaluation::Action;
 use kedge_model::image::{AnalysisResult, AnalysisState};
 use kedge_model::import::{self, ImageImport, Import, Outcome, Part, PartKind, Subject};
 use kedge_model::job::{JobKind, Task};
@@ -205,6 +206,57 @@ fn a_repository_is_known_once_at_a_commit() {
     let delete = source::Change::Delete { account: acme(), id: known[0].id.clone() };
     world.ok(ann(), source(delete.clone()));
     assert_eq!(world.code(ann(), source(delete)), RejectionCode::SourceNotFound);
+}
+
+/// Records a verdict with this number of blocking findings.
+pub(crate) fn record_verdict(of: &source::Source, stop_count: u32) -> Command {
+    let outcome = source::Outcome {
+        policy: "p".into(),
+        action: if stop_count == 0 { Action::Go } else { Action::Stop },
+        is_mapped: true,
+        stop_count,
+        warn_count: 0,
+        stops: Vec::new(),
+        gaps: Vec::new(),
+    };
+    let verdict = Box::new(source::RecordedVerdict {
+        outcome,
+        at: Timestamp(1),
+        document: Digest::of(b"source policy"),
+        sbom_content: of.result.sbom_content,
+        generation: "g".into(),
+        engine: "1".into(),
+    });
+    source(source::Change::RecordVerdict { account: acme(), id: of.id.clone(), verdict })
+}
+
+#[test]
+fn the_verdict_history_keeps_changes_and_the_first_verdict() {
+    let mut world = world();
+    world.ok(ann(), put(repository(None)));
+    let known = kedge_state::source::list(&world.kv, &acme()).unwrap().remove(0);
+    assert_eq!(world.code(node(), record_verdict(&known, 0)), RejectionCode::ClusterVersion);
+    (9..=source::VERDICT_LEVEL).for_each(|level| world.raise_to(level));
+    let history = |world: &World| -> Vec<u32> {
+        let all = kedge_state::source::verdicts(&world.kv, &acme(), &known.id, 100).unwrap();
+        all.iter().map(|verdict| verdict.outcome.stop_count).collect()
+    };
+    for stop_count in [0, 0, 1, 1, 2] {
+        world.ok(node(), record_verdict(&known, stop_count));
+    }
+    let mut replaced = known.clone();
+    replaced.result.sbom_content = Digest::of(b"an earlier upload");
+    world.ok(node(), record_verdict(&replaced, 9));
+    assert_eq!(history(&world), [2, 1, 0]);
+    for stop_count in 3..=50 {
+        world.ok(node(), record_verdict(&known, stop_count));
+    }
+    assert_eq!(history(&world), (20..=50).rev().chain([0]).collect::<Vec<_>>());
+    let events = kedge_state::event::list(&world.kv, &acme()).unwrap();
+    assert_eq!(events.iter().filter(|it| it.kind == source::VERDICT_EVENT).count(), 1);
+    world.ok(ann(), source(source::Change::Delete { account: acme(), id: known.id.clone() }));
+    world.ok(node(), record_verdict(&known, 1));
+    assert!(history(&world).is_empty());
 }
 
 #[test]

@@ -25,6 +25,15 @@ use std::collections::BTreeSet;
 /// Builds a cluster with a row of every kind. Rows that can belong to an account belong to `acme`,
 /// and each document has distinct bytes. Add new kinds last, so that earlier rows keep their bytes.
 fn full() -> World {
+    let mut world = full_12();
+    world.raise_to(13);
+    let source = kedge_state::source::list(&world.kv, &"acme".into()).unwrap().remove(0);
+    world.ok(node(), crate::imports::record_verdict(&source, 1));
+    world
+}
+
+/// Like `full`, for cluster version 12.
+fn full_12() -> World {
     let mut world = full_11();
     world.raise_to(12);
     for (caller, command) in crate::decisions::commands() {
@@ -185,6 +194,11 @@ fn rows_of_version_11_keep_their_bytes() {
     assert_golden(&full_11(), "rows-v11.txt");
 }
 
+#[test]
+fn rows_of_version_12_keep_their_bytes() {
+    assert_golden(&full_12(), "rows-v12.txt");
+}
+
 /// A difference here is a change to the on-disk format, which needs a new version with a migration.
 /// `UPDATE_GOLDEN=1` adds new rows to the file.
 #[test]
@@ -199,10 +213,10 @@ fn every_kind_keeps_its_bytes() {
         assert!(found.is_empty(), "{keyspace:?} is in use: who owns its rows?");
     }
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/rows-v12.txt");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/rows-v13.txt");
         std::fs::write(path, rows(&world, Keyspace::ALL)).unwrap();
     }
-    assert_golden(&world, "rows-v12.txt");
+    assert_golden(&world, "rows-v13.txt");
 }
 
 /// The second store receives the log as bytes, in batches.

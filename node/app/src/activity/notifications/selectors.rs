@@ -41,6 +41,7 @@ pub(super) fn default_selectors() -> Result<Vec<Selector>, AppError> {
     };
     let selectors = [
         selector("*", Some(EventLevel::Error)),
+        selector(kedge_model::source::VERDICT_EVENT, None),
         selector("user.checks.tag.policy_evaluation.update", None),
         selector("user.checks.tag.vulnerabilities.update", None),
         selector("user.alert.*", None),

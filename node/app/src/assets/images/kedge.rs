@@ -6,6 +6,7 @@ use crate::access::team_limits::with_requested;
 use crate::assets::packages::{page_limit, parse_package_filter};
 use crate::error::AppError;
 use crate::findings::search::anchore::to_search_coverage;
+use crate::findings::teams;
 use crate::handler::Handlers;
 use crate::identity::Identity;
 use crate::runtime::inventory::running::running_counts;
@@ -97,6 +98,7 @@ async fn search_images(
     let running = running.unwrap_or(false);
     // A running image matches even if its tag has moved to another image.
     let history = running || history.unwrap_or(false);
+    teams::check_filter(cx, caller, &team).await?;
     let own = match with_requested(cx.team_limit(caller, Permission::ListImages)?, &team) {
         Some(teams) => Some(cx.team_images(&caller.account, teams).await?),
         None => None,

@@ -2,6 +2,7 @@
 
 use crate::Context;
 use crate::error::AppError;
+use crate::findings::teams;
 use crate::handler::{Handlers, Serialized, large};
 use crate::identity::Identity;
 use crate::runtime::inventory::running::{ImageUsage, Location, RunningFilter, list_running};
@@ -54,6 +55,7 @@ async fn list_running_images(
         digest: image_digest.map(|text| text.parse()).transpose().map_err(malformed)?,
         history: history.unwrap_or_default(),
     };
+    teams::check_filter(cx, caller, &team).await?;
     let mut usages = list_running(cx, &caller.account, &filter).await?;
     if let Some(own) = cx.team_digests(&caller.account, None, &team).await? {
         // Team rules apply only to images that have been added to the account.

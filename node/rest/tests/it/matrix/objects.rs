@@ -283,6 +283,7 @@ impl Maker<'_> {
             "branch_name": "main", "contents": {"sbom": taken["digest"]}});
         let path = format!("{imports}/{id}/finalize");
         let source = self.make("/v2/sources/{source_id}", &path, about, "/uuid").await;
+        self.keep("/kedge/v1/sources/{source_id}", &json!(source));
         self.make("/v2/imports/images/{operation_id}", "/v2/imports/images", json!({}), "/uuid")
             .await;
 

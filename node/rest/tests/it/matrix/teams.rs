@@ -135,16 +135,19 @@ async fn counts_and_search_cover_only_the_own_team() {
         ("images", "/total", 2, 1),
         ("images?package=zlib1g&history=true", "/total", 2, 1),
         ("images?text=team/app", "/total", 1, 0),
-        ("images?team=red-team", "/total", 1, 0),
         ("images?team=Blue,none", "/total", 1, 1),
         ("packages?package=zlib1g", "/looked_at/images", 2, 1),
-        ("packages?team=red-team", "/looked_at/images", 1, 0),
         ("packages?package=zlib1g&team=blue", "/packages/0/image_count", 1, 1),
     ] {
         for (user, count) in [(ALICE, all), (TESS, own)] {
             let found = world.get(&format!("/kedge/v1/{path}"), user).await.expect(200).json();
             assert_eq!(found.pointer(field), Some(&json!(count)), "{}, {path}: {found}", user.0);
         }
+    }
+    for list in ["images", "packages"] {
+        world.get(&format!("/kedge/v1/{list}?team=red-team"), ALICE).await.expect(200);
+        world.get(&format!("/kedge/v1/{list}?team=red-team"), TESS).await.expect(404);
+        world.get(&format!("/kedge/v1/{list}?team=absent"), ALICE).await.expect(404);
     }
     let summary = world.get("/kedge/v1/summary", TESS).await.json();
     let verdicts = summary["verdicts"].as_object().unwrap().values();
