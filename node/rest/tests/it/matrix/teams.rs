@@ -85,7 +85,9 @@ async fn matrix_of_a_team_member() {
     let mut blue = red.clone();
     blue.insert(IMAGE, image.clone());
     blue.insert("/kedge/v1/images/{image_digest}", image);
-    blue.insert(SOURCE, import_source(&world).await);
+    let source = import_source(&world).await;
+    blue.insert(SOURCE, source.clone());
+    blue.insert("/kedge/v1/sources/{source_id}", source);
     let made = decide(&world, TESS, "", "asset").await.expect(200).json();
     blue.insert(DECISION, made["id"].to_string());
     let secrets = ["red-team", "team/app", red[IMAGE].as_str(), red[SOURCE].as_str()];
