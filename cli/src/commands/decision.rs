@@ -211,6 +211,12 @@ pub(crate) fn show(session: &Session, output: &ListOutput, row: &Decision) -> Re
         (None, DecisionStatus::Active, Some(end)) => {
             session.ui.note(&format!("decision {id} is active until {end}"));
         }
+        (None, DecisionStatus::Active, None) if row.action == DecisionAction::Accept => {
+            session.ui.note(&format!(
+                "decision {id} is active and never expires; to set an expiry, run 'kedgectl \
+                 decision edit {id} --expires 30d'"
+            ));
+        }
         (None, ..) => session.ui.note(&format!("decision {id} is {status}")),
     }
     Ok(())

@@ -23,7 +23,7 @@ use kedge_client::Client;
 pub(crate) enum FindingCommand {
     /// List findings by vulnerability, upgrade, asset or team, highest priority first
     List(Box<ListArgs>),
-    /// Accept the risk of the selected findings
+    /// Accept the risk of the selected findings; without --expires, the acceptance never expires
     Accept(Box<bulk::AcceptArgs>),
     /// Mark the selected findings as not affected
     NotAffected(Box<bulk::NotAffectedArgs>),

@@ -370,6 +370,11 @@ async fn vuln(session: &Session, client: &Client, args: &VulnArgs) -> Result<Exi
     for gap in &gaps {
         session.ui.warn(&format!("NOT CHECKED: {gap}"));
     }
+    if let Some(count) = answer.kedge_accepted_count {
+        let findings = text::count(count, "accepted finding");
+        let command = format!("kedgectl finding list --asset {} --state accepted", args.source);
+        session.ui.note(&format!("{findings} not listed; see '{command}'"));
+    }
     let Some(least) = args.fail_on else { return Ok(Exit::Ok) };
     if rows.iter().any(|row| rank(row) >= Some(least)) {
         session.ui.note(&format!("gate failed: a vulnerability is at or above {least}"));
@@ -411,7 +416,11 @@ async fn history(session: &Session, client: &Client, args: &CheckArgs) -> Result
     let source_id = id(client, &args.source).await?;
     let rows = client.call(ListSourceVerdicts { source_id }).await?.verdicts;
     if rows.is_empty() {
-        session.ui.note("no verdict is recorded yet; omit --history to evaluate the source now");
+        session.ui.note(
+            "no verdict is recorded yet; kedge records the first verdict about 15 s after an \
+             upload, once it has vulnerability data. Without --history, this command shows the \
+             current verdict but does not record it",
+        );
     }
     let columns = [
         whole("SINCE", |row: &SourceVerdict| row.evaluated_at.to_string().into()),

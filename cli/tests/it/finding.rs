@@ -85,6 +85,20 @@ fn each_grouping_has_a_table_and_hidden_findings_are_counted() {
 }
 
 #[test]
+fn an_older_sbom_shows_its_last_verdict_or_that_it_has_none() {
+    let older = |name: &str, last: Option<&str>| {
+        let mut row = row("CVE-2030-1000", name);
+        row["asset"] = json!({"id": name, "kind": "sbom", "name": name, "current": false,
+            "containers": 0, "team": "web", "last_verdict": last});
+        row
+    };
+    let stub = node(&page(&[older("fw@2", Some("stop")), older("fw@1", None)]));
+    let run = home(&stub).ok(&["finding", "list", "--assets", "all", "--group", "asset"]);
+    let lines: Vec<&str> = run.stdout.lines().collect();
+    assert!(lines[1].contains("stop (last)") && lines[2].contains("not evaluated"), "{run:?}");
+}
+
+#[test]
 fn arguments_become_query_parameters() {
     let stub = node(&page(&[]));
     let home = home(&stub);

@@ -504,3 +504,35 @@ fn an_id_that_would_select_another_route_is_not_sent() {
     }
     assert!(stub.requests().is_empty());
 }
+
+#[test]
+fn a_role_in_a_team_lists_its_images_with_the_search() {
+    let tagged = |tag: &&str| {
+        let mut image = image("analyzed");
+        image["image_detail"][0]["full_tag"] = (*tag).into();
+        image
+    };
+    let page = |tags: &[&str], next: Option<&str>| {
+        let images: Vec<Value> = tags.iter().map(tagged).collect();
+        let looked_at = json!({"images": 2, "indexed": 2});
+        json!({"images": images, "total": 2, "next": next, "looked_at": looked_at}).to_string()
+    };
+    let node = |status: u16| {
+        Stub::new(vec![
+            ("GET /v2/images", status, refusal(status, "refused", "FORBIDDEN")),
+            ("GET /kedge/v1/images?limit=1000&after=c1", 200, page(&["q.io/app:10"], None)),
+            ("GET /kedge/v1/images?limit=1000", 200, page(&["q.io/app:1"], Some("c1"))),
+            ("GET /kedge/v1/images?", 200, page(&["q.io/app:1", "q.io/app:10"], None)),
+        ])
+    };
+    let stub = node(403);
+    let all = home(&stub).ok(&["image", "list"]).stdout;
+    assert!(all.contains("q.io/app:1 ") && all.contains("q.io/app:10 "), "{all}");
+    let tagged = home(&stub).ok(&["image", "list", "--tag", "q.io/app:1", "--history"]).stdout;
+    assert!(tagged.contains("q.io/app:1 ") && !tagged.contains("q.io/app:10"), "{tagged}");
+    assert!(stub.requests().pop().unwrap().line.contains("history=true"));
+
+    // A wrong password is not sent twice.
+    let stub = node(401);
+    assert_eq!((home(&stub).run(&["image", "list"]).code, stub.requests().len()), (4, 1));
+}

@@ -157,3 +157,19 @@ fn upload_sends_the_file_with_its_name_and_version() {
         assert!(body.contains(part), "{part}: {body}");
     }
 }
+
+#[test]
+fn accepted_findings_and_an_empty_history_are_explained_on_standard_error() {
+    let found = serde_json::json!({"source_id": "id-1", "vulnerability_type": "all",
+        "vulnerabilities": [], "kedge_accepted_count": 2});
+    let stub = Stub::new(vec![
+        ("GET /v2/sources/id-1/vuln/all", 200, found.to_string()),
+        ("GET /kedge/v1/sources/id-1/verdicts", 200, r#"{"verdicts": []}"#.to_owned()),
+    ]);
+    let home = crate::node::home(&stub);
+    let run = home.ok(&["source", "vuln", "id-1"]);
+    let note = "2 accepted findings not listed; see 'kedgectl finding list --asset id-1 --state";
+    assert!(run.stderr.contains(note) && !run.stdout.contains("accepted"), "{run:?}");
+    let run = home.ok(&["source", "check", "id-1", "--history"]);
+    assert!(run.stderr.contains("15 s after an upload"), "{run:?}");
+}

@@ -67,6 +67,20 @@ fn a_decision_is_previewed_confirmed_and_sent_with_the_token() {
 }
 
 #[test]
+fn an_acceptance_without_an_expiry_names_the_flag() {
+    let mut endless = decision("active", false);
+    endless["expires_at"] = Value::Null;
+    let stub = node(&[(PREVIEW, preview(2)), (CREATE, endless)]);
+    let line = "finding accept --all --reason x";
+    let before = run(&stub, line).stderr;
+    assert!(before.contains("never expires; to set an expiry, pass --expires"), "{before}");
+    let after = ok(&stub, &format!("{line} -y")).stderr;
+    assert!(after.contains("'kedgectl decision edit 7 --expires 30d'"), "{after}");
+    assert!(!run(&stub, &format!("{line} --expires 30d")).stderr.contains("never"));
+    assert!(ok(&stub, "finding accept --help").stdout.contains("without --expires"));
+}
+
+#[test]
 fn each_action_sends_only_its_own_field() {
     let stub = node(&[(PREVIEW, preview(2)), (CREATE, decision("active", false))]);
     for (command, field, value) in [

@@ -132,7 +132,7 @@ fn message(finding: &Finding, notes: &str) -> String {
         finding.severity.as_str().to_ascii_uppercase(),
         if os { "os" } else { "non-os" },
         package_type(finding.package_kind),
-        if os { &finding.package_name } else { &finding.path },
+        if os || finding.path.is_empty() { &finding.package_name } else { &finding.path },
         finding.vulnerability,
         finding.references.first().map_or("None", |link| link.url.as_str()),
     )

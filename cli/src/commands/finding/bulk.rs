@@ -172,6 +172,9 @@ pub(super) async fn decide(session: &Session, draft: Draft) -> Result<(), Failur
         true => output.object(session.out, "DecisionPreview", &preview, facts)?,
         false => decision::note_facts(session.ui, &facts),
     }
+    if action == DecisionAction::Accept && expires.0.is_none() {
+        session.ui.note("the acceptance never expires; to set an expiry, pass --expires 30d");
+    }
     warn(session, &preview.warnings);
     if dry_run {
         return Ok(());

@@ -5,7 +5,7 @@ use crate::commands::vuln::verdict;
 use crate::output::list::{Column, column, extra, spare, whole, wide, wraps};
 use crate::output::table::{Cell, Tone};
 use crate::text;
-use kedge_api::kedge::finding_list::{FindingGrouping, FindingRow, FindingState};
+use kedge_api::kedge::finding_list::{AssetKind, FindingGrouping, FindingRow, FindingState};
 use kedge_artifact::advisory::SeverityRank;
 
 pub(super) fn of(group: FindingGrouping) -> Vec<Column<FindingRow>> {
@@ -77,7 +77,7 @@ fn asset_columns() -> Vec<Column<FindingRow>> {
             false => format!("{} (older)", row.asset.kind.as_str()).into(),
         }),
         spare("CONTAINERS", |row| count(row.asset.containers)),
-        spare("VERDICT", |row| verdict(row.asset.verdict)),
+        spare("VERDICT", asset_verdict),
         whole("KEV", exploited_count),
         whole("CRITICAL", |row| toned_count(row.findings.critical, Tone::Bad)),
         whole("HIGH", |row| toned_count(row.findings.high, Tone::Severe)),
@@ -131,6 +131,16 @@ pub(super) fn state_name(state: FindingState) -> String {
 fn asset_name(row: &FindingRow) -> Cell {
     let asset = &row.asset;
     if asset.name.is_empty() { asset.id.as_str().into() } else { asset.name.as_str().into() }
+}
+
+fn asset_verdict(row: &FindingRow) -> Cell {
+    match (row.asset.verdict, row.asset.last_verdict) {
+        (None, last @ Some(_)) => format!("{} (last)", verdict(last).text).into(),
+        (None, None) if row.asset.kind != AssetKind::Image => {
+            Cell::toned("not evaluated", Tone::Dim)
+        }
+        (current, _) => verdict(current),
+    }
 }
 
 fn teams(row: &FindingRow) -> Cell {

@@ -6,12 +6,15 @@ use crate::commands::package::{next_page, report_index_coverage};
 use crate::exit::{Exit, Failure};
 use crate::output::list::{Column, ListOutput, column};
 use clap::{Args, ValueEnum};
-use kedge_api::anchore::images::{AnalysisStatus, ListImages, ListImagesQuery, VerdictAction};
+use kedge_api::anchore::images::{
+    AnalysisStatus, AnchoreImage, ListImages, ListImagesQuery, VerdictAction,
+};
 use kedge_api::anchore::search::{
     ImageWithPackages, LookedAt, QueryByPackageQuery, QueryImagesByPackage,
 };
 use kedge_api::kedge::images::{ImageOrder, SearchImages, SearchImagesQuery};
 use kedge_api::kedge::search::QueryByVulnerabilityQuery;
+use kedge_client::{Client, Error};
 
 #[derive(Debug, Args)]
 pub(crate) struct ListArgs {
@@ -170,10 +173,50 @@ async fn all(session: &Session, args: ListArgs) -> Result<(), Failure> {
         history: args.history.then_some(true),
         ..Default::default()
     };
-    let list = session.client()?.call(ListImages { query }).await?;
-    args.output.list(session.out, "ImageList", &list.items, &columns())?;
-    super::warn_if_outdated(session, &list.items);
+    let images = visible(&session.client()?, query).await?;
+    args.output.list(session.out, "ImageList", &images, &columns())?;
+    super::warn_if_outdated(session, &images);
     Ok(())
+}
+
+/// Returns the images that the user may see, by status, tag and history. A role in a team allows
+/// the search, but not the list.
+pub(super) async fn visible(
+    client: &Client,
+    query: ListImagesQuery,
+) -> Result<Vec<AnchoreImage>, Failure> {
+    let refusal = match client.call(ListImages { query: query.clone() }).await {
+        Ok(list) => return Ok(list.items),
+        Err(Error::Refused(refusal)) if refusal.status == 403 => Error::Refused(refusal),
+        Err(error) => return Err(error.into()),
+    };
+    let ListImagesQuery { analysis_status, full_tag, history, .. } = query;
+    let has_tag = |image: &AnchoreImage| {
+        full_tag.as_ref().is_none_or(|tag| image.image_detail.iter().any(|it| it.full_tag == *tag))
+    };
+    let (mut images, mut after) = (Vec::new(), None);
+    loop {
+        let (text, limit) = (full_tag.clone(), Some(PAGE));
+        let query = SearchImagesQuery {
+            analysis_status,
+            history,
+            text,
+            limit,
+            after,
+            ..Default::default()
+        };
+        let page = match client.call(SearchImages { query }).await.map_err(Failure::from) {
+            Ok(page) => page,
+            // The node has no search route.
+            Err(failure) if failure.exit == Exit::NotFound => return Err(refusal.into()),
+            Err(failure) => return Err(failure),
+        };
+        images.extend(page.images.into_iter().filter(has_tag));
+        after = page.next;
+        if after.is_none() {
+            return Ok(images);
+        }
+    }
 }
 
 /// Lists images with filtering and sorting on the node.

@@ -208,9 +208,9 @@ async fn find_exact(client: &Client, text: &str) -> Result<AnchoreImage, Failure
         }
         ImageName::Short(short) => {
             let query = ListImagesQuery { history: Some(true), ..Default::default() };
-            let list = client.call(ListImages { query }).await?;
+            let images = list::visible(client, query).await?;
             let mut found =
-                list.items.into_iter().filter(|i| i.image_digest.to_string().starts_with(&short));
+                images.into_iter().filter(|i| i.image_digest.to_string().starts_with(&short));
             match (found.next(), found.next()) {
                 (Some(image), None) => Ok(image),
                 (Some(_), Some(_)) => Err(Failure::usage(format!(

@@ -211,6 +211,9 @@ pub struct SourcePackageVulnerabilityResponse {
     /// Gaps in the scan, one entry per kind.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kedge_not_checked: Option<Vec<NotChecked>>,
+    /// Number of findings that decisions or exceptions accept. Omitted if zero.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kedge_accepted_count: Option<usize>,
 }
 
 /// The policy evaluation of a source repository.

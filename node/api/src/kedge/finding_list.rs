@@ -356,8 +356,12 @@ pub struct RowAsset {
     pub current: bool,
     /// Number of running containers. 0 if the caller may not list the inventory.
     pub containers: u64,
-    /// Latest verdict of the active policy. Omitted for sources, SBOMs and images without a verdict.
+    /// Latest verdict of the active policy. Omitted if there is none, and for older sources and SBOMs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(inline))]
     pub verdict: Option<VerdictAction>,
+    /// Last recorded verdict of an older source or SBOM. It is not kept up to date.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schema(inline))]
+    pub last_verdict: Option<VerdictAction>,
 }

@@ -18,6 +18,8 @@ use kedge_api::kedge::summary::FindingCounts;
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::enrichment::KEV_MISSING_TEXT;
 use kedge_model::decision::Action;
+use kedge_state::row::StateError;
+use kedge_state::source;
 
 /// Maximum number of causes that the warning about incomplete assets lists.
 const GAPS_LISTED_MAX: usize = 5;
@@ -35,8 +37,21 @@ async fn list_findings(
     let list = cx.system().estate().findings(&caller.account, query.clone()).await?;
     let (page, coverage) = (&list.page, &list.coverage);
     let end = query.offset.saturating_add(page.rows.len() as u64);
+    let rows = cx.handle().read(|view| {
+        let convert = |row: &FindingRow| {
+            let mut converted = to_row(row, &query.assets, list.has_kev_data);
+            let asset = &mut converted.asset;
+            if !asset.current && asset.kind != api::AssetKind::Image {
+                let last = source::verdicts(view, &caller.account, &asset.id, 1)?.pop();
+                let last = last.filter(|it| it.outcome.is_mapped);
+                asset.last_verdict = last.map(|it| verdict(it.outcome.action));
+            }
+            Ok(converted)
+        };
+        page.rows.iter().map(convert).collect::<Result<Vec<_>, StateError>>()
+    })?;
     Ok(api::FindingPage {
-        rows: page.rows.iter().map(|row| to_row(row, &query.assets, list.has_kev_data)).collect(),
+        rows,
         row_count: page.row_count,
         next_offset: (!page.rows.is_empty() && end < page.row_count).then_some(end),
         finding_count: page.tally.total(),
@@ -133,6 +148,7 @@ fn to_row(row: &FindingRow, filter: &AssetFilter, has_kev_data: bool) -> api::Fi
             current: asset.is_latest || containers.is_some(),
             containers: containers.unwrap_or(0),
             verdict: asset.verdict.map(verdict),
+            last_verdict: None,
         },
         state: to_state(row.state),
         reason: closed_by.map_or_else(|| record.reason.clone(), |it| it.reason()),

@@ -8,7 +8,7 @@ use crate::findings::search::anchore::parse_severity;
 use crate::handler::Handlers;
 use crate::identity::Identity;
 use crate::limits::{ECHO_CHARS_MAX, TEAM_MOVES_LISTED_MAX};
-use kedge_actors::estate::finding_list::TeamReport;
+use kedge_actors::estate::finding_list::{AssetFilter, TeamReport};
 use kedge_api::kedge::teams as api;
 use kedge_api::kedge::teams::{
     DeleteTeam, GetTeamRules, ListTeams, Operations, PreviewTeamRules, PutTeam, PutTeamRules,
@@ -45,9 +45,7 @@ async fn list_teams(
     Ok(list)
 }
 
-/// Rejects a `team` filter with an unknown team, whose empty result would look like "not affected".
-/// A caller who is limited to teams must not learn which other teams exist, so only the caller's
-/// own teams count as known.
+/// Rejects a `team` filter with an unknown team. The filtered list may include older assets.
 pub(crate) async fn check_filter(
     cx: &Context,
     caller: &Identity,
@@ -56,12 +54,36 @@ pub(crate) async fn check_filter(
     if requested.is_empty() {
         return Ok(());
     }
-    let known = list_teams(cx, caller, ListTeams {}).await?.teams;
-    let is_known = |name: &&String| {
-        let mut names = known.iter().map(|team| team.name.as_str()).chain([NO_TEAM]);
-        names.any(|known| known.eq_ignore_ascii_case(name))
-    };
-    let Some(name) = requested.iter().find(|name| !is_known(name)) else { return Ok(()) };
+    check_names(cx, &Reader::of_caller(cx, caller).await?, requested, true).await
+}
+
+/// Rejects an unknown team, whose empty result would look like "not affected". A reader who is
+/// limited to teams must not learn which other teams exist, so only the reader's own teams count as
+/// known.
+pub(crate) async fn check_names(
+    cx: &Context,
+    reader: &Reader,
+    requested: &[String],
+    include_older: bool,
+) -> Result<(), AppError> {
+    let account = &reader.account;
+    let mut unknown: Vec<String> = requested.iter().map(|name| name.to_lowercase()).collect();
+    unknown.retain(|name| name != NO_TEAM);
+    if let Some(own) = &reader.assets.visible_teams {
+        unknown.retain(|name| !own.contains(name));
+    } else if !unknown.is_empty() {
+        let stored = cx.handle().read(|view| state::list(view, account))?;
+        let rules = cx.handle().read(|view| state::rules(view, account))?.rules;
+        unknown.retain(|name| stored.iter().all(|team| team.name != *name));
+        unknown.retain(|name| rules.iter().all(|rule| rule.team != *name));
+        // A team that is named by a label exists only while it has an asset.
+        if !unknown.is_empty() && rules.iter().any(|rule| rule.team.is_empty()) {
+            let assets = AssetFilter { include_older, ..reader.assets.clone() };
+            let report = cx.system().estate().team_report(account, assets, None).await?;
+            unknown.retain(|name| !report.teams.contains_key(name));
+        }
+    }
+    let Some(name) = unknown.first() else { return Ok(()) };
     let name: String = name.chars().take(ECHO_CHARS_MAX).collect();
     let text = format!("team '{name}' not found; run 'kedgectl team list'");
     Err(Rejection::new(RejectionCode::TeamNotFound, text).into())

@@ -175,7 +175,7 @@ async fn rules(cx: &Context, reader: &Reader) -> Result<Vec<Rule>, AppError> {
             Ok(query) => query,
             // The round is repeated, with the same news.
             Err(error) if error.status() >= 500 => return Err(error),
-            // For example, its application was deleted. The other rules must not wait for a repair.
+            // For example, its application or team was deleted. The other rules must not wait.
             Err(error) => {
                 report_broken_view(cx, account, view, &error).await?;
                 continue;

@@ -45,6 +45,12 @@ impl Class {
         }
     }
 
+    /// Counts the findings of this class that a decision or an exception accepts.
+    pub(crate) fn accepted_count(self, matches: &Matches) -> usize {
+        let accepted = matches.suppressed.iter().filter(|it| it.rule == "accepted_risk");
+        accepted.filter(|it| self.contains(&it.finding)).count()
+    }
+
     fn contains(self, finding: &Finding) -> bool {
         match self {
             Self::Os => finding.package_kind.is_os(),
@@ -202,8 +208,7 @@ pub(crate) async fn vulnerabilities(
         let scopes: Vec<String> = matches.coverage.iter().map(|it| it.scope.clone()).collect();
         let data = data.filter(|_| !scopes.is_empty());
         let oldest_feed = data.and_then(|data| age::oldest(&data, &scopes, now));
-        let accepted = matches.suppressed.iter().filter(|it| it.rule == "accepted_risk");
-        let accepted_count = accepted.filter(|it| selection.class.contains(&it.finding)).count();
+        let accepted_count = selection.class.accepted_count(&matches);
         Report {
             image,
             matches,

@@ -314,11 +314,42 @@ async fn a_view_that_cannot_be_evaluated_reports_that_once() {
 }
 
 #[tokio::test]
+async fn a_deleted_team_fails_its_views_and_reports() {
+    let fixture = Fixture::start().await;
+    let admin = &fixture.node.admin;
+    let (broken, all) = (fixture.add_endpoint("broken").await, fixture.add_endpoint("all").await);
+    fixture.set_rules(json!([{"label": "team"}])).await;
+    put(admin, "/kedge/v1/teams/shop", &json!({})).await;
+    put(admin, "/kedge/v1/views/own", &json!({"filter": "team=shop", "endpoints": [broken]})).await;
+    put(admin, "/kedge/v1/views/all", &json!({"filter": "state=open", "endpoints": [all]})).await;
+    let paths = [
+        "/kedge/v1/findings?team=none,Shop&limit=0",
+        "/kedge/v1/findings?view=own",
+        "/kedge/v1/report-templates/saved-view/report?format=json&view=own",
+        "/kedge/v1/report-templates/vulnerabilities/report?format=json&team=shop",
+    ];
+    for path in paths {
+        get(admin, path).await;
+    }
+    delete(admin, "/kedge/v1/teams/shop").await;
+    for path in paths {
+        let response = admin.get(path).await;
+        assert_eq!(response.status, 404, "{path}: {}", response.text);
+        assert!(response.text.contains("team 'shop' not found"), "{path}: {}", response.text);
+    }
+    fixture.add_image("shop/web", &python_image(&[FLASK])).await;
+    fixture.messages(&all, 1).await;
+    let message = fixture.messages(&broken, 1).await.remove(0);
+    assert!(message.contains("team 'shop' not found"), "{message}");
+}
+
+#[tokio::test]
 async fn an_sbom_has_a_verdict_history_and_reports_a_change() {
     let fixture = Fixture::start().await;
     let admin = &fixture.node.admin;
     let firmware = Upload { host: "", name: "firmware", version: "1", packages: &[DJANGO, FLASK] };
-    let path = format!("/kedge/v1/sources/{}/verdicts", upload(admin, &firmware).await);
+    let id = upload(admin, &firmware).await;
+    let path = format!("/kedge/v1/sources/{id}/verdicts");
     let history = async |count: usize| {
         assert!(fixture.node.node().system().tasks().run_now("evaluate_sources"));
         let has_all = |page: &Value| page["verdicts"].as_array().unwrap().len() == count;
@@ -328,6 +359,12 @@ async fn an_sbom_has_a_verdict_history_and_reports_a_change() {
     let first = history(1).await[0].clone();
     assert_eq!((&first["action"], verdict().await), (&json!("stop"), json!("stop")));
     assert!(first["blocked_by"].to_string().contains("django"), "{first}");
+    // The SBOM has no paths, so the messages name the package.
+    let check = get(admin, &format!("/v2/sources/{id}/check")).await["findings"].to_string();
+    assert!(check.to_lowercase().contains("(python) - django ("), "{check}");
+    let vulnerabilities = format!("/v2/sources/{id}/vuln/all");
+    let open = get(admin, &vulnerabilities).await;
+    assert_eq!(open.get("kedge_accepted_count"), None);
 
     fixture.decide(&accept("", "repository")).await;
     let verdicts = history(2).await;
@@ -338,6 +375,12 @@ async fn an_sbom_has_a_verdict_history_and_reports_a_change() {
     let events = get(admin, events).await["results"].clone();
     assert_eq!(events.as_array().unwrap().len(), 1, "{events}");
     assert_eq!(events[0]["event"]["resource"]["id"], "firmware@1");
+    let accepted = get(admin, &vulnerabilities).await["kedge_accepted_count"].clone();
+    assert_eq!(accepted, open["vulnerabilities"].as_array().unwrap().len());
+
+    upload(admin, &Upload { version: "2", ..firmware }).await;
+    let older = fixture.list(&format!("asset={id}&state=all")).await["rows"][0]["asset"].clone();
+    assert_eq!((older.get("verdict"), &older["last_verdict"]), (None, &verdicts[0]["action"]));
 }
 
 #[tokio::test]

@@ -298,6 +298,7 @@ async fn get_source_vulnerabilities(
             vulnerability_type: vuln_type,
             vulnerabilities,
             kedge_not_checked: Some(not_checked(&gaps)),
+            kedge_accepted_count: Some(class.accepted_count(&matches)).filter(|count| *count > 0),
         })
     };
     large(response).await

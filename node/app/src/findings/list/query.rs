@@ -4,6 +4,7 @@ use crate::Context;
 use crate::assets::content::package_type_name;
 use crate::error::AppError;
 use crate::findings::search::anchore::parse_severity;
+use crate::findings::teams;
 use crate::handler::{read_query, unknown};
 use crate::identity::{Identity, forbidden};
 use crate::limits::ECHO_CHARS_MAX;
@@ -133,6 +134,8 @@ impl Reader {
             });
             (assets.among, assets.include_older) = (Some(own), true);
         }
+        let include_older = assets.include_older || assets.id.is_some();
+        teams::check_names(cx, self, &assets.teams, include_older).await?;
         Ok(query)
     }
 }

@@ -3,20 +3,25 @@
 use crate::Context;
 use crate::error::AppError;
 use crate::findings::list::{Reader, normalize};
+use crate::findings::teams;
 use crate::identity::Identity;
 use kedge_actors::reports::{self, ResolvedView, Source};
 use kedge_api::kedge::finding_list::ListFindingsQuery;
 use kedge_model::permission::Permission;
 use kedge_model::report::Definition;
 
-/// Returns the query of the report's view, or `None` for other templates. Fails if the view does
-/// not exist, or if the reader lacks a permission that its filters need.
+/// Returns the query of the report's view, or `None` for other templates. Fails if the view or a
+/// team does not exist, or if the reader lacks a permission that its filters need.
 pub(super) async fn resolve(
     cx: &Context,
     reader: &Reader,
     definition: &Definition,
 ) -> Result<Option<ResolvedView>, AppError> {
     if reports::check(definition)?.source != Source::View {
+        let lists = definition.filters.iter().filter(|(name, _)| name == "team");
+        let names = lists.flat_map(|(_, list)| list.split(',')).map(|it| it.trim().to_owned());
+        let names: Vec<String> = names.filter(|name| !name.is_empty()).collect();
+        teams::check_names(cx, reader, &names, true).await?;
         return Ok(None);
     }
     // The template's filters have the same names as the parameters of the findings list.

@@ -130,7 +130,6 @@ async fn counts_and_search_cover_only_the_own_team() {
         ("findings", "/rows/0/asset_count", 2, 1),
         ("findings?text=2030", "/finding_count", 2, 1),
         ("findings?text=team/app", "/finding_count", 1, 0),
-        ("findings?team=red-team", "/finding_count", 1, 0),
         ("findings?assets=all&state=all", "/finding_count", 2, 1),
         ("summary", "/analysis/analyzed", 2, 1),
         ("summary", "/findings/high", 2, 1),
@@ -146,7 +145,7 @@ async fn counts_and_search_cover_only_the_own_team() {
             assert_eq!(found.pointer(field), Some(&json!(count)), "{}, {path}: {found}", user.0);
         }
     }
-    for list in ["images", "packages"] {
+    for list in ["findings", "images", "packages"] {
         world.get(&format!("/kedge/v1/{list}?team=red-team"), ALICE).await.expect(200);
         world.get(&format!("/kedge/v1/{list}?team=red-team"), TESS).await.expect(404);
         world.get(&format!("/kedge/v1/{list}?team=absent"), ALICE).await.expect(404);
@@ -186,7 +185,8 @@ async fn a_decision_cannot_reach_another_team() {
         "endpoint": "other"});
     let refused = world.send("POST", "/kedge/v1/decisions", TESS, &ticket).await.expect(403);
     assert!(refused.text.contains("endpoint of your teams"), "{}", refused.text);
-    decide(&world, TESS, "team=red-team", "asset").await.expect(409);
+    decide(&world, TESS, "team=red-team", "asset").await.expect(404);
+    decide(&world, TESS, "text=team/app", "asset").await.expect(409);
     // The other team takes over a second image in the repository.
     objects::import(&world, ALICE, "9", "q.io/blue/app:2", &sbom()).await;
     let shared = objects::import(&world, ALICE, "9", "q.io/red/app:2", &sbom()).await;
