@@ -2,7 +2,7 @@
 //! difference.
 
 use crate::document::{Allowlist, PolicyDocument, RuleSet};
-use crate::evaluate::evaluate_within;
+use crate::evaluate::{evaluate_source, evaluate_within};
 use crate::evaluation::{Action, Evaluation, FinalReason, PolicyFinding};
 use crate::facts::{ImageFacts, ImageName};
 use crate::policy::{Policy, Selection};
@@ -99,14 +99,31 @@ impl<'a> Comparison<'a> {
     pub fn evaluate(&self, facts: &ImageFacts<'_>, now: Timestamp) -> ComparisonResult {
         let before = evaluate_within(BUDGET, self.before, facts, now);
         let after = evaluate_within(BUDGET, self.after, facts, now);
-        let is_incomplete = !after.not_checked().is_empty();
-        let change = (before.final_action != after.final_action).then(|| Change {
-            before: before.final_action,
-            after: after.final_action,
-            causes: causes(&before, &after),
-        });
-        ComparisonResult { change, is_incomplete }
+        compare(&before, &after, || causes(&before, &after))
     }
+
+    /// Evaluates a source or an uploaded SBOM against both policies.
+    #[must_use]
+    pub fn evaluate_source(&self, facts: &ImageFacts<'_>, now: Timestamp) -> ComparisonResult {
+        let (before, _) = evaluate_source(self.before, facts, now);
+        let (after, _) = evaluate_source(self.after, facts, now);
+        let strict = if after.final_action > before.final_action { &after } else { &before };
+        compare(&before, &after, || rules_or_problem(strict))
+    }
+}
+
+fn compare(
+    before: &Evaluation,
+    after: &Evaluation,
+    causes: impl FnOnce() -> Vec<Cause>,
+) -> ComparisonResult {
+    let is_incomplete = !after.not_checked().is_empty();
+    let change = (before.final_action != after.final_action).then(|| Change {
+        before: before.final_action,
+        after: after.final_action,
+        causes: causes(),
+    });
+    ComparisonResult { change, is_incomplete }
 }
 
 /// Returns the selected rule sets and allowlists in order, or `None` if no mapping matches.
@@ -146,6 +163,10 @@ fn causes(before: &Evaluation, after: &Evaluation) -> Vec<Cause> {
         causes.extend(rules(strict));
         return causes;
     }
+    rules_or_problem(strict)
+}
+
+fn rules_or_problem(strict: &Evaluation) -> Vec<Cause> {
     match rules(strict) {
         none if none.is_empty() => {
             let problems = strict.problems.first().map(|problem| problem.details.clone());

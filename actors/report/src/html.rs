@@ -11,7 +11,8 @@ dl{display:grid;grid-template-columns:max-content 1fr;gap:.1rem 1rem;margin:0 0 
 dt{color:GrayText}dd{margin:0;overflow-wrap:anywhere}
 table{border-collapse:collapse;width:100%}
 th,td{text-align:left;vertical-align:top;padding:.3rem .5rem;border-bottom:1px solid #8884;white-space:nowrap}
-td.l{white-space:normal;overflow-wrap:anywhere;min-width:14em}
+td.l{white-space:normal;min-width:14em}
+span.w{overflow-wrap:anywhere}
 th{position:sticky;top:0;background:Canvas}
 td.n{text-align:right;font-variant-numeric:tabular-nums}
 p{margin:.5rem 0}
@@ -20,6 +21,9 @@ p{margin:.5rem 0}
 
 /// Longer values wrap. Shorter values, such as IDs, versions and dates, stay on one line.
 const UNBROKEN_CHARS_MAX: usize = 24;
+
+/// A longer word, such as a digest, may break anywhere. Otherwise it would widen the table.
+const WORD_CHARS_MAX: usize = 32;
 
 pub(crate) struct Html {
     is_empty: bool,
@@ -38,6 +42,21 @@ fn escape(text: &str) -> String {
         }
     }
     safe
+}
+
+/// Escapes a long value, and marks the places other than spaces where it may wrap.
+fn breakable(text: &str) -> String {
+    let mut html = String::with_capacity(text.len());
+    for word in text.split_inclusive([' ', '/', '@', ':']) {
+        if !html.is_empty() && !html.ends_with(' ') {
+            html.push_str("<wbr>");
+        }
+        match word.chars().count() > WORD_CHARS_MAX {
+            true => html.extend(["<span class=\"w\">", &escape(word), "</span>"]),
+            false => html.push_str(&escape(word)),
+        }
+    }
+    html
 }
 
 impl Html {
@@ -67,13 +86,14 @@ impl Encoder for Html {
         out.extend_from_slice(b"<tr>");
         for cell in cells {
             let text = cell.shown();
-            let begin: &[u8] = match (cell.is_number(), text.chars().count() > UNBROKEN_CHARS_MAX) {
-                (true, _) => b"<td class=\"n\">",
-                (false, true) => b"<td class=\"l\">",
-                (false, false) => b"<td>",
+            let is_long = text.chars().count() > UNBROKEN_CHARS_MAX;
+            let (begin, html) = match (cell.is_number(), is_long) {
+                (true, _) => ("<td class=\"n\">", escape(&text)),
+                (false, true) => ("<td class=\"l\">", breakable(&text)),
+                (false, false) => ("<td>", escape(&text)),
             };
-            out.extend_from_slice(begin);
-            out.extend_from_slice(escape(&text).as_bytes());
+            out.extend_from_slice(begin.as_bytes());
+            out.extend_from_slice(html.as_bytes());
             out.extend_from_slice(b"</td>");
         }
         out.extend_from_slice(b"</tr>\n");
@@ -89,5 +109,18 @@ impl Encoder for Html {
         }
         text.push_str("</body>\n</html>\n");
         out.extend_from_slice(text.as_bytes());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_very_long_words_break_in_the_middle() {
+        assert_eq!(breakable("q.io/<shop>:1 a b"), "q.io/<wbr>&lt;shop&gt;:<wbr>1 a b");
+        let hex = "0".repeat(64);
+        let expected = format!("sha256:<wbr><span class=\"w\">{hex}</span>");
+        assert_eq!(breakable(&format!("sha256:{hex}")), expected);
     }
 }

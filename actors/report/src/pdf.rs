@@ -129,8 +129,9 @@ impl Pdf {
     /// Draws the column headers.
     fn titles(&mut self) {
         for (x, width, title) in self.columns.clone() {
-            let title = font::lines(&title, Font::Bold, SIZE, width).swap_remove(0);
-            self.text(x, self.y, Font::Bold, SIZE, &title);
+            let size = font::fitting_size(&title, Font::Bold, SIZE, width);
+            let title = font::lines(&title, Font::Bold, size, width).swap_remove(0);
+            self.text(x, self.y, Font::Bold, size, &title);
         }
         self.rule(self.y - 3.0, 0.3);
         self.y -= LINE + 3.0;
@@ -190,10 +191,14 @@ impl Encoder for Pdf {
         let columns: Vec<(f32, f32)> =
             self.columns.iter().map(|(x, width, _)| (*x, *width)).collect();
         let cells = cells.iter().zip(&columns);
-        let cells: Vec<(f32, Vec<String>)> = cells
-            .map(|(cell, (x, width))| (*x, font::lines(&cell.shown(), Font::Plain, SIZE, *width)))
+        let cells: Vec<(f32, f32, Vec<String>)> = cells
+            .map(|(cell, (x, width))| {
+                let text = cell.shown();
+                let size = font::fitting_size(&text, Font::Plain, SIZE, *width);
+                (*x, size, font::lines(&text, Font::Plain, size, *width))
+            })
             .collect();
-        let count = cells.iter().map(|(_, lines)| lines.len()).max().unwrap_or_default();
+        let count = cells.iter().map(|(_, _, lines)| lines.len()).max().unwrap_or_default();
         // Keep a row on one page unless it is taller than half a page.
         let height = LINE * count.saturating_sub(1) as f32;
         if self.y - height < MARGIN + 4.0 && height < HEIGHT / 2.0 {
@@ -201,9 +206,9 @@ impl Encoder for Pdf {
         }
         for number in 0..count {
             self.make_room(out);
-            for (x, lines) in &cells {
+            for (x, size, lines) in &cells {
                 if let Some(line) = lines.get(number).filter(|line| !line.is_empty()) {
-                    self.text(*x, self.y, Font::Plain, SIZE, line);
+                    self.text(*x, self.y, Font::Plain, *size, line);
                 }
             }
             self.y -= LINE;

@@ -1,7 +1,8 @@
 //! Previews the effect of a policy on all images in an account. The facts cached during earlier
 //! evaluations are evaluated against both the candidate and the baseline policy, and no verdict is
-//! stored. `totals` adds up the outcomes.
+//! stored. `totals` adds up the outcomes, and `sources` previews sources and uploaded SBOMs.
 
+mod sources;
 mod totals;
 
 use crate::checks::cached_facts::CachedFacts;
@@ -32,6 +33,7 @@ use tokio::time::Instant;
 use totals::PreviewTotals;
 
 pub use kedge_policy::compare::Cause;
+pub use sources::{SourceChange, SourcePreview};
 
 /// The changes that a policy would cause.
 #[derive(Debug, Clone, Default)]

@@ -3,10 +3,11 @@
 use crate::checks::evaluator::{CompiledPolicy, Evaluator};
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::blocking;
+use kedge_artifact::time::Timestamp;
 use kedge_model::source::Source;
 use kedge_policy::document::SourceMappingRule;
 use kedge_policy::facts::FindingHistory;
-use kedge_policy::{ImageFacts, Policy, PolicyContext};
+use kedge_policy::{ImageFacts, Policy, PolicyContext, RequiredContext};
 use std::sync::Arc;
 
 /// The verdict for a source.
@@ -36,10 +37,27 @@ impl Evaluator {
         source: &Source,
         applied: &CompiledPolicy,
     ) -> Result<SourceVerdict, Fault> {
+        let policy = Arc::clone(&applied.policy);
+        let (detail, mapping) = self
+            .with_source_facts(source, policy.required_context(), move |facts, now| {
+                kedge_policy::evaluate_source(&policy, facts, now)
+            })
+            .await?;
+        let (policy_id, policy) = (applied.id.clone(), Arc::clone(&applied.policy));
+        Ok(SourceVerdict { policy_id, policy, mapping, detail })
+    }
+
+    /// Gathers the facts of a source, and calls `evaluate` on a blocking thread.
+    pub(super) async fn with_source_facts<T: Send + 'static>(
+        &self,
+        source: &Source,
+        required: RequiredContext,
+        evaluate: impl FnOnce(&ImageFacts<'_>, Timestamp) -> T + Send + 'static,
+    ) -> Result<T, Fault> {
         let mut image = source.as_image();
         let facts = self.gather(&image).await?;
-        let (now, policy) = (self.shared.now(), Arc::clone(&applied.policy));
-        let history = self.finding_history(&image, policy.required_context())?;
+        let now = self.shared.now();
+        let history = self.finding_history(&image, required)?;
         let seen = image.tags.remove(0);
         let evaluate = move || {
             // A source has no file list, analyzer results or Dockerfile.
@@ -47,10 +65,8 @@ impl Evaluator {
             let history = history.as_ref().map(|it| it as &dyn FindingHistory);
             let context = PolicyContext { history, ..PolicyContext::default() };
             let facts = ImageFacts { files, extras, dockerfile, context, ..facts.named(&seen) };
-            Ok(kedge_policy::evaluate_source(&policy, &facts, now))
+            Ok(evaluate(&facts, now))
         };
-        let (detail, mapping) = blocking(evaluate).await?;
-        let (policy_id, policy) = (applied.id.clone(), Arc::clone(&applied.policy));
-        Ok(SourceVerdict { policy_id, policy, mapping, detail })
+        Ok(blocking(evaluate).await?)
     }
 }

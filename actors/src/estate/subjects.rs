@@ -99,7 +99,7 @@ impl Estate {
     }
 
     /// Returns the sources and uploaded SBOMs that a filter selects, sorted by name.
-    pub(crate) async fn selected_sources(
+    pub async fn selected_sources(
         &self,
         account: &AccountName,
         filter: AssetFilter,

@@ -22,7 +22,7 @@ const FIRST_IMAGES: usize = 64;
 pub(super) struct Row {
     image: Subject,
     containers: Cell,
-    /// `None` if the findings are unknown.
+    /// `None` for a note.
     hit: Option<Arc<Hit>>,
     has_kev_data: bool,
     note: String,
@@ -30,7 +30,7 @@ pub(super) struct Row {
 
 impl Row {
     fn of_hit(&self, cell: impl Fn(&Hit) -> Cell) -> Cell {
-        self.hit.as_deref().map_or(Cell::Unknown, cell)
+        self.hit.as_deref().map_or(Cell::Absent, cell)
     }
 }
 
@@ -204,11 +204,11 @@ async fn end(
             has_kev_data: false,
             note: NOT_ADDED.to_owned(),
         };
-        output.push(&row).await?;
+        output.push_note(&row).await?;
     }
     for note in images.notes.iter().cloned() {
         let (image, containers) = (Subject::Report, Cell::Absent);
-        output.push(&Row { image, containers, hit: None, has_kev_data: false, note }).await?;
+        output.push_note(&Row { image, containers, hit: None, has_kev_data: false, note }).await?;
     }
     Ok(seen.notes(images.all.iter().any(|image| image.source.is_some())))
 }
@@ -238,7 +238,7 @@ pub(super) async fn by_image(
                 output.push(&row(Some(hit), String::new())).await?;
             }
             if let Some(note) = note {
-                output.push(&row(None, note)).await?;
+                output.push_note(&row(None, note)).await?;
             }
         }
     }
@@ -289,7 +289,7 @@ pub(super) async fn by_vulnerability(
     }
     seen.unknown = unknown.len() as u64;
     for row in unknown.into_iter().filter_map(|(place, note)| row(place, None, note)) {
-        output.push(&row).await?;
+        output.push_note(&row).await?;
     }
     end(images, seen, output).await
 }

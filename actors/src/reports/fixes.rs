@@ -35,7 +35,7 @@ pub(super) struct Row {
 
 impl Row {
     fn of_hit(&self, cell: impl Fn(&Hit) -> Cell) -> Cell {
-        self.hit.as_deref().map_or(Cell::Unknown, cell)
+        self.hit.as_deref().map_or(Cell::Absent, cell)
     }
 }
 
@@ -212,7 +212,7 @@ pub(super) async fn write(
                 };
                 let (found, fixed, days) = (order.now, None, 0.0);
                 let row = Row { tag, hit: None, found, fixed, days, has_kev_data, note };
-                output.push(&row).await?;
+                output.push_note(&row).await?;
             }
         }
     }

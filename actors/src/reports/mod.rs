@@ -293,6 +293,8 @@ impl Reports {
             Source::View => {
                 let ResolvedView { filter, query } =
                     request.view.ok_or_else(|| invalid("the report has no saved view"))?;
+                let name = request.definition.filters.iter().find(|(name, _)| *name == "view");
+                head.title = name.map_or(head.title, |(_, name)| name.clone());
                 head.facts.push((VIEW_FACT.to_owned(), filter));
                 let output = output(view::FIELDS, to, &mut head)?;
                 kedge_task::spawn(making.view(query, output))

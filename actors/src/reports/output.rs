@@ -98,11 +98,34 @@ impl<T> Output<T> {
 
     /// Adds a row, waiting if the buffer is full.
     pub(super) async fn push(&mut self, row: &T) -> Result<(), Stop> {
+        self.push_cells(self.cells(row)).await
+    }
+
+    /// Adds a row that has a note in place of a finding. Without the column `note`, its empty cells
+    /// would suggest a clean asset, so they become unknown. The severity stays empty, because
+    /// `unknown` is a severity of findings.
+    pub(super) async fn push_note(&mut self, row: &T) -> Result<(), Stop> {
+        let mut cells = self.cells(row);
+        if self.fields.iter().all(|field| field.name != "note") {
+            for (cell, field) in cells.iter_mut().zip(&self.fields) {
+                if *cell == Cell::Absent && field.name != "severity" {
+                    *cell = Cell::Unknown;
+                }
+            }
+        }
+        self.push_cells(cells).await
+    }
+
+    fn cells(&self, row: &T) -> Vec<Cell> {
+        self.fields.iter().map(|field| (field.cell)(row)).collect()
+    }
+
+    async fn push_cells(&mut self, cells: Vec<Cell>) -> Result<(), Stop> {
         if self.left == 0 {
             return Err(Stop::Full);
         }
         self.left -= 1;
-        self.waiting.push(self.fields.iter().map(|field| (field.cell)(row)).collect());
+        self.waiting.push(cells);
         if self.waiting.len() >= REPORT_ROWS_AT_A_TIME {
             self.flush().await?;
         }

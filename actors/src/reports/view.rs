@@ -145,11 +145,11 @@ pub(super) struct Row {
 
 impl Row {
     fn of(&self, cell: impl Fn(&Finding) -> Cell) -> Cell {
-        self.finding.as_ref().map_or(Cell::Unknown, cell)
+        self.finding.as_ref().map_or(Cell::Absent, cell)
     }
 
     fn if_known(&self, is_known: bool, cell: impl Fn(&Finding) -> Cell) -> Cell {
-        if is_known { self.of(cell) } else { Cell::Unknown }
+        self.of(|it| if is_known { cell(it) } else { Cell::Unknown })
     }
 }
 
@@ -199,7 +199,7 @@ pub(super) const FIELDS: &[Field<Row>] = &[
             it.count(|group| group.running_asset_count, it.is_running.into())
         })
     }),
-    field("note", "Note", 10, |row| Cell::text(row.note.as_str())),
+    field("note", "Note", 14, |row| Cell::text(row.note.as_str())),
 ];
 
 pub(super) const FINDING_COLUMNS: &[&str] = &[
@@ -277,7 +277,7 @@ pub(super) async fn write(
         output.push(&row(Some(finding), String::new())).await?;
     }
     if let Some(note) = gaps(&list, images_only) {
-        output.push(&row(None, note)).await?;
+        output.push_note(&row(None, note)).await?;
     }
     let (count, coverage) = (list.page.tally.total(), &list.coverage);
     let (checked, assets) = (coverage.checked, coverage.assets);

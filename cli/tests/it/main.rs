@@ -18,6 +18,7 @@ mod matching;
 mod node;
 mod not_checked;
 mod on_demand;
+mod policy_preview;
 mod prefer_docker;
 mod proxy;
 mod run;

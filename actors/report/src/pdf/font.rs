@@ -81,17 +81,33 @@ const fn extra(letter: char) -> Option<u8> {
     })
 }
 
-/// Wraps text to `width`, preferably after spaces and punctuation. Returns at least one line.
+/// A line may break after these characters.
+const BREAKS: [char; 10] = [' ', '/', '-', ',', ':', '@', '.', '_', '+', '~'];
+
+/// The smallest legible share of the regular font size.
+const SCALE_MIN: f32 = 0.7;
+
+/// Returns the largest font size up to `size` at which every word fits into `width`. Words that
+/// would fit only at an illegible size are ignored, and [`lines`] breaks them.
+pub(super) fn fitting_size(text: &str, font: Font, size: f32, width: f32) -> f32 {
+    let scale = |word: &str| {
+        let own: f32 = word.trim_end().chars().map(|letter| font.width(letter, size)).sum();
+        // Round down, so that a rounding error cannot break the word.
+        ((width / own * 50.0 - 0.01).floor() / 50.0).min(1.0)
+    };
+    let scales = text.split_inclusive(BREAKS).map(scale).filter(|scale| *scale >= SCALE_MIN);
+    size * scales.fold(1.0, f32::min)
+}
+
+/// Wraps text to `width` after spaces and punctuation. Breaks only words that are wider than a
+/// line. Returns at least one line.
 pub(super) fn lines(text: &str, font: Font, size: f32, width: f32) -> Vec<String> {
     let (mut lines, mut line, mut used) = (Vec::new(), String::new(), 0.0);
     for letter in text.chars().map(|c| if c.is_control() { ' ' } else { c }) {
         let own = font.width(letter, size);
-        if used + own > width && !line.is_empty() {
-            let rest = match line.rfind([' ', '/', '-', ',', ':', '@', '.']) {
-                // Do not break if the line would be nearly empty.
-                Some(at) if at * 3 > line.len() => line.split_off(at + 1),
-                Some(_) | None => String::new(),
-            };
+        while used + own > width && !line.is_empty() {
+            let at = line.rfind(BREAKS).filter(|_| letter != ' ');
+            let rest = at.map_or_else(String::new, |at| line.split_off(at + 1));
             lines.push(std::mem::replace(&mut line, rest));
             used = line.chars().map(|c| font.width(c, size)).sum();
         }
@@ -118,6 +134,14 @@ mod tests {
         assert!(broken.iter().all(|line| width(line) <= 60.0), "{broken:?}");
         assert_eq!(lines("", Font::Plain, 7.5, 60.0), [""]);
         assert_eq!(lines("WW", Font::Plain, 7.5, 1.0), ["W", "W"]);
+    }
+
+    #[test]
+    fn words_are_not_broken() {
+        assert_eq!(lines("no vulnerability", Font::Plain, 7.5, 45.0), ["no ", "vulnerability"]);
+        let size = fitting_size("no vulnerability", Font::Plain, 7.5, 35.0);
+        assert_eq!(lines("no vulnerability", Font::Plain, size, 35.0), ["no ", "vulnerability"]);
+        assert!(fitting_size(&"0".repeat(64), Font::Plain, 7.5, 35.0) > 7.4);
     }
 
     #[test]

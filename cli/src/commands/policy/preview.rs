@@ -1,4 +1,4 @@
-//! `kedgectl policy preview`: shows how a policy would change the verdicts of all images.
+//! `kedgectl policy preview`: shows how a policy would change the verdicts of all assets.
 
 use crate::Session;
 use crate::exit::Failure;
@@ -7,9 +7,11 @@ use crate::output::table::{Cell, Tone};
 use clap::Args;
 use kedge_api::anchore::images::VerdictAction;
 use kedge_api::kedge::policies::{
-    PolicyPreview, PreviewPolicy, PreviewRequest, VerdictCause, VerdictChange,
+    NewVerdicts, PolicyPreview, PreviewPolicy, PreviewRequest, PreviewedSources,
+    SourceVerdictChange, VerdictCause, VerdictChange,
 };
 use kedge_client::{Client, Request};
+use serde::Serialize;
 use std::path::PathBuf;
 
 #[derive(Debug, Args)]
@@ -50,16 +52,55 @@ const fn word(action: VerdictAction) -> (&'static str, Tone) {
     }
 }
 
-fn cause(change: &VerdictChange) -> Cell {
+/// An asset whose verdict would change.
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Row {
+    Image(VerdictChange),
+    Source(SourceVerdictChange),
+}
+
+impl Row {
+    fn name(&self) -> &str {
+        match self {
+            Self::Image(change) => &change.tag,
+            Self::Source(change) => &change.name,
+        }
+    }
+
+    fn id(&self) -> String {
+        match self {
+            Self::Image(change) => change.image_digest.to_string(),
+            Self::Source(change) => change.source_id.clone(),
+        }
+    }
+
+    /// Returns the verdicts before and after the change.
+    const fn verdicts(&self) -> (VerdictAction, VerdictAction) {
+        match self {
+            Self::Image(change) => (change.before, change.after),
+            Self::Source(change) => (change.before, change.after),
+        }
+    }
+
+    fn causes(&self) -> &[VerdictCause] {
+        match self {
+            Self::Image(change) => &change.causes,
+            Self::Source(change) => &change.causes,
+        }
+    }
+}
+
+fn cause(row: &Row) -> Cell {
     let describe = |cause: &VerdictCause| match cause.message.as_str() {
         "" => cause.gate.clone(),
         message => message.to_owned(),
     };
-    change.causes.first().map(describe).unwrap_or_default().into()
+    row.causes().first().map(describe).unwrap_or_default().into()
 }
 
-fn rules(change: &VerdictChange) -> Cell {
-    let rules = change.causes.iter().map(|cause| match cause.trigger.as_str() {
+fn rules(row: &Row) -> Cell {
+    let rules = row.causes().iter().map(|cause| match cause.trigger.as_str() {
         "" => format!("{} {}", cause.gate, cause.rule_id),
         trigger => format!("{} ({}/{trigger})", cause.rule_id, cause.gate),
     });
@@ -95,36 +136,56 @@ pub(crate) async fn run(session: &Session, args: PreviewArgs) -> Result<(), Fail
         preview.next = more.next;
     }
     let columns = [
-        column("IMAGE", |row: &VerdictChange| row.tag.as_str().into()),
-        whole("NOW", |row: &VerdictChange| word(row.before).0.into()),
-        whole("THEN", |row: &VerdictChange| {
-            let (text, tone) = word(row.after);
+        column("IMAGE", |row: &Row| row.name().into()),
+        whole("NOW", |row: &Row| word(row.verdicts().0).0.into()),
+        whole("THEN", |row: &Row| {
+            let (text, tone) = word(row.verdicts().1);
             Cell::toned(text, tone)
         }),
         wraps("BECAUSE", cause),
         wide("RULES", rules),
-        wide("DIGEST", |row: &VerdictChange| row.image_digest.to_string().into()),
+        wide("DIGEST", |row: &Row| row.id().into()),
     ];
-    args.output.list_in(session.out, "PolicyPreview", &preview, &preview.changes, &columns)?;
+    let images = preview.changes.iter().cloned().map(Row::Image);
+    let sources = preview.sources.iter().flat_map(|sources| &sources.changes);
+    let rows: Vec<Row> = images.chain(sources.cloned().map(Row::Source)).collect();
+    args.output.list_in(session.out, "PolicyPreview", &preview, &rows, &columns)?;
     print_summary(session, &preview);
     Ok(())
 }
 
-/// Prints the totals and warns about images that were not evaluated.
+fn totals(newly: NewVerdicts) -> String {
+    let NewVerdicts { stop, warn, go, unchanged } = newly;
+    format!("{stop} newly stop, {warn} newly warn, {go} newly go, {unchanged} unchanged")
+}
+
+fn print_source_summary(session: &Session, sources: &PreviewedSources) {
+    let PreviewedSources { count, looked_at, newly, .. } = *sources;
+    if count > 0 {
+        let totals = totals(newly);
+        session.ui.note(&format!("{looked_at} of {count} sources and SBOMs evaluated: {totals}"));
+    }
+    for warning in &sources.warnings {
+        session.ui.warn(warning);
+    }
+}
+
+/// Prints the totals and warns about assets that were not evaluated.
 fn print_summary(session: &Session, preview: &PolicyPreview) {
     for warning in &preview.warnings {
         session.ui.warn(warning);
     }
-    let (newly, seen) = (preview.newly, &preview.looked_at);
+    let seen = &preview.looked_at;
+    let images = crate::text::count_u64(seen.images, "image");
     session.ui.note(&format!(
-        "{} of {} evaluated: {} newly stop, {} newly warn, {} newly go, {} unchanged",
+        "{} of {images} evaluated: {}",
         seen.looked_at,
-        crate::text::count_u64(seen.images, "image"),
-        newly.stop,
-        newly.warn,
-        newly.go,
-        newly.unchanged
+        totals(preview.newly)
     ));
+    match &preview.sources {
+        Some(sources) => print_source_summary(session, sources),
+        None => session.ui.warn("sources and SBOMs were not previewed; upgrade the node"),
+    }
     for left_out in &seen.not_looked_at {
         let hint = match left_out.reason.as_str() {
             "out_of_time" => "; run the command again to continue",
@@ -143,7 +204,8 @@ fn print_summary(session: &Session, preview: &PolicyPreview) {
             crate::text::count_u64(seen.incomplete, "image")
         ));
     }
-    if preview.next.is_some() {
+    let is_cut = |sources: &PreviewedSources| sources.total > sources.changes.len() as u64;
+    if preview.next.is_some() || preview.sources.as_ref().is_some_and(is_cut) {
         session.ui.note("more changes are available; raise --limit");
     }
 }

@@ -188,6 +188,42 @@ pub struct PolicyPreview {
     /// Cursor to pass as `after` for the next page. Omitted on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
+    /// The effect on the current sources and uploaded SBOMs, which the other fields do not count.
+    /// Only on the first page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sources: Option<PreviewedSources>,
+}
+
+/// The verdict changes of sources and uploaded SBOMs.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct PreviewedSources {
+    /// Number of current sources and SBOMs that the caller may evaluate.
+    pub count: u64,
+    /// Number of sources and SBOMs evaluated.
+    pub looked_at: u64,
+    /// Counts of sources and SBOMs whose verdict changes.
+    pub newly: NewVerdicts,
+    /// Sources and SBOMs whose verdict changes, strictest first. At most `limit`.
+    pub changes: Vec<SourceVerdictChange>,
+    /// Number of changes, including those beyond `limit`.
+    pub total: u64,
+    /// Why some sources and SBOMs were not evaluated, or only partially.
+    pub warnings: Vec<String>,
+}
+
+/// A source or uploaded SBOM whose verdict changes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct SourceVerdictChange {
+    pub source_id: String,
+    pub name: String,
+    /// Verdict of the policy used for comparison.
+    pub before: VerdictAction,
+    /// Verdict of the previewed policy.
+    pub after: VerdictAction,
+    /// The rules that produce the stricter of the two verdicts.
+    pub causes: Vec<VerdictCause>,
 }
 
 /// Coverage of a policy preview.

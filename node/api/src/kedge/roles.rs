@@ -23,6 +23,9 @@ operations! {
     ExplainAccess: GET "/kedge/v1/access", AnyUser,
         query: AccessQuery => AccessReport;
 
+    /// List the enabled accounts in which the caller has a role, also one limited to a team
+    ListOwnAccounts: GET "/kedge/v1/access/accounts", AnyUser => OwnAccounts;
+
     /// Create or update a custom role
     PutRole: PUT "/kedge/v1/roles/{role_name}", InSystem(Permission::ManageRoles),
         path(role_name: String), body: RoleRequest => RoleReport;
@@ -31,6 +34,14 @@ operations! {
     DeleteRole: DELETE "/kedge/v1/roles/{role_name}", InSystem(Permission::ManageRoles),
         path(role_name: String),
         .status(204);
+}
+
+/// Response of `GET /kedge/v1/access/accounts`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct OwnAccounts {
+    /// Account names, sorted.
+    pub accounts: Vec<String>,
 }
 
 /// Body of `PUT /kedge/v1/roles/{role_name}`.

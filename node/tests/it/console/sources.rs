@@ -76,3 +76,24 @@ async fn a_rejected_upload_shows_the_error_in_the_form() {
     }
     assert_eq!(node.admin.get("/v2/sources").await.json()["items"], json!([]));
 }
+
+#[tokio::test]
+async fn accepted_findings_are_counted_and_named_in_the_history() {
+    let (node, _registry) = super::findings::node_with_assets().await;
+    let sources = node.admin.get("/v2/sources").await.json();
+    let path = format!("/console/sources/{}", sources["items"][0]["uuid"].as_str().unwrap());
+    assert!(!page(&node, &path).await.contains(" hidden: "));
+    let images = node.admin.get("/kedge/v1/images").await.json();
+    let digest = images["images"][0]["image_digest"].as_str().unwrap();
+    let history = format!("/console/images/{digest}/history");
+    assert!(!page(&node, &history).await.contains("triage decisions"));
+
+    let accept = json!({"selection": {"filter": "vulnerability=CVE-2030-0002"}, "action": "accept",
+        "scope": "asset", "reason": "isolated"});
+    let decided = node.admin.post("/kedge/v1/decisions", &accept).await;
+    assert!(decided.status.is_success(), "{}", decided.text);
+    let text = page(&node, &path).await;
+    assert!(text.contains("1 finding is hidden: ") && text.contains(">1 accepted<"), "{text}");
+    assert!(!text.contains("CVE-2030-0002</a>"), "{text}");
+    assert!(page(&node, &history).await.contains("triage decisions or exceptions"));
+}

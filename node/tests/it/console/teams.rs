@@ -73,3 +73,41 @@ async fn a_team_member_can_follow_the_menu_and_triage_the_team_image() {
     let at_home = node.client("ann", "ann's password").get("/console/").await.text;
     assert!(at_home.contains(">Policies<") && !at_home.contains("Your teams only"), "{at_home}");
 }
+
+#[tokio::test]
+async fn an_empty_account_offers_the_accounts_of_other_roles() {
+    let (node, _registry, ann) = node_with_member().await;
+    let at_home = node.client("ann", "ann's password");
+    for path in ["/console/", "/console/findings"] {
+        let text = at_home.get(path).await.text;
+        assert!(text.contains("Switch to admin") && !text.contains("Switch to dev"), "{text}");
+        assert!(!ann.get(path).await.text.contains("Switch to"), "{path}");
+    }
+    let members = "/v2/rbac-manager/roles/full-control/members?username=ann&for_account=dev";
+    assert!(node.admin.delete(members).await.status.is_success());
+    for path in ["/console/", "/console/findings"] {
+        assert!(at_home.get(path).await.text.contains("Switch to admin"), "without a role: {path}");
+    }
+    change_member(&node, "revoke").await;
+    assert!(!at_home.get("/console/").await.text.contains("Switch to"));
+}
+
+#[tokio::test]
+async fn buttons_that_a_role_cannot_use_are_hidden() {
+    let (node, _registry, ann) = node_with_member().await;
+    let text = ann.get("/console/findings").await.text;
+    assert!(text.contains(">Accept risk<") && !text.contains("Save view</button>"), "{text}");
+    for (role, is_shown) in [("read-only", false), ("read-write", true)] {
+        let grant = json!({"username": "ann", "role": role, "account": "admin"});
+        node.admin.post("/kedge/v1/role-members", &grant).await;
+        for (path, label) in [
+            ("/console/images", "Analyze again</button>"),
+            ("/console/images", "Delete</button>"),
+            ("/console/sources", "Upload an SBOM</button>"),
+        ] {
+            let answer = ann.get(path).await;
+            assert_is_page(path, &answer);
+            assert_eq!(answer.text.contains(label), is_shown, "{role}: {label}");
+        }
+    }
+}

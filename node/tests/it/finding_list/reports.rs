@@ -1,6 +1,6 @@
 //! Reports of saved views, and sources and SBOMs in the other reports and in exception previews.
 
-use super::fixture::{Fixture, Upload, column, delete, get, post, put, python_image, text, upload};
+use super::fixture::{Fixture, Upload, delete, get, post, put, python_image, text, upload};
 use super::{DJANGO, FLASK, REQUESTS};
 use kedge_testkit::image::ImageBuilder;
 use kedge_testkit::node::Client;
@@ -104,7 +104,9 @@ async fn a_view_report_notes_incomplete_coverage() {
     ]);
     fixture.add_image("team/alpine", &alpine.build()).await;
     let report = get(admin, &path).await;
-    assert_eq!(column(&report, "/vulnerability"), ["unknown"]);
+    let [note] = report["rows"].as_array().unwrap().as_slice() else { panic!("{report}") };
+    assert!(note["vulnerability"].is_null() && note["severity"].is_null(), "{note}");
+    assert_eq!(report["title"], "all");
     assert!(notes(&report).contains("no vulnerability data for alpine"), "{report}");
 }
 
@@ -176,7 +178,7 @@ async fn finding_reports_cover_all_assets_and_filter_by_team() {
         let images = values(&shop, "/image");
         assert_eq!(images.len(), 2, "{shop}");
         assert!(images.iter().all(|image| text(image).ends_with("/shop/web:1")), "{shop}");
-        assert!(notes(&report("&team=shpo").await).contains("no asset of team shpo"));
+        assert!(notes(&report("&team=shop&text=FIRM").await).contains("no asset of team shop"));
     }
 }
 
@@ -225,4 +227,35 @@ async fn an_exception_preview_lists_sources_and_warns_about_an_empty_scope() {
     assert_eq!(full["warnings"], json!([]));
     let warning = text(&preview(Some("shop/web")).await["warnings"][0]);
     assert!(warning.contains("use the full name: ") && warning.ends_with("/shop/web"), "{warning}");
+}
+
+#[tokio::test]
+async fn a_policy_preview_covers_sources_or_warns_that_it_does_not() {
+    let fixture = Fixture::start().await;
+    let owner = &fixture.add_account("acme").await;
+    let source = Upload { host: "git.example.com", name: "api", version: "1", packages: &[DJANGO] };
+    upload(owner, &source).await;
+    let id = upload(owner, &Upload { host: "", name: "firmware", ..source }).await;
+    let rule = json!({"id": "r", "gate": "vulnerabilities", "trigger": "package", "action": "STOP",
+        "params": [{"name": "package_type", "value": "all"}]});
+    let policy = json!({"id": "strict", "name": "strict", "version": "2",
+        "rule_sets": [{"id": "rs", "name": "rs", "version": "2", "rules": [rule]}],
+        "sbom_mappings": [{"id": "m", "name": "m", "rule_set_ids": ["rs"]}]});
+    let empty = json!({"id": "empty", "name": "empty", "version": "2", "rule_sets": [],
+        "mappings": []});
+    post(owner, "/v2/policies", &policy).await;
+    post(owner, "/v2/policies", &empty).await;
+    let path = "/kedge/v1/policies/preview";
+    let request = json!({"policy_id": "strict", "compare_with": "empty"});
+    let sources = &post(owner, path, &request).await["sources"];
+    assert_eq!(sources["newly"], json!({"stop": 1, "warn": 0, "go": 0, "unchanged": 1}));
+    let change = &sources["changes"][0];
+    assert_eq!((text(&change["source_id"]), text(&change["name"])), (id, "firmware@1".to_owned()));
+    assert_eq!(change["causes"][0]["rule_id"], "r", "{change}");
+
+    let role = json!({"permissions": ["listImages", "getImageEvaluation", "getPolicy"]});
+    put(&fixture.node.admin, "/kedge/v1/roles/author", &role).await;
+    let author = fixture.add_user("acme", "author", "author").await;
+    let preview = post(&author, path, &request).await.to_string();
+    assert!(preview.contains("were not previewed") && !preview.contains("firmware"), "{preview}");
 }

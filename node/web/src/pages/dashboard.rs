@@ -1,7 +1,7 @@
 //! The dashboard: items that need attention, followed by totals.
 
 use crate::chart;
-use crate::page::{Content, Visit, if_allowed};
+use crate::page::{Content, Visit, if_allowed, other_accounts};
 use futures::join;
 use kedge_api::anchore::events::{ListEvents, ListEventsQuery};
 use kedge_api::kedge::cluster::GetClusterStatus;
@@ -36,7 +36,9 @@ pub(super) async fn show(visit: Visit) -> Content {
     let days = if_allowed(days)?.unwrap_or_default().days;
     let newest = if_allowed(newest)?.unwrap_or_default();
     let analysis = summary.analysis;
+    let other_accounts = if newest.total == 0 { other_accounts(&visit).await? } else { Vec::new() };
     Ok(context! {
+        other_accounts,
         image_count => newest.total,
         running => analysis.not_analyzed + analysis.analyzing,
         finding_trend => chart::trend(&days, chart::FINDINGS),

@@ -3,7 +3,7 @@
 pub(super) mod triage;
 pub(super) mod views;
 
-use crate::page::{Content, PageError, Visit, if_allowed};
+use crate::page::{Content, PageError, Visit, if_allowed, other_accounts};
 use crate::pages::notifications::endpoint_choices;
 use crate::table::{Column, Table, Window};
 use crate::words::shell;
@@ -196,11 +196,18 @@ pub(super) async fn show(visit: Visit) -> Content {
         visit.client.call(ListTeams {}),
         endpoint_choices(&visit),
     );
+    let is_empty = match &page {
+        Ok(page) => page.coverage.assets == 0 && filters.is_empty(),
+        Err(error) => error.status() == StatusCode::FORBIDDEN,
+    };
+    let other_accounts = if is_empty { other_accounts(&visit).await? } else { Vec::new() };
+    let can_recover = !filters.is_empty() || !other_accounts.is_empty();
     let result = match page {
-        // Keep the controls on the page, so that the visitor can remove the rejected filter.
+        // Keep the controls on the page, so that the visitor can remove the rejected filter or
+        // switch to another account.
         Err(PageError::Rejected { status, message, .. })
             if matches!(status, StatusCode::CONFLICT | StatusCode::NOT_FOUND)
-                || (status == StatusCode::FORBIDDEN && !filters.is_empty()) =>
+                || (status == StatusCode::FORBIDDEN && can_recover) =>
         {
             context! { rejection => message }
         }
@@ -216,6 +223,7 @@ pub(super) async fn show(visit: Visit) -> Content {
     let mut unpaged = parameters.clone();
     unpaged.remove("offset");
     Ok(context! {
+        other_accounts,
         views => built_in?,
         saved_views => saved.iter().map(|view| views::tab(view, &filters)).collect::<Vec<_>>(),
         pending_count => pending_count?,

@@ -4,6 +4,7 @@ use crate::client::encode;
 use crate::form::Form;
 use crate::limits::ROWS_MAX;
 use crate::page::{Content, PageError, Pagination, Visit, if_allowed};
+use crate::pages::findings::{self, Parameters};
 use crate::severity::Counts;
 use futures::join;
 use kedge_api::anchore::imports::SourceImportMetadata;
@@ -56,12 +57,13 @@ pub(super) async fn one(visit: Visit) -> Content {
         query: SourceVulnerabilitiesQuery::default(),
     };
     let query = CheckSourceQuery { policy_id: None, kedge_allow_incomplete: Some(true) };
-    let (source, found, evaluation, history, sbom) = join!(
+    let (source, found, evaluation, history, sbom, counted) = join!(
         visit.client.call(GetSource { source_id: id() }),
         visit.client.call(found),
         visit.client.call(GetSourcePolicyCheck { source_id: id(), query }),
         visit.client.call(ListSourceVerdicts { source_id: id() }),
         visit.client.call(GetSourceSbomNativeJson { source_id: id() }),
+        findings::count(&visit, Parameters::from([("asset".to_owned(), id())])),
     );
     // An SBOM that is too large to list must not hide the findings or the Delete button.
     let packages = match sbom {
@@ -81,6 +83,7 @@ pub(super) async fn one(visit: Visit) -> Content {
         source => Serde(source?),
         bar => counts.bar(),
         more => total - rows.len(),
+        states => counted?.map(|page| Serde(page.states)),
         vulnerabilities => Serde(rows),
         gaps => found.kedge_not_checked.map(Serde),
         evaluation => if_allowed(evaluation)?.map(Serde),

@@ -1,7 +1,7 @@
 //! The setup page. Every sign-in leads here until the account has an image.
 
 use crate::form::Form;
-use crate::page::{Content, PageError, Visit, if_allowed};
+use crate::page::{Content, PageError, Visit, if_allowed, other_accounts};
 use crate::pages::images;
 use futures::join;
 use kedge_api::anchore::registries::{
@@ -49,7 +49,9 @@ pub(super) async fn show(visit: Visit) -> Content {
     if has_images || !may_add {
         return Err(PageError::Redirect("/".to_owned()));
     }
+    let other_accounts = other_accounts(&visit).await?;
     Ok(context! {
+        other_accounts,
         username => user.username.as_str(),
         is_given => has_initial_password(&user),
         registries => if_allowed(registries)?.map(Serde),

@@ -10,20 +10,22 @@ use crate::identity::{Identity, Need};
 use crate::text::check_user_name;
 use kedge_api::kedge::roles::{
     AccessQuery, AccessReport, DeleteRole, ExplainAccess, GrantRequest, GrantRole,
-    ListAccountsMembers, Member, MemberList, MembersQuery, Operations, PutRole, RoleReport,
-    RoleRequest,
+    ListAccountsMembers, ListOwnAccounts, Member, MemberList, MembersQuery, Operations,
+    OwnAccounts, PutRole, RoleReport, RoleRequest,
 };
+use kedge_model::account::AccountState;
 use kedge_model::own_role::{self, AnyRole};
 use kedge_model::permission::Permission;
 use kedge_model::role::{HeldRole, RoleOrigin};
 use kedge_model::tokens::AccountName;
-use kedge_state::{access, role as state, team_role, user};
+use kedge_state::{access, account, role as state, team_role, user};
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new()
         .add(list_accounts_members)
         .add(grant_role)
         .add(explain_access)
+        .add(list_own_accounts)
         .add(put_role)
         .add(delete_role)
 }
@@ -140,6 +142,25 @@ async fn explain_access(
             holders: members
                 .map(|members| members.into_iter().filter(others).map(member_to_api).collect()),
         })
+    })
+}
+
+async fn list_own_accounts(
+    cx: &Context,
+    caller: &Identity,
+    _: ListOwnAccounts,
+) -> Result<OwnAccounts, AppError> {
+    let (held, now) = (roles::caller_roles(cx, caller)?, cx.now());
+    cx.handle().read(|view| {
+        let mut accounts = Vec::new();
+        for row in account::list(view)? {
+            let has_role = held.iter().any(|(role, _)| role.member.account == row.name)
+                || !team_role::held(view, &caller.user, &row.name, now)?.is_empty();
+            if has_role && row.state == AccountState::Enabled {
+                accounts.push(row.name.0);
+            }
+        }
+        Ok(OwnAccounts { accounts })
     })
 }
 

@@ -1,17 +1,21 @@
-//! Previews of how a policy would change the verdicts of an account's images. Nothing is stored.
+//! Previews of how a policy would change the verdicts of an account's assets. Nothing is stored.
 
 use super::{document_bytes, existing_policy, read_with_warnings};
 use crate::Context;
 use crate::assets::images::kedge::{action, verdict};
 use crate::cursor;
 use crate::error::AppError;
+use crate::findings::list::Reader;
 use crate::handler::{Request, parse_json};
-use kedge_actors::checks::preview::{Cause, ImageChange, LeftOut, Preview, Reason};
+use crate::identity::Identity;
+use kedge_actors::checks::preview::{Cause, ImageChange, LeftOut, Preview, Reason, SourceChange};
 use kedge_api::kedge::policies::{
     NewVerdicts, NotLookedAt, PREVIEW_PAGE, PREVIEW_PAGE_MAX, PolicyPreview, PreviewPolicy,
-    PreviewRequest, PreviewRule, PreviewedImages, VerdictCause, VerdictChange,
+    PreviewRequest, PreviewRule, PreviewedImages, PreviewedSources, SourceVerdictChange,
+    VerdictCause, VerdictChange,
 };
 use kedge_artifact::digest::Digest;
+use kedge_model::evaluation::Action;
 use kedge_model::permission::Permission;
 use kedge_policy::Policy;
 use std::sync::Arc;
@@ -22,7 +26,8 @@ enum Candidate {
     Id(String),
 }
 
-/// Compares the verdicts of two policies for every image that a tag points to.
+/// Compares the verdicts of two policies for every image that a tag points to, and for the current
+/// sources and uploaded SBOMs.
 pub(super) async fn preview_policy(
     cx: &Context,
     mut request: Request,
@@ -60,9 +65,16 @@ pub(super) async fn preview_policy(
     let (policy, digest, warnings) = crate::blocking(read).await??;
     let candidate = (Arc::clone(&policy), digest);
     let evaluator = cx.system().evaluator();
-    let preview = evaluator
-        .preview(&caller.account, candidate, compare_with.as_deref(), skip.is_some())
-        .await?;
+    let with = compare_with.as_deref();
+    let images = evaluator.preview(&caller.account, candidate, with, skip.is_some());
+    let sources = async {
+        match skip {
+            None => preview_sources(cx, caller, &policy, with, verdict, limit).await.map(Some),
+            Some(_) => Ok(None),
+        }
+    };
+    let (preview, sources) = futures::future::join(images, Box::pin(sources)).await;
+    let (preview, sources) = (preview?, sources?);
 
     let matching =
         || preview.changes.iter().filter(|change| verdict.is_none_or(|it| it == change.after));
@@ -90,6 +102,56 @@ pub(super) async fn preview_policy(
         changes,
         total: total as u64,
         next,
+        sources,
+    })
+}
+
+/// Lists at most `limit` changes, and only those to the verdict `only` if it is set.
+async fn preview_sources(
+    cx: &Context,
+    caller: &Identity,
+    policy: &Arc<Policy>,
+    with: Option<&str>,
+    only: Option<Action>,
+    limit: usize,
+) -> Result<PreviewedSources, AppError> {
+    let needed = [Permission::ListSources, Permission::GetSourceEvaluation];
+    if let Some(missing) = needed.into_iter().find(|it| cx.allow(caller, *it).is_err()) {
+        let name = missing.as_str();
+        let text =
+            format!("sources and SBOMs were not previewed: the {name} permission is required");
+        return Ok(PreviewedSources { warnings: vec![text], ..PreviewedSources::default() });
+    }
+    let (system, account) = (cx.system(), &caller.account);
+    let assets = Reader::of_caller(cx, caller).await?.assets;
+    let sources = system.estate().selected_sources(account, assets).await?;
+    let preview = system.evaluator().preview_sources(account, &sources, policy, with).await?;
+    let gaps = [
+        ("were not previewed before the timeout", preview.late_count),
+        ("were not previewed because of an error (see the node's log)", preview.failed_count),
+        ("the policy cannot evaluate completely", preview.incomplete_count),
+    ];
+    let gaps = gaps.into_iter().filter(|(_, count)| *count > 0);
+    let warnings = gaps.map(|(gap, count)| format!("sources and SBOMs that {gap}: {count}"));
+    let mut changes = preview.changes;
+    let [go, warn, stop] = [Action::Go, Action::Warn, Action::Stop]
+        .map(|after| changes.iter().filter(|change| change.after == after).count() as u64);
+    let unchanged = preview.evaluated_count.saturating_sub(go + warn + stop);
+    changes.retain(|change| only.is_none_or(|it| it == change.after));
+    let to_api = |SourceChange { id, name, before, after, causes }| SourceVerdictChange {
+        source_id: id,
+        name,
+        before: verdict(before),
+        after: verdict(after),
+        causes: causes.into_iter().map(to_cause).collect(),
+    };
+    Ok(PreviewedSources {
+        count: sources.len() as u64,
+        looked_at: preview.evaluated_count,
+        newly: NewVerdicts { stop, warn, go, unchanged },
+        total: changes.len() as u64,
+        changes: changes.into_iter().take(limit).map(to_api).collect(),
+        warnings: warnings.collect(),
     })
 }
 
@@ -116,19 +178,22 @@ fn to_coverage(preview: &Preview) -> PreviewedImages {
     }
 }
 
-fn to_verdict_change(change: ImageChange) -> VerdictChange {
-    let causes = change.causes.into_iter().map(|cause: Cause| VerdictCause {
+fn to_cause(cause: Cause) -> VerdictCause {
+    VerdictCause {
         rule_set_id: cause.rule_set,
         rule_id: cause.rule,
         gate: cause.gate,
         trigger: cause.trigger,
         message: cause.message,
-    });
+    }
+}
+
+fn to_verdict_change(change: ImageChange) -> VerdictChange {
     VerdictChange {
         image_digest: change.digest,
         tag: change.tag,
         before: verdict(change.before),
         after: verdict(change.after),
-        causes: causes.collect(),
+        causes: change.causes.into_iter().map(to_cause).collect(),
     }
 }
