@@ -35,7 +35,7 @@ pub(super) struct Row {
 
 impl Row {
     fn of_hit(&self, cell: impl Fn(&Hit) -> Cell) -> Cell {
-        self.hit.as_deref().map_or(Cell::Absent, cell)
+        self.hit.as_deref().map_or(Cell::Unknown, cell)
     }
 }
 

@@ -101,17 +101,12 @@ impl<T> Output<T> {
         self.push_cells(self.cells(row)).await
     }
 
-    /// Adds a row that has a note in place of a finding. Without the column `note`, its empty cells
-    /// would suggest a clean asset, so they become unknown. The severity stays empty, because
-    /// `unknown` is a severity of findings.
+    /// Adds a row that has a note in place of a finding. Its severity is empty, because `unknown` is
+    /// a severity of findings.
     pub(super) async fn push_note(&mut self, row: &T) -> Result<(), Stop> {
         let mut cells = self.cells(row);
-        if self.fields.iter().all(|field| field.name != "note") {
-            for (cell, field) in cells.iter_mut().zip(&self.fields) {
-                if *cell == Cell::Absent && field.name != "severity" {
-                    *cell = Cell::Unknown;
-                }
-            }
+        if let Some(index) = self.fields.iter().position(|field| field.name == "severity") {
+            cells[index] = Cell::Absent;
         }
         self.push_cells(cells).await
     }

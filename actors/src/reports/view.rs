@@ -145,7 +145,7 @@ pub(super) struct Row {
 
 impl Row {
     fn of(&self, cell: impl Fn(&Finding) -> Cell) -> Cell {
-        self.finding.as_ref().map_or(Cell::Absent, cell)
+        self.finding.as_ref().map_or(Cell::Unknown, cell)
     }
 
     fn if_known(&self, is_known: bool, cell: impl Fn(&Finding) -> Cell) -> Cell {

@@ -73,14 +73,10 @@ async fn a_report_lists_the_findings_and_gaps_of_each_image() {
     ]);
     world.node.analyze(&world.registry.push("team/strange", "1", &strange.build())).await;
     let rows = world.rows(&format!("{FINDINGS}?text=strange")).await;
-    assert_eq!(rows.len(), 1, "{rows:?}");
-    for (columns, expected) in [
-        ("vulnerability,severity,package,note", ",,,"),
-        ("vulnerability,severity,package", "unknown,,unknown"),
-    ] {
-        let csv = admin.get(&format!("{FINDINGS}?text=strange&format=csv&columns={columns}")).await;
-        assert!(csv.text.lines().nth(1).unwrap().starts_with(expected), "{}", csv.text);
-    }
+    assert_eq!(texts(&rows, "vulnerability"), ["unknown"], "{rows:?}");
+    let columns = "vulnerability,severity,package";
+    let csv = admin.get(&format!("{FINDINGS}?text=strange&format=csv&columns={columns}")).await;
+    assert_eq!(csv.text.lines().nth(1), Some("unknown,,unknown"));
     assert!(rows[0]["note"].as_str().unwrap().contains("strange:1"), "{rows:?}");
     let by_id = world.rows("/kedge/v1/report-templates/images/report").await;
     assert_eq!(by_id.len(), 3, "{by_id:?}");

@@ -105,7 +105,7 @@ async fn a_view_report_notes_incomplete_coverage() {
     fixture.add_image("team/alpine", &alpine.build()).await;
     let report = get(admin, &path).await;
     let [note] = report["rows"].as_array().unwrap().as_slice() else { panic!("{report}") };
-    assert!(note["vulnerability"].is_null() && note["severity"].is_null(), "{note}");
+    assert!(note["vulnerability"] == "unknown" && note["severity"].is_null(), "{note}");
     assert_eq!(report["title"], "all");
     assert!(notes(&report).contains("no vulnerability data for alpine"), "{report}");
 }
