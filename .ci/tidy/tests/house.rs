@@ -142,8 +142,18 @@ fn mentions(line: &str, word: &str) -> bool {
     })
 }
 
-const ENGINES: [&str; 9] =
-    ["version", "inflate", "sbom", "catalogers", "layers", "feeds", "matcher", "policy", "report"];
+const ENGINES: [&str; 10] = [
+    "version",
+    "inflate",
+    "sbom",
+    "catalogers",
+    "layers",
+    "feeds",
+    "matcher",
+    "policy",
+    "plan",
+    "report",
+];
 
 #[test]
 fn engines_are_pure() {

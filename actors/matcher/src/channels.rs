@@ -32,11 +32,15 @@ pub(crate) struct Channels {
 /// Returns true if the packages of an SBOM show a subscription to Ubuntu Pro or SUSE LTSS.
 #[must_use]
 pub fn has_extended_support(sbom: &Sbom) -> bool {
-    sbom.packages.iter().any(|package| {
-        let is_esm = || ["+esm", "~esm"].iter().any(|mark| package.version.contains(mark));
-        package.kind == PackageKind::Deb && is_esm()
-            || package.kind == PackageKind::Rpm && package.name == "sles-ltss-release"
-    })
+    sbom.packages.iter().any(shows_extended_support)
+}
+
+/// Returns true if only a subscriber can install the package.
+#[must_use]
+pub fn shows_extended_support(package: &Package) -> bool {
+    let is_esm = || ["+esm", "~esm"].iter().any(|mark| package.version.contains(mark));
+    package.kind == PackageKind::Deb && is_esm()
+        || package.kind == PackageKind::Rpm && package.name == "sles-ltss-release"
 }
 
 impl Channels {

@@ -65,11 +65,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub use cache::AdvisoryCache;
-pub use channels::has_extended_support;
+pub use channels::{has_extended_support, shows_extended_support};
 pub use coverage::{NVD_GAPS, lacks_rating};
 pub use headers::{KERNEL_HEADERS, KERNEL_HEADERS_SUPPRESSED};
 pub use incremental::DataChanges;
-pub use matchers::kinds::is_same_name;
+pub use matchers::kinds::{is_same_name, scheme_of};
 pub use names::{is_in_range, names};
 pub use needs::needed_scopes;
 pub use run::GO_BY_VERSION;

@@ -415,7 +415,7 @@ pub(crate) const fn action(action: kedge_policy::Action) -> Action {
 
 /// Splits a full tag, using the image's matching tag if there is one and parsing the text
 /// otherwise.
-fn parts(image: &Image, tag: &str) -> ImageTag {
+pub(super) fn parts(image: &Image, tag: &str) -> ImageTag {
     if let Some(seen) = image.tags.iter().find(|seen| seen.full_tag() == tag) {
         return seen.clone();
     }

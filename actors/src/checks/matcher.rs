@@ -49,6 +49,26 @@ pub struct Matcher {
     segments: OpenSegments,
 }
 
+/// Matches any SBOM with one asset's statements, without caching the result.
+pub(super) struct SbomMatcher {
+    dataset: Option<Arc<Dataset>>,
+    statements: Arc<Statements>,
+    rows: Arc<kedge_matcher::AdvisoryCache>,
+}
+
+impl SbomMatcher {
+    pub(super) fn find(&self, sbom: &Sbom) -> Matches {
+        let source = source(self.dataset.as_deref());
+        let mut matches = self.statements.with_corrected(sbom, |sbom, options| {
+            Matching { sbom, source, options, cache: &self.rows }.find()
+        });
+        if let Some((decisions, _)) = &self.statements.decided {
+            decisions.apply(&mut matches);
+        }
+        matches
+    }
+}
+
 impl Matcher {
     #[must_use]
     pub fn new(shared: Arc<Shared>) -> Self {
@@ -120,6 +140,11 @@ impl Matcher {
             let statements = self.statements(image).await?;
             self.matches_in(self.dataset().await?, content, sbom, statements).await
         })
+    }
+
+    pub(super) async fn for_asset(&self, asset: &Image) -> Result<SbomMatcher, Fault> {
+        let (dataset, statements) = (self.dataset().await?, self.statements(asset).await?);
+        Ok(SbomMatcher { rows: self.row_cache(dataset.as_deref()), dataset, statements })
     }
 
     /// Returns a key for an image's findings, derived from its SBOM, the advisory data and the VEX

@@ -3,7 +3,8 @@
 //! `matcher` computes an image's findings from its SBOM and the active generation. It applies the
 //! account's `corrections`, and the *statements* from `vex` documents, `exceptions` and
 //! `annotations`. `evaluator` evaluates the findings against a policy and stores the *verdict*.
-//! `preview` shows how another policy would change the verdicts.
+//! `preview` shows how another policy would change the verdicts, and `prediction` how other
+//! packages would.
 
 pub mod alerts;
 pub mod annotations;
@@ -19,6 +20,7 @@ pub mod joined;
 pub mod matcher;
 pub mod memory;
 mod policy_context;
+pub mod prediction;
 pub mod preview;
 mod source_history;
 pub mod sources;

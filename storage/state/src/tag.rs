@@ -349,6 +349,16 @@ pub fn tag(
     row::get(view, at::tag(account, registry, repository, tag))
 }
 
+/// Returns a repository's tags, sorted by name.
+pub fn of_repository(
+    view: &dyn View,
+    account: &AccountName,
+    registry: &str,
+    repository: &str,
+) -> Read<Vec<Tag>> {
+    row::all(view, &at::repository_tags(account, registry, repository))
+}
+
 /// Returns all of an account's tags, sorted by name.
 pub fn tags(view: &dyn View, account: &AccountName) -> Read<Vec<Tag>> {
     row::all(view, &at::tags(account))

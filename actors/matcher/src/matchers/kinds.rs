@@ -159,7 +159,9 @@ pub(crate) fn of(kind: PackageKind) -> &'static Kind {
     &KINDS[kind as usize]
 }
 
-pub(crate) fn scheme_of(kind: PackageKind) -> Scheme {
+/// Returns the version scheme of a package type.
+#[must_use]
+pub fn scheme_of(kind: PackageKind) -> Scheme {
     of(kind).scheme
 }
 

@@ -15,6 +15,7 @@ pub mod exceptions;
 pub mod feeds;
 pub mod finding_list;
 pub mod findings;
+pub mod fix_plan;
 pub mod generations;
 pub mod images;
 pub mod imports;
@@ -52,6 +53,7 @@ join_operations!(
     packages,
     summary,
     finding_list,
+    fix_plan,
     decisions,
     teams,
     team_roles,

@@ -31,6 +31,7 @@ const READS: &[&str] = &[
     "/kedge/v1/images/{image_digest}/analyzers",
     "/kedge/v1/images/{image_digest}/explain/{vulnerability}",
     "/kedge/v1/images/{image_digest}/findings",
+    "/kedge/v1/images/{image_digest}/fix-plan",
     "/v2/images/{image_digest}",
     "/v2/images/{image_digest}/check",
     "/v2/images/{image_digest}/content",
@@ -48,6 +49,7 @@ const READS: &[&str] = &[
     "/v2/images/{image_digest}/vuln",
     "/v2/images/{image_digest}/vuln/{vuln_type}",
     // These find their source with `find_source`.
+    "/kedge/v1/sources/{source_id}/fix-plan",
     "/kedge/v1/sources/{source_id}/verdicts",
     "/v2/sources/{source_id}",
     "/v2/sources/{source_id}/check",

@@ -3,7 +3,8 @@
 //! `vulnerabilities` reports the findings of one image, and `list`, `search` and `summary` cover a
 //! whole account.
 //! `corrections` change packages before matching, and `annotations`, `exceptions` and
-//! `vex` can suppress the resulting findings. `checks` evaluates images against `policies`.
+//! `vex` can suppress the resulting findings. `checks` evaluates images against `policies`, and
+//! `fix_plan` lists the changes that make an asset pass.
 //! `decisions`, `teams` and `triage` act on the list, `notices` sends messages about it, and `upkeep`
 //! is their background task.
 //! `alerts` and `actions` track the response to a `stop` verdict.
@@ -15,6 +16,7 @@ pub(crate) mod checks;
 mod corrections;
 mod decisions;
 mod exceptions;
+mod fix_plan;
 pub(crate) mod list;
 mod notices;
 pub(crate) mod policies;
@@ -40,6 +42,7 @@ pub(crate) fn handlers() -> Vec<Handler> {
         corrections::handlers().into_vec(),
         decisions::handlers().into_vec(),
         exceptions::handlers().into_vec(),
+        fix_plan::handlers().into_vec(),
         list::handlers().into_vec(),
         policies::anchore::handlers().into_vec(),
         policies::kedge::handlers().into_vec(),

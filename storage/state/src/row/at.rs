@@ -189,7 +189,12 @@ pub fn tags(account: &AccountName) -> Key {
 
 #[must_use]
 pub fn tag(account: &AccountName, registry: &str, repository: &str, tag: &str) -> Key {
-    tags(account).text(registry).text(repository).text(tag)
+    repository_tags(account, registry, repository).text(tag)
+}
+
+#[must_use]
+pub fn repository_tags(account: &AccountName, registry: &str, repository: &str) -> Key {
+    tags(account).text(registry).text(repository)
 }
 
 /// A tag's overflow history: images older than the history in the tag's row.

@@ -1,0 +1,163 @@
+//! Chooses a scenario and assembles its plan.
+
+use crate::base::{self, BaseLayers, Rebased};
+use crate::findings;
+use crate::gate::Assessment;
+use crate::input::{Asset, Checks};
+use crate::minimal::{self, Assessments};
+use crate::reasons;
+use crate::scenario::{Scenario, State};
+use crate::steps::{Describer, other_base, split_by_origin};
+use crate::text::{agree, count};
+use kedge_api::kedge::findings::convert;
+use kedge_api::kedge::fix_plan::{
+    FixPlan, FixStep, FixStepKind, PlanBase, PlanOutcome, PlanVerdict,
+};
+use kedge_artifact::not_checked::not_checked;
+
+/// Computes the fix plan of an asset.
+#[must_use]
+pub fn plan(asset: &Asset<'_>, checks: &Checks<'_>) -> FixPlan {
+    let mut notes = Vec::new();
+    let bases = base::compare(asset, checks, &mut notes);
+    let is_blocked = |plan: &FixPlan| plan.after_required.verdict == Some(PlanVerdict::Blocked);
+    let mut plan = assemble(asset, checks, bases.first());
+    let mut chosen = bases.first();
+    if let Some(first) = chosen.filter(|_| is_blocked(&plan)) {
+        // A base from a later series may pass. So may the current base, if a rule rejects the others.
+        let later = bases.iter().find(|it| !it.is_in_series && it.risk() < first.risk());
+        let others = later.map(Some).into_iter().chain([None]);
+        let mut plans = others.map(|base| (assemble(asset, checks, base), base));
+        if let Some(passing) = plans.find(|(plan, _)| !is_blocked(plan)) {
+            let name = asset.candidates[first.candidate].name;
+            notes.push(format!("On {name}, the image would still be blocked."));
+            (plan, chosen) = passing;
+        }
+    }
+    if let Some(step) = plan.steps.iter_mut().find(|step| step.kind == FixStepKind::BaseImage) {
+        let others =
+            bases.iter().filter(|it| chosen.is_some_and(|chosen| chosen.candidate != it.candidate));
+        step.other_bases = others.map(|other| other_base(asset, other)).collect();
+    }
+    plan.notes.extend(notes);
+    plan
+}
+
+fn assemble(asset: &Asset<'_>, checks: &Checks<'_>, base: Option<&Rebased>) -> FixPlan {
+    let scenario = Scenario::new(asset, checks, base);
+    let assessments = Assessments::of(&scenario, checks);
+    let required = minimal::select(&scenario, checks, &assessments);
+    let describer = Describer::new(&scenario, &assessments);
+    let mut steps: Vec<FixStep> = scenario.changes.iter().map(|it| describer.step(it)).collect();
+    for &index in &required.changes {
+        steps[index].required = true;
+    }
+    let all: Vec<usize> = (0..steps.len()).collect();
+    let [now, after_required, after_all] =
+        [&[][..], &required.changes[..], &all[..]].map(|selection| scenario.apply(selection));
+    let has_kev_data = asset.matches.enrichment.kev;
+    let outcome =
+        |state: &State<'_>, assessment: &Assessment<'_>, selection: &[usize]| PlanOutcome {
+            verdict: assessment.verdict,
+            findings: findings::count(&state.findings, has_kev_data),
+            estimate: selection.iter().any(|&index| steps[index].estimate),
+        };
+    let mut plan = FixPlan {
+        target: asset.name.to_owned(),
+        policy: checks.policy.map(|policy| policy.document.name.clone()),
+        now: outcome(&now, &assessments.now, &[]),
+        after_required: outcome(&after_required, &required.assessment, &required.changes),
+        after_all: outcome(&after_all, &assessments.all, &all),
+        reasons: reasons::of(&assessments.now, &now.findings, checks),
+        remaining: reasons::of(&required.assessment, &after_required.findings, checks),
+        unfixed: findings::grouped(after_all.findings.clone()),
+        ..FixPlan::default()
+    };
+    plan.remaining.retain(|reason| reason.blocking);
+    steps.sort_by(|a, b| rank(a).cmp(&rank(b)).then(b.risk_removed.total_cmp(&a.risk_removed)));
+    plan.steps = steps;
+    plan.summary = summary(&plan, asset.noun, !now.gaps().is_empty());
+    plan.effect =
+        effect(&now, if required.changes.is_empty() { &after_all } else { &after_required });
+    add_origins(&mut plan, asset);
+    add_gaps(&mut plan, &scenario, &now, checks);
+    if !required.is_smallest {
+        plan.notes.push("Some of the required changes may not be needed to pass.".into());
+    }
+    plan
+}
+
+fn rank(step: &FixStep) -> (bool, bool, bool) {
+    (!step.required, step.kind != FixStepKind::Remove, step.kind != FixStepKind::BaseImage)
+}
+
+fn add_origins(plan: &mut FixPlan, asset: &Asset<'_>) {
+    let has_kev_data = asset.matches.enrichment.kev;
+    let layers = BaseLayers::of(asset.sbom, asset.base.map_or(0, |base| base.layer_count));
+    let (of_base, own) = split_by_origin(asset.sbom, asset.matches, &layers);
+    plan.own_findings = findings::count(&own, has_kev_data);
+    plan.base = asset.base.map(|base| PlanBase {
+        name: base.name.to_owned(),
+        digest: base.digest.to_owned(),
+        layer_count: base.layer_count as u64,
+        findings: findings::count(&of_base, has_kev_data),
+    });
+}
+
+fn add_gaps(plan: &mut FixPlan, scenario: &Scenario<'_>, now: &State<'_>, checks: &Checks<'_>) {
+    let mut gaps = not_checked(now.gaps().iter().chain(&scenario.new_gaps));
+    for gap in checks.policy.iter().flat_map(|policy| policy.current.not_checked()) {
+        if gaps.iter().all(|known| known.code != gap.code) {
+            gaps.push(gap);
+        }
+    }
+    plan.not_checked = convert::not_checked(&gaps);
+    if !scenario.new_gaps.is_empty() {
+        plan.notes.push("The plan is an estimate: some target versions were not checked.".into());
+    }
+}
+
+fn summary(plan: &FixPlan, noun: &str, has_gaps: bool) -> String {
+    let required = plan.steps.iter().filter(|step| step.required).count();
+    let changes = count(required, "change");
+    let verb = |singular, plural| agree(required, singular, plural);
+    match (plan.now.verdict, plan.after_required.verdict) {
+        (Some(PlanVerdict::Blocked), Some(PlanVerdict::Blocked)) if required == 0 => {
+            format!("No upgrade makes this {noun} pass")
+        }
+        (Some(PlanVerdict::Blocked), Some(PlanVerdict::Blocked)) => {
+            format!("{changes} {}, but this {noun} stays blocked", verb("helps", "help"))
+        }
+        (Some(PlanVerdict::Blocked), Some(PlanVerdict::Incomplete)) => format!(
+            "{changes} {} every blocking finding, but this {noun} was not completely checked",
+            verb("removes", "remove")
+        ),
+        (Some(PlanVerdict::Blocked), _) if plan.after_required.estimate => {
+            format!("{changes} should make this {noun} pass")
+        }
+        (Some(PlanVerdict::Blocked), _) => {
+            format!("{changes} {} this {noun} pass", verb("makes", "make"))
+        }
+        _ if !plan.steps.is_empty() => {
+            let kind = if plan.now.verdict.is_some() { "optional change" } else { "change" };
+            let verb = agree(plan.steps.len(), "lowers", "lower");
+            format!("{} {verb} the risk", count(plan.steps.len(), kind))
+        }
+        _ if has_gaps => format!("No upgrade is known, but this {noun} was not completely checked"),
+        _ if plan.unfixed.is_empty() => "Nothing to fix".to_owned(),
+        _ => "No fix is available yet".to_owned(),
+    }
+}
+
+fn effect(now: &State<'_>, after: &State<'_>) -> String {
+    let open = count(now.findings.len(), "open finding");
+    if after.is_unchanged() {
+        return format!("There {} {open}.", agree(now.findings.len(), "is", "are"));
+    }
+    let fixed = findings::difference(&now.findings, &after.findings).len();
+    let added = match findings::difference(&after.findings, &now.findings).len() {
+        0 => "no new findings".to_owned(),
+        number => count(number, "new finding"),
+    };
+    format!("The plan fixes {fixed} of {open} and adds {added}.")
+}

@@ -1,0 +1,190 @@
+//! Predicts an image's packages on another base image.
+
+use crate::findings;
+use crate::input::{Asset, Checks, CurrentBase};
+use crate::limits::BASE_CANDIDATES_MAX;
+use kedge_artifact::digest::Digest;
+use kedge_artifact::finding::Matches;
+use kedge_artifact::package::{Location, Package, PackageKind};
+use kedge_artifact::problem::Problem;
+use kedge_artifact::sbom::Sbom;
+use kedge_version::Scheme;
+use std::cmp::Ordering;
+use std::collections::{HashMap, HashSet};
+
+/// The layers of an image that belong to its base. Empty if the base is unknown.
+pub(crate) struct BaseLayers(HashSet<Digest>);
+
+impl BaseLayers {
+    pub(crate) fn of(sbom: &Sbom, layer_count: usize) -> Self {
+        Self(sbom.target.layers.iter().take(layer_count).map(|layer| layer.diff_id).collect())
+    }
+
+    fn has(&self, location: &Location) -> bool {
+        location.layer.is_some_and(|layer| self.0.contains(&layer))
+    }
+
+    /// Returns true if only the base has the package.
+    pub(crate) fn contains(&self, package: &Package) -> bool {
+        match package.locations.as_slice() {
+            [] => false,
+            [database, ..] if package.kind.is_os() => self.has(database),
+            locations => locations.iter().all(|location| self.has(location)),
+        }
+    }
+}
+
+/// An image on a candidate base.
+pub(crate) struct Rebased {
+    /// Index in [`Asset::candidates`].
+    pub(crate) candidate: usize,
+    pub(crate) sbom: Sbom,
+    pub(crate) matches: Matches,
+    pub(crate) layers: BaseLayers,
+    /// Number of OS packages that the image's own layers install or upgrade.
+    pub(crate) own_os_count: usize,
+    /// False if the tags show that the major or minor version changes.
+    pub(crate) is_in_series: bool,
+}
+
+impl Rebased {
+    pub(crate) fn risk(&self) -> f64 {
+        self.matches.findings.iter().map(|finding| finding.risk.score).sum()
+    }
+}
+
+/// Returns true if a tag names the same variant as `current` in a version that is not lower:
+/// `3.12-slim` follows `3.11-slim`, but `3.12-alpine` does not.
+#[must_use]
+pub fn is_newer_tag(current: &str, candidate: &str) -> bool {
+    let is_version = |c: char| c.is_ascii_digit() || matches!(c, '.' | '-' | '_');
+    let words = |tag: &str| -> Vec<String> {
+        tag.split(is_version).filter(|word| !word.is_empty()).map(str::to_owned).collect()
+    };
+    let numbers = |tag: &str| -> Vec<u64> {
+        tag.split(|c: char| !c.is_ascii_digit()).filter_map(|it| it.parse().ok()).collect()
+    };
+    let (from, to) = (numbers(current), numbers(candidate));
+    // A shorter tag such as `11` moves with its series, so it is not lower than `11.0.12`.
+    let shared = from.len().min(to.len());
+    words(current) == words(candidate) && to[..shared] >= from[..shared]
+}
+
+/// Returns the candidates that lower the risk: those in the current release series first, then by
+/// risk. Adds a note for each rejected candidate.
+pub(crate) fn compare(
+    asset: &Asset<'_>,
+    checks: &Checks<'_>,
+    notes: &mut Vec<String>,
+) -> Vec<Rebased> {
+    let Some(base) = asset.base else { return Vec::new() };
+    let current = findings::risk(&asset.matches.findings.iter().collect::<Vec<_>>());
+    let known = asset.matches.gaps(asset.sbom);
+    let mut better = Vec::new();
+    for (index, candidate) in asset.candidates.iter().enumerate().take(BASE_CANDIDATES_MAX) {
+        let mut reject =
+            |why: &str| notes.push(format!("{} is not offered: {why}.", candidate.name));
+        if let Some(why) = incompatibility(asset.sbom, candidate.sbom) {
+            reject(why);
+            continue;
+        }
+        let (sbom, own_os_count) = rebase(asset.sbom, base, candidate.sbom);
+        let matches = (checks.find)(&sbom);
+        let layers = BaseLayers::of(&sbom, candidate.sbom.target.layers.len());
+        let is_in_series = series(base.name).zip(series(candidate.name)).all(|(a, b)| a == b);
+        let rebased =
+            Rebased { candidate: index, sbom, matches, layers, own_os_count, is_in_series };
+        // An image that was not checked has few findings, and must not look like a good base.
+        let is_new = |gap: &Problem| gap.is_gap() && known.iter().all(|it| it.code != gap.code);
+        match rebased.matches.gaps(&rebased.sbom).into_iter().find(is_new) {
+            Some(gap) => reject(&format!("it was not completely checked ({})", gap.message)),
+            None if rebased.risk() >= current => reject("it does not lower the risk"),
+            None => better.push(rebased),
+        }
+    }
+    if asset.candidates.len() > BASE_CANDIDATES_MAX {
+        notes.push(format!("Only the first {BASE_CANDIDATES_MAX} base images were compared."));
+    }
+    better.sort_by(|a, b| b.is_in_series.cmp(&a.is_in_series).then(a.risk().total_cmp(&b.risk())));
+    better
+}
+
+/// Returns the first two parts of the version in a reference's tag.
+fn series(reference: &str) -> impl Iterator<Item = &str> {
+    let tag = reference.rsplit('/').next().and_then(|name| name.split('@').next()?.split_once(':'));
+    let mut words = tag.map_or("", |(_, tag)| tag).split(|c: char| !c.is_ascii_digit() && c != '.');
+    words.find(|word| !word.is_empty()).into_iter().flat_map(|version| version.split('.')).take(2)
+}
+
+fn incompatibility(image: &Sbom, candidate: &Sbom) -> Option<&'static str> {
+    let platforms = image.target.platform.as_ref().zip(candidate.target.platform.as_ref());
+    let distros = image.distro.as_ref().zip(candidate.distro.as_ref());
+    if candidate.target.layers.is_empty() {
+        Some("its layers are unknown")
+    } else if platforms.is_some_and(|(a, b)| (&a.os, &a.architecture) != (&b.os, &b.architecture)) {
+        Some("it is for another platform")
+    } else if distros.is_some_and(|(a, b)| a.id != b.id) {
+        Some("it uses another distribution")
+    } else {
+        None
+    }
+}
+
+/// Returns the candidate with the image's own packages, and the number of own OS packages.
+fn rebase(image: &Sbom, base: CurrentBase<'_>, candidate: &Sbom) -> (Sbom, usize) {
+    let name = |package: &Package| (package.kind, package.name.clone());
+    let layers = BaseLayers::of(image, base.layer_count);
+    let present: HashSet<_> = image.packages.iter().map(name).collect();
+    let of_base = base.sbom.iter().flat_map(|sbom| &sbom.packages);
+    let mut dropped: HashSet<_> = of_base.map(name).filter(|it| !present.contains(it)).collect();
+    let offered: HashMap<_, _> = candidate.packages.iter().map(|it| (name(it), it)).collect();
+    let mut packages = Vec::new();
+    let mut own_os_count = 0;
+    for package in image.packages.iter().filter(|package| !layers.contains(package)) {
+        own_os_count += usize::from(package.kind.is_os());
+        match offered.get(&name(package)) {
+            Some(other) if package.kind.is_os() && !is_later(package, other) => continue,
+            Some(other) if package.kind.is_os() || shares_python_directory(package, other) => {
+                dropped.insert(name(package));
+            }
+            Some(_) | None => {}
+        }
+        let mut own = package.clone();
+        own.locations.retain(|location| !layers.has(location));
+        packages.push(own);
+    }
+    let own_ids: HashSet<_> = packages.iter().map(|package| package.id.clone()).collect();
+    let is_kept = |it: &&Package| !dropped.contains(&name(it)) && !own_ids.contains(&it.id);
+    packages.extend(candidate.packages.iter().filter(is_kept).cloned());
+    packages.sort_by(|a, b| (a.kind, &a.name, &a.version).cmp(&(b.kind, &b.name, &b.version)));
+
+    let mut target = image.target.clone();
+    let own_layers = image.target.layers.iter().skip(base.layer_count);
+    target.layers = candidate.target.layers.iter().chain(own_layers).cloned().collect();
+    let inherited = base.sbom.map_or(&[][..], |sbom| &sbom.problems);
+    let own_problems = image.problems.iter().filter(|problem| !inherited.contains(problem));
+    let sbom = Sbom {
+        schema: image.schema,
+        generator: image.generator.clone(),
+        target,
+        distro: candidate.distro.clone().or_else(|| image.distro.clone()),
+        packages,
+        problems: own_problems.chain(&candidate.problems).cloned().collect(),
+        relationships: [&image.relationships[..], &candidate.relationships[..]].concat(),
+    };
+    (sbom, own_os_count)
+}
+
+fn is_later(a: &Package, b: &Package) -> bool {
+    let scheme: Scheme = kedge_matcher::scheme_of(a.kind);
+    scheme.compare(&a.version, &b.version).is_ok_and(Ordering::is_gt)
+}
+
+/// Returns true if installing one Python package replaces the other.
+fn shares_python_directory(a: &Package, b: &Package) -> bool {
+    let directory = |package: &Package| {
+        let path = &package.locations.first()?.path;
+        path.rfind("-packages/").map(|end| path[..end].to_owned())
+    };
+    a.kind == PackageKind::Python && directory(a).is_some() && directory(a) == directory(b)
+}

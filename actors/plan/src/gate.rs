@@ -1,0 +1,137 @@
+//! Evaluates the policy and the threshold for a predicted asset.
+
+use crate::input::{Checks, Prediction, Threshold};
+use crate::scenario::State;
+use kedge_api::kedge::fix_plan::PlanVerdict;
+use kedge_artifact::finding::Finding;
+use kedge_policy::evaluation::{FinalReason, PolicyFinding};
+use kedge_policy::gates::vulnerabilities::trigger_id;
+use kedge_policy::{Action, Evaluation};
+use std::borrow::Cow;
+use std::collections::HashMap;
+
+/// A cause of a blocking verdict.
+#[derive(PartialEq, Eq, Hash)]
+enum Blocker {
+    /// Covers the causes that the evaluation does not list.
+    Verdict,
+    /// A rule set ID and rule ID, with the trigger ID if the rule names a finding. The trigger IDs
+    /// of other rules are hashes of their messages, which can change with a package's version.
+    Rule(String, String, Option<String>),
+    /// The trigger ID of a finding at or above the threshold.
+    Threshold(String),
+}
+
+pub(crate) struct Assessment<'a> {
+    pub(crate) verdict: Option<PlanVerdict>,
+    pub(crate) evaluation: Option<Cow<'a, Evaluation>>,
+    threshold: Threshold,
+    blockers: HashMap<Blocker, usize>,
+    /// The trigger IDs that a rule blocks on. Several versions of a package share an ID; the value
+    /// is true if the rule blocks on all of them.
+    blocking_ids: HashMap<String, bool>,
+}
+
+/// Returns true if the trigger ID of a rule's result identifies a finding.
+pub(crate) fn names_finding(result: &PolicyFinding) -> bool {
+    result.gate.eq_ignore_ascii_case("vulnerabilities") && result.trigger_id.contains('+')
+}
+
+impl<'a> Assessment<'a> {
+    pub(crate) fn of(state: &State<'_>, checks: &Checks<'a>) -> Self {
+        let evaluation = checks.policy.map(|policy| {
+            if state.is_unchanged() {
+                return Cow::Borrowed(policy.current);
+            }
+            let (sbom, matches) = state.documents();
+            let base = state.rebased.map(|rebased| rebased.candidate);
+            Cow::Owned((policy.evaluate)(&Prediction { sbom: &sbom, matches: &matches, base }))
+        });
+        let threshold = checks.threshold;
+        let mut blockers: HashMap<Blocker, usize> = HashMap::new();
+        let mut add = |blocker| *blockers.entry(blocker).or_default() += 1;
+        for finding in state.findings.iter().filter(|finding| threshold.blocks(finding)) {
+            add(Blocker::Threshold(trigger_id(finding)));
+        }
+        let stopped = evaluation.as_deref().filter(|it| it.final_action == Action::Stop);
+        for result in stopped.iter().flat_map(|it| &it.findings) {
+            if result.action == Action::Stop {
+                for id in blocked_ids(result, &state.findings) {
+                    add(Blocker::Rule(result.policy_id.clone(), result.rule_id.clone(), id));
+                }
+            }
+        }
+        if stopped.is_some() || !blockers.is_empty() {
+            blockers.insert(Blocker::Verdict, 1);
+        }
+        let has_gaps = evaluation.as_ref().is_some_and(|it| {
+            it.final_action_reason == FinalReason::PolicyEvaluation && !it.not_checked().is_empty()
+        }) || threshold.is_set() && !state.gaps().is_empty();
+        let warns = evaluation.as_ref().is_some_and(|it| it.final_action == Action::Warn);
+        let verdict = match (blockers.is_empty(), has_gaps, warns) {
+            (false, ..) => PlanVerdict::Blocked,
+            (true, true, _) => PlanVerdict::Incomplete,
+            (true, false, true) => PlanVerdict::Warning,
+            (true, false, false) => PlanVerdict::Passed,
+        };
+        let verdict = (evaluation.is_some() || threshold.is_set()).then_some(verdict);
+        let blocking_ids = blocking_ids(&blockers, &state.findings);
+        Self { verdict, evaluation, threshold, blockers, blocking_ids }
+    }
+
+    pub(crate) fn is_blocked(&self) -> bool {
+        self.verdict == Some(PlanVerdict::Blocked)
+    }
+
+    /// Returns true if the finding, or the same finding in another version of the package, blocks.
+    pub(crate) fn may_block(&self, finding: &Finding) -> bool {
+        self.threshold.blocks(finding) || self.blocking_ids.contains_key(&trigger_id(finding))
+    }
+
+    pub(crate) fn surely_blocks(&self, finding: &Finding) -> bool {
+        self.threshold.blocks(finding) || self.blocking_ids.get(&trigger_id(finding)) == Some(&true)
+    }
+
+    /// Returns true if `other` has every blocker of this assessment.
+    pub(crate) fn is_as_good_as(&self, other: &Assessment<'_>) -> bool {
+        self.blockers.iter().all(|(blocker, count)| other.blockers.get(blocker) >= Some(count))
+    }
+}
+
+/// Returns the trigger IDs of the findings that a result is about, or one `None` if it is not about
+/// findings.
+fn blocked_ids(result: &PolicyFinding, findings: &[&Finding]) -> Vec<Option<String>> {
+    if names_finding(result) {
+        return vec![Some(result.trigger_id.clone())];
+    }
+    if (result.gate.as_str(), result.trigger.as_str()) == ("vulnerabilities", "denylist") {
+        // The rule has one result, whose message lists the IDs in single quotes.
+        let ids: Vec<&str> = result.message.split('\'').skip(1).step_by(2).collect();
+        let denied = findings.iter().filter(|finding| ids.iter().any(|id| finding.is_about(id)));
+        let denied: Vec<_> = denied.map(|finding| Some(trigger_id(finding))).collect();
+        if !denied.is_empty() {
+            return denied;
+        }
+    }
+    vec![None]
+}
+
+fn blocking_ids(
+    blockers: &HashMap<Blocker, usize>,
+    findings: &[&Finding],
+) -> HashMap<String, bool> {
+    let mut ids: HashMap<String, bool> = HashMap::new();
+    if blockers.is_empty() {
+        return ids;
+    }
+    let mut copies: HashMap<String, usize> = HashMap::new();
+    for finding in findings {
+        *copies.entry(trigger_id(finding)).or_default() += 1;
+    }
+    for (blocker, count) in blockers {
+        if let Blocker::Rule(_, _, Some(id)) = blocker {
+            *ids.entry(id.clone()).or_default() |= copies.get(id) == Some(count);
+        }
+    }
+    ids
+}

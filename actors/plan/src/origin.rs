@@ -1,0 +1,146 @@
+//! Determines how a package came into an asset: through which dependency, or inside which other
+//! package.
+
+use crate::limits::VIA_MAX;
+use kedge_artifact::package::{Package, PackageDetails, PackageId, PackageKind};
+use kedge_artifact::provenance::Provenance;
+use kedge_artifact::sbom::{RelationshipKind, Sbom};
+use std::collections::{BTreeSet, HashMap, HashSet};
+
+/// Directories into which Python packages copy other projects.
+const PYTHON_VENDOR_DIRECTORIES: [&str; 3] = ["/_vendor/", "/vendor/", ".libs/"];
+
+pub(crate) struct Graph<'a> {
+    packages: HashMap<&'a PackageId, &'a Package>,
+    dependents: HashMap<&'a PackageId, Vec<&'a PackageId>>,
+    /// The main module of each Go binary.
+    go_programs: HashMap<&'a str, &'a str>,
+}
+
+#[derive(Default)]
+pub(crate) struct Origin {
+    /// The direct dependencies that need the packages.
+    pub(crate) via: Vec<String>,
+    /// True if the application itself is known to depend, or not to depend, on the packages.
+    pub(crate) is_certain: bool,
+    /// The archive or binary that contains the packages. The user may be the one who builds it.
+    pub(crate) built_into: Option<String>,
+    /// Another package that has its own copy, which a package manager cannot upgrade.
+    pub(crate) bundled_in: Option<String>,
+    /// True if there is no other copy.
+    pub(crate) is_only_bundled: bool,
+}
+
+impl<'a> Graph<'a> {
+    pub(crate) fn of(sbom: &'a Sbom) -> Self {
+        let mut dependents: HashMap<_, Vec<_>> = HashMap::new();
+        for edge in sbom.relationships.iter().filter(|it| it.kind == RelationshipKind::DependsOn) {
+            dependents.entry(&edge.to).or_default().push(&edge.from);
+        }
+        let programs =
+            sbom.packages.iter().filter(|it| it.kind == PackageKind::Go && is_application(it));
+        let go_programs = programs
+            .flat_map(|main| main.locations.iter().map(|it| (it.path.as_str(), main.name.as_str())))
+            .collect();
+        let packages = sbom.packages.iter().map(|package| (&package.id, package)).collect();
+        Self { packages, dependents, go_programs }
+    }
+
+    /// Returns the origin of a unit's first package.
+    pub(crate) fn origin(&self, members: &[&Package]) -> Origin {
+        let package = members[0];
+        let paths = || package.locations.iter().map(|location| location.path.as_str());
+        let owner = package.owned_by.as_ref().and_then(|id| self.packages.get(id));
+        let bundles: Vec<&str> = paths().filter_map(|path| bundle(package, path)).collect();
+        let built_into = paths().find_map(|path| match package.kind == PackageKind::Go {
+            true => self.go_programs.get(path).copied().filter(|main| *main != package.name),
+            false => outer_archive(package, path),
+        });
+        let (via, is_certain) = self.via(members);
+        Origin {
+            via,
+            is_certain,
+            built_into: built_into.map(str::to_owned),
+            bundled_in: owner
+                .map(|it| it.name.as_str())
+                .or(bundles.first().copied())
+                .map(str::to_owned),
+            is_only_bundled: owner.is_some()
+                || !bundles.is_empty() && bundles.len() == paths().count(),
+        }
+    }
+
+    /// Follows the dependents up to the application, or to packages that have no dependents.
+    fn via(&self, members: &[&Package]) -> (Vec<String>, bool) {
+        let mut seen = HashSet::from([&members[0].id]);
+        let mut queue = vec![members[0]];
+        let mut names = BTreeSet::new();
+        let mut is_certain = false;
+        while let Some(package) = queue.pop() {
+            let ids = self.dependents.get(&package.id).into_iter().flatten();
+            let parents: Vec<&Package> =
+                ids.filter_map(|id| self.packages.get(id).copied()).collect();
+            let is_direct = parents.iter().any(|parent| is_application(parent));
+            is_certain |= is_direct;
+            if is_direct || parents.is_empty() {
+                if members.iter().any(|member| member.id == package.id) {
+                    return (Vec::new(), is_direct);
+                }
+                names.insert(package.name.as_str());
+            } else {
+                queue.extend(parents.into_iter().filter(|parent| seen.insert(&parent.id)));
+            }
+        }
+        (names.into_iter().take(VIA_MAX).map(str::to_owned).collect(), is_certain)
+    }
+}
+
+/// Returns true if the package is a project itself, and not one of its dependencies.
+pub(crate) fn is_application(package: &Package) -> bool {
+    let is_project =
+        |path: &str| path.ends_with("/package.json") && !path.contains("/node_modules/");
+    matches!(package.details, PackageDetails::Go { main: true, .. })
+        || package.kind == PackageKind::Npm
+            && package.locations.iter().any(|it| is_project(&it.path))
+        || Provenance::of(&package.purl) == Provenance::Local
+}
+
+fn is_java_archive(path: &str) -> bool {
+    [".jar", ".war", ".ear", ".hpi", ".jpi"].iter().any(|extension| path.ends_with(extension))
+}
+
+fn file_name(path: &str) -> &str {
+    path.rsplit(['/', '!']).next().unwrap_or(path)
+}
+
+/// Returns true if a Java archive is named after the package, and not after a project that has
+/// copied its classes.
+fn is_own_archive(package: &Package, archive: &str) -> bool {
+    let artifact = package.name.rsplit(':').next().unwrap_or_default();
+    file_name(archive).to_ascii_lowercase().contains(&artifact.to_ascii_lowercase())
+}
+
+/// Returns the outermost Java archive at `path`, unless it is the package's own archive.
+pub(crate) fn outer_archive<'p>(package: &Package, path: &'p str) -> Option<&'p str> {
+    let mut archives = path.split('!').filter(|part| is_java_archive(part));
+    let outer = archives.next().filter(|_| package.kind == PackageKind::Java)?;
+    (archives.next().is_some() || !is_own_archive(package, outer)).then_some(outer)
+}
+
+/// Returns the library that contains its own copy of the package at `path`.
+fn bundle<'p>(package: &Package, path: &'p str) -> Option<&'p str> {
+    if package.kind == PackageKind::Java {
+        // A top-level archive may be the user's own shaded JAR, unless it is among other libraries.
+        let inner = path.rsplit('!').find(|part| is_java_archive(part))?;
+        let is_library =
+            !path.starts_with(inner) || inner.contains("/lib/") || inner.contains("/libs/");
+        return (is_library && !is_own_archive(package, inner)).then(|| file_name(inner));
+    }
+    if package.kind == PackageKind::Npm {
+        let (_, global) = path.split_once("/lib/node_modules/")?;
+        return global.split_once("/node_modules/").map(|(outer, _)| outer);
+    }
+    let (_, installed) = path.split_once("-packages/")?;
+    let end = PYTHON_VENDOR_DIRECTORIES.iter().find_map(|directory| installed.find(directory))?;
+    installed[..end].split('/').next()
+}

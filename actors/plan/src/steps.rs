@@ -1,0 +1,281 @@
+//! Describes a change as a step of the plan.
+
+use crate::base::{BaseLayers, Rebased};
+use crate::findings::{self, display_id, priority};
+use crate::gate::Assessment;
+use crate::input::Asset;
+use crate::instructions::{self, Upgrade};
+use crate::minimal::Assessments;
+use crate::origin::{Graph, Origin};
+use crate::scenario::{self, Change, Scenario};
+use crate::text::{agree, count, list};
+use crate::units::family;
+use crate::versions::{compatibility, is_exact, is_go_toolchain, is_pre_release};
+use kedge_api::kedge::fix_plan::{
+    FixStep, FixStepKind, PackageUpgrade, PlanBase, PlanFinding, SeriesAlternative,
+};
+use kedge_artifact::finding::{Finding, Matches};
+use kedge_artifact::package::{Package, PackageKind};
+use kedge_artifact::sbom::Sbom;
+use std::collections::HashSet;
+
+pub(crate) struct Describer<'a> {
+    scenario: &'a Scenario<'a>,
+    assessments: &'a Assessments<'a>,
+    sbom: &'a Sbom,
+    graph: Graph<'a>,
+}
+
+impl<'a> Describer<'a> {
+    pub(crate) fn new(scenario: &'a Scenario<'a>, assessments: &'a Assessments<'a>) -> Self {
+        let (sbom, _) = scenario::start(scenario.asset, scenario.rebased);
+        Self { scenario, assessments, sbom, graph: Graph::of(sbom) }
+    }
+
+    pub(crate) fn step(&self, change: &Change<'_>) -> FixStep {
+        let (fixed, introduced) = (change.fixed(), change.introduced());
+        let before = self.assessments.before(change.needs_base);
+        let is_base = change.kind == FixStepKind::BaseImage;
+        let after = if is_base { self.assessments.before(true) } else { &self.assessments.all };
+        let risk = findings::risk(&fixed) - findings::risk(&introduced);
+        let changed = change.packages.iter().filter(|(old, new)| new.as_ref() != Some(*old));
+        let upgrades: Vec<Upgrade<'_>> =
+            changed.clone().filter_map(|(old, new)| Some((*old, new.as_ref()?))).collect();
+        let mut step = FixStep {
+            kind: change.kind,
+            needs_base: change.needs_base,
+            from_base: change.from_base,
+            packages: changed.map(|(old, new)| package_upgrade(old, new.as_ref())).collect(),
+            fixes: findings::count(&fixed, self.scenario.asset.matches.enrichment.kev),
+            fixed: plan_findings(&fixed, before),
+            introduced: plan_findings(&introduced, after),
+            risk_removed: (risk * 10.0).round() / 10.0,
+            ..FixStep::default()
+        };
+        match (change.kind, self.scenario.rebased) {
+            (FixStepKind::BaseImage, Some(rebased)) => self.base(&mut step, rebased),
+            (FixStepKind::Upgrade, _) if !upgrades.is_empty() => {
+                self.library(&mut step, &upgrades);
+                step.alternative = alternative(change, before, &step.to);
+            }
+            (FixStepKind::OsPackages, _) => self.os_packages(&mut step, &upgrades),
+            (FixStepKind::Remove, _) => self.removal(&mut step, change.packages[0].0),
+            (FixStepKind::BaseImage | FixStepKind::Upgrade, _) => {}
+        }
+        step.notes.extend(alternative_note(&step));
+        step.notes.extend(introduced_note(&step, &fixed, &introduced));
+        step.estimate |= !is_base && !self.scenario.new_gaps.is_empty();
+        step
+    }
+
+    fn base(&self, step: &mut FixStep, rebased: &Rebased) {
+        let asset = self.scenario.asset;
+        let candidate = asset.candidates[rebased.candidate];
+        step.title = format!("Rebuild on {}", candidate.name);
+        step.from = asset.base.map(|base| base.name.to_owned()).unwrap_or_default();
+        step.to = candidate.name.to_owned();
+        if step.from == step.to {
+            step.description = "The tag now points to a newer image. Rebuild with `--pull`.".into();
+        } else {
+            step.description = format!("Replace the base image {} and rebuild.", step.from);
+            step.instructions = instructions::base_image(&step.from, &step.to);
+        }
+        if rebased.own_os_count > 0 {
+            step.estimate = true;
+            step.notes.push(format!(
+                "The result is an estimate: the image's own layers install or upgrade {}, and a \
+                 rebuild may install other versions.",
+                count(rebased.own_os_count, "OS package")
+            ));
+        }
+        if !rebased.is_in_series {
+            step.notes.push(
+                "The new base image is from another release series. Test the application on it."
+                    .into(),
+            );
+        }
+        let major = |sbom: &Sbom| {
+            sbom.distro.as_ref().and_then(|it| it.version_id.split('.').next().map(str::to_owned))
+        };
+        if let (Some(from), Some(to)) = (&asset.sbom.distro, &rebased.sbom.distro)
+            && major(asset.sbom) != major(&rebased.sbom)
+        {
+            step.notes.push(format!(
+                "The distribution changes from {} to {}.",
+                from.label(),
+                to.label()
+            ));
+        }
+    }
+
+    fn os_packages(&self, step: &mut FixStep, upgrades: &[Upgrade<'_>]) {
+        if let [(old, new)] = upgrades {
+            step.title = format!("Upgrade {}", old.name);
+            (step.from, step.to) = (old.version.clone(), new.version.clone());
+        } else {
+            step.title = format!("Upgrade {}", count(upgrades.len(), "OS package"));
+        }
+        step.instructions = instructions::os_packages(self.sbom, upgrades);
+        let names: Vec<&str> = upgrades.iter().map(|(old, _)| old.name.as_str()).collect();
+        step.description = format!("Install the distribution's updates for {}.", list(&names));
+        if step.instructions.is_empty() {
+            step.description.push_str(" Without a package manager, use a newer base image.");
+        }
+    }
+
+    fn removal(&self, step: &mut FixStep, package: &Package) {
+        step.title = format!("Remove {}", short_name(package));
+        step.from.clone_from(&package.version);
+        step.via = self.graph.origin(&[package]).via;
+        step.description =
+            "The package is malicious. Remove it, and replace every credential that \
+                            the build or the application could read."
+                .into();
+        if !step.via.is_empty() {
+            step.notes.push(format!("It is installed through {}.", list(&step.via)));
+        }
+    }
+
+    fn library(&self, step: &mut FixStep, upgrades: &[Upgrade<'_>]) {
+        let (old, new) = upgrades[0];
+        let origin = self.graph.origin(&upgrades.iter().map(|it| it.0).collect::<Vec<_>>());
+        step.title = format!("Upgrade {}", short_name(old));
+        (step.from, step.to) = (old.version.clone(), new.version.clone());
+        step.compatibility = compatibility(old, &new.version).to_owned();
+        step.instructions = instructions::upgrade(upgrades, &origin);
+        step.description = library_description(upgrades, &origin);
+        if let Some(outer) = &origin.bundled_in {
+            step.estimate = true;
+            step.notes.push(format!(
+                "The result is an estimate: {outer} has its own copy, and kedge does not know \
+                 which release of {outer} contains the fix."
+            ));
+        }
+        if is_pre_release(old, &new.version) && !is_pre_release(old, &old.version) {
+            step.notes.push(format!(
+                "{} is a pre-release, but advisories name no other fix. Use a later release if \
+                 there is one.",
+                new.version
+            ));
+        }
+        if !is_exact(new) {
+            step.notes.push(format!("The full name of {} ends in its release date.", new.version));
+        }
+        step.bundled_in = origin.bundled_in.or(origin.built_into).unwrap_or_default();
+        step.via = origin.via;
+    }
+}
+
+fn library_description(upgrades: &[Upgrade<'_>], origin: &Origin) -> String {
+    let (old, new) = upgrades[0];
+    let (name, version) = (&old.name, &new.version);
+    if let Some(outer) = origin.bundled_in.as_ref().filter(|_| origin.is_only_bundled) {
+        return format!("Upgrade {outer} to a release that contains {name} {version} or later.");
+    }
+    let mut text = match is_go_toolchain(old) {
+        true => format!("Compile with Go {}.", version.trim_start_matches(['g', 'o', 'v'])),
+        false => format!("Upgrade {name} to {version}."),
+    };
+    let others = upgrades.iter().filter(|(other, _)| other.name != *name);
+    let others: Vec<&str> = others.map(|(other, _)| short_name(other)).collect();
+    if let Some(project) = family(old).filter(|_| !others.is_empty()) {
+        text += &format!(
+            " Upgrade {} with it, because {project} is released as a whole.",
+            list(&others)
+        );
+    }
+    if !origin.via.is_empty() {
+        let that = agree(origin.via.len(), "that package", "those packages");
+        let via = list(&origin.via);
+        text += &format!(" It is installed through {via}; you may have to upgrade {that} too.");
+    }
+    if let Some(outer) = &origin.built_into {
+        text += &format!(" It is part of {outer}. If you do not build that, get a newer release.");
+    }
+    text
+}
+
+fn short_name(package: &Package) -> &str {
+    if is_go_toolchain(package) {
+        return "Go";
+    }
+    let artifact = package.name.split_once(':').filter(|_| package.kind == PackageKind::Java);
+    artifact.map_or(&package.name, |(_, artifact)| artifact)
+}
+
+fn package_upgrade(old: &Package, new: Option<&Package>) -> PackageUpgrade {
+    PackageUpgrade {
+        name: old.name.clone(),
+        kind: old.kind.as_str().to_owned(),
+        from: old.version.clone(),
+        to: new.map(|new| new.version.clone()).unwrap_or_default(),
+        path: old.locations.first().map(|location| location.path.clone()).unwrap_or_default(),
+    }
+}
+
+fn plan_findings(findings: &[&Finding], assessment: &Assessment<'_>) -> Vec<PlanFinding> {
+    let convert = |finding: &&Finding| PlanFinding {
+        vulnerability: display_id(finding).to_owned(),
+        package: finding.package_name.clone(),
+        severity: finding.severity.as_str().to_owned(),
+        known_exploited: finding.kev.is_some(),
+        blocking: assessment.may_block(finding),
+    };
+    findings.iter().map(convert).collect()
+}
+
+fn alternative(
+    change: &Change<'_>,
+    before: &Assessment<'_>,
+    to: &str,
+) -> Option<SeriesAlternative> {
+    let target = change.alternative.as_ref().filter(|target| target.packages[0].version != to)?;
+    let (open, after): (Vec<_>, Vec<_>) =
+        (target.findings.iter().collect(), change.after.iter().collect());
+    let leaves = plan_findings(&findings::difference(&open, &after), before);
+    Some(SeriesAlternative { version: target.packages[0].version.clone(), leaves })
+}
+
+fn alternative_note(step: &FixStep) -> Option<String> {
+    let SeriesAlternative { version, leaves } = step.alternative.as_ref()?;
+    let ids: Vec<&str> = leaves.iter().map(|finding| finding.vulnerability.as_str()).collect();
+    let rest = if ids.is_empty() { "nothing more".to_owned() } else { list(&ids) };
+    Some(format!(
+        "In the current release series, the best version is {version}; it leaves {rest} open."
+    ))
+}
+
+fn introduced_note(step: &FixStep, fixed: &[&Finding], introduced: &[&Finding]) -> Option<String> {
+    let worst = priority(introduced.first()?);
+    let ids: Vec<&str> = introduced.iter().map(|finding| display_id(finding)).collect();
+    let mut note = format!("The change adds {}: {}.", count(ids.len(), "finding"), list(&ids));
+    let subject = agree(ids.len(), "It", "At least one");
+    if step.introduced.iter().any(|finding| finding.blocking) {
+        note += &format!(" {subject} blocks.");
+    } else if fixed.iter().all(|finding| priority(finding) <= worst) {
+        note += &format!(" {subject} is as serious as any finding that the change fixes.");
+    }
+    Some(note)
+}
+
+/// Splits findings into those of the base and the others.
+pub(crate) fn split_by_origin<'f>(
+    sbom: &Sbom,
+    matches: &'f Matches,
+    layers: &BaseLayers,
+) -> (Vec<&'f Finding>, Vec<&'f Finding>) {
+    let of_base = sbom.packages.iter().filter(|package| layers.contains(package));
+    let ids: HashSet<_> = of_base.map(|package| &package.id).collect();
+    matches.findings.iter().partition(|finding| ids.contains(&finding.package))
+}
+
+pub(crate) fn other_base(asset: &Asset<'_>, rebased: &Rebased) -> PlanBase {
+    let candidate = asset.candidates[rebased.candidate];
+    let (of_base, _) = split_by_origin(&rebased.sbom, &rebased.matches, &rebased.layers);
+    PlanBase {
+        name: candidate.name.to_owned(),
+        digest: candidate.digest.to_owned(),
+        layer_count: candidate.sbom.target.layers.len() as u64,
+        findings: findings::count(&of_base, rebased.matches.enrichment.kev),
+    }
+}

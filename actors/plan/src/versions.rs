@@ -1,0 +1,166 @@
+//! Classifies versions, and spells an advisory's fixed version as the package's registry does.
+
+use crate::units::{JACKSON, family, source_version};
+use kedge_artifact::package::{Package, PackageDetails, PackageKind};
+use kedge_version::Scheme;
+
+const PRE_RELEASE_WORDS: [&str; 10] =
+    ["alpha", "beta", "rc", "cr", "milestone", "dev", "pre", "preview", "snapshot", "ea"];
+
+/// The first version of each Spring project that has no `.RELEASE` suffix.
+const SPRING_PLAIN_SINCE: [(&str, [u64; 2]); 3] =
+    [("Spring Framework", [5, 3]), ("Spring Boot", [2, 4]), ("Spring Security", [5, 4])];
+
+pub(crate) fn is_go_toolchain(package: &Package) -> bool {
+    package.kind == PackageKind::Go && package.name == "stdlib"
+}
+
+/// Returns the major and minor number. A missing number is zero.
+fn major_minor(version: &str) -> [u64; 2] {
+    let mut parts = version.trim_start_matches(|c: char| !c.is_ascii_digit()).split('.');
+    [(); 2].map(|()| {
+        let part = parts.next().unwrap_or_default();
+        part.split(|c: char| !c.is_ascii_digit()).next().and_then(|it| it.parse().ok()).unwrap_or(0)
+    })
+}
+
+/// Returns `patch`, `minor` or `major`.
+pub(crate) fn compatibility(package: &Package, target: &str) -> &'static str {
+    let (from, to) = (major_minor(&package.version), major_minor(target));
+    // npm and Cargo treat each 0.x as incompatible with the others.
+    let is_unstable = from[0] == 0 && matches!(package.kind, PackageKind::Npm | PackageKind::Rust);
+    match (from[0] == to[0], from[1] == to[1]) {
+        (true, true) => "patch",
+        (true, false) if !is_unstable => "minor",
+        (true, false) | (false, _) => "major",
+    }
+}
+
+/// Returns true if `target` is in the package's release series. Runtimes and programs maintain each
+/// minor version as a series.
+pub(crate) fn is_in_series(package: &Package, target: &str) -> bool {
+    match compatibility(package, target) {
+        "patch" => true,
+        "minor" => !is_go_toolchain(package) && package.kind != PackageKind::Binary,
+        _ => false,
+    }
+}
+
+pub(crate) fn is_pre_release(package: &Package, version: &str) -> bool {
+    let kind = package.kind;
+    if kind.is_os() {
+        return false;
+    }
+    let version = version.split('+').next().unwrap_or_default().to_ascii_lowercase();
+    let is_semver = [PackageKind::Npm, PackageKind::Rust, PackageKind::Go, PackageKind::Nuget];
+    if is_semver.contains(&kind) && version.contains('-') {
+        return true;
+    }
+    // In other ecosystems a single letter is a patch release, as in OpenSSL 1.1.1b.
+    let has_short_words = matches!(kind, PackageKind::Python | PackageKind::Java);
+    version.split(|c: char| !c.is_ascii_alphabetic()).any(|word| {
+        PRE_RELEASE_WORDS.contains(&word) || has_short_words && matches!(word, "a" | "b" | "m")
+    })
+}
+
+/// Returns false if the registry's name for the version cannot be derived from the advisory.
+pub(crate) fn is_exact(package: &Package) -> bool {
+    // Up to version 9, Jetty's versions end in the release date: 9.4.57.v20241219.
+    let is_dated = family(package) == Some("Jetty") && major_minor(&package.version)[0] <= 9;
+    !is_dated || package.version.contains(".v")
+}
+
+/// Returns the package after its unit has moved to `target`. The ID does not change.
+pub(crate) fn upgraded(package: &Package, target: &str) -> Package {
+    let mut new = package.clone();
+    new.version = spell(package, target);
+    // The members of a family can be ahead of each other.
+    let order = || Scheme::Maven.compare(&new.version, &package.version);
+    if family(package).is_some() && !order().is_ok_and(std::cmp::Ordering::is_gt) {
+        return package.clone();
+    }
+    if let Some(source) = &mut new.source {
+        let version = if package.kind == PackageKind::Rpm { without_epoch(target) } else { target };
+        source.version = Some(version.to_owned());
+    }
+    new.purl = with_version(&package.purl, &new.version);
+    if let PackageDetails::Program { cpes, .. } = &mut new.details {
+        for cpe in cpes {
+            *cpe = cpe.replace(&format!(":{}:", package.version), &format!(":{}:", new.version));
+        }
+    }
+    new
+}
+
+fn spell(package: &Package, target: &str) -> String {
+    let kind = package.kind;
+    if kind == PackageKind::Java {
+        spell_maven(package, target)
+    } else if kind == PackageKind::Go {
+        spell_go(package, target)
+    } else if kind == PackageKind::Rpm {
+        target.strip_prefix("0:").unwrap_or(target).to_owned()
+    } else if kind == PackageKind::Deb && source_version(package) != package.version {
+        // A binary package can have an epoch that its source package lacks.
+        match package.version.split_once(':') {
+            Some((epoch, _)) if !source_version(package).contains(':') && !target.contains(':') => {
+                format!("{epoch}:{target}")
+            }
+            Some(_) | None => target.to_owned(),
+        }
+    } else {
+        target.to_owned()
+    }
+}
+
+fn spell_go(package: &Package, target: &str) -> String {
+    let bare = target.trim_start_matches("go").trim_start_matches('v');
+    if is_go_toolchain(package) {
+        let digits = package.version.find(|c: char| c.is_ascii_digit()).unwrap_or(0);
+        return format!("{}{bare}", &package.version[..digits]);
+    }
+    // See "Compatibility with non-module repositories" in https://go.dev/ref/mod.
+    let major = major_minor(bare)[0];
+    let in_path = ['/', '.'].iter().any(|mark| package.name.ends_with(&format!("{mark}v{major}")));
+    let suffix = if major < 2 || in_path || bare.contains('+') { "" } else { "+incompatible" };
+    format!("v{bare}{suffix}")
+}
+
+fn spell_maven(package: &Package, target: &str) -> String {
+    let is_numeric = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
+    let project = family(package).unwrap_or_default();
+    let series = major_minor(target);
+    if package.name == "com.google.guava:guava" && series[0] >= 24 {
+        let flavor = if package.version.ends_with("-android") { "android" } else { "jre" };
+        return format!("{}-{flavor}", target.split('-').next().unwrap_or(target));
+    }
+    if let Some((_, since)) = SPRING_PLAIN_SINCE.iter().find(|it| it.0 == project) {
+        let bare = target.strip_suffix(".RELEASE").unwrap_or(target);
+        let suffix = if series < *since && is_numeric(bare) { ".RELEASE" } else { "" };
+        return format!("{bare}{suffix}");
+    }
+    if project == "Netty" && is_numeric(target) {
+        return format!("{target}.Final");
+    }
+    if project == JACKSON && is_numeric(target) && !package.name.ends_with(":jackson-databind") {
+        // Only jackson-databind has four-part versions. Since 2.20, the annotations have two parts.
+        let is_short = package.name.ends_with(":jackson-annotations") && series >= [2, 20];
+        return target.split('.').take(if is_short { 2 } else { 3 }).collect::<Vec<_>>().join(".");
+    }
+    target.to_owned()
+}
+
+fn without_epoch(version: &str) -> &str {
+    version.split_once(':').map_or(version, |(_, rest)| rest)
+}
+
+/// Replaces a purl's version, so that VEX statements about the old version no longer apply.
+fn with_version(purl: &str, version: &str) -> String {
+    let (path, rest) = purl.split_at(purl.find(['?', '#']).unwrap_or(purl.len()));
+    match path.rsplit_once('@') {
+        Some((name, _)) => {
+            format!("{name}@{}{rest}", version.replace('%', "%25").replace('+', "%2B"))
+        }
+        None => purl.to_owned(),
+    }
+}

@@ -1,0 +1,7 @@
+//! Plans for small assets, with the real matcher and policy engine.
+
+mod bases;
+mod fixture;
+mod properties;
+mod steps;
+mod verdicts;

@@ -1,0 +1,74 @@
+//! Predicted verdicts and the reasons for them.
+
+use crate::fixture::*;
+use kedge_api::kedge::fix_plan::PlanVerdict;
+use kedge_artifact::advisory::SeverityRank;
+use kedge_artifact::problem::Problem;
+use kedge_artifact::sbom::Sbom;
+use kedge_plan::{Asset, Checks, Threshold};
+
+const HIGH: Threshold = Threshold { severity: Some(SeverityRank::High), known_exploited: false };
+
+fn feed() -> Feed {
+    Feed::default()
+        .high("npm a", "CVE-2030-1", &["..1.0.1"])
+        .with("npm b", "CVE-2030-2", SeverityRank::Low, &["..1.0.2"])
+        .high("npm c", "CVE-2030-3", &[".."])
+}
+
+#[test]
+fn only_the_steps_that_the_policy_needs_are_required() {
+    let setup = Setup { policy: Some(&policy(Vec::new())), ..Setup::default() };
+    let plan = setup.plan(&sbom(vec![npm("b", "1.0.0"), npm("a", "1.0.0")]), &feed());
+    assert_eq!(plan.summary, "1 change makes this image pass");
+    assert_eq!(plan.effect, "The plan fixes 1 of 2 open findings and adds no new findings.");
+    assert_eq!(headlines(plan.main_steps()), ["Upgrade a 1.0.0 → 1.0.1"]);
+    assert_eq!((plan.after_required.findings.low, plan.after_all.findings.low), (1, 0));
+    assert_eq!(plan.reasons[0].sentence, "1 high finding is open.");
+}
+
+#[test]
+fn a_blocker_without_a_fix_remains() {
+    let setup = Setup { policy: Some(&policy(Vec::new())), ..Setup::default() };
+    let plan = setup.plan(&sbom(vec![npm("a", "1.0.0"), npm("c", "1.0.0")]), &feed());
+    assert_eq!(plan.summary, "1 change helps, but this image stays blocked");
+    assert_eq!(plan.remaining[0].packages[0].vulnerabilities, ["CVE-2030-3"]);
+    assert!(plan.remaining[0].advice.starts_with("1 has no fix yet."));
+}
+
+#[test]
+fn a_gap_prevents_a_predicted_pass() {
+    let mut sbom = sbom(vec![npm("a", "1.0.0")]);
+    sbom.problems.push(Problem::degraded("archive_unreadable", "/app/a.jar", "truncated"));
+    let policy = policy(Vec::new());
+    for (policy, threshold) in [(Some(&policy), Threshold::default()), (None, HIGH)] {
+        let plan = Setup { policy, threshold, ..Setup::default() }.plan(&sbom, &feed());
+        assert_eq!(plan.after_required.verdict, Some(PlanVerdict::Incomplete));
+        assert_eq!(plan.not_checked[0].code, "archive_unreadable");
+    }
+}
+
+#[test]
+fn a_failure_to_match_the_target_is_not_a_pass() {
+    let sbom = sbom(vec![npm("a", "1.0.0")]);
+    let matches = feed().find(&sbom);
+    let asset = Asset {
+        name: "a",
+        noun: "image",
+        sbom: &sbom,
+        matches: &matches,
+        base: None,
+        candidates: &[],
+    };
+    let without_data = |sbom: &Sbom| Feed::default().find(sbom);
+    let plan =
+        kedge_plan::plan(&asset, &Checks { find: &without_data, policy: None, threshold: HIGH });
+    assert_eq!(plan.after_required.verdict, Some(PlanVerdict::Incomplete));
+    assert!(plan.after_required.estimate && !plan.not_checked.is_empty());
+}
+
+#[test]
+fn an_asset_without_data_is_not_reported_as_clean() {
+    let plan = Setup::default().plan(&sbom(vec![npm("a", "1.0.0")]), &Feed::default());
+    assert_eq!(plan.summary, "No upgrade is known, but this image was not completely checked");
+}

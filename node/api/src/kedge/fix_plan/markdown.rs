@@ -1,0 +1,146 @@
+//! Renders a fix plan as GitHub Flavored Markdown, for pull request comments and job summaries.
+
+use super::{FixPlan, FixStep, PlanOutcome};
+use std::fmt::Write as _;
+
+/// Optional steps and gaps that are listed. A GitHub comment is limited to 65,536 characters.
+const ROWS_MAX: usize = 30;
+/// Required steps that are described in full. The other required steps are listed in a table.
+const DETAILED_STEPS_MAX: usize = 20;
+
+impl FixPlan {
+    #[must_use]
+    pub fn markdown(&self) -> String {
+        let mut out = format!("## Fix plan for {}\n\n", escape(&self.target));
+        let _ = writeln!(out, "**{}.** {}\n", escape(&self.summary), escape(&self.effect));
+        self.write_outcomes(&mut out);
+        let main = self.main_steps();
+        let detailed = main.len().min(DETAILED_STEPS_MAX);
+        for (step, number) in main[..detailed].iter().zip(1..) {
+            write_step(&mut out, number, step);
+        }
+        write_table(&mut out, "Further changes", &main[detailed..]);
+        write_table(&mut out, "Optional upgrades", &self.steps[main.len()..]);
+        let remaining = self.remaining.iter().map(|it| format!("{} {}", it.sentence, it.advice));
+        write_list(&mut out, "Still blocking", remaining.collect());
+        let gaps = self.not_checked.iter().map(|gap| gap.message.clone());
+        write_list(&mut out, "Not checked", gaps.collect());
+        write_list(&mut out, "Notes", self.notes.clone());
+        out.truncate(out.trim_end().len());
+        out + "\n"
+    }
+
+    fn write_outcomes(&self, out: &mut String) {
+        out.push_str(
+            "| | Verdict | Critical | High | Medium | Other |\n|---|---|--:|--:|--:|--:|\n",
+        );
+        let required = self.steps.iter().filter(|step| step.required).count();
+        write_outcome(out, "Now", &self.now);
+        if required > 0 {
+            write_outcome(out, "After the required changes", &self.after_required);
+        }
+        if required < self.steps.len() {
+            write_outcome(out, "After all changes", &self.after_all);
+        }
+        out.push('\n');
+    }
+}
+
+fn write_outcome(out: &mut String, label: &str, outcome: &PlanOutcome) {
+    let verdict = outcome.verdict.map_or("No policy", |verdict| verdict.title());
+    let estimate = if outcome.estimate { " (estimate)" } else { "" };
+    let counts = outcome.findings;
+    let (critical, high, medium) = (counts.critical, counts.high, counts.medium);
+    let other = counts.low + counts.negligible + counts.unknown;
+    let _ = writeln!(
+        out,
+        "| {label}{estimate} | {verdict} | {critical} | {high} | {medium} | {other} |"
+    );
+}
+
+fn write_step(out: &mut String, number: usize, step: &FixStep) {
+    let _ = writeln!(out, "### {number}. {}\n", escape(&step.headline()));
+    let noun = if step.fixed.len() == 1 { "finding" } else { "findings" };
+    let _ = writeln!(out, "Fixes {} {noun}. {}\n", step.fixed.len(), escape(&step.description));
+    for instruction in &step.instructions {
+        // The fence must be longer than any run of backticks in the text.
+        let longest = instruction.text.split(|c| c != '`').map(str::len).max().unwrap_or(0);
+        let fence = "`".repeat(longest.max(2) + 1);
+        let (label, language) = (escape(&instruction.label), escape(&instruction.language));
+        let _ = writeln!(out, "{label}:\n\n{fence}{language}\n{}\n{fence}\n", instruction.text);
+    }
+    for note in &step.notes {
+        let _ = writeln!(out, "> {}\n", escape(note));
+    }
+}
+
+fn write_table(out: &mut String, heading: &str, steps: &[FixStep]) {
+    if steps.is_empty() {
+        return;
+    }
+    let _ = writeln!(out, "### {heading}\n\n| Change | Findings fixed | Notes |\n|---|--:|---|");
+    for step in steps.iter().take(ROWS_MAX) {
+        let (headline, notes) = (escape(&step.headline()), escape(&step.notes.join(" ")));
+        let _ = writeln!(out, "| {headline} | {} | {notes} |", step.fixed.len());
+    }
+    if steps.len() > ROWS_MAX {
+        let _ = writeln!(out, "| and {} more | | |", steps.len() - ROWS_MAX);
+    }
+    out.push('\n');
+}
+
+fn write_list(out: &mut String, heading: &str, items: Vec<String>) {
+    if items.is_empty() {
+        return;
+    }
+    let _ = writeln!(out, "### {heading}\n");
+    for item in items.iter().take(ROWS_MAX) {
+        let _ = writeln!(out, "- {}", escape(item.trim_end()));
+    }
+    if items.len() > ROWS_MAX {
+        let _ = writeln!(out, "- and {} more", items.len() - ROWS_MAX);
+    }
+    out.push('\n');
+}
+
+/// Keeps text from an image from becoming markup, HTML, a link or a mention.
+fn escape(text: &str) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for character in text.replace("://", ":\u{200b}//").chars() {
+        match character {
+            '\\' | '`' | '*' | '_' | '[' | ']' | '<' | '>' | '|' | '#' | '~' | '&' | '$' => {
+                escaped.extend(['\\', character]);
+            }
+            // GitHub finds mentions after unescaping, so only a zero-width space prevents them.
+            '@' => escaped.push_str("@\u{200b}"),
+            control if control.is_control() => escaped.push(' '),
+            other => escaped.push(other),
+        }
+    }
+    escaped
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::StepInstruction;
+    use super::*;
+
+    #[test]
+    fn names_from_an_image_stay_text() {
+        let instruction = StepInstruction {
+            label: "npm".into(),
+            language: "sh".into(),
+            text: "npm install 'a```b'".into(),
+        };
+        let step = FixStep {
+            title: "Upgrade <img src=x>\n# [a](https://example.com) @team|".into(),
+            instructions: vec![instruction],
+            ..FixStep::default()
+        };
+        let text = FixPlan { steps: vec![step], ..FixPlan::default() }.markdown();
+        let heading = "### 1. Upgrade \\<img src=x\\> \\# \\[a\\](https:\u{200b}//example.com) \
+                       @\u{200b}team\\|\n";
+        assert!(text.contains(heading), "{text}");
+        assert!(text.contains("````sh\nnpm install 'a```b'\n````\n"), "{text}");
+    }
+}
