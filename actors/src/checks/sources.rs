@@ -60,13 +60,19 @@ impl Evaluator {
         let history = self.finding_history(&image, required)?;
         let seen = image.tags.remove(0);
         let evaluate = move || {
-            // A source has no file list, analyzer results or Dockerfile.
-            let (files, extras, dockerfile) = (None, None, None);
             let history = history.as_ref().map(|it| it as &dyn FindingHistory);
-            let context = PolicyContext { history, ..PolicyContext::default() };
-            let facts = ImageFacts { files, extras, dockerfile, context, ..facts.named(&seen) };
+            let facts = source_facts(history, facts.named(&seen));
             Ok(evaluate(&facts, now))
         };
         Ok(blocking(evaluate).await?)
     }
+}
+
+/// Removes the facts that a source does not have: a file list, analyzer results and a Dockerfile.
+pub(super) fn source_facts<'a>(
+    history: Option<&'a dyn FindingHistory>,
+    facts: ImageFacts<'a>,
+) -> ImageFacts<'a> {
+    let context = PolicyContext { history, ..PolicyContext::default() };
+    ImageFacts { files: None, extras: None, dockerfile: None, context, ..facts }
 }
