@@ -60,7 +60,8 @@ action() {
   pipeline "$1" "$2" "$3; $pipelines/scan.sh" "PATH=$work/bin:/usr/bin:/bin" "RUNNER_TEMP=$work/runner" \
     "GITHUB_OUTPUT=$work/outputs" INPUT_SEVERITY_CUTOFF=High "${@:4}"
 }
-action no-target 2 "cp -r '$PWD/.ci/e2e/root/.' ." INPUT_FAIL_BUILD=True
+action no-target 2 "cp -r '$PWD/.ci/e2e/root/.' ." INPUT_FAIL_BUILD=True "GITHUB_STEP_SUMMARY=$work/summary.md"
+grep -q "^## Fix plan" "$work/summary.md" || die "the action wrote no fix plan to the job summary"
 action no-boolean 64 : "INPUT_SBOM=$sbom" INPUT_FAIL_BUILD=yes
 action no-gate 0 : "INPUT_SBOM=$sbom" INPUT_FAIL_BUILD=FALSE INPUT_OUTPUT_FORMAT=cyclonedx-json
 jq -e '.vulnerabilities[0]' "$(sed -n 's/^cyclonedx-json=//p' "$work/outputs")" >/dev/null

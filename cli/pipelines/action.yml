@@ -19,6 +19,7 @@ inputs:
   add-cpes-if-none: {description: "Accepted for compatibility and ignored", default: "false"}
   grype-version: {description: "Accepted for compatibility and ignored"}
   allow-incomplete: {description: "Pass even if something could not be checked", default: "false"}
+  job-summary: {description: "Write the fix plan to the job summary", default: "true"}
   archive:
     description: URL of your kedge release archive (.tar.gz). Required unless kedgectl is installed
   sha256: {description: "SHA-256 of the archive, to verify the download"}
@@ -57,5 +58,6 @@ runs:
         INPUT_REGISTRY_USERNAME: ${{ inputs.registry-username }}
         INPUT_REGISTRY_PASSWORD: ${{ inputs.registry-password }}
         INPUT_ALLOW_INCOMPLETE: ${{ inputs.allow-incomplete }}
+        INPUT_JOB_SUMMARY: ${{ inputs.job-summary }}
         INPUT_ARCHIVE: ${{ inputs.archive }}
         INPUT_SHA256: ${{ inputs.sha256 }}

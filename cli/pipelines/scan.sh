@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # The work of action.yml: fetches kedgectl unless it is installed, and scans.
 #
-# usage: scan.sh   settings are the action's inputs, as INPUT_* variables; GITHUB_OUTPUT gets the outputs
+# usage: scan.sh   settings are the action's inputs, as INPUT_* variables; GITHUB_OUTPUT gets the outputs,
+#                  and GITHUB_STEP_SUMMARY the fix plan
 set -euo pipefail
 
 fail() {
@@ -65,8 +66,16 @@ if [ -n "${INPUT_REGISTRY_USERNAME:-}" ]; then
   export KEDGE_REGISTRY_AUTH_USERNAME=$INPUT_REGISTRY_USERNAME KEDGE_REGISTRY_AUTH_PASSWORD=${INPUT_REGISTRY_PASSWORD:-}
 fi
 
+help=$(kedgectl scan --help)
+plan=
+# An older kedgectl has no fix plans. With --fix-plan, a Markdown report would lose its findings.
+if is_on INPUT_JOB_SUMMARY true && [[ -n ${GITHUB_STEP_SUMMARY:-} && $help == *--fix-plan* && $format != markdown ]]; then
+  plan=$(mktemp "$folder/plan.XXXXXX")
+  arguments+=(--fix-plan -o "markdown=$plan")
+fi
+
 # A scan fetches its own data, unless the database is from `db update` or kedgectl is older than 0.11.
-case "$(kedgectl scan --help) $(kedgectl db status --progress plain 2>&1 || true)" in
+case "$help $(kedgectl db status --progress plain 2>&1 || true)" in
   *--fetch-nvd*database_missing* | *"created by a scan"*)
     # A gate fetches NVD if it needs it. Without a gate, the report would lack severities.
     if ! is_on INPUT_FAIL_BUILD true; then arguments+=(--fetch-nvd); fi
@@ -75,6 +84,7 @@ case "$(kedgectl scan --help) $(kedgectl db status --progress plain 2>&1 || true
 esac
 status=0
 kedgectl scan "${arguments[@]}" -- "$target" || status=$?
+if [ -s "$plan" ]; then cat "$plan" >>"$GITHUB_STEP_SUMMARY"; fi
 if [ -e "$report" ]; then
   {
     echo "report=$report"

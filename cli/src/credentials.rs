@@ -46,8 +46,12 @@ struct AuthEntry {
 
 /// Returns the endpoint for an image that the user named. Private and loopback addresses are
 /// allowed because the user chose the registry explicitly.
-pub(crate) fn endpoint(reference: &Reference, tls_verify: bool) -> Result<Endpoint, Failure> {
-    let credential = match from_environment(&reference.registry)? {
+pub(crate) fn endpoint(
+    reference: &Reference,
+    tls_verify: bool,
+    is_other_registry: bool,
+) -> Result<Endpoint, Failure> {
+    let credential = match from_environment(&reference.registry, is_other_registry)? {
         Some(credential) => credential,
         None => from_files(reference)?,
     };
@@ -62,11 +66,15 @@ pub(crate) fn endpoint(reference: &Reference, tls_verify: bool) -> Result<Endpoi
     })
 }
 
-fn from_environment(registry: &str) -> Result<Option<Credential>, Failure> {
+/// Without a host, the variables are for the target's registry, and no other registry receives them.
+fn from_environment(
+    registry: &str,
+    is_other_registry: bool,
+) -> Result<Option<Credential>, Failure> {
     let username = env::get("KEDGE_REGISTRY_AUTH_USERNAME");
     let password = env::get("KEDGE_REGISTRY_AUTH_PASSWORD");
     let host = env::get("KEDGE_REGISTRY_AUTH_HOST");
-    if host.is_some_and(|host| !host.eq_ignore_ascii_case(registry)) {
+    if host.map_or(is_other_registry, |host| !host.eq_ignore_ascii_case(registry)) {
         return Ok(None);
     }
     match (username, password) {

@@ -22,6 +22,18 @@ pub(crate) const ASSETS_SHOWN: usize = 5;
 /// Vulnerabilities, assets or teams named in the summary of a decision; the rest are counted.
 pub(crate) const NAMES_SHOWN: usize = 10;
 
+/// Steps, rules or packages in a short list of a fix plan; the rest are counted.
+pub(crate) const STEPS_SHOWN: usize = 5;
+
+/// Steps that are printed with their instructions if no step is required; the rest get one line.
+pub(crate) const STEPS_DETAILED: usize = 5;
+
+/// Vulnerabilities named for a step or package of a fix plan; the rest are counted.
+pub(crate) const IDS_SHOWN: usize = 3;
+
+/// Timeout for the fix plan after a failed check, which must not hold up a pipeline.
+pub(crate) const PLAN_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(15);
+
 /// Validation errors printed per rejected document; the rest are counted.
 pub(crate) const DETAILS_SHOWN: usize = 50;
 

@@ -27,6 +27,8 @@ Scan results
   cyclonedx-json, cyclonedx-xml   the target's SBOM with vulnerabilities
   spdx-json, kedge-sbom           the target's SBOM without vulnerabilities
 
+With --fix-plan, table, wide and json also have the whole fix plan, and markdown has only the plan.
+
 'image vuln' supports the list formats, and sarif, gitlab and junit.
 
 SBOM output

@@ -25,6 +25,7 @@ pub(crate) mod exception;
 pub(crate) mod explain;
 pub(crate) mod feed;
 pub(crate) mod finding;
+pub(crate) mod fix;
 pub(crate) mod group;
 pub(crate) mod image;
 pub(crate) mod install;

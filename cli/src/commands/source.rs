@@ -2,6 +2,7 @@
 
 use crate::Session;
 use crate::commands::classifiers::ClassifierFlags;
+use crate::commands::fix::{self, PlanFlags};
 use crate::commands::scan::registry::RegistryFlags;
 use crate::commands::scan::render::action_cell;
 use crate::commands::scan::severity;
@@ -25,6 +26,7 @@ use kedge_api::anchore::sources::{
     SourceManifest,
 };
 use kedge_api::anchore::vulnerabilities::{ImagePackageVulnerability, NOT_CHECKED};
+use kedge_api::kedge::fix_plan::{GetSourceFixPlan, SourceFixPlanQuery};
 use kedge_api::kedge::imports::ImportSource;
 use kedge_api::kedge::sources::{ListSourceVerdicts, SourceVerdict};
 use kedge_artifact::advisory::SeverityRank;
@@ -51,6 +53,8 @@ pub(crate) enum SourceCommand {
     Vuln(VulnArgs),
     /// Evaluate a source repository against a policy
     Check(CheckArgs),
+    /// Show the changes that remove a source repository's findings, and the verdict after them
+    Fix(FixArgs),
     /// Export the SBOM of a source repository
     Sbom(SbomArgs),
     /// Delete a source repository and its results
@@ -146,6 +150,14 @@ pub(crate) struct CheckArgs {
 }
 
 #[derive(Debug, Args)]
+pub(crate) struct FixArgs {
+    /// HOST/REPOSITORY@COMMIT or source ID
+    source: String,
+    #[command(flatten)]
+    flags: PlanFlags,
+}
+
+#[derive(Debug, Args)]
 pub(crate) struct SbomArgs {
     /// HOST/REPOSITORY@COMMIT or source ID
     source: String,
@@ -180,6 +192,12 @@ pub(crate) async fn run(session: &Session, command: SourceCommand) -> Result<Exi
         SourceCommand::Vuln(args) => return vuln(session, &client, &args).await,
         SourceCommand::Check(args) if args.history => history(session, &client, &args).await?,
         SourceCommand::Check(args) => return check(session, &client, &args).await,
+        SourceCommand::Fix(FixArgs { source, flags }) => {
+            let source_id = id(&client, &source).await?;
+            let query = SourceFixPlanQuery { policy_id: flags.policy.clone() };
+            let request = client.call(GetSourceFixPlan { source_id, query });
+            return fix::show(session, &flags, request).await;
+        }
         SourceCommand::Sbom(args) => {
             let source_id = id(&client, &args.source).await?;
             let document = match args.format {
@@ -389,7 +407,8 @@ async fn check(session: &Session, client: &Client, args: &CheckArgs) -> Result<E
     let source_id = id(client, &args.source).await?;
     let query =
         CheckSourceQuery { policy_id: args.policy.clone(), kedge_allow_incomplete: Some(true) };
-    let evaluation = client.call(GetSourcePolicyCheck { source_id, query }).await?;
+    let evaluation =
+        client.call(GetSourcePolicyCheck { source_id: source_id.clone(), query }).await?;
     let status = if evaluation.status == PolicyStatus::Pass { "pass" } else { "fail" };
     let facts = vec![
         ("evaluation", action_cell(status)),
@@ -404,6 +423,12 @@ async fn check(session: &Session, client: &Client, args: &CheckArgs) -> Result<E
     let gaps = from_api(evaluation.kedge_not_checked);
     for gap in &gaps {
         session.ui.warn(&format!("NOT CHECKED: {gap}"));
+    }
+    if evaluation.status == PolicyStatus::Fail && args.output.has_table() {
+        let mut command = vec!["source", "fix", &args.source];
+        command.extend(args.policy.iter().flat_map(|id| ["--policy", id]));
+        let query = SourceFixPlanQuery { policy_id: args.policy.clone() };
+        fix::suggest(session, &command, client.call(GetSourceFixPlan { source_id, query })).await;
     }
     match (environment::is_gate_enabled(args.gate)?, evaluation.status) {
         (false, _) => Ok(Exit::Ok),

@@ -69,6 +69,29 @@ pub(crate) fn docker_archive(path: &Path) {
     fs::write(path, archive).unwrap();
 }
 
+/// A Docker archive of a base image with this version of libssl3. With `has_django`, it is an image
+/// that adds Django to that base.
+pub(crate) fn layered_archive(path: &Path, tag: &str, libssl: &str, has_django: bool) {
+    let [release, status, django] = FILES;
+    let installed = status.1.replace("3.0.9-1", libssl);
+    let mut layers = vec![(
+        "0.tar",
+        tar(&[(release.0, release.1.as_bytes()), (status.0, installed.as_bytes())]),
+    )];
+    layers.extend(has_django.then(|| ("1.tar", tar(&[(django.0, django.1.as_bytes())]))));
+    let diff_ids: Vec<_> = layers.iter().map(|(_, layer)| Digest::of(layer)).collect();
+    let config = json!({"architecture": "amd64", "os": "linux", "config": {},
+        "rootfs": {"type": "layers", "diff_ids": diff_ids}})
+    .to_string();
+    let name = format!("{}.json", Digest::of(config.as_bytes()).hex());
+    let names: Vec<_> = layers.iter().map(|(name, _)| *name).collect();
+    let manifest = json!([{"Config": name, "RepoTags": [tag], "Layers": names}]).to_string();
+    let mut files =
+        vec![(name.as_str(), config.as_bytes()), ("manifest.json", manifest.as_bytes())];
+    files.extend(layers.iter().map(|(name, layer)| (*name, layer.as_slice())));
+    fs::write(path, tar(&files)).unwrap();
+}
+
 /// The image as an OCI layout.
 pub(crate) fn oci_layout(root: &Path) {
     let layer = layer();

@@ -8,6 +8,7 @@ mod backup;
 mod cluster;
 mod finding;
 mod first_sync;
+mod fix_plan;
 mod fixtures;
 mod help;
 mod image_vuln;

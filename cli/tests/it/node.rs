@@ -304,6 +304,9 @@ fn a_check_gates_only_on_request() {
         "{run:?}"
     );
     assert!(stub.requests()[1].line.contains("tag=q.io%2Fapp%3A1"));
+    let last = stub.requests().pop().unwrap().line;
+    assert!(last.contains("/fix-plan?tag=q.io%2Fapp%3A1"), "{last}");
+    assert!(!run.stderr.contains("plan"), "an older node has no fix plans: {run:?}");
     assert_eq!(home.run(&["image", "check", "q.io/app:1", "--gate"]).code, 2);
     assert_eq!(home.run(&["image", "check", "q.io/app:1", "--fail-based-on-results"]).code, 2);
     let mut home = home;
@@ -313,6 +316,24 @@ fn a_check_gates_only_on_request() {
     }
     home.set("ANCHORECTL_FAIL_BASED_ON_RESULTS", "false");
     assert_eq!(home.run(&["image", "check", "q.io/app:1", "--gate"]).code, 2);
+}
+
+#[test]
+fn image_fix_shows_the_plan_of_the_node() {
+    use kedge_api::kedge::fix_plan::{FixPlan, FixStep};
+    let step = FixStep { title: "Upgrade Django".into(), required: true, ..FixStep::default() };
+    let plan = FixPlan { steps: vec![step], ..FixPlan::default() };
+    let stub = Stub::new(vec![
+        ("GET /v2/images?", 200, json!({"items": [image("analyzed")]}).to_string()),
+        ("GET /kedge/v1/images/", 200, serde_json::to_string(&plan).unwrap()),
+    ]);
+    let home = home(&stub);
+    let fix = |format| home.ok(&["image", "fix", "q.io/app:1", "--policy", "p", "-o", format]);
+    assert!(fix("table").stdout.contains("Required changes\n  1. Upgrade Django\n"));
+    let line = &stub.requests()[1].line;
+    assert!(line.contains("tag=q.io%2Fapp%3A1") && line.contains("policy_id=p"), "{line}");
+    assert_eq!(fix("markdown").stdout, plan.markdown());
+    assert_eq!(fix("json").json()["kind"], "FixPlan");
 }
 
 #[test]

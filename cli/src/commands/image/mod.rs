@@ -64,6 +64,9 @@ pub(crate) enum ImageCommand {
     /// Evaluate an image against a policy
     #[command(after_help = NOTES)]
     Check(verdict::CheckArgs),
+    /// Show the changes that remove an image's findings, and the verdict after them
+    #[command(after_help = NOTES)]
+    Fix(verdict::FixArgs),
     /// Export an image's SBOM
     Sbom(content::SbomArgs),
     /// Show an image's manifest, history or Dockerfile
@@ -114,6 +117,7 @@ pub(crate) async fn run(session: &Session, command: ImageCommand) -> Result<Exit
         ImageCommand::Explain(args) => explain::run(session, args).await,
         ImageCommand::Content(args) => content::content(session, args).await,
         ImageCommand::Check(args) => verdict::run(session, args).await,
+        ImageCommand::Fix(args) => verdict::fix(session, args).await,
         ImageCommand::Sbom(args) => content::sbom(session, args).await,
         ImageCommand::Metadata(args) => content::metadata(session, args).await,
         ImageCommand::Ancestors(args) => ancestors::run(session, args).await,

@@ -84,6 +84,7 @@ impl VulnOutput {
             distro: rows.iter().map(|row| &row.feed_group).find(|it| it.contains(':')).cloned(),
             findings: rows.iter().map(entry).collect(),
             gaps,
+            steps: &[],
         };
         for spec in specs {
             match spec.format {

@@ -1,7 +1,8 @@
-//! `image check`.
+//! `image check` and `image fix`.
 
 use super::{find_named, first_sync};
 use crate::Session;
+use crate::commands::fix::{self, PlanFlags};
 use crate::commands::scan::render::action_cell;
 use crate::environment;
 use crate::exit::{Exit, Failure};
@@ -13,6 +14,7 @@ use kedge_api::anchore::checks::{
     CheckQuery, FinalActionReason, GetImagePolicyCheckByDigest, PolicyAction, PolicyEvaluation,
     PolicyEvaluationFinding, PolicyEvaluationResult, PolicyStatus,
 };
+use kedge_api::kedge::fix_plan::{FixPlanQuery, GetImageFixPlan};
 use kedge_artifact::not_checked::NotChecked;
 use kedge_artifact::reference::Reference;
 
@@ -41,6 +43,31 @@ pub(crate) struct CheckArgs {
     output: ListOutput,
 }
 
+#[derive(Debug, Args)]
+pub(crate) struct FixArgs {
+    /// Image tag or digest
+    image: String,
+    /// Tag to evaluate the image under
+    #[arg(long, value_name = "TAG")]
+    tag: Option<String>,
+    #[command(flatten)]
+    flags: PlanFlags,
+}
+
+pub(crate) async fn fix(session: &Session, args: FixArgs) -> Result<Exit, Failure> {
+    let client = session.client()?;
+    let (image, name) = find_named(session, &client, &args.image).await?;
+    let first = image.image_detail.first().map(|detail| detail.full_tag.clone());
+    let tag = args.tag.unwrap_or_else(|| tag_to_evaluate(&name, &first));
+    let request = plan_request(image.image_digest.to_string(), tag, args.flags.policy.clone());
+    fix::show(session, &args.flags, client.call(request)).await
+}
+
+fn plan_request(image_digest: String, tag: String, policy_id: Option<String>) -> GetImageFixPlan {
+    let tag = Some(tag).filter(|tag| !tag.is_empty());
+    GetImageFixPlan { image_digest, query: FixPlanQuery { tag, policy_id } }
+}
+
 pub(crate) async fn run(session: &Session, args: CheckArgs) -> Result<Exit, Failure> {
     let client = session.client()?;
     let (image, name) = find_named(session, &client, &args.image).await?;
@@ -49,10 +76,10 @@ pub(crate) async fn run(session: &Session, args: CheckArgs) -> Result<Exit, Fail
         None => tag_to_evaluate(&name, &image.image_detail.first().map(|d| d.full_tag.clone())),
     };
     let query = CheckQuery {
-        tag,
+        tag: tag.clone(),
         detail: Some(args.detail),
         history: args.history.then_some(true),
-        policy_id: args.policy,
+        policy_id: args.policy.clone(),
         kedge_allow_incomplete: Some(true),
         interactive: None,
         base_digest: None,
@@ -82,6 +109,13 @@ pub(crate) async fn run(session: &Session, args: CheckArgs) -> Result<Exit, Fail
         session.ui.warn(&format!("NOT CHECKED: {gap}"));
     }
     first_sync::warn(session, &client, &gaps).await;
+    if result.status == PolicyStatus::Fail && !args.history && args.output.has_table() {
+        let mut command = vec!["image", "fix", &args.image];
+        command.extend(args.tag.iter().flat_map(|tag| ["--tag", tag]));
+        command.extend(args.policy.iter().flat_map(|id| ["--policy", id]));
+        let request = plan_request(image.image_digest.to_string(), tag, args.policy.clone());
+        fix::suggest(session, &command, client.call(request)).await;
+    }
     if !environment::is_gate_enabled(args.gate)? {
         return Ok(Exit::Ok);
     }

@@ -1,6 +1,7 @@
 //! Matches a target against the local database, which may have to fetch data first.
 
 use super::ScanArgs;
+use super::bases::Bases;
 use super::target::{Content, is_offline};
 use crate::Session;
 use crate::commands::db::{OnDemandDatabase, shared};
@@ -8,10 +9,12 @@ use crate::exit::Failure;
 use crate::text;
 use kedge_artifact::advisory::{AdvisorySource, Scope};
 use kedge_artifact::finding::Matches;
+use kedge_artifact::sbom::Sbom;
 use kedge_feeds::SOURCES;
 use kedge_feeds::dataset::Dataset;
 use kedge_fetch::shared::{RemoteDataset, SharedCopy};
-use kedge_matcher::{MatchOptions, NVD_GAPS, find_matches, lacks_rating, needed_scopes};
+use kedge_matcher::{AdvisoryCache, MatchOptions, Matching, NVD_GAPS, lacks_rating, needed_scopes};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The vulnerability data of a scan.
@@ -22,6 +25,35 @@ pub(super) enum Data<'a> {
     OnDemand(OnDemandDatabase<'a>),
     /// A shared copy that is read for this scan only, without a local database.
     Shared(Box<dyn SharedCopy>),
+}
+
+/// The data that a target was matched with. Further matches reuse the advisories that were read.
+pub(super) struct Advisories<'a> {
+    pub(super) dataset: Arc<Dataset>,
+    cache: AdvisoryCache,
+    remote: Option<RemoteDataset<'a>>,
+}
+
+impl Advisories<'_> {
+    pub(super) fn local(dataset: Arc<Dataset>) -> Self {
+        Self { dataset, cache: AdvisoryCache::new(), remote: None }
+    }
+
+    /// The result is complete once [`Advisories::fetch_missed`] returns false.
+    pub(super) fn find(&self, sbom: &Sbom, options: &MatchOptions) -> Matches {
+        Matching { sbom, source: &*self.dataset, options, cache: &self.cache }.find()
+    }
+
+    /// Downloads the blocks of a shared copy that lookups missed. Returns false if there were none.
+    pub(super) async fn fetch_missed(&mut self) -> Result<bool, Failure> {
+        let Some(remote) = &self.remote else { return Ok(false) };
+        let has_missed = remote.fetch_missed().await.map_err(shared::failure)?;
+        if has_missed {
+            // The cache holds the failed lookups.
+            self.cache = AdvisoryCache::new();
+        }
+        Ok(has_missed)
+    }
 }
 
 impl<'a> Data<'a> {
@@ -45,29 +77,33 @@ impl<'a> Data<'a> {
     /// Finds the vulnerabilities. NVD is by far the largest download, so it is fetched only for a policy,
     /// on request, or when a gate or a filter depends on it.
     pub(super) async fn find(
-        self,
+        &self,
         session: &Session,
         args: &ScanArgs,
         content: &Content,
-        options: MatchOptions,
-    ) -> Result<(Arc<Dataset>, Matches), Failure> {
-        let find = async |dataset: Arc<Dataset>| {
-            let matches = super::find(session, content, Arc::clone(&dataset), options.clone());
-            matches.await.map(|matches| (dataset, matches))
+        bases: &Bases,
+        options: &MatchOptions,
+    ) -> Result<(Advisories<'_>, Matches), Failure> {
+        let find = |dataset| super::find(session, content, dataset, options);
+        let needed = || {
+            let sboms = bases.candidates.iter().map(|base| &base.sbom).chain([&content.sbom]);
+            sboms.flat_map(|sbom| needed_scopes(sbom, options)).collect::<BTreeSet<_>>()
         };
         let database = match self {
-            Self::Fixed(dataset) => return find(dataset).await,
-            Self::Shared(copy) => return find_remotely(session, &*copy, content, options).await,
+            Self::Fixed(dataset) => return find(Arc::clone(dataset)).await,
+            Self::Shared(copy) => {
+                return find_remotely(session, &**copy, &needed(), content, options).await;
+            }
             Self::OnDemand(database) => database,
         };
-        let mut scopes = needed_scopes(&content.sbom, &options);
+        let mut scopes = needed();
         let wants_nvd = args.fetch_nvd || args.policy.is_some() || args.fail_on_policy.is_some();
         scopes.extend(wants_nvd.then_some(Scope::Cpe));
         let dataset = database.get(session, &scopes).await?;
         describe(session, &dataset);
-        let (mut dataset, mut matches) = find(dataset).await?;
+        let (mut used, mut matches) = find(dataset).await?;
         let has_gap = matches.problems.iter().any(|it| NVD_GAPS.contains(&it.code.as_str()));
-        let lacks_nvd = !wants_nvd && has_gap && dataset.coverage(&Scope::Cpe).is_none();
+        let lacks_nvd = !wants_nvd && has_gap && used.dataset.coverage(&Scope::Cpe).is_none();
         if !wants_nvd && args.fail_on.is_none() && !args.fail_on_kev && args.severity.is_none() {
             if lacks_nvd {
                 session.ui.note(
@@ -75,23 +111,23 @@ impl<'a> Data<'a> {
                      download it once, add --fetch-nvd or a CI gate such as --fail-on",
                 );
             }
-            return Ok((dataset, matches));
+            return Ok((used, matches));
         }
         if lacks_nvd {
             scopes.insert(Scope::Cpe);
-            (dataset, matches) = find(database.get(session, &scopes).await?).await?;
+            (used, matches) = find(database.get(session, &scopes).await?).await?;
         }
         let has_go = scopes.contains(&Scope::Ecosystem { name: "go".into() });
         if !has_go && !matches.findings.iter().any(lacks_rating) {
-            return Ok((dataset, matches));
+            return Ok((used, matches));
         }
         // Also fetch the feeds of other ecosystems. They rate some CVEs that NVD does not rate.
         // Their advisories also list some Go modules for CVEs that Go's own database lacks.
         let feeds = SOURCES.iter().filter(|source| source.default_enabled);
         scopes.extend(feeds.flat_map(|source| source.ecosystems()));
         let extended = database.get(session, &scopes).await?;
-        if extended.manifest().generation == dataset.manifest().generation {
-            return Ok((dataset, matches));
+        if extended.manifest().generation == used.dataset.manifest().generation {
+            return Ok((used, matches));
         }
         find(extended).await
     }
@@ -99,26 +135,28 @@ impl<'a> Data<'a> {
 
 /// Repeats matching until no block of the shared copy is missing. Each pass identifies the blocks
 /// that the next pass needs: first the advisories, then the records with their severity ratings.
-async fn find_remotely(
+async fn find_remotely<'a>(
     session: &Session,
-    copy: &dyn SharedCopy,
+    copy: &'a dyn SharedCopy,
+    scopes: &BTreeSet<Scope>,
     content: &Content,
-    options: MatchOptions,
-) -> Result<(Arc<Dataset>, Matches), Failure> {
+    options: &MatchOptions,
+) -> Result<(Advisories<'a>, Matches), Failure> {
     let stage = session.ui.stage(&format!("Reading vulnerability data from {}", copy.place()));
-    let scopes = needed_scopes(&content.sbom, &options);
-    let remote = RemoteDataset::open(copy, &scopes).await.map_err(shared::failure)?;
+    let remote = RemoteDataset::open(copy, scopes).await.map_err(shared::failure)?;
     let dataset = Arc::clone(remote.dataset());
+    let mut used = Advisories { dataset, cache: AdvisoryCache::new(), remote: Some(remote) };
     let matches = loop {
-        let matches = find_matches(&content.sbom, &*dataset, &options);
-        if !remote.fetch_missed().await.map_err(shared::failure)? {
+        let matches = used.find(&content.sbom, options);
+        if !used.fetch_missed().await? {
             break matches;
         }
     };
-    let detail = format!("{} from {}", text::bytes(remote.downloaded_bytes()), copy.place());
+    let downloaded = used.remote.as_ref().map_or(0, RemoteDataset::downloaded_bytes);
+    let detail = format!("{} from {}", text::bytes(downloaded), copy.place());
     stage.done("Read vulnerability data", &detail);
     session.ui.finished("Matched vulnerabilities", &super::counts(&matches));
-    Ok((dataset, matches))
+    Ok((used, matches))
 }
 
 fn describe(session: &Session, dataset: &Dataset) {

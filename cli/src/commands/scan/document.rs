@@ -7,6 +7,7 @@ use crate::exit::Failure;
 use crate::output::API_VERSION;
 use kedge_api::kedge::analyzers::SecretReport;
 use kedge_api::kedge::findings::{self as api, convert};
+use kedge_api::kedge::fix_plan::FixPlan;
 use kedge_artifact::extras::{State, analyzer};
 use kedge_artifact::finding::Matches;
 use kedge_artifact::not_checked::{NotChecked, not_checked};
@@ -51,6 +52,9 @@ pub(crate) struct ScanDocument {
     /// Secrets, if the secret scan ran.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) secrets: Option<Vec<SecretReport>>,
+    /// The fix plan, with `--fix-plan`.
+    #[serde(rename = "fix_plan", skip_deserializing, skip_serializing_if = "Option::is_none")]
+    pub(crate) fix_plan: Option<FixPlan>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -116,6 +120,7 @@ impl ScanDocument {
             development_not_judged: 0,
             policy,
             secrets: secrets(content),
+            fix_plan: None,
         }
     }
 

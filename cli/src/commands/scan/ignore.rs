@@ -86,13 +86,18 @@ impl IgnoreFile {
         Ok(Self { name, entries, rules })
     }
 
-    /// Moves ignored findings to the suppressed list.
-    pub(super) fn apply(&self, session: &Session, matches: &mut Matches) {
+    /// Warns about expired and unused entries.
+    pub(super) fn check_use(&self, session: &Session, matches: &Matches) {
         let findings: Vec<_> = matches.findings.iter().map(Subject::local).collect();
         let suppressed = matches.suppressed.iter().map(|it| Subject::local(&it.finding));
-        let reasons = self.reasons(session, &findings, &suppressed.collect::<Vec<_>>());
-        for (finding, reason) in std::mem::take(&mut matches.findings).into_iter().zip(reasons) {
-            match reason {
+        self.warn(session, &findings, &suppressed.collect::<Vec<_>>());
+    }
+
+    /// Moves ignored findings to the suppressed list.
+    pub(super) fn apply(&self, matches: &mut Matches) {
+        let now = text::now();
+        for finding in std::mem::take(&mut matches.findings) {
+            match self.reason(&Subject::local(&finding), now) {
                 None => matches.findings.push(finding),
                 Some(reason) => {
                     let rule = "ignore_file".to_owned();
@@ -110,9 +115,23 @@ impl IgnoreFile {
         findings: &[Subject<'_>],
         suppressed: &[Subject<'_>],
     ) -> Vec<Option<String>> {
+        self.warn(session, findings, suppressed);
+        let now = text::now();
+        findings.iter().map(|finding| self.reason(finding, now)).collect()
+    }
+
+    fn reason(&self, finding: &Subject<'_>, now: Timestamp) -> Option<String> {
+        let entry = self.entries.iter().find(|it| !it.has_expired(now) && it.is_about(finding));
+        let rule = self.rules.iter().find(|rule| rule.is_about(finding));
+        let by_entry = entry.map(|it| format!("{}:{} {}", self.name, it.line, it.reason));
+        let by_rule = rule.map(|it| format!("{}, rule {} {}", self.name, it.number, it.reason));
+        by_entry.or(by_rule).map(|place| place.trim_end().to_owned())
+    }
+
+    fn warn(&self, session: &Session, findings: &[Subject<'_>], suppressed: &[Subject<'_>]) {
         let now = text::now();
         let (over, valid): (Vec<_>, Vec<_>) =
-            self.entries.iter().partition(|entry| entry.until.is_some_and(|until| until <= now));
+            self.entries.iter().partition(|entry| entry.has_expired(now));
         for entry in over {
             let place = format!("{}:{}", self.name, entry.line);
             session.ui.warn(&format!(
@@ -121,14 +140,6 @@ impl IgnoreFile {
             ));
         }
         self.warn_unused(session, &valid, findings, suppressed);
-        let reason = |finding: &Subject<'_>| {
-            let entry = valid.iter().find(|entry| entry.is_about(finding));
-            let rule = self.rules.iter().find(|rule| rule.is_about(finding));
-            let by_entry = entry.map(|it| format!("{}:{} {}", self.name, it.line, it.reason));
-            let by_rule = rule.map(|it| format!("{}, rule {} {}", self.name, it.number, it.reason));
-            by_entry.or(by_rule).map(|place| place.trim_end().to_owned())
-        };
-        findings.iter().map(reason).collect()
     }
 
     /// Warns about unused entries. An entry counts as used even if VEX or another file suppresses
@@ -170,6 +181,10 @@ impl IgnoreFile {
 }
 
 impl Entry {
+    fn has_expired(&self, now: Timestamp) -> bool {
+        self.until.is_some_and(|until| until <= now)
+    }
+
     fn is_about(&self, finding: &Subject<'_>) -> bool {
         finding.is_about(&self.id)
             && (self.packages.is_empty() || self.packages.iter().any(|it| is_package(it, finding)))

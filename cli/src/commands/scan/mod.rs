@@ -2,16 +2,20 @@
 //!
 //! `target` turns the argument into an SBOM and `data` provides the vulnerability database. After
 //! matching, VEX documents (`vex`), ignore files (`ignore`, `grype`) and flags move findings to the
-//! suppressed list. `render`, `document` and `reports` write the result.
+//! suppressed list. `policy` evaluates the verdict, and `plan` computes the fix plan, with the base
+//! images from `bases`. `render`, `document` and `reports` write the result.
 //!
 //! A *gap* is something that could not be checked. A *CI gate* is a `--fail-on` flag. It does not
 //! pass while there is a gap, unless the user accepts the gap.
 
+mod bases;
 mod data;
 pub(crate) mod document;
 mod gaps;
 mod grype;
 pub(crate) mod ignore;
+mod plan;
+mod policy;
 pub(crate) mod registry;
 pub(crate) mod render;
 pub(crate) mod reports;
@@ -27,34 +31,26 @@ use crate::output::Spec;
 use crate::text;
 use crate::{Session, input};
 use clap::Args;
+use data::Advisories;
 use ignore::IgnoreFile;
 use kedge_api::kedge::findings::convert::fix_word;
 use kedge_artifact::advisory::{FixState, SeverityRank};
-use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::{Finding, Matches, Suppressed};
-use kedge_artifact::problem::Problem;
-use kedge_artifact::reference::Reference;
-use kedge_artifact::sbom::TargetKind;
 use kedge_feeds::dataset::Dataset;
-use kedge_feeds::published::Registry;
-use kedge_matcher::{MatchOptions, find_matches};
+use kedge_matcher::MatchOptions;
 use kedge_policy::evaluation::FinalReason;
-use kedge_policy::facts::PublishedVersions;
-use kedge_policy::{
-    Action, Dockerfile, DockerfileMode, Evaluation, ImageFacts, Policy, PolicyDocument,
-};
+use kedge_policy::{Action, Evaluation, Policy, PolicyDocument};
 use render::{Outcome, ScanFormat};
-use std::borrow::Cow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
-use target::{Content, TargetFlags};
+use target::{Content, ResolvedTarget, TargetFlags};
 
 /// Data older than this gets a warning: the largest feeds change daily.
 const STALE_AFTER: Duration = Duration::from_secs(5 * 86_400);
 
 /// Default output format.
-const DEFAULT: [Spec<ScanFormat>; 1] = [Spec { format: ScanFormat::Table, file: None }];
+static DEFAULT: [Spec<ScanFormat>; 1] = [Spec { format: ScanFormat::Table, file: None }];
 
 const NOTES: &str = "\
 See also: kedgectl help targets, kedgectl help formats, kedgectl help exit-codes";
@@ -117,6 +113,14 @@ pub(crate) struct ScanArgs {
     /// Exit with code 2 if the verdict is stop (or warn); uses the default policy without --policy
     #[arg(long, value_name = "ACTION", num_args = 0..=1, default_missing_value = "stop", value_parser = ["stop", "warn"])]
     fail_on_policy: Option<String>,
+    /// Show the whole fix plan: after the table, as fix_plan in JSON, and instead of the findings in
+    /// Markdown
+    #[arg(long)]
+    fix_plan: bool,
+    /// Compare base images in the fix plan: pass the current base image and each image that could
+    /// replace it (repeatable; implies --fix-plan)
+    #[arg(long, value_name = "REF")]
+    base: Vec<String>,
     /// Fail if the vulnerability data is older than this, such as 12h or 5d
     #[arg(long, value_name = "AGE", value_parser = text::duration)]
     max_db_age: Option<Duration>,
@@ -136,6 +140,29 @@ pub(crate) struct ScanArgs {
     target_flags: TargetFlags,
     #[command(flatten)]
     database: DatabaseFlags,
+}
+
+impl ScanArgs {
+    fn specs(&self) -> &[Spec<ScanFormat>] {
+        if self.output.is_empty() { &DEFAULT } else { &self.output }
+    }
+
+    const fn wants_plan(&self) -> bool {
+        self.fix_plan || !self.base.is_empty()
+    }
+
+    async fn open(
+        &self,
+        session: &Session,
+        text: &str,
+        located: ResolvedTarget,
+        flags: &TargetFlags,
+    ) -> Result<Content, Failure> {
+        match self.prefer_docker {
+            true => target::open_preferring_docker(session.ui, text, located, flags).await,
+            false => target::open(session.ui, located, flags).await,
+        }
+    }
 }
 
 pub(crate) fn severity(text: &str) -> Result<SeverityRank, String> {
@@ -162,14 +189,13 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
         policy.as_ref().is_some_and(|policy| policy.document().needs_checksums());
     args.target_flags.secrets |= policy.as_ref().is_some_and(|it| it.document().needs_secrets());
     let located = target::locate(&args.target)?;
+    let bases = bases::LocatedBases::new(&args, &located)?;
+    plan::check_outputs(&args)?;
     let statements = vex::Documents::read(session, &args.vex, &located)?;
     let ignored = IgnoreFile::read_all(session, &args.ignore_file)?;
     let data = data::Data::open(session, &args)?;
-    let flags = &args.target_flags;
-    let mut content = match args.prefer_docker {
-        true => target::open_preferring_docker(session.ui, &args.target, located, flags).await?,
-        false => target::open(session.ui, located, flags).await?,
-    };
+    let mut content = args.open(session, &args.target, located, &args.target_flags).await?;
+    let bases = bases.read(session, &args, &content).await?;
     let options = MatchOptions {
         by_cve: args.by_cve,
         vex: statements.sources(),
@@ -179,25 +205,31 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
         extended_support: args.extended_support,
         ..MatchOptions::default()
     };
-    let (dataset, mut matches) = data.find(session, &args, &content, options).await?;
-    let gaps = gaps::of_flags(&args, &content, &dataset);
+    let (advisories, mut matches) = data.find(session, &args, &content, &bases, &options).await?;
+    let gaps = gaps::of_flags(&args, &content, &advisories.dataset);
     content.notes.extend(gaps);
-    let published = published(policy.as_ref(), &dataset, &content)?;
+    let published = policy::published(policy.as_ref(), &advisories.dataset, &content)?;
     statements.check_use(session, &mut matches);
     for file in &ignored {
-        file.apply(session, &mut matches);
+        file.check_use(session, &matches);
+        file.apply(&mut matches);
     }
     filter(&mut matches, &args);
     let stale = check_age(session, &matches, args.max_db_age);
-    let evaluation =
-        policy.map(|policy| evaluate_policy(&policy, &content, &matches, published.as_ref()));
-    let specs = if args.output.is_empty() { &DEFAULT[..] } else { &args.output };
-    if !specs.iter().any(|spec| matches!(spec.format, ScanFormat::Table | ScanFormat::Wide)) {
-        print_secrets(session, &content);
-    }
-    for gap in render::each_gap(&matches, &content).iter().filter(|_| session.ui.verbose) {
-        session.ui.note(gap);
-    }
+    let published = published.as_ref();
+    let evaluate = |policy| policy::evaluate(policy, &content, &content.sbom, &matches, published);
+    let evaluation = policy.as_ref().map(evaluate);
+    let planner = plan::Planner {
+        args: &args,
+        content: &content,
+        bases: &bases,
+        options: &options,
+        ignored: &ignored,
+        matches: &matches,
+        policy: policy.as_ref().zip(evaluation.as_ref()),
+        published,
+    };
+    let plan = planner.run(session, advisories).await?;
     let gaps = render::gaps(&matches, &content, evaluation.as_ref());
     let outcome = Outcome {
         gaps: &gaps,
@@ -206,7 +238,28 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
         policy: evaluation.as_ref(),
         development: content.development_count().filter(|_| !args.dev),
         show_suppressed: args.show_suppressed,
+        plan: plan.as_ref(),
+        show_plan: args.wants_plan(),
     };
+    write(session, args.specs(), &outcome)?;
+    stale?;
+    gate(session, &args, &outcome)
+}
+
+/// Writes each output, and prints to standard error the parts of the result that no output shows.
+fn write(
+    session: &Session,
+    specs: &[Spec<ScanFormat>],
+    outcome: &Outcome<'_>,
+) -> Result<(), Failure> {
+    if !specs.iter().any(|spec| matches!(spec.format, ScanFormat::Table | ScanFormat::Wide)) {
+        print_secrets(session, outcome.content);
+    }
+    if session.ui.verbose {
+        for gap in render::each_gap(outcome.matches, outcome.content) {
+            session.ui.note(&gap);
+        }
+    }
     for spec in specs {
         outcome.write(session.out, spec)?;
     }
@@ -215,12 +268,11 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
         if let Some(line) = outcome.development_line() {
             session.ui.note(&line);
         }
-        for gap in &gaps {
+        for gap in outcome.gaps {
             session.ui.warn(&format!("NOT CHECKED: {gap}"));
         }
     }
-    stale?;
-    gate(session, &args, &outcome)
+    Ok(())
 }
 
 /// Prints the location of each secret that was found.
@@ -260,15 +312,19 @@ async fn find(
     session: &Session,
     content: &Content,
     dataset: Arc<Dataset>,
-    options: MatchOptions,
-) -> Result<Matches, Failure> {
+    options: &MatchOptions,
+) -> Result<(Advisories<'static>, Matches), Failure> {
     let stage = session.ui.stage("Matching vulnerabilities");
-    let sbom = content.sbom.clone();
-    let work = tokio::task::spawn_blocking(move || find_matches(&sbom, &*dataset, &options));
-    let matches =
+    let (sbom, options) = (content.sbom.clone(), options.clone());
+    let work = tokio::task::spawn_blocking(move || {
+        let advisories = Advisories::local(dataset);
+        let matches = advisories.find(&sbom, &options);
+        (advisories, matches)
+    });
+    let (advisories, matches) =
         work.await.map_err(|error| Failure::error(format!("matching failed: {error}")))?;
     stage.done("Matched vulnerabilities", &counts(&matches));
-    Ok(matches)
+    Ok((advisories, matches))
 }
 
 fn counts(matches: &Matches) -> String {
@@ -343,93 +399,10 @@ pub(crate) async fn verdict(
     let mut content = target::open(session.ui, target::locate(target)?, &flags).await?;
     content.tag = tag.map(str::to_owned).or(content.tag);
     let policy = Policy::new(policy.clone());
-    let published = published(Some(&policy), dataset, &content)?;
+    let published = policy::published(Some(&policy), dataset, &content)?;
     let options = MatchOptions::default();
-    let matches = find(session, &content, Arc::clone(dataset), options).await?;
-    Ok(evaluate_policy(&policy, &content, &matches, published.as_ref()))
-}
-
-/// Loads package registry metadata if the policy needs it.
-fn published(
-    policy: Option<&Policy>,
-    dataset: &Dataset,
-    content: &Content,
-) -> Result<Option<PublishedVersions>, Failure> {
-    if !policy.is_some_and(|policy| policy.required_context().published) {
-        return Ok(None);
-    }
-    let of = |registry| dataset.published(registry, &content.sbom.packages);
-    let read = of(Registry::Npm).and_then(|npms| Ok((npms, of(Registry::RubyGems)?)));
-    let (npms, gems) = read.map_err(|error| Failure::error(error.to_string()))?;
-    Ok(Some(PublishedVersions { npms, gems }))
-}
-
-/// Evaluates a policy against the facts that a local scan has.
-fn evaluate_policy(
-    policy: &Policy,
-    content: &Content,
-    matches: &Matches,
-    published: Option<&PublishedVersions>,
-) -> Evaluation {
-    let mut sbom = Cow::Borrowed(&content.sbom);
-    if content.analysis.is_none() && sbom.target.kind == TargetKind::Image {
-        // With this remark, rules about the image's history report a gap, as they do for an import
-        // on a node.
-        let remark = Problem::info("config_missing", "", "an SBOM has no image configuration");
-        sbom.to_mut().problems.push(remark);
-    }
-    let sbom = &*sbom;
-    let name = content.tag.as_ref().unwrap_or(&content.name);
-    let reference: Option<Reference> =
-        name.parse().ok().filter(|_| content.kind == "image" || content.tag.is_some());
-    let (registry, repository, tag) = match &reference {
-        Some(found) => (
-            found.registry.as_str(),
-            found.repository.as_str(),
-            found.tag.as_deref().unwrap_or_default(),
-        ),
-        None => ("local", content.name.as_str(), ""),
-    };
-    // A target without a manifest is identified by its config digest, or else by its SBOM's digest.
-    let digest = sbom
-        .target
-        .manifest
-        .or(sbom.target.config)
-        .unwrap_or_else(|| Digest::of(&kedge_sbom::native::to_bytes(sbom)));
-    let analysis = content.analysis.as_ref();
-    let config = analysis.and_then(|analysis| analysis.image_config.as_ref());
-    let dockerfile = config.map(|config| kedge_layers::dockerfile::guess(&config.history));
-    let runs = config.map(|it| kedge_layers::dockerfile::runs(&it.history)).unwrap_or_default();
-    let platform = sbom.target.platform.clone();
-    let facts = ImageFacts {
-        registry,
-        repository,
-        tag,
-        digest: &digest,
-        image_id: sbom.target.config.as_ref(),
-        sbom,
-        files: analysis.map(|analysis| analysis.analysis.files.as_slice()),
-        extras: analysis.map(|analysis| &analysis.analysis.extras),
-        altered: analysis.map(|analysis| &*analysis.analysis.altered),
-        matches: Some(matches),
-        first_seen: None,
-        since: None,
-        previous: kedge_policy::facts::Previous::Unknown,
-        context: kedge_policy::PolicyContext {
-            published,
-            ..kedge_policy::PolicyContext::default()
-        },
-        dockerfile: dockerfile.as_deref().map(|text| Dockerfile {
-            text,
-            mode: DockerfileMode::Guessed,
-            runs: &runs,
-        }),
-        size: analysis.map(|it| it.analysis.files.iter().map(|file| file.size).sum()),
-        layer_count: Some(sbom.target.layers.len() as u64).filter(|count| *count > 0),
-        architecture: platform.as_ref().map_or("", |platform| platform.architecture.as_str()),
-        os: platform.as_ref().map_or("", |platform| platform.os.as_str()),
-    };
-    kedge_policy::evaluate(policy, &facts, text::now())
+    let (_, matches) = find(session, &content, Arc::clone(dataset), &options).await?;
+    Ok(policy::evaluate(&policy, &content, &content.sbom, &matches, published.as_ref()))
 }
 
 /// Applies the CI gates and returns the exit code.

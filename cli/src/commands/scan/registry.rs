@@ -22,15 +22,23 @@ pub(crate) struct RegistryFlags {
     /// Allow the registry to redirect to token servers and storage in private networks
     #[arg(long)]
     pub(crate) allow_private_networks: bool,
+    /// Whether the registry differs from that of the command's target; set for a base image
+    #[arg(skip)]
+    pub(crate) is_other_registry: bool,
 }
 
 impl RegistryFlags {
-    pub(crate) const DEFAULT: Self =
-        Self { registry_cacert: None, registry_insecure: false, allow_private_networks: false };
+    pub(crate) const DEFAULT: Self = Self {
+        registry_cacert: None,
+        registry_insecure: false,
+        allow_private_networks: false,
+        is_other_registry: false,
+    };
 
     /// Returns a client for the reference's registry, with the local credentials.
     pub(crate) fn connect(&self, reference: &Reference) -> Result<(Client, Endpoint), Failure> {
-        let endpoint = credentials::endpoint(reference, !self.registry_insecure)?;
+        let endpoint =
+            credentials::endpoint(reference, !self.registry_insecure, self.is_other_registry)?;
         let extra_roots =
             self.registry_cacert.as_deref().map(certificates).transpose()?.unwrap_or_default();
         let mut allowed_networks = loopback_networks(&reference.registry);

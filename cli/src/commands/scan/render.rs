@@ -6,8 +6,9 @@ use super::target::Content;
 use crate::exit::Failure;
 use crate::not_checked::repeats_gap;
 use crate::output::table::{Cell, Table, Tone, plain};
-use crate::output::{Out, Spec, named, pretty};
+use crate::output::{Out, Spec, named, plan, pretty};
 use kedge_api::kedge::findings::convert::{fix_word, weight_word};
+use kedge_api::kedge::fix_plan::FixPlan;
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::extras::{State, analyzer};
 use kedge_artifact::finding::{Finding, Matches};
@@ -51,6 +52,16 @@ impl ScanFormat {
             Self::CycloneDx | Self::CycloneDxXml => false,
         }
     }
+
+    /// Returns true if the format shows any part of the fix plan.
+    pub(crate) const fn shows_plan(self, is_requested: bool) -> bool {
+        match self {
+            Self::Table | Self::Wide | Self::Sarif => true,
+            Self::Json | Self::Markdown => is_requested,
+            Self::JsonLines | Self::Csv | Self::Gitlab | Self::Junit => false,
+            Self::CycloneDx | Self::CycloneDxXml | Self::Spdx | Self::NativeSbom => false,
+        }
+    }
 }
 
 impl FromStr for ScanFormat {
@@ -88,6 +99,9 @@ pub(crate) struct Outcome<'a> {
     /// Number of development packages that were not checked, if any.
     pub(crate) development: Option<usize>,
     pub(crate) show_suppressed: bool,
+    pub(crate) plan: Option<&'a FixPlan>,
+    /// Whether the user requested the whole plan.
+    pub(crate) show_plan: bool,
 }
 
 impl Outcome<'_> {
@@ -119,12 +133,18 @@ impl Outcome<'_> {
             distro: self.content.sbom.distro.as_ref().map(|distro| distro.label()),
             findings: self.matches.findings.iter().map(Into::into).collect(),
             gaps: self.gaps,
+            steps: self.plan.map_or(&[], |plan| &plan.steps),
         }
+    }
+
+    fn requested_plan(&self) -> Option<&FixPlan> {
+        self.plan.filter(|_| self.show_plan)
     }
 
     fn document(&self) -> ScanDocument {
         ScanDocument {
             development_not_judged: self.development.unwrap_or(0),
+            fix_plan: self.requested_plan().cloned(),
             ..ScanDocument::new(self.content, self.matches, self.policy.cloned(), self.gaps)
         }
     }
@@ -190,20 +210,30 @@ impl Outcome<'_> {
 
     fn text(&self, out: Out, spec: &Spec<ScanFormat>, wide: bool) -> String {
         let table = self.table(spec.format);
+        let style = out.style(wide, true, spec.file.is_some());
         let mut text = String::new();
         if !table.rows.is_empty() {
-            text.push_str(&table.text(out.style(wide, true, spec.file.is_some())));
+            text.push_str(&table.text(style));
         }
         text.push_str(&self.summary());
-        text.push_str(&secrets_text(self.content, out.style(wide, true, spec.file.is_some())));
+        text.push_str(&secrets_text(self.content, style));
         if let Some(policy) = self.policy {
-            let style = out.style(wide, true, spec.file.is_some());
             text.push_str(&policy_text(policy, style));
+        }
+        // Prose wraps at the terminal's width in the wide format too.
+        let style = out.style(false, true, spec.file.is_some());
+        if let Some(requested) = self.requested_plan() {
+            text.push_str(&format!("\n{}", plan::whole(requested, wide, style)));
+        } else if let Some(found) = self.plan.filter(|plan| !plan.steps.is_empty()) {
+            text.push_str(&format!("\n{}", plan::short(found, "add --fix-plan", style)));
         }
         text
     }
 
     fn markdown(&self) -> String {
+        if let Some(plan) = self.requested_plan() {
+            return plan.markdown();
+        }
         let title = plain(&self.content.name).replace('`', "'");
         let mut text = format!("## Scan of `{title}`\n\n");
         if !self.matches.findings.is_empty() {

@@ -8,6 +8,7 @@ pub(crate) mod junit;
 pub(crate) mod sarif;
 
 use crate::text;
+use kedge_api::kedge::fix_plan::FixStep;
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::Finding;
@@ -20,6 +21,8 @@ pub(crate) struct Report<'a> {
     pub(crate) distro: Option<String>,
     pub(crate) findings: Vec<Entry>,
     pub(crate) gaps: &'a [NotChecked],
+    /// The steps of the fix plan, if there is one.
+    pub(crate) steps: &'a [FixStep],
 }
 
 /// The parts of a finding that the CI reports include.

@@ -2,6 +2,7 @@
 //! result per finding. Gaps are reported as notifications of the run.
 
 use super::{Entry, Report, VERSION, advice, fingerprint, package, web_page};
+use kedge_api::kedge::fix_plan::{FixStep, FixStepKind};
 use kedge_artifact::advisory::SeverityRank;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -13,9 +14,12 @@ pub(crate) fn report(scan: &Report<'_>) -> Value {
     let mut rules: Vec<Value> = Vec::new();
     let mut places: BTreeMap<&str, usize> = BTreeMap::new();
     let mut results = Vec::new();
+    let fixes = fixes(scan.steps);
     for finding in findings {
         let index = *places.entry(&finding.vulnerability).or_insert_with(|| {
-            rules.push(rule(finding));
+            // A plan names a finding by its CVE ID if it has exactly one.
+            let id = if let [only] = &finding.cves[..] { only } else { &finding.vulnerability };
+            rules.push(rule(finding, fixes.get(id.as_str()).map_or("", String::as_str)));
             rules.len() - 1
         });
         results.push(result(finding, index, scan.target));
@@ -49,7 +53,38 @@ pub(crate) fn report(scan: &Report<'_>) -> Value {
     })
 }
 
-fn rule(finding: &Entry) -> Value {
+/// Returns the description of the steps that fix each vulnerability.
+fn fixes(steps: &[FixStep]) -> BTreeMap<&str, String> {
+    let mut fixes: BTreeMap<&str, String> = BTreeMap::new();
+    for step in steps {
+        let mut packages: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        for finding in &step.fixed {
+            packages.entry(&finding.vulnerability).or_default().push(&finding.package);
+        }
+        for (id, names) in packages {
+            fixes.entry(id).or_default().push_str(&fix(step, &names));
+        }
+    }
+    fixes
+}
+
+/// Describes a step for a vulnerability in the named packages.
+fn fix(step: &FixStep, names: &[&str]) -> String {
+    let mut text = format!("Fix: {}. {}\n", step.headline(), step.description);
+    if step.kind == FixStepKind::OsPackages && step.to.is_empty() {
+        for package in step.packages.iter().filter(|it| names.contains(&it.name.as_str())) {
+            text.push_str(&format!("Target version of {}: {}\n", package.name, package.to));
+        }
+    }
+    for instruction in &step.instructions {
+        // Indent the text, so that it stays intact where the help is rendered as Markdown.
+        let code = instruction.text.replace('\n', "\n    ");
+        text.push_str(&format!("\n{}:\n\n    {code}\n", instruction.label));
+    }
+    text + "\n"
+}
+
+fn rule(finding: &Entry, fix: &str) -> Value {
     let title = match finding.summary.trim() {
         "" => format!("{} in {}", finding.vulnerability, finding.package_name),
         summary => summary.to_owned(),
@@ -59,7 +94,7 @@ fn rule(finding: &Entry) -> Value {
         "id": finding.vulnerability,
         "shortDescription": {"text": title},
         "fullDescription": {"text": title},
-        "help": {"text": text},
+        "help": {"text": format!("{fix}{text}")},
         "properties": {
             "tags": ["security", "vulnerability", finding.severity.as_str()],
             "security-severity": format!("{:.1}", weight(finding))
