@@ -68,7 +68,7 @@ impl Page {
 }
 
 /// Returns the summary and the top steps. It has no vulnerability IDs, so that a script that
-/// searches a table for IDs finds no additional lines. `next` tells how to get the whole plan.
+/// searches a table for IDs finds no additional lines. `next` explains how to get the whole plan.
 pub(crate) fn short(plan: &FixPlan, next: &str, style: Style) -> String {
     let mut page = Page::new(style);
     page.paragraph("Fix plan: ", &plan.summary);
@@ -208,7 +208,7 @@ fn describe(page: &mut Page, prefix: &str, step: &FixStep, ids_max: usize) {
     }
 }
 
-/// Formats a step, such as `Upgrade log4j-core 2.14.1 → 2.17.1 (fixes 4, 2 critical)`.
+/// Formats a step, such as `Upgrade log4j-core 2.14.1 → 2.17.1 (4 findings, 2 critical)`.
 fn one_line(step: &FixStep) -> String {
     let counts = step.fixes;
     let exploited = counts.known_exploited.unwrap_or(0);
@@ -219,7 +219,7 @@ fn one_line(step: &FixStep) -> String {
         0 => String::new(),
         count => format!("; adds {count}"),
     };
-    format!("{} (fixes {}{worst}{added})", step.headline(), step.fixed.len())
+    format!("{} ({}{worst}{added})", step.headline(), text::count(step.fixed.len(), "finding"))
 }
 
 fn remaining(page: &mut Page, reason: &PolicyReason, most: usize) {
@@ -243,12 +243,9 @@ fn packages(packages: &[PackageVulnerabilities], most: usize) -> Vec<String> {
     lines
 }
 
-/// Joins the first `most` words, and counts the others.
+/// Joins the first `most` words.
 fn some(words: &[&str], most: usize) -> String {
-    match words.len().saturating_sub(most) {
-        0 => words.join(", "),
-        more => format!("{} and {more} more", words[..most].join(", ")),
-    }
+    if words.len() > most { format!("{}, …", words[..most].join(", ")) } else { words.join(", ") }
 }
 
 const fn total(counts: FindingCounts) -> u64 {
@@ -273,7 +270,7 @@ mod tests {
         let plan = FixPlan { target: "\u{1b}c".into(), steps: vec![step; 7], ..FixPlan::default() };
         let style = Style { boxes: false, color: false, width: Some(60), header: true };
         let (short, whole) = (short(&plan, "ask", style), whole(&plan, false, style));
-        assert!(short.contains("  5. Upgrade \u{fffd}[2Ja b (fixes 0)\n     and 2 more\n"));
+        assert!(short.contains("  5. Upgrade \u{fffd}[2Ja b (0 findings)\n     and 2 more\n"));
         assert!(!short.contains('\u{1b}') && !whole.contains('\u{1b}'), "{whole}");
         let long: Vec<&str> = whole.lines().filter(|line| line.chars().count() > 60).collect();
         assert_eq!(long, vec![format!("       {command}"); STEPS_DETAILED]);

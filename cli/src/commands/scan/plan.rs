@@ -109,6 +109,14 @@ impl Planner<'_> {
         let threshold = Threshold { severity: args.fail_on, known_exploited: args.fail_on_kev };
         let mut plan = kedge_plan::plan(&asset, &Checks { find: &find, policy, threshold });
         add_gaps(&mut plan, content, noun);
+        // Markdown output has only the plan, so the plan repeats these remarks of the table.
+        if sbom.packages.is_empty() {
+            plan.notes.push("No packages were found, so there was nothing to check.".into());
+        }
+        if let Some(count) = content.development_count().filter(|_| !args.dev) {
+            let packages = text::count(count, "development package");
+            plan.notes.push(format!("The plan omits {packages}. Use --dev to include them."));
+        }
         if args.fail_on_secrets {
             add_secrets(&mut plan, content, noun);
         }
