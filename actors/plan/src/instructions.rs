@@ -5,13 +5,13 @@
 //! XML. Quoting alone is not enough: a package manager reads `--index-url=…` as an option and
 //! `user/repository` as a download.
 
+use crate::limits::VIA_MAX;
 use crate::origin::{Origin, is_application};
 use crate::versions::{is_exact, is_go_toolchain, is_in_series};
 use kedge_api::kedge::fix_plan::StepInstruction;
 use kedge_artifact::package::{Package, PackageKind};
 use kedge_artifact::sbom::Sbom;
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write as _;
+use std::collections::BTreeSet;
 
 /// The package that provides each OS package manager, and its command to upgrade packages.
 const OS_MANAGERS: [(&str, &str); 8] = [
@@ -37,19 +37,21 @@ fn is_plain(text: &str, punctuation: &str) -> bool {
         && text.chars().all(|c| c.is_ascii_alphanumeric() || punctuation.contains(c))
 }
 
-fn has_plain_name(package: &Package) -> bool {
-    let name = package.name.as_str();
+fn is_plain_name(kind: PackageKind, name: &str) -> bool {
     let both = |(first, second): (&str, &str)| is_plain(first, "._-") && is_plain(second, "._-");
-    if package.kind == PackageKind::Java {
+    if kind == PackageKind::Java {
         name.split_once(':').is_some_and(both)
-    } else if let Some(scoped) = name.strip_prefix('@').filter(|_| package.kind == PackageKind::Npm)
-    {
+    } else if let Some(scoped) = name.strip_prefix('@').filter(|_| kind == PackageKind::Npm) {
         scoped.split_once('/').is_some_and(both)
-    } else if package.kind == PackageKind::Go {
+    } else if kind == PackageKind::Go {
         is_plain(name, "._-/")
     } else {
         is_plain(name, "._-+")
     }
+}
+
+fn has_plain_name(package: &Package) -> bool {
+    is_plain_name(package.kind, &package.name)
 }
 
 fn is_found_in(package: &Package, is_file: impl Fn(&str) -> bool) -> bool {
@@ -115,7 +117,7 @@ fn python(upgrades: &[Upgrade<'_>], _: &Origin) -> Vec<StepInstruction> {
 
 fn npm(upgrades: &[Upgrade<'_>], origin: &Origin) -> Vec<StepInstruction> {
     let (old, new) = upgrades[0];
-    let (name, from, to) = (&old.name, &old.version, &new.version);
+    let (name, to) = (&old.name, &new.version);
     let other_tools = ["yarn.lock", "pnpm-lock.yaml", "bun.lock", "/.pnpm/", "/.yarn/"];
     if is_found_in(old, |path| other_tools.iter().any(|mark| path.contains(mark))) {
         return Vec::new();
@@ -125,8 +127,12 @@ fn npm(upgrades: &[Upgrade<'_>], origin: &Origin) -> Vec<StepInstruction> {
     }) {
         return vec![instruction("npm", "sh", format!("npm install --global {name}@{to}"))];
     }
-    let direct = format!("npm install {name}@{to}");
-    let indirect = format!("npm pkg set 'overrides[{name}@{from}]={to}' && npm update {name}");
+    let Some(indirect) = npm_override(upgrades[0], origin) else { return Vec::new() };
+    // After `npm install` alone, a library that needs the old version gets its own copy.
+    let direct = match origin.dependents.is_empty() {
+        true => format!("npm install {name}@{to}"),
+        false => format!("npm install {name}@{to} && {indirect}"),
+    };
     let is_nested = !is_found_in(old, |path| path.matches("/node_modules/").count() < 2);
     match (origin.via.is_empty() && !is_nested, origin.is_certain || is_nested) {
         (true, true) => vec![instruction("npm", "sh", direct)],
@@ -138,49 +144,57 @@ fn npm(upgrades: &[Upgrade<'_>], origin: &Origin) -> Vec<StepInstruction> {
     }
 }
 
+fn npm_override((old, new): Upgrade<'_>, origin: &Origin) -> Option<String> {
+    let (name, from, to) = (&old.name, &old.version, &new.version);
+    let entry = |scope: &str| format!("'overrides{scope}[{name}@{from}]={to}'");
+    let mut entries = vec![entry("")];
+    // npm rejects a top-level override that overlaps the range of a direct dependency (EOVERRIDE).
+    if origin.has_direct_sibling {
+        let dependents = &origin.dependents;
+        let are_plain = dependents.iter().all(|it| is_plain_name(PackageKind::Npm, it));
+        if dependents.len() > VIA_MAX || !are_plain {
+            return None;
+        }
+        if !dependents.is_empty() {
+            entries = dependents.iter().map(|it| entry(&format!("[{it}]"))).collect();
+        }
+    }
+    Some(format!("npm pkg set {} && npm update {name}", entries.join(" ")))
+}
+
+/// Returns no command: `versions:use-dep-version` succeeds without a change if a parent manages the
+/// version, or if a property also sets the version of another artifact.
 fn maven(upgrades: &[Upgrade<'_>], _: &Origin) -> Vec<StepInstruction> {
     if is_found_in(upgrades[0].0, |path| path.ends_with(".lockfile")) {
         return Vec::new();
     }
-    let mut by_version: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    for (old, new) in upgrades {
-        by_version.entry(&new.version).or_default().insert(&old.name);
-    }
-    let mut commands = Vec::new();
-    let mut managed = String::new();
-    for (version, names) in by_version {
-        let includes = names.iter().copied().collect::<Vec<_>>().join(",");
-        commands.push(format!(
-            "mvn versions:use-dep-version -DdepVersion={version} -DforceVersion=true \
-             -DprocessProperties=true -Dincludes={includes}"
-        ));
-        for (group, artifact) in names.iter().filter_map(|name| name.split_once(':')) {
-            let _ = writeln!(
-                managed,
-                "<dependency><groupId>{group}</groupId><artifactId>{artifact}</artifactId>\
-                 <version>{version}</version></dependency>"
-            );
-        }
-    }
-    vec![
-        instruction("Maven, if pom.xml declares the version", "sh", commands.join("\n")),
-        instruction(
-            "Otherwise, in dependencyManagement of pom.xml",
-            "xml",
-            managed.trim_end().to_owned(),
-        ),
-    ]
+    let entry = |(_, new): &Upgrade<'_>| {
+        let (group, artifact) = new.name.split_once(':')?;
+        Some(format!(
+            "<dependency><groupId>{group}</groupId><artifactId>{artifact}</artifactId>\
+             <version>{}</version></dependency>",
+            new.version
+        ))
+    };
+    let entries: BTreeSet<String> = upgrades.iter().filter_map(entry).collect();
+    let label = "pom.xml: replace each declared version, or else add to dependencyManagement";
+    vec![instruction(label, "xml", entries.into_iter().collect::<Vec<_>>().join("\n"))]
 }
 
 fn go(upgrades: &[Upgrade<'_>], _: &Origin) -> Vec<StepInstruction> {
     let (old, new) = upgrades[0];
-    let command = match is_go_toolchain(old) {
-        true => format!("go get toolchain@go{}", new.version.trim_start_matches(['g', 'o', 'v'])),
+    if !is_go_toolchain(old) {
         // Unlike `go get`, this never downgrades a module that an earlier step has upgraded.
-        false => format!("go mod edit -require={}@{} && go mod tidy", old.name, new.version),
-    };
-    let label = if is_go_toolchain(old) { "Go 1.21 or later" } else { "Go" };
-    vec![instruction(label, "sh", command)]
+        let command = format!("go mod edit -require={}@{} && go mod tidy", old.name, new.version);
+        return vec![instruction("Go", "sh", command)];
+    }
+    // Advisories write 1.27.0-rc.3 for the toolchain go1.27rc3.
+    if new.version.contains('-') {
+        return Vec::new();
+    }
+    // Go ignores a toolchain line in go.mod if GOTOOLCHAIN is `local`, as in the golang images.
+    let line = format!("ENV GOTOOLCHAIN=go{}", new.version.trim_start_matches(['g', 'o', 'v']));
+    vec![instruction("Dockerfile, before the build (Go 1.21 or later)", "dockerfile", line)]
 }
 
 fn cargo(upgrades: &[Upgrade<'_>], _: &Origin) -> Vec<StepInstruction> {

@@ -2,6 +2,7 @@
 //! package.
 
 use crate::limits::VIA_MAX;
+use crate::versions::is_in_series;
 use kedge_artifact::package::{Package, PackageDetails, PackageId, PackageKind};
 use kedge_artifact::provenance::Provenance;
 use kedge_artifact::sbom::{RelationshipKind, Sbom};
@@ -13,6 +14,8 @@ const PYTHON_VENDOR_DIRECTORIES: [&str; 3] = ["/_vendor/", "/vendor/", ".libs/"]
 pub(crate) struct Graph<'a> {
     packages: HashMap<&'a PackageId, &'a Package>,
     dependents: HashMap<&'a PackageId, Vec<&'a PackageId>>,
+    /// The versions of each npm package that an application depends on directly.
+    npm_direct: HashMap<&'a str, Vec<&'a str>>,
     /// The main module of each Go binary.
     go_programs: HashMap<&'a str, &'a str>,
 }
@@ -23,6 +26,11 @@ pub(crate) struct Origin {
     pub(crate) via: Vec<String>,
     /// True if the application itself is known to depend, or not to depend, on the packages.
     pub(crate) is_certain: bool,
+    /// The libraries that depend on this copy of the package.
+    pub(crate) dependents: BTreeSet<String>,
+    /// True if the application depends on another version in the same series, so that the range in
+    /// its `package.json` may include this version.
+    pub(crate) has_direct_sibling: bool,
     /// The archive or binary that contains the packages. The user may be the one who builds it.
     pub(crate) built_into: Option<String>,
     /// Another package that has its own copy, which a package manager cannot upgrade.
@@ -33,17 +41,28 @@ pub(crate) struct Origin {
 
 impl<'a> Graph<'a> {
     pub(crate) fn of(sbom: &'a Sbom) -> Self {
+        let packages: HashMap<_, _> = sbom.packages.iter().map(|it| (&it.id, it)).collect();
         let mut dependents: HashMap<_, Vec<_>> = HashMap::new();
+        let mut npm_direct: HashMap<_, Vec<_>> = HashMap::new();
         for edge in sbom.relationships.iter().filter(|it| it.kind == RelationshipKind::DependsOn) {
             dependents.entry(&edge.to).or_default().push(&edge.from);
+            if let Some(to) = packages.get(&edge.to).filter(|it| it.kind == PackageKind::Npm)
+                && packages.get(&edge.from).is_some_and(|from| is_application(from))
+            {
+                npm_direct.entry(to.name.as_str()).or_default().push(to.version.as_str());
+            }
         }
         let programs =
             sbom.packages.iter().filter(|it| it.kind == PackageKind::Go && is_application(it));
         let go_programs = programs
             .flat_map(|main| main.locations.iter().map(|it| (it.path.as_str(), main.name.as_str())))
             .collect();
-        let packages = sbom.packages.iter().map(|package| (&package.id, package)).collect();
-        Self { packages, dependents, go_programs }
+        Self { packages, dependents, npm_direct, go_programs }
+    }
+
+    fn parents(&self, package: &Package) -> Vec<&'a Package> {
+        let ids = self.dependents.get(&package.id).into_iter().flatten();
+        ids.filter_map(|id| self.packages.get(id).copied()).collect()
     }
 
     /// Returns the origin of a unit's first package.
@@ -57,9 +76,14 @@ impl<'a> Graph<'a> {
             false => outer_archive(package, path),
         });
         let (via, is_certain) = self.via(members);
+        let libraries = self.parents(package).into_iter().filter(|it| !is_application(it));
+        let mut direct = self.npm_direct.get(package.name.as_str()).into_iter().flatten();
         Origin {
             via,
             is_certain,
+            dependents: libraries.map(|it| it.name.clone()).collect(),
+            has_direct_sibling: direct
+                .any(|version| *version != package.version && is_in_series(package, version)),
             built_into: built_into.map(str::to_owned),
             bundled_in: owner
                 .map(|it| it.name.as_str())
@@ -77,9 +101,7 @@ impl<'a> Graph<'a> {
         let mut names = BTreeSet::new();
         let mut is_certain = false;
         while let Some(package) = queue.pop() {
-            let ids = self.dependents.get(&package.id).into_iter().flatten();
-            let parents: Vec<&Package> =
-                ids.filter_map(|id| self.packages.get(id).copied()).collect();
+            let parents = self.parents(package);
             let is_direct = parents.iter().any(|parent| is_application(parent));
             is_certain |= is_direct;
             if is_direct || parents.is_empty() {

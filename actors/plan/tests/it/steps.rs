@@ -69,6 +69,8 @@ fn a_maven_family_moves_together_but_a_group_of_projects_does_not() {
     let expected =
         [format!("{JACKSON}-databind 2.12.7.1"), format!("{JACKSON}-annotations 2.12.7")];
     assert_eq!(targets(&step), expected);
+    let entry = "<artifactId>jackson-annotations</artifactId><version>2.12.7</version>";
+    assert!(matches!(texts(&step)[..], [xml] if xml.contains(entry)), "{:?}", texts(&step));
     let commons =
         ["text", "csv"].map(|name| jar(&format!("org.apache.commons:commons-{name}"), "1.9"));
     assert_eq!(
@@ -144,6 +146,37 @@ fn an_indirect_dependency_names_the_direct_one() {
     assert_eq!(steps[0].via, ["express"]);
     assert!(texts(&steps[0])[0].contains("overrides[qs@6.7.0]=6.7.3"), "{:?}", texts(&steps[0]));
     assert_eq!((steps[1].via.len(), texts(&steps[1])), (0, vec!["npm install express@4.19.2"]));
+}
+
+#[test]
+fn npm_commands_cover_a_package_that_is_both_direct_and_indirect() {
+    let feed = Feed::default().high("npm ms", "CVE-2030-1", &["..0.7.1"]);
+    let commands = |library: &str, direct_index| {
+        let app = package(PackageKind::Npm, "app", "1.0.0", "/app/package.json");
+        let mut sbom =
+            sbom(vec![app, npm(library, "2.1.3"), npm("ms", "0.7.0"), npm("ms", "0.7.3")]);
+        for (from, to) in [(0, 1), (1, 2), (0, direct_index)] {
+            let (from, to) = (sbom.packages[from].id.clone(), sbom.packages[to].id.clone());
+            sbom.relationships.push(Relationship { from, to, kind: RelationshipKind::DependsOn });
+        }
+        texts(&Setup::default().plan(&sbom, &feed).steps[0]).join("\n")
+    };
+    let shared = "npm install ms@0.7.1 && npm pkg set 'overrides[ms@0.7.0]=0.7.1' && npm update ms";
+    assert_eq!(commands("debug", 2), shared);
+    let scoped = "npm pkg set 'overrides[debug][ms@0.7.0]=0.7.1' && npm update ms";
+    assert_eq!(commands("debug", 3), scoped);
+    assert_eq!(commands("a'b", 3), "");
+}
+
+#[test]
+fn the_go_toolchain_is_selected_by_a_variable_unless_it_is_a_pre_release() {
+    let line = |fixed| {
+        let feed = Feed::default().high("go stdlib", "CVE-2030-1", &[fixed]);
+        let stdlib = package(PackageKind::Go, "stdlib", "go1.21.3", "/app/server");
+        texts(&only_step(vec![stdlib], &feed)).join("\n")
+    };
+    assert_eq!(line("..1.21.9"), "ENV GOTOOLCHAIN=go1.21.9");
+    assert_eq!(line("..1.22.0-rc.1"), "");
 }
 
 #[test]
