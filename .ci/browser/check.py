@@ -20,7 +20,7 @@ from fields import FORMULA, MARKUP, SHOWN, Api, closed_port, fill
 from visitor import Visitor
 
 VULNERABILITY = "CVE-2026-990001"
-TABS = "packages policy layers files changes annotations stig relationships history raw".split()
+TABS = "packages policy layers files workloads changes annotations stig relationships history raw".split()
 
 
 def first_steps(visitor: Visitor, password: str, registry: str) -> str:
@@ -47,8 +47,12 @@ def first_steps(visitor: Visitor, password: str, registry: str) -> str:
     visitor.sees("Added.", registry)
     visitor.fill("Image", f"{registry}/team/app:1")
     visitor.press("Add image")
-    visitor.sees("Why it is blocked", VULNERABILITY, "Updates that help most")
+    visitor.sees("Why this image is blocked", VULNERABILITY, "Copy as Markdown", "Findings by origin")
     visitor.inspect("image")
+    visitor.click("//button[starts-with(normalize-space(), 'Fixes ')]")
+    visitor.visible("//dialog//a[contains(@href, '/vulnerabilities/')]")
+    visitor.inspect("image-step")
+    visitor.click("//dialog//button[@aria-label='Close']")
     return visitor.browser.current_url.removeprefix(visitor.url)
 
 
@@ -230,7 +234,7 @@ def look_everywhere(visitor: Visitor, registry: str, image: str, password: str, 
     visitor.press("Add image")
     visitor.fill("Image", f"{registry}/team/odd:1")
     visitor.visible("//dialog//button[normalize-space()='Add image']").click()
-    visitor.sees("Built on")
+    visitor.sees("Findings by origin")
     odd = visitor.browser.current_url.removeprefix(visitor.url)
     digests = [unquote(page.rsplit("/", 1)[-1]) for page in (odd, image)]
     fill(Api(visitor.url, password), digests[0], f"{registry}/team/odd:1", digests[1], nowhere)

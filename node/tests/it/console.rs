@@ -1,6 +1,7 @@
 //! The console, as used by a browser.
 
 mod findings;
+mod fix_plan;
 mod sources;
 mod teams;
 mod triage;
@@ -81,7 +82,9 @@ async fn every_link_leads_to_a_page_and_text_stays_text() {
     let scratch = ImageBuilder::new().layer(&[("app", b"x")]).build();
     node.analyze(&registry.push("team/scratch", "1", &scratch)).await;
     let seen = crawl(&node.admin).await;
-    for path in ["vulnerabilities", "packages", "policy", "layers", "files", "history", "raw"] {
+    let tabs = "vulnerabilities policy annotations stig packages relationships layers files raw \
+                workloads history changes";
+    for path in tabs.split(' ') {
         let path = format!("/console/images/{digest}/{path}");
         assert!(seen.contains(&path), "{path} is not linked: {seen:#?}");
     }

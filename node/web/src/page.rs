@@ -269,7 +269,10 @@ pub(crate) async fn other_accounts(visit: &Visit) -> Result<Vec<String>, PageErr
 const BUTTON_PERMISSIONS: [(&str, &[&str]); 4] = [
     ("/findings", &["createVulnAnnotation", "viewReports"]),
     ("/vulnerabilities/", &["createVulnAnnotation"]),
-    ("/images", &["createImage", "deleteImage", "createArchivedImageAnalysis"]),
+    (
+        "/images",
+        &["createImage", "deleteImage", "createArchivedImageAnalysis", "createVulnAnnotation"],
+    ),
     ("/sources", &["importSource", "deleteSource"]),
 ];
 

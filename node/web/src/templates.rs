@@ -10,13 +10,14 @@ use std::borrow::Cow;
 use std::path::Path;
 
 /// Shared layouts, partials and the error page.
-const SHARED: [(&str, &str); 9] = [
+const SHARED: [(&str, &str); 10] = [
     ("access_tabs.html", include_str!("../templates/access_tabs.html")),
     ("base.html", include_str!("../templates/base.html")),
     ("decision_parts.html", include_str!("../templates/decision_parts.html")),
     ("finding_parts.html", include_str!("../templates/finding_parts.html")),
     ("image_frame.html", include_str!("../templates/image_frame.html")),
     ("parts.html", include_str!("../templates/parts.html")),
+    ("plan_parts.html", include_str!("../templates/plan_parts.html")),
     ("policy_preview.html", include_str!("../templates/policy_preview.html")),
     ("refused.html", include_str!("../templates/refused.html")),
     ("table.html", include_str!("../templates/table.html")),

@@ -40,6 +40,7 @@ async fn an_uploaded_sbom_shows_its_packages_and_exploited_vulnerabilities() {
     assert!(text.contains("<strong>widget<") && text.contains("CVE-2030-0002"), "{text}");
     let exploited: Vec<&str> = text.lines().filter(|row| row.contains(">exploited<")).collect();
     assert!(matches!(exploited[..], [row] if row.contains("CVE-2030-0001")), "{text}");
+    assert!(text.contains("Copy as Markdown"), "{text}");
     let findings = format!("/console/findings?asset={id}");
     assert!(links(&text).any(|link| link == findings), "{text}");
 }
@@ -94,6 +95,7 @@ async fn accepted_findings_are_counted_and_named_in_the_history() {
     assert!(decided.status.is_success(), "{}", decided.text);
     let text = page(&node, &path).await;
     assert!(text.contains("1 finding is hidden: ") && text.contains(">1 accepted<"), "{text}");
-    assert!(!text.contains("CVE-2030-0002</a>"), "{text}");
+    let (_, list) = text.split_once("<h2>Vulnerabilities</h2>").unwrap();
+    assert!(!list.contains("CVE-2030-0002</a>"), "{text}");
     assert!(page(&node, &history).await.contains("triage decisions or exceptions"));
 }

@@ -192,7 +192,7 @@ async fn an_asset_name_leads_to_its_page() {
     let image = format!("{}/team/app:1", registry.host());
     for (name, text) in [
         (image.as_str(), "/layers\""),
-        ("supplier-app@7", "<h1>supplier-app</h1>"),
+        ("supplier-app@7", "<h1>supplier-app "),
         ("supplier", "kedgectl finding list --text supplier"),
     ] {
         let found = page(&node, &format!("/console/asset?name={name}")).await;

@@ -1,11 +1,12 @@
-//! The pages of one image: its verdict, findings, contents and origin. Each tab uses `head` for the
+//! The pages of one image: its fix plan, findings, contents and origin. Each tab uses `head` for the
 //! shared header; the larger tabs are submodules.
 
 mod annotations;
 mod changes;
 mod dependencies;
-mod fixes;
+mod header;
 mod history;
+mod layers;
 mod raw;
 mod relationships;
 mod stig;
@@ -14,6 +15,7 @@ pub(super) use annotations::{act as annotate, show as annotations};
 pub(super) use changes::show as changes;
 pub(super) use dependencies::show as package;
 pub(super) use history::show as history;
+pub(super) use layers::show as layers;
 pub(super) use raw::show as raw;
 pub(super) use relationships::{act as relate, show as relationships};
 pub(super) use stig::{act as act_on_stig, show as stig};
@@ -22,27 +24,24 @@ use crate::client::Client;
 use crate::form::Form;
 use crate::limits::ROWS_MAX;
 use crate::page::{Content, PageError, Pagination, Visit, if_allowed};
-use crate::pages::archive;
+use crate::pages::{archive, fix_plan};
 use crate::severity::{Counts, SEVERITIES};
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use futures::join;
+use header::head;
 use http::StatusCode;
 use kedge_api::anchore::checks::{CheckQuery, GetImagePolicyCheckByDigest, PolicyEvaluationResult};
-use kedge_api::anchore::content::{
-    GetImageContentByTypeFiles, GetImageMetadataByType, GetImageSbomNativeJson,
-};
-use kedge_api::anchore::feeds::GetSystemFeeds;
+use kedge_api::anchore::content::{GetImageContentByTypeFiles, GetImageSbomNativeJson};
 use kedge_api::anchore::images::{
     AddImage, AddImageQuery, AnalysisStatus, AnchoreImage, DeleteImage, DeleteImageQuery, GetImage,
-    GetImageAncestors, ImageAnalysisRequest, ImageSource, RegistryDigestSource,
+    ImageAnalysisRequest, ImageSource, RegistryDigestSource,
 };
 use kedge_api::kedge::analyzers::GetImageAnalyzers;
 use kedge_api::kedge::findings::{ExplainVulnerability, Finding, FindingsQuery, GetImageFindings};
-use kedge_api::kedge::generations::{FeedStatus, GetFeedStatus};
+use kedge_api::kedge::fix_plan::{FixPlanQuery, GetImageFixPlan};
 use kedge_api::kedge::running::{ListRunningImages, RunningQuery};
+use layers::PackageLayers;
+use minijinja::context;
 use minijinja::value::Serde;
-use minijinja::{Value, context};
 
 /// Returns the digest of the requested image.
 fn digest(visit: &Visit) -> String {
@@ -51,33 +50,6 @@ fn digest(visit: &Visit) -> String {
 
 async fn image(visit: &Visit) -> Result<AnchoreImage, PageError> {
     visit.client.call(GetImage { image_digest: digest(visit) }).await
-}
-
-/// Loads the header that all image pages share: the name and verdict.
-async fn head(visit: &Visit, tab: &str) -> Result<(AnchoreImage, Value), PageError> {
-    let image = image(visit).await?;
-    let (evaluation, feeds) = join!(evaluation(visit, &image, false), first_sync(visit));
-    let evaluation = evaluation?;
-    let context = context! {
-        tab,
-        feeds => feeds.map(Serde),
-        here => format!("{}/images/{}", crate::BASE, visit.segment("digest")),
-        image => Serde(image.clone()),
-        verdict => evaluation.map(|evaluation| Serde(evaluation.final_action)),
-    };
-    Ok((image, context))
-}
-
-/// Returns the status of the feeds while their first sync is running. If a request fails, the page
-/// omits the notice about the sync.
-async fn first_sync(visit: &Visit) -> Option<FeedStatus> {
-    // The status route waits for the image index, so try the cheaper route first.
-    let feeds = visit.client.call(GetSystemFeeds {}).await.ok()?;
-    if feeds.iter().any(|feed| feed.last_full_sync.is_some()) {
-        return None;
-    }
-    let status = visit.client.call(GetFeedStatus {}).await.ok()?;
-    status.is_first_sync.then_some(status)
 }
 
 /// Returns the requested tag, or else the image's newest tag.
@@ -122,31 +94,30 @@ fn counts(findings: &[Finding]) -> Serde<Counts> {
     Serde(Counts::of(findings.iter().map(|finding| finding.severity.as_str())))
 }
 
-pub(super) async fn overview(visit: Visit) -> Content {
+pub(super) async fn plan(visit: Visit) -> Content {
     let (image, head) = head(&visit, "").await?;
-    let query = RunningQuery { image_digest: Some(digest(&visit)), ..Default::default() };
-    let running = if_allowed(visit.client.call(ListRunningImages { query }).await)?;
-    let head = context! { running => running.map(|running| Serde(running.images)), ..head };
     if image.analysis_status != AnalysisStatus::Analyzed {
         return Ok(head);
     }
-    let (detailed, findings, ancestors) = join!(
-        evaluation(&visit, &image, true),
-        visit.client.call(all_findings(&visit)),
-        visit.client.call(GetImageAncestors { image_digest: digest(&visit) }),
+    let query = FixPlanQuery { tag: visit.query_text("tag"), policy_id: None };
+    let (plan, analyzers) = join!(
+        visit.client.call(GetImageFixPlan { image_digest: digest(&visit), query }),
+        visit.client.call(GetImageAnalyzers { image_digest: digest(&visit) }),
     );
-    let findings = findings?;
-    Ok(context! {
-        evaluation => detailed?.map(Serde),
-        counts => counts(&findings.findings),
-        finding_count => findings.findings.len(),
-        exploited => findings.findings.iter().filter(|finding| finding.kev.is_some()).count(),
-        fixes => Serde(fixes::of(&findings.findings)),
-        suppressed => findings.suppressed.len(),
-        gaps => Serde(findings.not_checked),
-        ancestors => if_allowed(ancestors)?.map(Serde),
-        ..head
-    })
+    let analyzers = match analyzers {
+        Ok(analyzers) => context! { results => Serde(analyzers) },
+        Err(error) => context! { problem => error.value() },
+    };
+    let plan = fix_plan::section(&visit, &image.image_digest.to_string(), plan).await;
+    Ok(context! { analyzers, fix => plan, ..head })
+}
+
+pub(super) async fn workloads(visit: Visit) -> Content {
+    let (_, head) = head(&visit, "workloads").await?;
+    let image_digest = Some(digest(&visit));
+    let query = RunningQuery { image_digest, history: Some(true), ..Default::default() };
+    let reported = if_allowed(visit.client.call(ListRunningImages { query }).await)?;
+    Ok(context! { reported => reported.map(|list| Serde(list.images)), ..head })
 }
 
 pub(super) async fn vulnerabilities(visit: Visit) -> Content {
@@ -156,6 +127,11 @@ pub(super) async fn vulnerabilities(visit: Visit) -> Content {
     let wanted = visit.query("q").unwrap_or_default().to_lowercase();
     let (severity, only) = (visit.query("severity"), visit.query("only"));
     let mut findings = found.findings;
+    if let Some(number) = layers::requested(&visit)? {
+        let sbom = GetImageSbomNativeJson { image_digest: digest(&visit) };
+        let packages = PackageLayers::of(&visit.client.call(sbom).await?);
+        findings.retain(|finding| packages.number(&finding.package.id) == Some(number));
+    }
     findings.retain(|finding| {
         let names = [&finding.vulnerability, &finding.package.name];
         let ids = finding.aliases.iter().chain(names);
@@ -202,8 +178,10 @@ pub(super) async fn packages(visit: Visit) -> Content {
     let kind = visit.query("kind").unwrap_or_default();
     let graph = dependencies::Graph::of(&sbom);
     let is_top_only = visit.query("only") == Some("top");
+    let (layer, layers) = (layers::requested(&visit)?, PackageLayers::of(&sbom));
     let packages = packages.into_iter().filter(|package| {
         (kind.is_empty() || text(package, "kind") == kind)
+            && (layer.is_none() || layers.number(&text(package, "id")) == layer)
             && (!is_top_only || graph.needed_by(package) == 0)
             && (text(package, "name").contains(&wanted) || text(package, "purl").contains(&wanted))
     });
@@ -227,15 +205,6 @@ pub(super) async fn policy(visit: Visit) -> Content {
     })?;
     let evaluated_tag = evaluated_tag(&visit, &image);
     Ok(context! { evaluation => Serde(evaluation), evaluated_tag, ..head })
-}
-
-pub(super) async fn layers(visit: Visit) -> Content {
-    let (_, head) = head(&visit, "layers").await?;
-    let (image_digest, metadata_type) = (digest(&visit), "docker_history".to_owned());
-    let history = visit.client.call(GetImageMetadataByType { image_digest, metadata_type }).await?;
-    let history = STANDARD.decode(&history.metadata).unwrap_or_default();
-    let layers = serde_json::from_slice::<serde_json::Value>(&history);
-    Ok(context! { layers => Serde(layers.unwrap_or_default()), ..head })
 }
 
 pub(super) async fn files(visit: Visit) -> Content {

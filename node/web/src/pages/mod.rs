@@ -14,6 +14,7 @@ mod events;
 mod exceptions;
 mod feeds;
 mod findings;
+mod fix_plan;
 mod image;
 mod images;
 mod inventory;
@@ -105,7 +106,7 @@ pub(crate) const PAGES: &[Page] = &[
     Page {
         path: "/images/{digest}",
         template: template!("image.html"),
-        show: |visit| image::overview(visit).boxed(),
+        show: |visit| image::plan(visit).boxed(),
         act: Some(|visit, form| image::act(visit, form).boxed()),
     },
     Page {
@@ -142,6 +143,12 @@ pub(crate) const PAGES: &[Page] = &[
         path: "/images/{digest}/layers",
         template: template!("image_layers.html"),
         show: |visit| image::layers(visit).boxed(),
+        act: None,
+    },
+    Page {
+        path: "/images/{digest}/workloads",
+        template: template!("image_workloads.html"),
+        show: |visit| image::workloads(visit).boxed(),
         act: None,
     },
     Page {

@@ -5,6 +5,7 @@ use crate::form::Form;
 use crate::limits::ROWS_MAX;
 use crate::page::{Content, PageError, Pagination, Visit, if_allowed};
 use crate::pages::findings::{self, Parameters};
+use crate::pages::fix_plan;
 use crate::severity::Counts;
 use futures::join;
 use kedge_api::anchore::imports::SourceImportMetadata;
@@ -13,6 +14,7 @@ use kedge_api::anchore::sources::{
     GetSourceSbomNativeJson, GetSourceVulnerabilities, ListSources, SourceVulnerabilitiesQuery,
 };
 use kedge_api::anchore::vulnerabilities::NOT_CHECKED;
+use kedge_api::kedge::fix_plan::{GetSourceFixPlan, SourceFixPlanQuery};
 use kedge_api::kedge::imports::ImportSource;
 use kedge_api::kedge::sources::ListSourceVerdicts;
 use minijinja::value::Serde;
@@ -57,13 +59,16 @@ pub(super) async fn one(visit: Visit) -> Content {
         query: SourceVulnerabilitiesQuery::default(),
     };
     let query = CheckSourceQuery { policy_id: None, kedge_allow_incomplete: Some(true) };
-    let (source, found, evaluation, history, sbom, counted) = join!(
+    let (source, found, evaluation, history, sbom, counted, plan) = join!(
         visit.client.call(GetSource { source_id: id() }),
         visit.client.call(found),
         visit.client.call(GetSourcePolicyCheck { source_id: id(), query }),
         visit.client.call(ListSourceVerdicts { source_id: id() }),
         visit.client.call(GetSourceSbomNativeJson { source_id: id() }),
         findings::count(&visit, Parameters::from([("asset".to_owned(), id())])),
+        visit
+            .client
+            .call(GetSourceFixPlan { source_id: id(), query: SourceFixPlanQuery::default() }),
     );
     // An SBOM that is too large to list must not hide the findings or the Delete button.
     let packages = match sbom {
@@ -79,7 +84,9 @@ pub(super) async fn one(visit: Visit) -> Content {
     // Exploited vulnerabilities come first, so that truncation keeps them.
     rows.sort_by_key(|row| !row.is_kev);
     rows.truncate(ROWS);
+    let fix = fix_plan::section(&visit, &id(), plan).await;
     Ok(context! {
+        fix,
         source => Serde(source?),
         bar => counts.bar(),
         more => total - rows.len(),
