@@ -391,6 +391,10 @@ pub const VEX_MEMORY_FACTOR: u64 = 16;
 
 /// Labels per image that filters and team rules can use. Base images add a few dozen.
 pub const LABELS_MAX: usize = 200;
+/// Base images in a list of upgrades. Each needs a search for newer images.
+pub const BASE_ROWS_MAX: usize = 20;
+/// Newer images that are compared with one base image, as in a fix plan.
+pub const NEWER_BASES_MAX: usize = 8;
 /// Bytes of a label's key and value that filters and team rules can use. Longer ones are prose.
 pub const LABEL_BYTES_MAX: usize = 256;
 /// Repositories whose first-seen times are read or compared while queries wait.

@@ -25,6 +25,8 @@ pub const TITLE_CHARS_MAX: usize = 150;
 pub const ASSET_FINDINGS_MAX: usize = 5;
 /// Maximum number of failed rules listed for one asset.
 pub const ASSET_RULES_MAX: usize = 5;
+/// Maximum number of blocked images in one message for which a fix plan is computed.
+pub const ASSET_PLANS_MAX: usize = 3;
 /// Timeout for looking up the assets of one message. Together with [`MAIL_TIMEOUT`], it must be
 /// shorter than the delivery's lease.
 pub const ASSET_LOOKUP_TIMEOUT: Duration = Duration::from_secs(4);

@@ -1,6 +1,8 @@
 //! The message data that templates and webhooks receive.
 
-use crate::asset::{ASSET, AssetDetails, AssetFinding, AssetLookup, IMAGE_DIGEST, IMAGE_TAG};
+use crate::asset::{
+    ASSET, AssetDetails, AssetFinding, AssetLookup, FIXES_DETAIL, Fix, IMAGE_DIGEST, IMAGE_TAG,
+};
 use crate::limits::{ASSET_FINDINGS_MAX, ASSET_RULES_MAX, TITLE_CHARS_MAX};
 use crate::title::{counted, title};
 use kedge_model::notification::{
@@ -58,6 +60,9 @@ pub struct Topic {
     pub vulnerabilities: Vec<Vulnerability>,
     /// True if vulnerabilities were omitted.
     pub more_vulnerabilities: bool,
+    /// The steps that fix a ticket's findings.
+    #[serde(default)]
+    pub fixes: Vec<Fix>,
 }
 
 /// The subject of an event.
@@ -81,6 +86,9 @@ pub struct Resource {
     pub failed_rules: Vec<String>,
     /// Number of omitted rules.
     pub more_failed_rules: usize,
+    /// The first required steps of a blocked image's fix plan.
+    #[serde(default)]
+    pub fixes: Vec<Fix>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -136,7 +144,7 @@ struct TopicBuilder<'a> {
 impl TopicBuilder<'_> {
     fn resource(&self, row: &Row, stored: &StoredResource) -> Resource {
         let key = (row.event.clone(), stored.account.clone(), stored.id.clone());
-        let AssetDetails { name, is_running, mut findings, mut failed_rules } =
+        let AssetDetails { name, is_running, mut findings, mut failed_rules, fixes } =
             self.assets.get(&key).cloned().unwrap_or_default();
         let name = name.unwrap_or_else(|| stored.id.clone());
         // The console would look for the resource in the reader's own account.
@@ -157,6 +165,7 @@ impl TopicBuilder<'_> {
             more_findings,
             failed_rules,
             more_failed_rules,
+            fixes,
         }
     }
 
@@ -164,6 +173,8 @@ impl TopicBuilder<'_> {
         let resources: Vec<Resource> =
             row.resources.iter().map(|it| self.resource(row, it)).collect();
         let vulnerabilities = row.vulnerabilities.iter().map(|it| vulnerability(it, self.console));
+        let mut details: BTreeMap<String, String> = row.details.iter().cloned().collect();
+        let fixes = details.remove(FIXES_DETAIL).and_then(|it| serde_json::from_str(&it).ok());
         let topic = Topic {
             event: row.event.clone(),
             title: String::new(),
@@ -173,7 +184,8 @@ impl TopicBuilder<'_> {
             count: row.count,
             more_resources: row.count.saturating_sub(u32::try_from(resources.len()).unwrap_or(0)),
             resources,
-            details: row.details.iter().cloned().collect(),
+            details,
+            fixes: fixes.unwrap_or_default(),
             vulnerabilities: vulnerabilities.collect(),
             more_vulnerabilities: row.has_more,
         };
@@ -253,6 +265,7 @@ pub(crate) fn line(text: &str, chars_max: usize) -> String {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
+    use crate::asset::FixCommand;
     use crate::template::{BODY, Markup, render};
     use kedge_artifact::advisory::SeverityRank;
     use kedge_artifact::time::Timestamp;
@@ -348,6 +361,14 @@ pub(crate) mod tests {
             is_running: Some(true),
             findings: vec![finding; ASSET_FINDINGS_MAX + 2],
             failed_rules: vec!["vulnerabilities/package".into()],
+            fixes: vec![Fix {
+                change: "Upgrade qs 1.0 → 1.1".into(),
+                commands: vec![FixCommand {
+                    label: "npm".into(),
+                    text: "npm install qs@1.1".into(),
+                }],
+                ..Fix::default()
+            }],
         };
         let key = (topic.event.clone(), "shop".into(), "sha256:00".to_owned());
         let assets = AssetLookup::from([(key, details)]);
@@ -360,9 +381,13 @@ pub(crate) mod tests {
             "  - Stopped by: vulnerabilities/package",
             "  - CVE-2031-1 (high, known exploited) in openssl 1.0, fixed in 1.1",
             "  - and 2 more",
+            "  - Fix: Upgrade qs 1.0 → 1.1",
+            "    - npm: npm install qs@1.1",
         ] {
             assert!(text.lines().any(|it| it == line), "{line}: {text}");
         }
+        let markdown = render(("body_template", BODY), &message, Markup::Markdown).unwrap();
+        assert!(markdown.contains("`npm install qs@1.1`"), "{markdown}");
         let plain = body(&Message::of(&delivery, ""));
         assert!(plain.starts_with("- sha256:00\n") && !plain.contains("running"), "{plain}");
     }

@@ -74,6 +74,20 @@ impl Markup {
         }
     }
 
+    /// Formats a command so that it can be copied. Text that could end the span is escaped instead.
+    fn code(self, text: &str) -> String {
+        let is_plain = !text.contains(|c: char| c.is_control() || "`{}".contains(c));
+        match self {
+            Self::Html => format!("<code>{}</code>", self.escape(text)),
+            Self::Slack if is_plain => format!("`{}`", self.escape(text)),
+            Self::Markdown if is_plain => format!("`{text}`"),
+            Self::Jira if is_plain => format!("{{noformat}}{text}{{noformat}}"),
+            Self::Plain | Self::Slack | Self::Teams | Self::Markdown | Self::Jira => {
+                self.escape(text)
+            }
+        }
+    }
+
     fn strong(self, text: &str) -> String {
         let shown = self.escape(text);
         match self {
@@ -132,6 +146,8 @@ pub fn render(
     });
     environment
         .add_function("strong", move |text: String| Value::from_safe_string(markup.strong(&text)));
+    environment
+        .add_function("code", move |text: String| Value::from_safe_string(markup.code(&text)));
     let template =
         environment.template_from_str(source).map_err(|error| explained(name, &error))?;
     let text = template.render(Value::from(Serde(message)));

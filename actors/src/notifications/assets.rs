@@ -11,7 +11,7 @@ use kedge_model::evaluation::Action;
 use kedge_model::image::{Image, ImageTag};
 use kedge_model::notification::{Delivery, Resource, Topic};
 use kedge_notify::asset::{AssetDetails, AssetFinding, AssetLookup, IMAGE_DIGEST, IMAGE_TAG};
-use kedge_notify::limits::ASSET_LOOKUP_TIMEOUT;
+use kedge_notify::limits::{ASSET_LOOKUP_TIMEOUT, ASSET_PLANS_MAX};
 use kedge_state::row::StateError;
 use kedge_state::{evaluation, image, policy, tag};
 use kedge_storage::kv::View;
@@ -33,14 +33,23 @@ pub(super) async fn look_up(services: &Services, delivery: &Delivery) -> AssetLo
 }
 
 async fn fill(services: &Services, delivery: &Delivery, found: &mut AssetLookup) {
-    let mut running = Running::default();
+    let (mut running, mut blocked) = (Running::default(), Vec::new());
     for topic in &delivery.topics {
         for resource in &topic.resources {
             let key = (topic.event.clone(), resource.account.clone(), resource.id.clone());
-            let details = found.entry(key).or_default();
+            let details = found.entry(key.clone()).or_default();
             if let Err(error) = describe(services, topic, resource, &mut running, details).await {
                 tracing::warn!(account = %resource.account, %error, "failed to look up an asset of a message");
             }
+            blocked.extend((!details.failed_rules.is_empty()).then_some((key, topic, resource)));
+        }
+    }
+    // Plans come last, because they take the longest.
+    let Some(planner) = services.notifications.planner.get() else { return };
+    for (key, topic, resource) in blocked.into_iter().take(ASSET_PLANS_MAX) {
+        if let Ok(Some(image)) = services.shared.handle.read(|it| find_image(it, topic, resource)) {
+            let fixes = planner(image, resource.id.clone()).await;
+            found.entry(key).or_default().fixes = fixes;
         }
     }
 }

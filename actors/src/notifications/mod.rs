@@ -10,9 +10,12 @@ pub(crate) mod running;
 use crate::notifications::render::{Rendered, Renderer};
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::Shared;
+use futures::future::BoxFuture;
 use kedge_egress::{Network, Rules};
+use kedge_model::image::Image;
 use kedge_model::notification::Endpoint;
 use kedge_model::tokens::AccountName;
+use kedge_notify::asset::Fix;
 use kedge_notify::message::Message;
 use kedge_notify::sender::Sender;
 use kedge_notify::texts::Templates;
@@ -20,11 +23,15 @@ use kedge_notify::{DeliveryOutcome, Secrets};
 use kedge_state::account;
 use std::sync::{Arc, OnceLock};
 
+/// Returns the steps that an image needs to pass the active policy under a tag.
+pub type Planner = Box<dyn Fn(Image, String) -> BoxFuture<'static, Vec<Fix>> + Send + Sync>;
+
 pub struct Notifications {
     shared: Arc<Shared>,
     /// One sender for ordinary accounts and one for the admin account, created on first use.
     senders: [OnceLock<Sender>; 2],
     renderer: Renderer,
+    planner: OnceLock<Planner>,
 }
 
 /// Returns the encryption context for an endpoint's secrets.
@@ -39,7 +46,12 @@ fn unreadable(error: impl std::fmt::Display) -> Fault {
 impl Notifications {
     pub(crate) fn new(shared: Arc<Shared>) -> Self {
         let renderer = Renderer::new(shared.options.isolation.clone());
-        Self { shared, senders: Default::default(), renderer }
+        Self { shared, senders: Default::default(), renderer, planner: OnceLock::new() }
+    }
+
+    /// Enables fix steps in messages about blocked images. Only the first call has an effect.
+    pub fn set_planner(&self, planner: Planner) {
+        self.planner.get_or_init(|| planner);
     }
 
     /// Returns an account's wrapped key.

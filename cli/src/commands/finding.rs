@@ -105,7 +105,9 @@ async fn fetch(
     let mut all = request(None, limit).await.map_err(|error| {
         let failure = Failure::from(error);
         let names_object =
-            query.asset.is_some() || query.view.is_some() || query.application.is_some();
+            [&query.asset, &query.view, &query.application, &query.base, &query.absent_from]
+                .iter()
+                .any(|name| name.is_some());
         match failure.exit == Exit::NotFound && !names_object {
             true => failure.hint("if the node is older than kedgectl, upgrade the node"),
             false => failure,

@@ -221,6 +221,12 @@ pub const ADMISSION_LOCK_COUNT: usize = 64;
 pub const REASON_CHARS_MAX: usize = 160;
 /// Findings that a denial reason lists.
 pub const REASON_FINDINGS_MAX: usize = 2;
+/// How long a denial waits for its fix plan. A slower plan appears in the next denial.
+pub const DENIAL_PLAN_WAIT: Duration = Duration::from_millis(200);
+/// How long denials reuse a fix plan. Controllers repeat a denied request many times.
+pub const DENIAL_PLAN_TTL: Duration = Duration::from_secs(60);
+/// Fix plans that are computed for denials at a time, so that they leave the CPU to reviews.
+pub const DENIAL_PLANS_MAX: usize = 1;
 /// How often admission decisions are written to the event log.
 pub const DECISION_INTERVAL: Duration = Duration::from_secs(1);
 /// The same decision about the same object is recorded once in this period.
@@ -317,6 +323,16 @@ pub const PREVIEW_TOKEN_VULNERABILITIES_MAX: usize = 200;
 pub const SELECTION_CHANGES_NAMED_MAX: usize = 10;
 /// Assets that a ticket or a user's message lists. Such a message has only one topic.
 pub const NOTICE_ASSETS_MAX: usize = 50;
+/// Assets whose fix plans a ticket includes.
+pub const TICKET_PLANS_MAX: usize = 5;
+/// How long the creation of a ticket waits for those plans.
+pub const TICKET_PLANS_TIMEOUT: Duration = Duration::from_secs(10);
+/// Size of a ticket's fix steps, which share one row with its assets.
+pub const TICKET_FIXES_BYTES_MAX: usize = 5_000;
+/// Size of a command in a message. A longer one is omitted, because a part of it would be wrong.
+pub const FIX_COMMAND_BYTES_MAX: usize = 600;
+/// Fix steps in a message about one blocked image.
+pub const IMAGE_FIXES_MAX: usize = 5;
 /// Assets that the preview of team rules lists.
 pub const TEAM_MOVES_LISTED_MAX: usize = 100;
 

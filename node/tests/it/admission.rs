@@ -127,6 +127,13 @@ async fn an_unknown_image_is_analyzed_and_evaluated_in_time() {
     assert_eq!(blocked["allowed"], false, "{blocked}");
     let message = blocked["status"]["message"].as_str().unwrap();
     assert!(message.contains(&bad) && message.contains("policy strict"), "{message}");
+    assert!(message.contains(". Fix plan: kedgectl image fix sha256:"), "{message}");
+    // A denial does not wait for a slow plan.
+    let has_fix = async {
+        while !answer(&node, &path, &pod(&bad)).await.to_string().contains("this image") {}
+    };
+    let waited = tokio::time::timeout(std::time::Duration::from_secs(60), has_fix).await;
+    waited.expect("a later denial has the plan's summary");
     assert_eq!(answer(&node, &path, &pod(&good)).await["allowed"], true);
     let other = answer(&node, &path, &pod("q.io/none:1")).await;
     assert_eq!(other["allowed"], true, "no rule is for it: {other}");

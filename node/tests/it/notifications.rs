@@ -247,6 +247,7 @@ async fn an_image_that_fails_under_two_tags_sends_each_message_once() {
         let asset = &message["data"]["topics"][0]["resources"][0];
         assert_eq!(asset["failed_rules"], json!(["vulnerabilities/package"]), "{message}");
         assert_eq!(asset["findings"][0]["id"], "CVE-2030-0001", "{message}");
+        assert!(asset["fixes"][0]["change"].to_string().contains("Upgrade"), "{message}");
         assert!(asset["running"].is_null(), "no agent reports an inventory: {message}");
     }
 }

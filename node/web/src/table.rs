@@ -39,8 +39,7 @@ impl Column {
         after.or(self.orders.first()).copied()
     }
 
-    fn header(&self, visit: &Visit) -> Value {
-        let order = visit.query("sort").unwrap_or(DEFAULT_ORDER);
+    fn header(&self, visit: &Visit, order: &str) -> Value {
         let is_sorted = self.orders.contains(&order);
         let direction = if ASCENDING_ORDERS.contains(&order) { "ascending" } else { "descending" };
         let link = |order| visit.link_with(&[("sort", order), ("offset", "")]);
@@ -85,8 +84,11 @@ impl Table {
             0 => visit.link("offset", ""),
             offset => visit.link("offset", &offset.to_string()),
         };
+        // The default order is the first order of the first column.
+        let default = self.columns.first().and_then(|column| column.orders.first());
+        let order = visit.query("sort").unwrap_or(default.copied().unwrap_or(DEFAULT_ORDER));
         context! {
-            columns => self.columns.iter().map(|column| column.header(visit)).collect::<Vec<_>>(),
+            columns => self.columns.iter().map(|column| column.header(visit, order)).collect::<Vec<_>>(),
             unit => self.unit[usize::from(window.row_count != 1)],
             offset => window.offset,
             row_count => window.row_count,

@@ -4,6 +4,7 @@ use crate::checks::vex::EXTENDED_SUPPORT;
 use crate::estate::facts::Facts;
 use crate::images::results::gap_count;
 use kedge_artifact::digest::Digest;
+use kedge_artifact::image::Platform;
 use kedge_artifact::text::wildcard;
 use kedge_artifact::time::Timestamp;
 use kedge_model::evaluation::Action;
@@ -36,6 +37,9 @@ pub struct Asset {
     pub(super) repositories: Vec<String>,
     pub(super) annotations: Vec<(String, String)>,
     pub(super) added_at: Timestamp,
+    pub(super) platform: Platform,
+    /// Number of tags that point to the image now.
+    tag_count: usize,
     /// Whether a tag points to the image, or this is a current version of the source or SBOM.
     pub is_latest: bool,
     pub verdict: Option<Action>,
@@ -68,7 +72,12 @@ pub(crate) fn current_sources(sources: &[Source]) -> BTreeSet<String> {
 impl Asset {
     pub(in crate::estate) fn of_image(image: &Image, facts: &Facts) -> Self {
         let names = facts.tags.iter().chain(&facts.old_tags).cloned().collect();
-        Self { is_latest: facts.is_current(), verdict: facts.verdict, ..Self::new(image, names) }
+        Self {
+            is_latest: facts.is_current(),
+            verdict: facts.verdict,
+            tag_count: facts.tags.len(),
+            ..Self::new(image, names)
+        }
     }
 
     /// Converts all sources and SBOMs of an account, without their verdicts.
@@ -95,6 +104,8 @@ impl Asset {
             repositories: repositories.into_iter().map(str::to_owned).collect(),
             annotations: image.annotations.clone(),
             added_at: image.created_at,
+            platform: image.platform.clone(),
+            tag_count: 0,
             is_latest: false,
             verdict: None,
             has_unread_files: image.result.as_ref().is_some_and(|result| gap_count(result) > 0),
@@ -116,6 +127,21 @@ impl Asset {
     #[must_use]
     pub fn name(&self) -> &str {
         self.inputs.names.first().map_or("", String::as_str)
+    }
+
+    /// Returns the longest name, which has the most exact tag, such as 11.0.12 beside 11.
+    #[must_use]
+    pub fn exact_name(&self) -> &str {
+        self.inputs.names.iter().max_by_key(|name| name.len()).map_or("", String::as_str)
+    }
+
+    /// Returns the names whose tags point to the image now.
+    pub(super) fn tags(&self) -> &[String] {
+        &self.inputs.names[..self.tag_count]
+    }
+
+    pub(super) fn has_name(&self, name: &str) -> bool {
+        self.inputs.names.iter().any(|own| own == name)
     }
 
     /// Returns true if any name contains `text`, which must be lowercase.

@@ -1,7 +1,6 @@
 //! Keeps an account's table up to date with its assets, its decisions and the active generation.
 
 use super::asset::Asset;
-use super::bulk;
 use super::coverage::gaps;
 use super::dates::DateReader;
 use super::details::{self, Details};
@@ -12,6 +11,7 @@ use super::record::{Record, stated};
 use super::table::Table;
 use super::teams::Teams;
 use super::titles::Titles;
+use super::{bases, bulk};
 use crate::checks::decisions::ActiveDecisions;
 use crate::checks::vex::Statements;
 use crate::estate::indexer::Indexer;
@@ -167,10 +167,15 @@ impl Cache {
         }
     }
 
-    /// Returns the selected assets and their base images.
+    /// Returns the selected assets and the images that a query compares them with.
     pub(super) fn needed(&self, filter: &AssetFilter) -> Numbers {
         let scope = filter.select(self);
-        self.details.bases_of(&scope) | scope
+        let mut others = self.details.bases_of(&scope);
+        if filter.needs_details {
+            others |= bases::siblings(self, &others);
+        }
+        others.extend(filter.absent_from.and_then(|digest| self.table.number(&digest)));
+        others | scope
     }
 
     /// Returns the analyzed assets in `scope` that have not been matched yet.

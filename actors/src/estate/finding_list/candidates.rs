@@ -1,7 +1,8 @@
 //! Applies the filters and decisions of a query to a table.
 
+use super::bases;
 use super::cache::Cache;
-use super::details::Origins;
+use super::details::{Origin, Origins};
 use super::query::{FindingQuery, Grouping};
 use super::record::State;
 use super::table::{Entry, Table};
@@ -50,6 +51,10 @@ pub(super) struct Selector<'a> {
     titled: HashSet<usize>,
     /// For selected rows of single findings: their assets, by the rest of the row's key.
     findings: HashMap<&'a str, Numbers>,
+    /// The number of the image in the filter `base`.
+    base: Option<u32>,
+    /// The findings of the image in the filter `absent_from`.
+    excluded: HashSet<FindingKey>,
     /// For fixed findings: the assets in whose repository a finding may still be current.
     unfixed: Option<(Numbers, HashMap<FindingKey, Numbers>)>,
 }
@@ -82,7 +87,10 @@ impl<'a> Selector<'a> {
         let is_fixed = query.findings.selects(State::Fixed);
         let unfixed = is_fixed.then(|| unfixed(table, &query.assets.current(table)));
         let origins = Origins::new(table, &cache.details);
-        Self { cache, query, scope, origins, text, titled, findings, unfixed }
+        let [base, compared] =
+            [query.assets.base, query.assets.absent_from].map(|it| table.number(&it?));
+        let excluded = compared.map(|image| bases::keys(table, image)).unwrap_or_default();
+        Self { cache, query, scope, origins, text, titled, findings, base, excluded, unfixed }
     }
 
     pub(super) fn candidates(&self) -> Vec<Candidate<'_>> {
@@ -112,6 +120,9 @@ impl<'a> Selector<'a> {
     /// Returns the assets in which the entry passes the filters that do not depend on its state.
     fn within(&self, entry: &Entry) -> Option<Cow<'_, Numbers>> {
         let (record, filter) = (&entry.record, &self.query.findings);
+        if self.excluded.contains(&entry.key) {
+            return None;
+        }
         let mut within = Cow::Borrowed(match &self.text {
             Some((text, named))
                 if !entry.text.contains(text) && !self.titled.contains(&entry.vulnerability) =>
@@ -133,7 +144,9 @@ impl<'a> Selector<'a> {
             let assets = among.get(&entry.key)?.iter().filter_map(|it| self.cache.table.number(it));
             within = Cow::Owned(assets.collect::<Numbers>() & &*within);
         }
-        if let Some(origin) = filter.origin {
+        if let (Some(Origin::Base), Some(base)) = (filter.origin, self.base) {
+            self.origins.bases_with(entry.package)?.contains(base).then_some(())?;
+        } else if let Some(origin) = filter.origin {
             let assets = own(&within)?.into_iter();
             within = Cow::Owned(
                 assets.filter(|it| self.origins.of(entry.package, *it) == origin).collect(),

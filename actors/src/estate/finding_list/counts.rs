@@ -11,6 +11,8 @@ pub struct Tally {
     pub fixable: u64,
     /// Findings for known exploited vulnerabilities.
     pub exploited: u64,
+    /// The sum of the risk scores that upgrades and removals eliminate, multiplied by 10.
+    pub removable_risk: u64,
 }
 
 impl Tally {
@@ -19,6 +21,7 @@ impl Tally {
         self.by_state[state as usize] += count;
         if is_selected {
             self.by_severity[record.severity as usize] += count;
+            self.removable_risk += count * record.removable_risk();
             self.fixable += count * u64::from(record.is_fixable());
             self.exploited += count * u64::from(record.is_exploited);
         }

@@ -11,10 +11,13 @@ use kedge_estate::Numbers;
 /// Problem codes for packages that were not matched against any data.
 const GAPS: [&str; 3] = ["advisory_data_missing", "distro_unknown", "nvd_data_missing"];
 
+/// The start of the gap text for an unsupported distribution.
+pub(super) const END_OF_LIFE: &str = "end of life of";
+
 /// Describes a problem if it means that packages were not matched against current data.
 pub(super) fn gap_text(problem: &Problem) -> Option<String> {
     if problem.code == "distro_end_of_life" && problem.is_gap() {
-        return Some(format!("end of life of {}", problem.place));
+        return Some(format!("{END_OF_LIFE} {}", problem.place));
     }
     GAPS.contains(&problem.code.as_str()).then(|| {
         match (problem.code.as_str(), problem.place.as_str()) {

@@ -190,6 +190,11 @@ impl<'a> Origins<'a> {
         Self { table, details, packages }
     }
 
+    /// Returns the base images that have a package version.
+    pub(super) fn bases_with(&self, package: usize) -> Option<&Numbers> {
+        self.packages.get(&package)
+    }
+
     pub(super) fn of(&self, package: usize, asset: u32) -> Origin {
         let has_package = |base| self.packages.get(&package).is_some_and(|it| it.contains(base));
         match self.details.bases.get(&asset) {

@@ -7,6 +7,7 @@ use super::record::{Record, State};
 use super::sightings::FindingSet;
 use super::table::Table;
 use super::teams::Namespaces;
+use crate::runtime::fault::Fault;
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::package::PackageKind;
@@ -42,6 +43,10 @@ pub struct AssetFilter {
     pub repository: Option<String>,
     /// See [`super::Asset::id`]. The asset need not be current.
     pub id: Option<String>,
+    /// Restricts the result to the images that are built on this image.
+    pub base: Option<Digest>,
+    /// Excludes the findings that this image also has, in any version of the package.
+    pub absent_from: Option<Digest>,
 }
 
 /// Selects findings by their vulnerability and package. The default selects all open findings.
@@ -86,12 +91,38 @@ impl AssetFilter {
         for teams in self.visible_teams.iter().chain(requested) {
             assets &= cache.teams.assets(teams);
         }
+        if let Some(base) = &self.base {
+            let children = cache.table.number(base).and_then(|it| cache.details.children.get(&it));
+            assets = children.map_or_else(Numbers::new, |children| assets & children);
+        }
         match &self.label {
             Some(label) => {
                 cache.table.subset(&assets, |it| cache.details.label(it, label).is_some())
             }
             None => assets,
         }
+    }
+
+    /// Returns all assets of the teams that the caller may see.
+    pub(super) fn visible(&self, cache: &Cache) -> Numbers {
+        self.visible_teams.as_ref().map_or_else(|| cache.table.all(), |it| cache.teams.assets(it))
+    }
+
+    /// Fails if the result cannot be compared with `base` or `absent_from`.
+    pub(super) fn check_images(&self, cache: &Cache) -> Result<(), Fault> {
+        for (name, digest) in [("base", self.base), ("absent_from", self.absent_from)] {
+            let Some(digest) = digest else { continue };
+            let images = self.visible(cache) & &cache.table.sets.images;
+            let Some(number) = cache.table.number(&digest).filter(|it| images.contains(*it)) else {
+                let text = format!("{name}: image {digest} not found; run 'kedgectl image list'");
+                return Err(Fault::permanent("image_not_found", 404, text));
+            };
+            if name == "absent_from" && !cache.table.checked.contains(number) {
+                let text = format!("{name}: image {digest} is not checked yet; try again later");
+                return Err(Fault::permanent("image_not_analyzed", 404, text));
+            }
+        }
+        Ok(())
     }
 
     /// Returns the filter for all current assets of the account.

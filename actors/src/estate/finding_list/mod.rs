@@ -8,9 +8,11 @@
 //!
 //! Triage adds to the table without matching: `overlay` has the decisions, `teams` the team of each
 //! asset, `dates` the first-seen times, and `details` the labels and base images. `candidates`
-//! combines them for a `query`. See `docs/decisions/033-triage.md`.
+//! combines them for a `query`, and `bases` sums them by base image. See
+//! `docs/decisions/033-triage.md`.
 
 mod asset;
+mod bases;
 mod bulk;
 mod by_image;
 mod cache;
@@ -35,6 +37,7 @@ mod visibility;
 
 pub(crate) use asset::current_sources;
 pub use asset::{Asset, AssetKind};
+pub use bases::{BaseRow, IsNewerTag, NewerBase};
 pub(crate) use by_image::{Hit, ImageHits};
 pub use counts::Tally;
 pub use coverage::AssetCoverage;
@@ -257,6 +260,7 @@ fn prepare(
     query: &mut FindingQuery,
     data: Option<&Dataset>,
 ) -> Result<(HashSet<usize>, Option<bool>), Fault> {
+    query.assets.check_images(cache)?;
     // An exact name, as in the link of a row, must select only that row's package.
     let is_unknown =
         |name: &String| cache.table.entries.iter().all(|it| it.record.package != *name);

@@ -3,6 +3,7 @@
 //! Groups are first ranked by counts alone. The details, which need set operations, are computed
 //! only for the groups on the requested page.
 
+use super::bases::{self, BaseRow, IsNewerTag};
 use super::candidates::{Candidate, Selector};
 use super::counts::Tally;
 use super::filter::{AssetFilter, FindingFilter};
@@ -25,6 +26,8 @@ pub struct FindingQuery {
     pub order: RowOrder,
     pub offset: u64,
     pub limit: usize,
+    /// If set, the result includes base images, and this function finds their successors.
+    pub is_newer_tag: Option<IsNewerTag>,
 }
 
 impl FindingQuery {
@@ -51,6 +54,8 @@ pub enum Grouping {
 pub enum RowOrder {
     #[default]
     Priority,
+    /// By [`Tally::removable_risk`], after the groups in which a change stops a known attack.
+    Risk,
     Severity,
     Epss,
     Findings,
@@ -69,6 +74,9 @@ pub struct FindingRows {
     pub tally: Tally,
     /// Number of images with a matching finding that is known to be exploited.
     pub exploited_images: u64,
+    pub bases: Vec<BaseRow>,
+    /// Number of base images with matching findings, of which `bases` has the first.
+    pub base_count: u64,
 }
 
 /// The sort keys of a group.
@@ -78,6 +86,9 @@ struct Rank {
     severity: SeverityRank,
     epss: Option<u32>,
     count: u64,
+    /// Many minor findings must not outrank one that is exploited and has a fix.
+    stops_attack: bool,
+    removable_risk: u64,
     /// The earliest first-seen time or due date, if the order is by one of them.
     date: Option<Reverse<Timestamp>>,
 }
@@ -88,6 +99,8 @@ impl Rank {
         self.severity = self.severity.max(record.severity);
         self.epss = self.epss.max(record.epss);
         self.count += count;
+        self.stops_attack |= record.is_attacked() && record.removable_risk() > 0;
+        self.removable_risk += count * record.removable_risk();
     }
 
     fn add_date(&mut self, date: Option<Timestamp>) {
@@ -99,6 +112,8 @@ impl Rank {
         let first = match order {
             RowOrder::Name => return Ordering::Equal,
             RowOrder::Priority => Ordering::Equal,
+            RowOrder::Risk => (other.stops_attack, other.removable_risk)
+                .cmp(&(self.stops_attack, self.removable_risk)),
             RowOrder::Severity => other.severity.cmp(&self.severity),
             RowOrder::Epss => other.epss.cmp(&self.epss),
             RowOrder::Findings => other.count.cmp(&self.count),
@@ -121,6 +136,8 @@ pub(super) fn run(selector: &Selector<'_>) -> FindingRows {
         }
     }
     let running = query.assets.running_assets(table) & &selector.scope;
+    let (bases, base_count) =
+        query.is_newer_tag.map(|it| bases::rows(selector, &candidates, it)).unwrap_or_default();
     let pager = Pager { query, candidates, rows: RowBuilder { selector, running } };
     let (rows, row_count) = match query.grouping {
         Grouping::Vulnerability => pager.by_key(|entry| entry.vulnerability),
@@ -130,7 +147,7 @@ pub(super) fn run(selector: &Selector<'_>) -> FindingRows {
         Grouping::Finding => (pager.ungrouped(), tally.total()),
     };
     let exploited_images = exploited.intersection_len(&table.sets.images);
-    FindingRows { rows, row_count, tally, exploited_images }
+    FindingRows { rows, row_count, tally, exploited_images, bases, base_count }
 }
 
 /// Builds the requested page from the candidates.
@@ -281,7 +298,7 @@ impl<'a> Pager<'a> {
             } else {
                 dates.first_seen.map(|it| it.at.into())
             });
-            rank.count = tally.total();
+            (rank.count, rank.removable_risk) = (tally.total(), tally.removable_risk);
         }
         groups.retain(|(_, rank, _)| rank.count > 0);
         let row_count = groups.len() as u64;

@@ -134,6 +134,11 @@ impl Record {
         self.fix == FixState::Fixed
     }
 
+    /// Returns `risk` if an upgrade fixes the finding, or if the package must be removed.
+    pub(super) fn removable_risk(&self) -> u64 {
+        if self.is_fixable() || self.is_malicious { self.risk.into() } else { 0 }
+    }
+
     pub(super) fn ids(&self) -> impl Iterator<Item = &String> {
         std::iter::once(&self.id).chain(&self.aliases)
     }

@@ -193,10 +193,6 @@ impl<'a> RowBuilder<'a> {
         let key = |number: &u32| (!self.running.contains(*number), self.name(*number));
         let first = self.finding(candidate, assets.iter().min_by_key(key)?, 0);
         let is_upgrade = self.selector.query.grouping == Grouping::Upgrade;
-        let sets = self.selector.cache.teams.sets.iter();
-        let counts = sets.map(|(team, set)| (Reverse(set.intersection_len(&group.assets)), team));
-        let mut teams: Vec<_> = counts.filter(|(Reverse(count), _)| *count > 0).collect();
-        teams.sort_unstable();
         Some(FindingRow {
             fixed_in: if is_upgrade { group.fixed_in } else { &first.record.fixed_in }.to_owned(),
             dates: group.dates,
@@ -205,7 +201,7 @@ impl<'a> RowBuilder<'a> {
             package_count: group.packages.len() as u64,
             asset_count: group.assets.len(),
             running_asset_count: group.assets.intersection_len(&self.running),
-            teams: teams.into_iter().map(|(_, team)| team.to_string()).collect(),
+            teams: self.selector.cache.teams.ranked(&group.assets),
             ..first
         })
     }

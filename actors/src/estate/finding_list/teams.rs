@@ -7,6 +7,7 @@ use kedge_artifact::digest::Digest;
 use kedge_artifact::text::wildcard;
 use kedge_estate::Numbers;
 use kedge_model::team::{NO_TEAM, TeamRule, team_name_from};
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
@@ -40,6 +41,15 @@ impl Teams {
 
     pub(super) fn of(&self, asset: u32) -> &str {
         self.assigned.get(asset as usize).and_then(Option::as_ref).map_or(NO_TEAM, |(team, _)| team)
+    }
+
+    /// Returns the teams of these assets, in descending order of their number of assets.
+    pub(super) fn ranked(&self, assets: &Numbers) -> Vec<String> {
+        let counts =
+            self.sets.iter().map(|(team, set)| (Reverse(set.intersection_len(assets)), team));
+        let mut teams: Vec<_> = counts.filter(|(Reverse(count), _)| *count > 0).collect();
+        teams.sort_unstable();
+        teams.into_iter().map(|(_, team)| team.to_string()).collect()
     }
 
     /// Returns the assets of these teams.

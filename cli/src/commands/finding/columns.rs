@@ -27,6 +27,9 @@ pub(super) fn of(group: FindingGrouping) -> Vec<Column<FindingRow>> {
             wide("TICKET", |row| row.ticket.map_or_else(|| "".into(), count)),
         ]);
     }
+    if group == FindingGrouping::Upgrade {
+        columns.push(wide("RISK REMOVED", |row| format!("{:.1}", row.risk_removed).into()));
+    }
     columns
 }
 

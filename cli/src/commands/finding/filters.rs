@@ -19,8 +19,8 @@ pub(crate) struct Layout {
     /// Group the findings into one row for each of these units (default: vulnerability)
     #[arg(long, value_name = "UNIT", value_parser = choice::<FindingGrouping>(&["vulnerability", "upgrade", "asset", "team", "finding"]))]
     pub(crate) group: Option<FindingGrouping>,
-    /// Sort the rows (default: priority)
-    #[arg(long, value_name = "ORDER", value_parser = choice::<FindingOrder>(&["priority", "severity", "epss", "findings", "name", "first_seen", "due"]))]
+    /// Sort the rows (default: risk for upgrades, otherwise priority)
+    #[arg(long, value_name = "ORDER", value_parser = choice::<FindingOrder>(&["priority", "risk", "severity", "epss", "findings", "name", "first_seen", "due"]))]
     pub(crate) sort: Option<FindingOrder>,
 }
 
@@ -52,6 +52,9 @@ impl Filters {
                 true => source::id(client, name).await?,
                 false => image::digest(session, client, name).await?,
             };
+        }
+        for name in [&mut asset_filters.base, &mut findings.absent_from].into_iter().flatten() {
+            *name = image::digest(session, client, name).await?;
         }
         Ok(ListFindingsQuery { view, ..query(findings, asset_filters) })
     }
@@ -117,6 +120,9 @@ struct FindingFilters {
     /// Filter by whether the package came with the base image
     #[arg(long, value_name = "ORIGIN", value_parser = choice::<FindingOrigin>(&["base", "own", "unknown"]))]
     origin: Option<FindingOrigin>,
+    /// Select only findings that this image has in no version of the package
+    #[arg(long, value_name = "IMAGE", value_parser = not_blank)]
+    absent_from: Option<String>,
     /// Select only findings that were first seen in this many last days
     #[arg(long, value_name = "DAYS")]
     max_age_days: Option<u32>,
@@ -161,6 +167,9 @@ struct AssetFilters {
     /// Select only one asset: an image tag or digest, or NAME@VERSION or the UUID of a source or SBOM
     #[arg(long, value_name = "ASSET")]
     asset: Option<String>,
+    /// Select only images that are built on this image
+    #[arg(long, value_name = "IMAGE", value_parser = not_blank)]
+    base: Option<String>,
     /// Filter by kind of asset
     #[arg(long, value_name = "KIND", value_parser = choice::<AssetKind>(&["image", "source", "sbom"]))]
     kind: Option<AssetKind>,
@@ -222,6 +231,8 @@ fn query(findings: FindingFilters, assets: AssetFilters) -> ListFindingsQuery {
         namespace: assets.namespace,
         repository: assets.repository,
         asset: assets.asset,
+        base: assets.base,
+        absent_from: findings.absent_from,
         kind: assets.kind,
         assets: assets.assets,
         ..Default::default()

@@ -4,8 +4,9 @@ use super::columns::state_name;
 use crate::text;
 use crate::ui::Ui;
 use kedge_api::kedge::finding_list::{
-    ALL_STATES, FindingPage, FindingState, ListFindingsQuery, StateCounts,
+    ALL_STATES, BaseImageRow, FindingPage, FindingState, ListFindingsQuery, StateCounts,
 };
+use kedge_api::kedge::teams::NO_TEAM;
 
 pub(super) fn report(ui: Ui, query: &ListFindingsQuery, page: &FindingPage) {
     match query.vulnerability.as_deref().filter(|_| page.vulnerability_known == Some(false)) {
@@ -24,6 +25,20 @@ pub(super) fn report(ui: Ui, query: &ListFindingsQuery, page: &FindingPage) {
         let (shown, all) = (page.rows.len(), page.row_count);
         ui.note(&format!("showing {shown} of {all} rows; add a filter or raise --limit"));
     }
+    for row in &page.base_images {
+        ui.note(&describe_base(row));
+    }
+    if !page.base_images.is_empty() {
+        let (shown, all) = (page.base_images.len(), page.base_image_count);
+        let part = if all > shown as u64 {
+            format!("Showing {shown} of {all} base images. ")
+        } else {
+            String::new()
+        };
+        ui.note(&format!(
+            "{part}To list the findings from a base image, add --base IMAGE --origin base."
+        ));
+    }
     for warning in &page.warnings {
         ui.warn(warning);
     }
@@ -31,6 +46,27 @@ pub(super) fn report(ui: Ui, query: &ListFindingsQuery, page: &FindingPage) {
     if let Some(cause) = incompleteness(page).filter(|_| page.warnings.is_empty()) {
         ui.warn(&format!("the result is incomplete: {cause}"));
     }
+}
+
+fn describe_base(row: &BaseImageRow) -> String {
+    let teams = match row.teams.iter().filter(|team| *team != NO_TEAM).count() {
+        0 => String::new(),
+        count => format!(" of {}", text::count(count, "team")),
+    };
+    let name = if row.name.is_empty() { &row.digest } else { &row.name };
+    let findings = text::count_u64(row.finding_count, "finding");
+    let images = text::count_u64(row.image_count, "image");
+    let advice = row.newer.as_ref().map_or_else(
+        || "No better image has been analyzed; rebuild the base image.".to_owned(),
+        |newer| {
+            let added = match newer.introduced_count {
+                0 => String::new(),
+                count => format!(" and adds {count} to each image"),
+            };
+            format!("A rebuild on {} removes {}{added}.", newer.name, newer.removed_count)
+        },
+    );
+    format!("Base image {name}: {findings} in {images}{teams}. {advice}")
 }
 
 /// Describes the part of the selected assets that the result does not cover.

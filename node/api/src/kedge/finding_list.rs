@@ -99,6 +99,10 @@ pub struct ListFindingsQuery {
     pub repository: Option<String>,
     /// The ID of one asset, current or not: an image digest, or the UUID of a source or SBOM.
     pub asset: Option<String>,
+    /// Return only images that are built on the image with this digest.
+    pub base: Option<String>,
+    /// Return only findings that the image with this digest has in no version of the package.
+    pub absent_from: Option<String>,
     /// Filter by kind of asset.
     #[cfg_attr(test, param(inline))]
     pub kind: Option<AssetKind>,
@@ -108,7 +112,7 @@ pub struct ListFindingsQuery {
     /// The unit of a row (default: `vulnerability`).
     #[cfg_attr(test, param(inline))]
     pub group: Option<FindingGrouping>,
-    /// The order of the rows (default: `priority`).
+    /// The order of the rows (default: `risk` for upgrades, and otherwise `priority`).
     #[cfg_attr(test, param(inline))]
     pub sort: Option<FindingOrder>,
     /// The name of a saved view, which provides the parameters that are not set here.
@@ -169,6 +173,7 @@ states! {
 
 states! {
     /// `priority` ranks by known exploited or malicious, then running, then severity, then EPSS.
+    /// `risk` ranks by `risk_removed`.
     /// `name` and `due` are ascending, and all other orders are descending.
     FindingOrder {
         Priority = "priority",
@@ -178,6 +183,7 @@ states! {
         Name = "name",
         FirstSeen = "first_seen",
         Due = "due",
+        Risk = "risk",
     }
 }
 
@@ -216,6 +222,50 @@ pub struct FindingPage {
     pub warnings: Vec<String>,
     /// Generation that the findings are based on. Empty if there is no feed data.
     pub generation: String,
+    /// On the first page of upgrades, up to 20 base images with the highest risk. Their findings
+    /// are also in `rows`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub base_images: Vec<BaseImageRow>,
+    /// Number of base images with matching findings. 0 on pages that do not list base images.
+    #[serde(default)]
+    pub base_image_count: u64,
+}
+
+/// The matching findings that images inherit from one base image. To list them, add
+/// `base=DIGEST&origin=base` to the query.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct BaseImageRow {
+    pub digest: String,
+    /// `REGISTRY/REPOSITORY:TAG`. The tag may have moved to another image.
+    pub name: String,
+    pub finding_count: u64,
+    pub findings: FindingCounts,
+    /// Number of images with these findings.
+    pub image_count: u64,
+    pub running_image_count: u64,
+    /// The teams of the images, those with the most images first. `none` stands for images without
+    /// a team.
+    pub teams: Vec<String>,
+    /// Omitted if no analyzed image is known to be better.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub newer: Option<NewerBaseImage>,
+}
+
+/// An image to rebuild on. To list the findings that it removes, also add `absent_from=DIGEST`.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct NewerBaseImage {
+    pub digest: String,
+    /// `REGISTRY/REPOSITORY:TAG`.
+    pub name: String,
+    /// Number of the inherited findings that this image does not have.
+    pub removed_count: u64,
+    pub removed: FindingCounts,
+    /// The sum of their risk scores.
+    pub risk_removed: f64,
+    /// Number of findings that each rebuilt image would gain.
+    pub introduced_count: u64,
 }
 
 /// Finding counts by state.
@@ -300,6 +350,9 @@ pub struct FindingRow {
     pub asset_count: u64,
     /// Number of the group's assets that are running.
     pub running_asset_count: u64,
+    /// The sum of the risk scores of the group's matching findings that have a fix or are malicious.
+    #[serde(default)]
+    pub risk_removed: f64,
 }
 
 /// The vulnerability of a finding.

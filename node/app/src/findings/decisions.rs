@@ -4,7 +4,7 @@ mod convert;
 mod token;
 
 use super::list::{Reader, coverage_warnings};
-use super::notices;
+use super::{fixes, notices};
 use crate::Context;
 use crate::access::team_limits::{TeamLimit, intersect};
 use crate::error::AppError;
@@ -228,7 +228,8 @@ async fn create_decision(
     let account = caller.account.clone();
     let mut notice = None;
     if let Action::Ticket(endpoint) = &action {
-        let text = notices::Text::of_user(TICKET_EVENT, caller, &terms.reason);
+        let mut text = notices::Text::of_user(TICKET_EVENT, caller, &terms.reason);
+        text.details.extend(Box::pin(fixes::ticket_details(cx, caller, &query)).await?);
         let topic = notices::topic(cx, &account, query, text, NOTICE_ASSETS_MAX).await?;
         notice = topic.map(|topic| Notice { endpoints: vec![endpoint.clone()], topic });
     }

@@ -43,7 +43,7 @@ struct Base<T> {
     content: T,
 }
 
-async fn get_image_fix_plan(
+pub(super) async fn get_image_fix_plan(
     cx: &Context,
     caller: &Identity,
     GetImageFixPlan { image_digest, query }: GetImageFixPlan,
@@ -57,12 +57,24 @@ async fn get_image_fix_plan(
     let evaluator = cx.system().evaluator();
     let mapped = tag.as_deref().unwrap_or_default();
     let predictor = evaluator.predictor(&image, mapped, false, policy_id.as_deref()).await?;
-    let bases = bases(cx, caller, &image).await?;
+    let bases = bases(cx, Some(caller), &image).await?;
     let name = tag.unwrap_or_else(|| image.digest.to_string());
     crate::blocking(move || compute(&name, "image", &predictor, &bases)).await
 }
 
-async fn get_source_fix_plan(
+/// Plans for a denial or a message, which have no caller and may name any image of the account.
+pub(crate) async fn image_plan(
+    cx: &Context,
+    image: &Image,
+    tag: &str,
+    policy_id: &str,
+) -> Result<FixPlan, AppError> {
+    let predictor = cx.system().evaluator().predictor(image, tag, false, Some(policy_id)).await?;
+    let (bases, name) = (bases(cx, None, image).await?, tag.to_owned());
+    crate::blocking(move || compute(&name, "image", &predictor, &bases)).await
+}
+
+pub(super) async fn get_source_fix_plan(
     cx: &Context,
     caller: &Identity,
     GetSourceFixPlan { source_id, query }: GetSourceFixPlan,
@@ -99,8 +111,19 @@ async fn policy_to_use(
     }
 }
 
+async fn is_visible(
+    cx: &Context,
+    caller: Option<&Identity>,
+    image: &Image,
+) -> Result<bool, AppError> {
+    match caller {
+        Some(caller) => cx.is_visible(caller, Permission::GetImage, &image.digest).await,
+        None => Ok(true),
+    }
+}
+
 /// Finds the base by its layers, because a declared base does not show which packages are its own.
-async fn bases(cx: &Context, caller: &Identity, image: &Image) -> Result<Bases, AppError> {
+async fn bases(cx: &Context, caller: Option<&Identity>, image: &Image) -> Result<Bases, AppError> {
     let (results, evaluator) = (cx.system().results(), cx.system().evaluator());
     let proven = results.ancestors(image).await?.into_iter().filter(|ancestor| ancestor.is_proven);
     let ancestor = proven.max_by_key(|ancestor| (ancestor.is_base, ancestor.layers.len()));
@@ -112,7 +135,7 @@ async fn bases(cx: &Context, caller: &Identity, image: &Image) -> Result<Bases, 
         return Ok(Bases { advice: Some(advice.into()), ..Bases::default() });
     };
     let (layer_count, content) = (ancestor.layers.len(), results.sbom(&base).await?);
-    if !cx.is_visible(caller, Permission::GetImage, &base.digest).await? {
+    if !is_visible(cx, caller, &base).await? {
         let current = Some(Base { name: String::new(), digest: String::new(), content });
         let advice = "The base image belongs to another team. Ask that team for a newer one.";
         return Ok(Bases {
@@ -126,7 +149,7 @@ async fn bases(cx: &Context, caller: &Identity, image: &Image) -> Result<Bases, 
     let named = base.tags.iter().max_by_key(|seen| seen.tag.len()).cloned();
     let mut candidates = Vec::new();
     for (name, newer) in newer_images(cx, &base, named.clone()).await? {
-        if cx.is_visible(caller, Permission::GetImage, &newer.digest).await? {
+        if is_visible(cx, caller, &newer).await? {
             let content = evaluator.new_base(&newer).await?;
             candidates.push(Base { name, digest: newer.digest.to_string(), content });
         }

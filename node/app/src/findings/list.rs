@@ -10,7 +10,8 @@ use crate::error::AppError;
 use crate::handler::Handlers;
 use crate::identity::Identity;
 use kedge_actors::estate::finding_list::{
-    AssetCoverage, AssetFilter, AssetKind, FindingList, FindingRow, Origin, Record, State, Tally,
+    AssetCoverage, AssetFilter, AssetKind, BaseRow, FindingList, FindingQuery, FindingRow,
+    Grouping, NewerBase, Origin, Record, State, Tally,
 };
 use kedge_api::kedge::finding_list as api;
 use kedge_api::kedge::finding_list::{ListFindings, Operations};
@@ -33,7 +34,11 @@ async fn list_findings(
     caller: &Identity,
     ListFindings { query }: ListFindings,
 ) -> Result<api::FindingPage, AppError> {
-    let query = Reader::of_caller(cx, caller).await?.query(cx, query).await?;
+    let mut query = Reader::of_caller(cx, caller).await?.query(cx, query).await?;
+    if lists_bases(&query) {
+        query.is_newer_tag = Some(kedge_plan::is_newer_tag);
+        query.assets.needs_details = true;
+    }
     let list = cx.system().estate().findings(&caller.account, query.clone()).await?;
     let (page, coverage) = (&list.page, &list.coverage);
     let end = query.offset.saturating_add(page.rows.len() as u64);
@@ -60,8 +65,44 @@ async fn list_findings(
         vulnerability_known: list.is_vulnerability_known,
         coverage: to_coverage(coverage, list.generation.is_some()),
         warnings: warnings(&list),
+        base_images: page.bases.iter().map(|row| to_base(row, list.has_kev_data)).collect(),
+        base_image_count: page.base_count,
         generation: list.generation.unwrap_or_default(),
     })
+}
+
+/// With `absent_from`, no query could list the findings that a newer base removes.
+fn lists_bases(query: &FindingQuery) -> bool {
+    query.grouping == Grouping::Upgrade
+        && query.offset == 0
+        && query.limit > 0
+        && query.assets.absent_from.is_none()
+        && !query.findings.states.contains(&State::Fixed)
+}
+
+fn to_base(row: &BaseRow, has_kev_data: bool) -> api::BaseImageRow {
+    let to_newer = |newer: &NewerBase| api::NewerBaseImage {
+        digest: newer.image.id(),
+        name: newer.name.clone(),
+        removed_count: newer.removed.total(),
+        removed: to_finding_counts(&newer.removed, has_kev_data),
+        risk_removed: to_risk(newer.risk_removed),
+        introduced_count: newer.introduced_count,
+    };
+    api::BaseImageRow {
+        digest: row.base.id(),
+        name: row.base.exact_name().to_owned(),
+        finding_count: row.tally.total(),
+        findings: to_finding_counts(&row.tally, has_kev_data),
+        image_count: row.image_count,
+        running_image_count: row.running_image_count,
+        teams: row.teams.clone(),
+        newer: row.newer.as_ref().map(to_newer),
+    }
+}
+
+fn to_risk(tenths: u64) -> f64 {
+    tenths as f64 / 10.0
 }
 
 pub(super) fn warnings(list: &FindingList) -> Vec<String> {
@@ -169,6 +210,7 @@ fn to_row(row: &FindingRow, filter: &AssetFilter, has_kev_data: bool) -> api::Fi
         package_count: row.package_count,
         asset_count: row.asset_count,
         running_asset_count: row.running_asset_count,
+        risk_removed: to_risk(row.tally.removable_risk),
     }
 }
 

@@ -4,7 +4,7 @@
 //! whole account.
 //! `corrections` change packages before matching, and `annotations`, `exceptions` and
 //! `vex` can suppress the resulting findings. `checks` evaluates images against `policies`, and
-//! `fix_plan` lists the changes that make an asset pass.
+//! `fix_plan` lists the changes that make an asset pass. `fixes` puts them in messages.
 //! `decisions`, `teams` and `triage` act on the list, `notices` sends messages about it, and `upkeep`
 //! is their background task.
 //! `alerts` and `actions` track the response to a `stop` verdict.
@@ -16,7 +16,8 @@ pub(crate) mod checks;
 mod corrections;
 mod decisions;
 mod exceptions;
-mod fix_plan;
+pub(crate) mod fix_plan;
+mod fixes;
 pub(crate) mod list;
 mod notices;
 pub(crate) mod policies;
@@ -28,9 +29,15 @@ mod upkeep;
 pub(crate) mod vex;
 pub(crate) mod vulnerabilities;
 
-pub(crate) use upkeep::{State, start};
+pub(crate) use upkeep::State;
 
+use crate::Context;
 use crate::handler::Handler;
+
+pub(crate) fn start(cx: &Context) {
+    fixes::start(cx);
+    upkeep::start(cx);
+}
 
 pub(crate) fn handlers() -> Vec<Handler> {
     let modules = [

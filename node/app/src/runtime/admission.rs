@@ -6,8 +6,9 @@
 //! A handler reserves `memory` for the request and passes it to `review`, which extracts the images
 //! with `workload`. For each image, `evaluate` applies the first matching rule: `images` resolves
 //! and submits the image, and `summary` shortens the policy's verdict. `decisions` records the
-//! result as an event.
+//! result as an event, and `advice` appends the top fix to a denial.
 
+mod advice;
 mod decisions;
 mod evaluate;
 mod images;
@@ -54,6 +55,7 @@ pub(super) struct State {
     decisions: decisions::DecisionQueue,
     indexes: images::IndexCache,
     caches: evaluate::Caches,
+    plans: advice::Plans,
 }
 
 pub(super) fn handlers() -> Handlers<Operations> {

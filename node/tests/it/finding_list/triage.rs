@@ -225,6 +225,39 @@ async fn the_origin_is_known_only_with_the_base_image() {
 }
 
 #[tokio::test]
+async fn upgrades_rank_by_risk_and_base_images_count_their_lists() {
+    let fixture = Fixture::start().await;
+    let on_base = |own: &[(&str, &str)]| python_image(&[&[DJANGO, REQUESTS], own].concat());
+    let old = fixture.add_image("base/python", &on_base(&[])).await;
+    fixture.add_image("shop/web", &on_base(&[FLASK])).await;
+    fixture.add_image("data/etl", &on_base(&[("six", "1.0")])).await;
+    let rules = ["shop", "data"].map(|it| json!({"team": it, "repository": format!("{it}/*")}));
+    fixture.set_rules(json!(rules)).await;
+    let page = fixture.list("group=upgrade").await;
+    assert_eq!(column(&page, "/package/name"), ["flask", "django", "requests"]);
+    let risks = [0, 1, 2].map(|index| page["rows"][index]["risk_removed"].as_f64().unwrap());
+    assert!(risks[1] > 0.0 && risks[2] < 0.1, "requests has no fix: {risks:?}");
+    let row = &page["base_images"][0];
+    assert_eq!((&row["digest"], &row["teams"]), (&json!(old), &json!(["data", "shop"])));
+    assert!(row["newer"].is_null(), "{row}");
+
+    let new = fixture.add_image("base/python", &python_image(&[REQUESTS])).await;
+    for (filter, counts) in [("", [4, 2, 2]), ("team=shop&", [2, 1, 1])] {
+        let row = fixture.list(&format!("{filter}group=upgrade")).await["base_images"][0].clone();
+        let query = format!("{filter}base={old}&origin=base&group=asset");
+        let inherited = fixture.list(&query).await;
+        let removed = fixture.list(&format!("{query}&absent_from={new}")).await;
+        let listed =
+            [&inherited["finding_count"], &inherited["row_count"], &removed["finding_count"]];
+        let shown = [&row["finding_count"], &row["image_count"], &row["newer"]["removed_count"]];
+        assert_eq!((json!(shown), json!(listed)), (json!(counts), json!(counts)), "{row}");
+        assert_eq!(row["newer"]["digest"], new);
+    }
+    let unknown = format!("/kedge/v1/findings?absent_from=sha256:{}", "0".repeat(64));
+    assert_eq!(fixture.node.admin.get(&unknown).await.status, 404);
+}
+
+#[tokio::test]
 async fn a_finding_is_fixed_when_it_leaves_the_repository() {
     let fixture = Fixture::start().await;
     let old = fixture.add_image("shop/web", &python_image(&[DJANGO, FLASK])).await;
@@ -399,6 +432,12 @@ async fn a_ticket_and_a_team_message_name_only_the_selected_findings() {
     let ticket = fixture.messages(&tracker, 1).await.remove(0);
     assert!(ticket.contains("data/etl") && !ticket.contains("PYSEC-2030-4"), "{ticket}");
     assert_eq!(fixture.list("vulnerability=CVE-2030-0300").await["rows"][0]["ticket"], id);
+
+    assert!(!ticket.contains("pip install"), "the finding has no fix: {ticket}");
+    let fixable = json!({"filter": "", "rows": ["PYSEC-2030-4"]});
+    fixture.decide(&json!({"selection": fixable, "action": "ticket", "endpoint": "tracker"})).await;
+    let tickets = fixture.messages(&tracker, 2).await.join(" ");
+    assert!(tickets.contains("pip install 'requests==2.5.0'"), "{tickets}");
 
     let request = json!({"selection": selection, "note": "please upgrade"});
     let result = post(admin, "/kedge/v1/findings/notify", &request).await;

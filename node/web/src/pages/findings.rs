@@ -59,7 +59,7 @@ const BY_VULNERABILITY: Table = Table {
 };
 const BY_UPGRADE: Table = Table {
     columns: &[
-        Column::new("package", "Upgrade").sorted_by(LEAD_ORDERS).flexible(),
+        Column::new("package", "Upgrade").sorted_by(&["risk", "priority", "name"]).flexible(),
         Column::new("assets", "Applies to"),
         TEAMS,
         EXPLOITED,

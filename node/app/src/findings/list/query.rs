@@ -114,7 +114,7 @@ impl Reader {
             cx.system().feeds().require_kev_data().await?;
         }
         let (assets, [cluster, namespace, application]) = (&mut query.assets, places);
-        assets.needs_details = query.findings.origin.is_some();
+        assets.needs_details = query.findings.origin.is_some() || assets.base.is_some();
         assets.include_older |= query.findings.states.contains(&State::Fixed);
         let has_location = cluster.is_some() || namespace.is_some();
         if has_location || assets.running.is_some() {
@@ -206,6 +206,8 @@ fn parse(
         namespace,
         repository,
         asset,
+        base,
+        absent_from,
         kind,
         assets,
         group,
@@ -244,13 +246,35 @@ fn parse(
         id: trimmed(asset),
         teams: team.iter().map(|team| team.to_lowercase()).collect(),
         label: trimmed(label),
+        base: parse_digest("base", base)?,
+        absent_from: parse_digest("absent_from", absent_from)?,
         ..visible.clone()
     };
-    let grouping = group.map(from_grouping).unwrap_or_default();
-    let order = sort.map(from_order).unwrap_or_default();
-    let (offset, limit) = (offset.unwrap_or(0), limit.unwrap_or(FINDING_PAGE_DEFAULT));
-    let query = FindingQuery { assets, findings, grouping, rows: None, order, offset, limit };
+    let query = FindingQuery { assets, findings, ..layout(group, sort, offset, limit) };
     Ok((query, [cluster, namespace, application].map(trimmed)))
+}
+
+/// Returns a query without filters.
+fn layout(
+    group: Option<api::FindingGrouping>,
+    sort: Option<api::FindingOrder>,
+    offset: Option<u64>,
+    limit: Option<usize>,
+) -> FindingQuery {
+    let grouping = group.map(from_grouping).unwrap_or_default();
+    let default = if grouping == Grouping::Upgrade { RowOrder::Risk } else { RowOrder::Priority };
+    FindingQuery {
+        grouping,
+        order: sort.map_or(default, from_order),
+        offset: offset.unwrap_or(0),
+        limit: limit.unwrap_or(FINDING_PAGE_DEFAULT),
+        ..FindingQuery::default()
+    }
+}
+
+fn parse_digest(name: &str, text: Option<String>) -> Result<Option<Digest>, AppError> {
+    let digest = trimmed(text).map(|text| text.parse::<Digest>()).transpose();
+    digest.map_err(|error| AppError::invalid(format!("{name}: {error}")))
 }
 
 fn parse_ids(text: Option<String>) -> Result<Vec<String>, AppError> {
@@ -367,6 +391,7 @@ const fn from_order(order: api::FindingOrder) -> RowOrder {
         api::FindingOrder::Findings => RowOrder::Findings,
         api::FindingOrder::Name => RowOrder::Name,
         api::FindingOrder::FirstSeen => RowOrder::FirstSeen,
+        api::FindingOrder::Risk => RowOrder::Risk,
         api::FindingOrder::Due => RowOrder::Due,
     }
 }

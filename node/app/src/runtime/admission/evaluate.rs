@@ -22,6 +22,7 @@ use std::sync::Arc;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout_at};
 
+use super::advice::StoppedImage;
 use super::images::Members;
 use super::summary::{VerdictSummary, summarize};
 use super::workload::Workload;
@@ -48,6 +49,8 @@ pub(super) struct ImageResult {
     pub(super) pin: Option<(Pin, Digest)>,
     /// The name of the matching rule, or empty if no rule matched.
     pub(super) rule: String,
+    /// Set if the image is blocked because of its verdict.
+    pub(super) stopped: Option<StoppedImage>,
 }
 
 /// The partial results for an image, which remain available after a timeout.
@@ -58,6 +61,7 @@ struct Progress {
     evaluated: Option<Digest>,
     /// The results for the platforms that have been evaluated.
     results: Vec<PlatformResult>,
+    stopped: Option<StoppedImage>,
 }
 
 pub(super) struct Caches {
@@ -168,6 +172,7 @@ pub(super) async fn evaluate_image(
         digest: None,
         pin: None,
         rule: rule.to_owned(),
+        stopped: None,
     };
     let Some(rule) = find_rule(review.webhook, review.workload, image) else {
         return result(review.webhook.unmatched, "no rule matches".to_owned(), "");
@@ -187,7 +192,8 @@ pub(super) async fn evaluate_image(
     let (outcome, reason) = worst_outcome(rule, std::mem::take(&mut progress.results));
     let is_pinned = rule.pin != Pin::Off && outcome < Outcome::Block && !image.contains('@');
     let pin = progress.resolved.filter(|_| is_pinned).map(|digest| (rule.pin, digest));
-    ImageResult { digest: progress.evaluated, pin, ..result(outcome, reason, &rule.name) }
+    let stopped = progress.stopped.filter(|_| outcome == Outcome::Block && rule.failed == outcome);
+    ImageResult { digest: progress.evaluated, pin, stopped, ..result(outcome, reason, &rule.name) }
 }
 
 /// Records each result in `progress`, because the deadline may pass before the last platform.
@@ -221,6 +227,10 @@ async fn evaluate_platforms(
                 // All platforms are evaluated under the same name.
                 name = name.or_else(|| evaluation_tag(&image.tags, &digest, reference.as_ref()));
                 let result = apply_rule(cx, review, rule, &image, name.as_deref()).await?;
+                if let (PlatformResult::Failed(reason), Some(tag)) = (&result, &name) {
+                    let (tag, policy, reason) = (tag.clone(), rule.policy.clone(), reason.clone());
+                    progress.stopped = Some(StoppedImage { digest, tag, policy, reason });
+                }
                 if members.is_index { result.with_platform(&image) } else { result }
             }
             Err(failure) => PlatformResult::Failed(failure),

@@ -6,6 +6,7 @@ use crate::limits::{
     ADMISSION_CONCURRENCY_MAX, ADMISSION_MARGIN, ADMISSION_WAIT, IMAGES_REVIEWED_MAX,
     OBJECT_DEPTH_MAX,
 };
+use crate::runtime::admission::advice::advice;
 use crate::runtime::admission::authenticate_webhook;
 use crate::runtime::admission::evaluate::{
     ImageResult, ReviewContext, evaluate_image, matches_any,
@@ -193,6 +194,16 @@ pub(super) async fn evaluate_review(
         }
         cx.runtime.admission.decisions.push(decision, webhook.created_at);
     }
+    // The event omits the advice, which can differ between otherwise identical decisions.
+    if let Some((image, stopped)) =
+        results.iter().find_map(|it| Some((&it.image, it.stopped.as_ref()?)))
+    {
+        let advice = advice(cx, &webhook.account, stopped, deadline).await;
+        let blocked_count = results.iter().filter(|it| it.outcome == Outcome::Block).count();
+        let subject = if blocked_count > 1 { format!("For {image}: ") } else { String::new() };
+        let subject = subject.replace(char::is_control, " ");
+        combined.reason = format!("{}. {subject}{advice}", combined.reason.trim_end_matches('.'));
+    }
     Ok(combined)
 }
 
@@ -294,6 +305,7 @@ mod tests {
             digest: None,
             pin: None,
             rule: String::new(),
+            stopped: None,
         };
         let combine = |results: &[ImageResult]| combine(results, &pod_review("a"));
         let all = [
@@ -326,6 +338,7 @@ mod tests {
             digest: None,
             pin: Some((pin, digest)),
             rule: "all".to_owned(),
+            stopped: None,
         };
         let pinned = format!("a:1@{digest}");
         let on = combine(&[image_result(Pin::On, Outcome::Warn)], &pod_review("a:1"));

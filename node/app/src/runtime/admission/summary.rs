@@ -52,7 +52,7 @@ fn shorten_message(message: &str, trigger_id: &str) -> String {
     }
 }
 
-fn truncate(text: &str) -> String {
+pub(super) fn truncate(text: &str) -> String {
     let mut short: String = text.chars().take(REASON_CHARS_MAX).collect();
     if short.len() < text.len() {
         short.push('…');
