@@ -7,7 +7,7 @@ use crate::input::{Asset, Checks};
 use crate::minimal::{self, Assessments};
 use crate::reasons;
 use crate::scenario::{Scenario, State};
-use crate::steps::{Describer, other_base, split_by_origin};
+use crate::steps::{Describer, other_base};
 use crate::text::{agree, count};
 use kedge_api::kedge::findings::convert;
 use kedge_api::kedge::fix_plan::{
@@ -40,6 +40,9 @@ pub fn plan(asset: &Asset<'_>, checks: &Checks<'_>) -> FixPlan {
         step.other_bases = others.map(|other| other_base(asset, other)).collect();
     }
     plan.notes.extend(notes);
+    if asset.sbom.packages.is_empty() {
+        plan.notes.push("No packages were found, so there was nothing to check.".into());
+    }
     plan
 }
 
@@ -94,7 +97,7 @@ fn rank(step: &FixStep) -> (bool, bool, bool) {
 fn add_origins(plan: &mut FixPlan, asset: &Asset<'_>) {
     let has_kev_data = asset.matches.enrichment.kev;
     let layers = BaseLayers::of(asset.sbom, asset.base.map_or(0, |base| base.layer_count));
-    let (of_base, own) = split_by_origin(asset.sbom, asset.matches, &layers);
+    let (of_base, own) = layers.split(asset.sbom, asset.matches);
     plan.own_findings = findings::count(&own, has_kev_data);
     plan.base = asset.base.map(|base| PlanBase {
         name: base.name.to_owned(),

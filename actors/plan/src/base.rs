@@ -3,8 +3,9 @@
 use crate::findings;
 use crate::input::{Asset, Checks, CurrentBase};
 use crate::limits::BASE_CANDIDATES_MAX;
+use crate::text;
 use kedge_artifact::digest::Digest;
-use kedge_artifact::finding::Matches;
+use kedge_artifact::finding::{Finding, Matches};
 use kedge_artifact::package::{Location, Package, PackageKind};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::Sbom;
@@ -22,6 +23,17 @@ impl BaseLayers {
 
     fn has(&self, location: &Location) -> bool {
         location.layer.is_some_and(|layer| self.0.contains(&layer))
+    }
+
+    /// Splits findings into those of the base and the others.
+    pub(crate) fn split<'f>(
+        &self,
+        sbom: &Sbom,
+        matches: &'f Matches,
+    ) -> (Vec<&'f Finding>, Vec<&'f Finding>) {
+        let of_base = sbom.packages.iter().filter(|package| self.contains(package));
+        let ids: HashSet<_> = of_base.map(|package| &package.id).collect();
+        matches.findings.iter().partition(|finding| ids.contains(&finding.package))
     }
 
     /// Returns true if only the base has the package.
@@ -71,7 +83,7 @@ pub fn is_newer_tag(current: &str, candidate: &str) -> bool {
 }
 
 /// Returns the candidates that lower the risk: those in the current release series first, then by
-/// risk. Adds a note for each rejected candidate.
+/// risk. Adds notes about the rejected candidates.
 pub(crate) fn compare(
     asset: &Asset<'_>,
     checks: &Checks<'_>,
@@ -80,7 +92,7 @@ pub(crate) fn compare(
     let Some(base) = asset.base else { return Vec::new() };
     let current = findings::risk(&asset.matches.findings.iter().collect::<Vec<_>>());
     let known = asset.matches.gaps(asset.sbom);
-    let mut better = Vec::new();
+    let (mut better, mut useless) = (Vec::new(), Vec::new());
     for (index, candidate) in asset.candidates.iter().enumerate().take(BASE_CANDIDATES_MAX) {
         let mut reject =
             |why: &str| notes.push(format!("{} is not offered: {why}.", candidate.name));
@@ -91,16 +103,23 @@ pub(crate) fn compare(
         let (sbom, own_os_count) = rebase(asset.sbom, base, candidate.sbom);
         let matches = (checks.find)(&sbom);
         let layers = BaseLayers::of(&sbom, candidate.sbom.target.layers.len());
-        let is_in_series = series(base.name).zip(series(candidate.name)).all(|(a, b)| a == b);
+        let is_in_series = is_in_series(base.name, candidate.name, asset.sbom, candidate.sbom);
         let rebased =
             Rebased { candidate: index, sbom, matches, layers, own_os_count, is_in_series };
         // An image that was not checked has few findings, and must not look like a good base.
         let is_new = |gap: &Problem| gap.is_gap() && known.iter().all(|it| it.code != gap.code);
         match rebased.matches.gaps(&rebased.sbom).into_iter().find(is_new) {
             Some(gap) => reject(&format!("it was not completely checked ({})", gap.message)),
-            None if rebased.risk() >= current => reject("it does not lower the risk"),
+            None if rebased.risk() >= current => useless.push(candidate.name),
             None => better.push(rebased),
         }
+    }
+    let layers = BaseLayers::of(asset.sbom, base.layer_count);
+    if better.is_empty()
+        && !useless.is_empty()
+        && !layers.split(asset.sbom, asset.matches).0.is_empty()
+    {
+        notes.push(format!("A rebuild on {} would not lower the risk.", text::list(&useless)));
     }
     if asset.candidates.len() > BASE_CANDIDATES_MAX {
         notes.push(format!("Only the first {BASE_CANDIDATES_MAX} base images were compared."));
@@ -109,11 +128,24 @@ pub(crate) fn compare(
     better
 }
 
-/// Returns the first two parts of the version in a reference's tag.
+fn is_in_series(current: &str, candidate: &str, image: &Sbom, new_base: &Sbom) -> bool {
+    // The tags of a distribution's own image, such as debian:11.0 and debian:11.9, count updates.
+    let is_release = |name: &str, sbom: &Sbom| {
+        sbom.distro.as_ref().is_some_and(|distro| {
+            name.contains(&format!("{}:", distro.id))
+                && series(name).next() == Some(&distro.version_id)
+        })
+    };
+    let part_count =
+        if is_release(current, image) && is_release(candidate, new_base) { 1 } else { 2 };
+    series(current).zip(series(candidate)).take(part_count).all(|(a, b)| a == b)
+}
+
+/// Returns the parts of the version in a reference's tag.
 fn series(reference: &str) -> impl Iterator<Item = &str> {
     let tag = reference.rsplit('/').next().and_then(|name| name.split('@').next()?.split_once(':'));
     let mut words = tag.map_or("", |(_, tag)| tag).split(|c: char| !c.is_ascii_digit() && c != '.');
-    words.find(|word| !word.is_empty()).into_iter().flat_map(|version| version.split('.')).take(2)
+    words.find(|word| !word.is_empty()).into_iter().flat_map(|version| version.split('.'))
 }
 
 fn incompatibility(image: &Sbom, candidate: &Sbom) -> Option<&'static str> {

@@ -61,12 +61,13 @@ impl<'a> Assessment<'a> {
                 }
             }
         }
-        if stopped.is_some() || !blockers.is_empty() {
+        if stopped.is_some() || !blockers.is_empty() || threshold.secret_count > 0 {
             blockers.insert(Blocker::Verdict, 1);
         }
         let has_gaps = evaluation.as_ref().is_some_and(|it| {
             it.final_action_reason == FinalReason::PolicyEvaluation && !it.not_checked().is_empty()
-        }) || threshold.is_set() && !state.gaps().is_empty();
+        }) || threshold.is_set() && !state.gaps().is_empty()
+            || state.has_outside_gap();
         let warns = evaluation.as_ref().is_some_and(|it| it.final_action == Action::Warn);
         let verdict = match (blockers.is_empty(), has_gaps, warns) {
             (false, ..) => PlanVerdict::Blocked,

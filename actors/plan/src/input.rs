@@ -2,6 +2,7 @@
 
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::finding::{Finding, Matches};
+use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::Sbom;
 use kedge_policy::{Evaluation, PolicyDocument};
 
@@ -14,6 +15,8 @@ pub struct Asset<'a> {
     pub sbom: &'a Sbom,
     /// The result of [`Checks::find`] for `sbom`.
     pub matches: &'a Matches,
+    /// Problems that neither `sbom` nor `matches` contains, such as those from reading the target.
+    pub problems: &'a [Problem],
     pub base: Option<CurrentBase<'a>>,
     /// Images that could replace `base`. Ignored if `base` is unknown.
     pub candidates: &'a [BaseCandidate<'a>],
@@ -74,11 +77,13 @@ pub struct Prediction<'a> {
 pub struct Threshold {
     pub severity: Option<SeverityRank>,
     pub known_exploited: bool,
+    /// Number of secrets that block. No upgrade removes them.
+    pub secret_count: usize,
 }
 
 impl Threshold {
     pub(crate) const fn is_set(self) -> bool {
-        self.severity.is_some() || self.known_exploited
+        self.severity.is_some() || self.known_exploited || self.secret_count > 0
     }
 
     pub(crate) fn blocks(self, finding: &Finding) -> bool {

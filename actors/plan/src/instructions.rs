@@ -7,7 +7,7 @@
 
 use crate::limits::VIA_MAX;
 use crate::origin::{Origin, is_application};
-use crate::versions::{is_exact, is_go_toolchain, is_in_series};
+use crate::versions::{inexactness, is_go_toolchain, is_in_series};
 use kedge_api::kedge::fix_plan::StepInstruction;
 use kedge_artifact::package::{Package, PackageKind};
 use kedge_artifact::sbom::Sbom;
@@ -81,7 +81,7 @@ pub(crate) fn os_packages(sbom: &Sbom, upgrades: &[Upgrade<'_>]) -> Vec<StepInst
 pub(crate) fn upgrade(upgrades: &[Upgrade<'_>], origin: &Origin) -> Vec<StepInstruction> {
     let is_safe = |(old, new): &Upgrade<'_>| {
         let has_plain_versions = is_plain(&old.version, "._-+") && is_plain(&new.version, "._-+");
-        has_plain_name(old) && has_plain_versions && is_exact(new)
+        has_plain_name(old) && has_plain_versions && inexactness(new).is_none()
     };
     let (old, new) = upgrades[0];
     if origin.is_only_bundled || is_application(old) || !upgrades.iter().all(is_safe) {

@@ -15,6 +15,8 @@ use kedge_policy::gates::vulnerabilities::trigger_id;
 use kedge_policy::{Action, Evaluation, PolicyDocument};
 use std::collections::HashSet;
 
+const INCOMPLETE: &str = "A rule could not be evaluated completely.";
+
 /// (gate, trigger or empty for any, sentence, advice) for the rules that name no finding.
 const SENTENCES: [(&str, &str, &str, &str); 13] = [
     (
@@ -84,11 +86,23 @@ pub(crate) fn of(
     checks: &Checks<'_>,
 ) -> Vec<PolicyReason> {
     let mut reasons: Vec<PolicyReason> = threshold(checks.threshold, open).into_iter().collect();
+    reasons.extend(secrets(checks.threshold.secret_count));
     if let (Some(evaluation), Some(policy)) = (&assessment.evaluation, checks.policy) {
         reasons.extend(rules(evaluation, policy.document, open));
     }
     reasons.sort_by_key(|reason| !reason.blocking);
     reasons
+}
+
+fn secrets(count: usize) -> Option<PolicyReason> {
+    (count > 0).then(|| PolicyReason {
+        gate: "secrets".into(),
+        blocking: true,
+        sentence: format!("{count} {} found.", agree(count, "secret was", "secrets were")),
+        advice: "Revoke each secret and remove it from the build.".into(),
+        count: count as u64,
+        ..PolicyReason::default()
+    })
 }
 
 fn threshold(threshold: Threshold, open: &[&Finding]) -> Option<PolicyReason> {
@@ -131,6 +145,10 @@ fn rules(
             == (&b.policy_id, &b.rule_id, b.action, names_finding(b))
     };
     reasons.extend(results.chunk_by(is_same_rule).map(|results| rule(results, document, &open)));
+    // One gap usually affects several rules in the same way.
+    let mut seen = HashSet::new();
+    reasons
+        .retain(|it| it.sentence != INCOMPLETE || seen.insert((it.messages.clone(), it.blocking)));
     if evaluation.final_action == Action::Stop && !reasons.iter().any(|reason| reason.blocking) {
         let messages = evaluation.problems.iter().take(MESSAGES_MAX).map(|it| it.details.clone());
         let reason = whole("The policy could not be evaluated completely.", "");
@@ -154,7 +172,7 @@ fn rule(
         let predicate = predicate(first, found.map(|it| it.0), matched.len());
         about_findings(matched, &predicate)
     } else {
-        about_messages(results)
+        about_messages(results, found.map(|it| it.0))
     };
     reason.rule_id.clone_from(&first.rule_id);
     reason.rule_number = found.map_or(0, |it| it.1);
@@ -228,7 +246,18 @@ fn about_findings(matched: Vec<&Finding>, predicate: &str) -> PolicyReason {
     }
 }
 
-fn about_messages(results: &[&PolicyFinding]) -> PolicyReason {
+/// Describes a rule that requires or forbids a Dockerfile instruction.
+fn instruction_sentence(rule: &PolicyRule) -> Option<String> {
+    let param =
+        |name: &str| rule.params.iter().find(|it| it.name == name).map(|it| it.value.as_str());
+    let instruction = param("instruction")?.to_ascii_uppercase();
+    Some(match param("check")? {
+        "not_exists" => format!("The Dockerfile has no {instruction} instruction."),
+        _ => format!("The policy does not allow this use of {instruction} in the Dockerfile."),
+    })
+}
+
+fn about_messages(results: &[&PolicyFinding], rule: Option<&PolicyRule>) -> PolicyReason {
     let first = results[0];
     let known = SENTENCES.iter().find(|(gate, trigger, ..)| {
         first.gate.eq_ignore_ascii_case(gate)
@@ -237,11 +266,12 @@ fn about_messages(results: &[&PolicyFinding]) -> PolicyReason {
     let mut messages: Vec<String> =
         results.iter().take(MESSAGES_MAX).map(|result| result.message.clone()).collect();
     let (sentence, advice) = match known {
-        _ if first.trigger_id == EVALUATION_ERROR => {
-            ("The rule could not be evaluated.".to_owned(), "")
-        }
+        _ if first.trigger_id == EVALUATION_ERROR => (INCOMPLETE.to_owned(), ""),
         Some((.., sentence, advice)) => ((*sentence).to_owned(), *advice),
-        None => (format!("{}.", messages.remove(0).trim_end_matches('.')), ""),
+        None => {
+            let message = || format!("{}.", messages.remove(0).trim_end_matches('.'));
+            (rule.and_then(instruction_sentence).unwrap_or_else(message), "")
+        }
     };
     let count = results.len() as u64;
     PolicyReason { sentence, advice: advice.to_owned(), messages, count, ..PolicyReason::default() }

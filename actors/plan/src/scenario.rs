@@ -152,8 +152,14 @@ impl State<'_> {
         let (sbom, matches) = start(self.scenario.asset, self.rebased);
         let mut gaps = matches.gaps(sbom);
         gaps.extend_from_slice(self.new_gaps());
+        gaps.extend_from_slice(self.scenario.asset.problems);
         gaps.retain(Problem::is_gap);
         gaps
+    }
+
+    /// Returns true if there is a gap that a policy evaluation cannot see.
+    pub(crate) fn has_outside_gap(&self) -> bool {
+        self.scenario.asset.problems.iter().any(Problem::is_gap)
     }
 
     fn new_gaps(&self) -> &[Problem] {

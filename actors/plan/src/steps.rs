@@ -1,20 +1,21 @@
 //! Describes a change as a step of the plan.
 
-use crate::base::{BaseLayers, Rebased};
+use crate::base::Rebased;
 use crate::findings::{self, display_id, priority};
 use crate::gate::Assessment;
 use crate::input::Asset;
 use crate::instructions::{self, Upgrade};
+use crate::limits::MESSAGES_MAX;
 use crate::minimal::Assessments;
 use crate::origin::{Graph, Origin};
 use crate::scenario::{self, Change, Scenario};
 use crate::text::{agree, count, list};
 use crate::units::family;
-use crate::versions::{compatibility, is_exact, is_go_toolchain, is_pre_release};
+use crate::versions::{compatibility, inexactness, is_go_toolchain, is_pre_release};
 use kedge_api::kedge::fix_plan::{
     FixStep, FixStepKind, PackageUpgrade, PlanBase, PlanFinding, SeriesAlternative,
 };
-use kedge_artifact::finding::{Finding, Matches};
+use kedge_artifact::finding::Finding;
 use kedge_artifact::package::{Package, PackageKind};
 use kedge_artifact::sbom::Sbom;
 use std::collections::HashSet;
@@ -94,6 +95,15 @@ impl<'a> Describer<'a> {
                     .into(),
             );
         }
+        let known = asset.matches.gaps(asset.sbom);
+        let gaps = rebased.matches.gaps(&rebased.sbom);
+        for gap in gaps.iter().filter(|gap| gap.is_gap() && !known.contains(gap)).take(MESSAGES_MAX)
+        {
+            step.notes.push(format!(
+                "The new base image is not completely checked either: {}.",
+                gap.message
+            ));
+        }
         let major = |sbom: &Sbom| {
             sbom.distro.as_ref().and_then(|it| it.version_id.split('.').next().map(str::to_owned))
         };
@@ -120,6 +130,12 @@ impl<'a> Describer<'a> {
         step.description = format!("Install the distribution's updates for {}.", list(&names));
         if step.instructions.is_empty() {
             step.description.push_str(" Without a package manager, use a newer base image.");
+        }
+        let (_, matches) = scenario::start(self.scenario.asset, self.scenario.rebased);
+        if matches.problems.iter().any(|problem| problem.code == "distro_end_of_life") {
+            let note = "The distribution has reached its end of life, so its repositories may no \
+                        longer offer these updates.";
+            step.notes.push(note.into());
         }
     }
 
@@ -158,9 +174,7 @@ impl<'a> Describer<'a> {
                 new.version
             ));
         }
-        if !is_exact(new) {
-            step.notes.push(format!("The full name of {} ends in its release date.", new.version));
-        }
+        step.notes.extend(inexactness(new));
         step.bundled_in = origin.bundled_in.or(origin.built_into).unwrap_or_default();
         step.via = origin.via;
     }
@@ -247,9 +261,15 @@ fn alternative_note(step: &FixStep) -> Option<String> {
 
 fn introduced_note(step: &FixStep, fixed: &[&Finding], introduced: &[&Finding]) -> Option<String> {
     let worst = priority(introduced.first()?);
-    let ids: Vec<&str> = introduced.iter().map(|finding| display_id(finding)).collect();
-    let mut note = format!("The change adds {}: {}.", count(ids.len(), "finding"), list(&ids));
-    let subject = agree(ids.len(), "It", "At least one");
+    let mut seen = HashSet::new();
+    let ids = introduced.iter().map(|finding| display_id(finding));
+    let ids: Vec<&str> = ids.filter(|id| seen.insert(*id)).collect();
+    let named = match ids.len() {
+        ..=3 => format!(": {}", list(&ids)),
+        _ => format!(", such as {}", list(&ids[..3])),
+    };
+    let mut note = format!("The change adds {}{named}.", count(introduced.len(), "finding"));
+    let subject = agree(introduced.len(), "It", "At least one");
     if step.introduced.iter().any(|finding| finding.blocking) {
         note += &format!(" {subject} blocks.");
     } else if fixed.iter().all(|finding| priority(finding) <= worst) {
@@ -258,20 +278,9 @@ fn introduced_note(step: &FixStep, fixed: &[&Finding], introduced: &[&Finding]) 
     Some(note)
 }
 
-/// Splits findings into those of the base and the others.
-pub(crate) fn split_by_origin<'f>(
-    sbom: &Sbom,
-    matches: &'f Matches,
-    layers: &BaseLayers,
-) -> (Vec<&'f Finding>, Vec<&'f Finding>) {
-    let of_base = sbom.packages.iter().filter(|package| layers.contains(package));
-    let ids: HashSet<_> = of_base.map(|package| &package.id).collect();
-    matches.findings.iter().partition(|finding| ids.contains(&finding.package))
-}
-
 pub(crate) fn other_base(asset: &Asset<'_>, rebased: &Rebased) -> PlanBase {
     let candidate = asset.candidates[rebased.candidate];
-    let (of_base, _) = split_by_origin(&rebased.sbom, &rebased.matches, &rebased.layers);
+    let (of_base, _) = rebased.layers.split(&rebased.sbom, &rebased.matches);
     PlanBase {
         name: candidate.name.to_owned(),
         digest: candidate.digest.to_owned(),

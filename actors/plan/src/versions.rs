@@ -63,11 +63,16 @@ pub(crate) fn is_pre_release(package: &Package, version: &str) -> bool {
     })
 }
 
-/// Returns false if the registry's name for the version cannot be derived from the advisory.
-pub(crate) fn is_exact(package: &Package) -> bool {
+/// Explains why the registry has no release with exactly this name and version, if it has none.
+pub(crate) fn inexactness(package: &Package) -> Option<String> {
+    let (version, series) = (&package.version, major_minor(&package.version));
     // Up to version 9, Jetty's versions end in the release date: 9.4.57.v20241219.
-    let is_dated = family(package) == Some("Jetty") && major_minor(&package.version)[0] <= 9;
-    !is_dated || package.version.contains(".v")
+    if family(package) == Some("Jetty") && series[0] <= 9 && !version.contains(".v") {
+        return Some(format!("The full name of {version} ends in its release date."));
+    }
+    let artifact = package.name.strip_prefix("org.bouncycastle:").unwrap_or(&package.name);
+    let stem = artifact.strip_suffix("-jdk15on").filter(|it| it.starts_with("bc"))?;
+    (series > [1, 70]).then(|| format!("After 1.70, the artifact is named {stem}-jdk18on."))
 }
 
 /// Returns the package after its unit has moved to `target`. The ID does not change.

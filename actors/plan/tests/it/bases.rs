@@ -66,8 +66,8 @@ fn without_a_better_base_the_os_packages_are_upgraded() {
     let plan = plan(Vec::new(), &[("base:0", &base("7.0-1")), ("base:13", &unchecked)]);
     assert_eq!(headlines(&plan.steps), ["Upgrade curl 7.1-1 → 7.1-3"]);
     assert_eq!(plan.after_required.verdict, Some(PlanVerdict::Passed));
-    assert_eq!(plan.notes[0], "base:0 is not offered: it does not lower the risk.");
-    assert!(plan.notes[1].starts_with("base:13 is not offered: it was not completely checked"));
+    assert_eq!(plan.notes[1], "A rebuild on base:0 would not lower the risk.");
+    assert!(plan.notes[0].starts_with("base:13 is not offered: it was not completely checked"));
 }
 
 #[test]

@@ -270,8 +270,15 @@ impl Setup<'_> {
             evaluate: &predict,
         });
         let Self { base, candidates, threshold, .. } = *self;
-        let asset =
-            Asset { name: "app:1", noun: "image", sbom, matches: &matches, base, candidates };
+        let asset = Asset {
+            name: "app:1",
+            noun: "image",
+            sbom,
+            matches: &matches,
+            problems: &[],
+            base,
+            candidates,
+        };
         kedge_plan::plan(&asset, &Checks { find: &|sbom| feed.find(sbom), policy, threshold })
     }
 }

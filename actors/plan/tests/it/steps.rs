@@ -104,6 +104,19 @@ fn versions_are_spelled_as_in_the_registry() {
 }
 
 #[test]
+fn a_version_that_the_registry_names_differently_gets_a_note_and_no_instruction() {
+    for (name, installed, fixed, note) in [
+        ("org.eclipse.jetty:jetty-http", "9.4.12.v20180830", "9.4.47", "ends in its release date"),
+        ("org.bouncycastle:bcprov-jdk15on", "1.60", "1.78", "is named bcprov-jdk18on"),
+    ] {
+        let feed =
+            Feed::default().high(&format!("maven {name}"), "CVE-2030-1", &[&format!("..{fixed}")]);
+        let step = only_step(vec![jar(name, installed)], &feed);
+        assert!(step.instructions.is_empty() && step.notes[0].contains(note), "{step:?}");
+    }
+}
+
+#[test]
 fn os_packages_are_one_step_with_a_command_only_for_an_installed_manager() {
     let of_openssl = |name| {
         let source = Some(SourcePackage { name: "openssl".into(), version: None });

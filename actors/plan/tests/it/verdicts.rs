@@ -7,7 +7,8 @@ use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::Sbom;
 use kedge_plan::{Asset, Checks, Threshold};
 
-const HIGH: Threshold = Threshold { severity: Some(SeverityRank::High), known_exploited: false };
+const HIGH: Threshold =
+    Threshold { severity: Some(SeverityRank::High), known_exploited: false, secret_count: 0 };
 
 fn feed() -> Feed {
     Feed::default()
@@ -57,6 +58,7 @@ fn a_failure_to_match_the_target_is_not_a_pass() {
         noun: "image",
         sbom: &sbom,
         matches: &matches,
+        problems: &[],
         base: None,
         candidates: &[],
     };

@@ -9,10 +9,8 @@ use super::target::Content;
 use super::{ScanArgs, filter};
 use crate::exit::Failure;
 use crate::{Session, text};
-use kedge_api::kedge::findings::convert;
-use kedge_api::kedge::fix_plan::{FixPlan, PlanVerdict, PolicyReason};
+use kedge_api::kedge::fix_plan::FixPlan;
 use kedge_artifact::finding::{Finding, Matches};
-use kedge_artifact::not_checked::not_checked;
 use kedge_artifact::sbom::Sbom;
 use kedge_matcher::MatchOptions;
 use kedge_plan::{Asset, BaseCandidate, Checks, CurrentBase, PolicyCheck, Prediction, Threshold};
@@ -105,20 +103,19 @@ impl Planner<'_> {
             .collect();
         let noun = if content.kind == "sbom" { "SBOM" } else { content.kind };
         let (name, sbom) = (content.name.as_str(), &content.sbom);
-        let asset = Asset { name, noun, sbom, matches, base, candidates: &candidates };
-        let threshold = Threshold { severity: args.fail_on, known_exploited: args.fail_on_kev };
+        let problems = &content.notes;
+        let asset = Asset { name, noun, sbom, matches, problems, base, candidates: &candidates };
+        let secrets = args.fail_on_secrets.then(|| secrets(content)).flatten();
+        let threshold = Threshold {
+            severity: args.fail_on,
+            known_exploited: args.fail_on_kev,
+            secret_count: secrets.map_or(0, |found| found.len()),
+        };
         let mut plan = kedge_plan::plan(&asset, &Checks { find: &find, policy, threshold });
-        add_gaps(&mut plan, content, noun);
-        // Markdown output has only the plan, so the plan repeats these remarks of the table.
-        if sbom.packages.is_empty() {
-            plan.notes.push("No packages were found, so there was nothing to check.".into());
-        }
+        // Markdown output has only the plan, so the plan repeats this remark of the table.
         if let Some(count) = content.development_count().filter(|_| !args.dev) {
             let packages = text::count(count, "development package");
             plan.notes.push(format!("The plan omits {packages}. Use --dev to include them."));
-        }
-        if args.fail_on_secrets {
-            add_secrets(&mut plan, content, noun);
         }
         plan
     }
@@ -135,59 +132,4 @@ impl Planner<'_> {
         }
         evaluation
     }
-}
-
-/// Adds the gaps from reading the target and from the flags, which are not part of the SBOM.
-fn add_gaps(plan: &mut FixPlan, content: &Content, noun: &str) {
-    let mut gaps = convert::not_checked(&not_checked(&content.notes));
-    if gaps.is_empty() {
-        return;
-    }
-    gaps.retain(|gap| plan.not_checked.iter().all(|known| known.code != gap.code));
-    plan.not_checked.extend(gaps);
-    let passes = |verdict| matches!(verdict, Some(PlanVerdict::Passed | PlanVerdict::Warning));
-    let required = required_count(plan);
-    let caveat = format!("but this {noun} was not completely checked");
-    if required > 0 && passes(plan.after_required.verdict) {
-        let verb = if required == 1 { "removes" } else { "remove" };
-        let changes = text::count(required, "change");
-        plan.summary = format!("{changes} {verb} every blocking finding, {caveat}");
-    } else if plan.steps.is_empty() && plan.remaining.is_empty() {
-        plan.summary = format!("No upgrade is known, {caveat}");
-    }
-    for outcome in [&mut plan.now, &mut plan.after_required, &mut plan.after_all] {
-        if passes(outcome.verdict) {
-            outcome.verdict = Some(PlanVerdict::Incomplete);
-        }
-    }
-}
-
-/// Blocks every outcome if the target has secrets, because no upgrade removes them.
-fn add_secrets(plan: &mut FixPlan, content: &Content, noun: &str) {
-    let count = secrets(content).map_or(0, |found| found.len());
-    if count == 0 {
-        return;
-    }
-    let reason = PolicyReason {
-        gate: "secrets".into(),
-        blocking: true,
-        sentence: format!("The {noun} contains {}.", text::count(count, "secret")),
-        advice: "Revoke each secret and remove it from the build.".into(),
-        count: count as u64,
-        ..PolicyReason::default()
-    };
-    plan.reasons.insert(0, reason.clone());
-    plan.remaining.insert(0, reason);
-    for outcome in [&mut plan.now, &mut plan.after_required, &mut plan.after_all] {
-        outcome.verdict = Some(PlanVerdict::Blocked);
-    }
-    plan.summary = match required_count(plan) {
-        0 => format!("No upgrade makes this {noun} pass"),
-        1 => format!("1 change helps, but this {noun} stays blocked"),
-        required => format!("{required} changes help, but this {noun} stays blocked"),
-    };
-}
-
-fn required_count(plan: &FixPlan) -> usize {
-    plan.steps.iter().filter(|step| step.required).count()
 }

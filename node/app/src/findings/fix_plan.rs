@@ -228,7 +228,7 @@ fn compute(name: &str, noun: &str, predictor: &Predictor, bases: &Bases) -> FixP
         current,
         evaluate: &evaluate,
     });
-    let asset = Asset { name, noun, sbom, matches, base, candidates: &candidates };
+    let asset = Asset { name, noun, sbom, matches, problems: &[], base, candidates: &candidates };
     let checks =
         Checks { find: &|sbom| predictor.find(sbom), policy, threshold: Threshold::default() };
     let mut plan = kedge_plan::plan(&asset, &checks);

@@ -3,11 +3,14 @@
 //!
 //! Run by `benchmarks/feeds.sh`. The data is synthetic unless `KEDGE_FEEDS` names a mirror
 //! directory (organized by host and path) with Debian, PyPI, Go, crates.io and Maven data. The
-//! argument `images` or `fleet` selects one part. Fleet times are single-thread CPU times, which
+//! argument `images`, `fleet` or `plans` selects one part.
+//! Fleet times are single-thread CPU times, which
 //! machine load barely affects. Single images use wall time, because they are too fast for kernel
 //! accounting. The allocator is the same as a node's.
 
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "a benchmark of fixed input")]
+
+mod plans;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs::File;
@@ -16,8 +19,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use kedge_artifact::advisory::{
-    Advisory, Affected, Fix, FixState, Level, Qualifiers, Range, RangeKind, Scope, Verdict,
-    Vulnerability, VulnerabilityStatus,
+    Advisory, Affected, Fix, FixState, Level, Qualifiers, Range, RangeKind, Scope, Severity,
+    SeverityRank, SeverityScheme, Verdict, Vulnerability, VulnerabilityStatus,
 };
 use kedge_artifact::distro::Distro;
 use kedge_artifact::package::{Package, PackageDetails, PackageId, PackageKind};
@@ -118,6 +121,7 @@ fn advisory(
     let state = if fixed.is_some() { FixState::Fixed } else { FixState::NotFixed };
     let fix = Fix { state, versions: fixed.iter().cloned().collect(), ..Fix::default() };
     let kind = RangeKind::Ecosystem;
+    let rank = SeverityRank::ALL[1 + number % 5];
     Advisory {
         vulnerability: Vulnerability {
             id: format!("CVE-2030-{}", 10_000 + number),
@@ -132,7 +136,13 @@ fn advisory(
             details: "x".repeat(600),
             cwes: vec!["CWE-79".into()],
             references: Vec::new(),
-            severities: Vec::new(),
+            severities: vec![Severity {
+                scheme: SeverityScheme::Word,
+                value: rank.as_str().into(),
+                source: "made-up".into(),
+                score: None,
+                rank,
+            }],
         },
         affected: vec![Affected {
             scope,
@@ -357,12 +367,15 @@ fn main() {
         data.advisories,
         data.rows
     );
-    let only = std::env::args().find(|arg| matches!(arg.as_str(), "images" | "fleet"));
+    let only = std::env::args().find(|arg| matches!(arg.as_str(), "images" | "fleet" | "plans"));
     let runs = |part: &str| only.as_deref().is_none_or(|only| only == part);
     if runs("images") {
         single_images(&data);
     }
     if runs("fleet") {
         fleet(&data);
+    }
+    if runs("plans") {
+        plans::run(&data);
     }
 }
