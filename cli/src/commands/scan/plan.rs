@@ -50,7 +50,8 @@ impl Planner<'_> {
         let shows_plan = |format: ScanFormat| format.shows_plan(is_requested);
         let is_shown = self.args.specs().iter().any(|spec| shows_plan(spec.format));
         let has_fix = |finding: &Finding| !finding.fix.versions.is_empty() || finding.is_malware();
-        if !is_requested && !(is_shown && self.matches.findings.iter().any(has_fix)) {
+        let is_useful = is_shown && self.matches.findings.iter().any(has_fix);
+        if !is_requested && !is_useful {
             return Ok(None);
         }
         loop {
