@@ -2,8 +2,8 @@
 # All checks of a change, in the order in which they are likely to fail. What a developer runs
 # before handing a change in, and what .ci/run runs after it has installed what is missing.
 #
-# usage: check.sh [STEP]…   all steps by default: format tests failpoints end-to-end sign-on notifications
-#                    browser documents packages lints python docs deny
+# usage: check.sh [STEP]…   by default: format tests failpoints end-to-end documents packages browser sign-on
+#                           notifications python lints deny. nightly.sh runs the step docs.
 # env:   CI_BUDGET_S        the whole run should take less; only a warning (2400)
 #        DENY=1             install cargo-deny when it is missing (costs minutes)
 #
@@ -16,9 +16,13 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 budget_s=${CI_BUDGET_S:-2400}
 export CARGO_TERM_PROGRESS_WHEN=never
-# A fresh clone is built once: what incremental builds write is only time and disk. A developer's
-# artefacts would have to be built anew with it off.
-[ "${CI:-false}" = false ] || export CARGO_INCREMENTAL=0
+# A fresh clone is built only once, so incremental state and debug information only cost time. In a
+# developer's tree, changing these settings would rebuild everything.
+if [ "${CI:-false}" != false ] || [ ! -d "${CARGO_TARGET_DIR:-target}/debug" ]; then
+  export CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false
+fi
+# The tests that start nodes spend about half of their time waiting.
+export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$((2 * $(nproc)))}
 logs=$(mktemp -d)
 trap 'rm -rf "$logs"' EXIT
 
@@ -29,11 +33,7 @@ have() { # COMMAND…: all of them are installed
 
 headline() { printf '\n=== %s\n' "$*"; }
 # What was not checked is said where it cannot be overlooked, and again at the end.
-skipped=()
-skip() {
-  skipped+=("$*")
-  printf '!!! SKIPPED: %s\n' "$*"
-}
+skip() { printf '!!! SKIPPED: %s\n' "$*" | tee -a "$logs/skipped"; }
 
 check_format() { cargo fmt --all --check; }
 
@@ -97,8 +97,7 @@ check_deny() {
   fi
 }
 
-failed=()
-durations=()
+touch "$logs/skipped" "$logs/failed" "$logs/durations"
 # A step runs in a shell of its own, so that a failing command ends the step and not the run.
 step() { # NAME FUNCTION
   local started=$SECONDS status=0
@@ -113,9 +112,9 @@ step() { # NAME FUNCTION
   local result=ok
   if [ "$status" -ne 0 ]; then
     result=FAILED
-    failed+=("$1")
+    echo "$1" >>"$logs/failed"
   fi
-  durations+=("$(printf '%-12s %5d s  %s' "$1" $((SECONDS - started)) "$result")")
+  printf '%-13s %5d s  %s\n' "$1" $((SECONDS - started)) "$result" >>"$logs/durations"
   echo "--- $1: $result after $((SECONDS - started)) s"
 }
 
@@ -213,17 +212,30 @@ count_tests() {
     END { printf "tests: %d passed, %d failed, %d skipped\n", passed, failed, ignored }'
 }
 
-steps=("$@")
-[ $# -gt 0 ] || steps=(format tests failpoints end-to-end sign-on notifications browser documents packages lints python docs deny)
-for name in "${steps[@]}"; do run_step "$name"; done
+run_steps() { # NAME…
+  local name
+  for name in "$@"; do run_step "$name"; done
+}
+
+if [ $# -gt 0 ]; then
+  run_steps "$@"
+else
+  run_steps format tests failpoints
+  # These steps compile nothing and use about one core each, so two of them run at a time.
+  run_steps end-to-end documents packages >"$logs/background" 2>&1 &
+  background=$!
+  run_steps browser sign-on notifications python
+  wait "$background" || echo "background steps" >>"$logs/failed"
+  cat "$logs/background"
+  run_steps lints deny
+fi
 
 headline "summary ($SECONDS s of $budget_s s)"
-printf '%s\n' "${durations[@]}"
-for what in "${skipped[@]}"; do echo "!!! SKIPPED: $what"; done
+cat "$logs/durations" "$logs/skipped"
 [ "$SECONDS" -le "$budget_s" ] || echo "!!! over the budget of $budget_s s: make something faster"
 if [ -e "$logs/tests" ]; then count_tests; fi
-if [ ${#failed[@]} -gt 0 ]; then
-  echo "FAILED: ${failed[*]}"
+if [ -s "$logs/failed" ]; then
+  echo "FAILED: $(paste -s -d ' ' "$logs/failed")"
   exit 1
 fi
 echo "all checks passed"

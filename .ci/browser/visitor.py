@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from axe_core_python.selenium import Axe  # type: ignore[import-untyped]
+from axe_core_python.base import AXE_SCRIPT  # type: ignore[import-untyped]
 from selenium.common.exceptions import TimeoutException
 from selenium.webdriver import Chrome, ChromeOptions, ChromeService
 from selenium.webdriver.common.by import By
@@ -34,6 +34,16 @@ BROKEN = """
   const strange = document.querySelector("img, iframe, script:not([src]), [onerror], [onclick], [style]");
   return [wide > 1 ? `${wide} pixels too wide` : "", strange ? strange.outerHTML.slice(0, 200) : ""].filter(Boolean);
 """
+# Describing the elements that pass would take most of the time.
+VIOLATIONS = """
+  const [options, done] = arguments;
+  axe.run({...options, resultTypes: ["violations"]}).then(
+    ({violations}) => done(violations.map(({id, nodes}) => `${id}: ${nodes[0].html.slice(0, 200)}`)),
+    (error) => done([String(error)]),
+  );
+"""
+# The dark theme changes only colors.
+AXE_OPTIONS: dict[str, dict[str, list[str]]] = {"light": {}, "dark": {"runOnly": ["color-contrast"]}}
 
 
 class Visitor:
@@ -75,7 +85,7 @@ class Visitor:
 
     def until(self, what: str, met: Callable[[], Any]) -> Any:
         """Waits for a condition and gives what it gives."""
-        waiting = WebDriverWait(self.browser, PATIENCE_S, ignored_exceptions=[Exception])
+        waiting = WebDriverWait(self.browser, PATIENCE_S, poll_frequency=0.1, ignored_exceptions=[Exception])
         try:
             return waiting.until(lambda _: met())
         except TimeoutException:
@@ -142,11 +152,11 @@ class Visitor:
         """Nothing that a screen reader would miss, in both themes; nothing cut off, on a phone neither; and
         no word in the browser's log."""
         began = time.monotonic()
-        for theme in ("light", "dark"):
+        self.browser.execute_script(AXE_SCRIPT)
+        for theme, options in AXE_OPTIONS.items():
             media = {"features": [{"name": "prefers-color-scheme", "value": theme}]}
             self.browser.execute_cdp_cmd("Emulation.setEmulatedMedia", media)
-            violations = Axe().run(self.browser)["violations"]
-            found = [f"{it['id']}: {it['nodes'][0]['html'][:200]}" for it in violations]
+            found = self.browser.execute_async_script(VIOLATIONS, options)
             assert not found, f"{name}, {theme}: {found}"
             for width in WIDTHS:
                 self.look(width, f"{name}-{theme}")

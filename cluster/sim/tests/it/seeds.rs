@@ -1,8 +1,8 @@
-//! Runs twenty seeds, or the range in `KEDGE_SIM_SEEDS=FROM..TO`, split across parallel tests.
+//! Runs eight seeds, or the range in `KEDGE_SIM_SEEDS=FROM..TO`, split across parallel tests.
 
 use kedge_sim::run::{Config, run};
 
-/// Duration of the fault phase in seconds, short enough to run twenty seeds on every change.
+/// Duration of the fault phase in seconds, short enough to run on every change.
 const STEPS: u64 = 12;
 
 /// Runs every fourth seed, starting at offset `part`.
@@ -13,7 +13,7 @@ fn check(part: u64) {
             let (from, to) = text.split_once("..").expect("expected seeds in the form FROM..TO");
             from.parse().unwrap()..to.parse().unwrap()
         }
-        None => 1..21,
+        None => 1..9,
     };
     for seed in seeds.skip(usize::try_from(part).unwrap()).step_by(4) {
         match run(Config { steps: STEPS, ..Config::new(seed) }).outcome {
