@@ -1,5 +1,5 @@
 //! Parses OSV records (schema 1.7, <https://ossf.github.io/osv-schema/>) from osv.dev, vuln.go.dev,
-//! AlmaLinux and Rocky Linux. `go` handles the Go database's extensions.
+//! AlmaLinux and Rocky Linux. `github` and `go` handle those databases' extensions.
 //!
 //! Git ranges are ignored, because they do not identify package versions.
 
@@ -19,6 +19,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
+mod github;
 mod go;
 
 /// ID prefixes of errata. An erratum fixes several CVEs, so its CVEs are not aliases of each other.
@@ -370,6 +371,8 @@ fn rows(
         return Ok(Rows { rows: Vec::new(), unsure });
     }
     let fix = fix(&ranges);
+    let mut versions = entry.versions.clone();
+    github::close_range(&entry.database_specific, &place.scope, &mut ranges, &mut versions);
     if custom.is_some() {
         ranges.extend(go::below_releases(name, &ranges));
     }
@@ -386,7 +389,7 @@ fn rows(
         level: place.level,
         verdict: Verdict::Affected,
         ranges: ranges.clone(),
-        versions: entry.versions.clone(),
+        versions: versions.clone(),
         qualifiers: Qualifiers {
             module,
             imports: go::imports(&entry.ecosystem_specific),

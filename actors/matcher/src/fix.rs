@@ -45,11 +45,12 @@ fn fix_of(hit: &Hit<'_>, package: &Package) -> Fix {
         return Fix::default();
     }
     let mut fix = hit.affected().fix.clone();
-    if let Some(fixed) = hit.fixed() {
+    // GitHub ends a range even if the package has no such release, as when its name has changed.
+    if let Some(fixed) = hit.fixed().filter(|_| fix.state != FixState::NotFixed) {
         if !fix.versions.iter().any(|version| version == fixed) {
             fix.versions.push(fixed.to_owned());
         }
-        if matches!(fix.state, FixState::Unknown | FixState::NotFixed) {
+        if fix.state == FixState::Unknown {
             fix.state = FixState::Fixed;
         }
     }

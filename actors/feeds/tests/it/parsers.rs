@@ -205,6 +205,30 @@ fn distinguishes_go_application_releases() {
 }
 
 #[test]
+fn github_ends_a_range_without_naming_a_fix() {
+    let parse = |limit: &str| {
+        let record = format!(
+            r#"{{"id":"GHSA-aaaa-bbbb-cccc","affected":[{{"package":{{"ecosystem":"PyPI","name":"a"}},
+            "ranges":[{{"type":"ECOSYSTEM","events":[{{"introduced":"1.0"}}]}}],
+            "versions":["1.9","1.10","1.11"],
+            "database_specific":{{"last_known_affected_version_range":"{limit}"}}}}]}}"#
+        );
+        let archive = zip(&[("GHSA-aaaa-bbbb-cccc.json", record.as_bytes())]);
+        let (all, _) = advisories("osv", "PyPI/all.zip", &archive);
+        let row = row(&all, "GHSA-aaaa-bbbb-cccc", "pypi").clone();
+        assert_eq!((row.fix.state, row.fix.versions.len()), (FixState::NotFixed, 0));
+        let range = &row.ranges[0];
+        let ends = [&range.fixed, &range.last_affected].map(|end| end.as_deref().unwrap_or("-"));
+        format!("{} {}", ends.join(" "), row.versions.join(","))
+    };
+    assert_eq!(parse("< 1.10"), "1.10 - 1.9");
+    assert_eq!(parse("<= 1.10"), "- 1.10 1.9,1.10");
+    for unusable in ["< next release", "< 1.0", ">= 1.10"] {
+        assert_eq!(parse(unusable), "- - 1.9,1.10,1.11", "{unusable}");
+    }
+}
+
+#[test]
 fn parses_placeholder_versions() {
     let secdb = r#"{"packages":[{"pkg":{"name":"a","secfixes":{"None":["CVE-2030-1"],"1.2":["CVE-2030-2"]}}}]}"#;
     let (all, _) = advisories("secureos", "v1/secdb.json", secdb.as_bytes());

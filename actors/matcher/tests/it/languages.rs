@@ -303,6 +303,16 @@ fn not_affected_rows_work_in_ecosystems_too() {
 }
 
 #[test]
+fn the_end_of_a_range_is_not_a_fix_if_the_advisory_has_none() {
+    let unfixed = row("npm", "x", "GHSA-1").range(None, Some("2.0.0"), None);
+    let feed = feed(vec![unfixed.state(FixState::NotFixed)]);
+    let run = |version| matches(None, vec![package(PackageKind::Npm, "x", version)], &feed);
+    let fix = run("1.0.0").findings.remove(0).fix;
+    assert_eq!((fix.state, fix.versions.len()), (FixState::NotFixed, 0));
+    assert!(run("2.0.0").findings.is_empty());
+}
+
+#[test]
 fn crates_from_elsewhere_are_not_those_of_crates_io() {
     let feed = feed(vec![row("crates.io", "time", "RUSTSEC-1").fixed("0.2.23")]);
     let check = |origin: Option<&str>, expect: bool| {
