@@ -80,8 +80,12 @@ fn assemble(asset: &Asset<'_>, checks: &Checks<'_>, base: Option<&Rebased>) -> F
     steps.sort_by(|a, b| rank(a).cmp(&rank(b)).then(b.risk_removed.total_cmp(&a.risk_removed)));
     plan.steps = steps;
     plan.summary = summary(&plan, asset.noun, !now.gaps().is_empty());
-    plan.effect =
-        effect(&now, if required.changes.is_empty() { &after_all } else { &after_required });
+    plan.effect = match required.changes.len() {
+        0 => effect("The plan fixes", &now, &after_all),
+        count if count == all.len() => effect("The plan fixes", &now, &after_required),
+        _ => effect("The required part of the plan fixes", &now, &after_required),
+    };
+    plan.notes.extend(pin_note(&plan.steps));
     add_origins(&mut plan, asset);
     add_gaps(&mut plan, &scenario, &now, checks);
     if !required.is_smallest {
@@ -92,6 +96,17 @@ fn assemble(asset: &Asset<'_>, checks: &Checks<'_>, base: Option<&Rebased>) -> F
 
 fn rank(step: &FixStep) -> (bool, bool, bool) {
     (!step.required, step.kind != FixStepKind::Remove, step.kind != FixStepKind::BaseImage)
+}
+
+/// Requirements files and `uv.lock` do not show which packages limit each other's versions.
+fn pin_note(steps: &[FixStep]) -> Option<String> {
+    let python = steps.iter().flat_map(|step| &step.packages).filter(|it| it.kind == "python");
+    let mut paths = python.flat_map(|it| it.other_paths.iter().chain([&it.path]));
+    paths.any(|path| path.ends_with(".txt") || path.ends_with("/uv.lock")).then(|| {
+        "Another Python package may not allow a target version. If pip or uv reports a conflict, \
+         upgrade that package too."
+            .into()
+    })
 }
 
 fn add_origins(plan: &mut FixPlan, asset: &Asset<'_>) {
@@ -115,6 +130,14 @@ fn add_gaps(plan: &mut FixPlan, scenario: &Scenario<'_>, now: &State<'_>, checks
         }
     }
     plan.not_checked = convert::not_checked(&gaps);
+    if let Some(rebased) = scenario.rebased {
+        let (known, on_new_base) = (now.gaps(), rebased.matches.gaps(&rebased.sbom));
+        let added = not_checked(on_new_base.iter().filter(|it| it.is_gap() && !known.contains(it)));
+        plan.not_checked.extend(convert::not_checked(&added).into_iter().map(|mut gap| {
+            gap.message = format!("on the new base image, {}", gap.message);
+            gap
+        }));
+    }
     if !scenario.new_gaps.is_empty() {
         plan.notes.push("The plan is an estimate: some target versions were not checked.".into());
     }
@@ -152,8 +175,11 @@ fn summary(plan: &FixPlan, noun: &str, has_gaps: bool) -> String {
     }
 }
 
-fn effect(now: &State<'_>, after: &State<'_>) -> String {
+fn effect(subject: &str, now: &State<'_>, after: &State<'_>) -> String {
     let open = count(now.findings.len(), "open finding");
+    if now.findings.is_empty() {
+        return "There are no open findings.".into();
+    }
     if after.is_unchanged() {
         return format!("There {} {open}.", agree(now.findings.len(), "is", "are"));
     }
@@ -162,5 +188,5 @@ fn effect(now: &State<'_>, after: &State<'_>) -> String {
         0 => "no new findings".to_owned(),
         number => count(number, "new finding"),
     };
-    format!("The plan fixes {fixed} of {open} and adds {added}.")
+    format!("{subject} {fixed} of {open} and adds {added}.")
 }

@@ -14,6 +14,7 @@ use std::cmp::Ordering;
 use std::collections::{HashMap, HashSet};
 
 /// The layers of an image that belong to its base. Empty if the base is unknown.
+#[derive(Clone)]
 pub(crate) struct BaseLayers(HashSet<Digest>);
 
 impl BaseLayers {
@@ -66,12 +67,12 @@ impl Rebased {
 }
 
 /// Returns true if a tag names the same variant as `current` in a version that is not lower:
-/// `3.12-slim` follows `3.11-slim`, but `3.12-alpine` does not.
+/// `3.12-slim` follows `3.11-slim`, but `3.12-alpine` does not. `-r2` numbers a rebuild.
 #[must_use]
 pub fn is_newer_tag(current: &str, candidate: &str) -> bool {
     let is_version = |c: char| c.is_ascii_digit() || matches!(c, '.' | '-' | '_');
     let words = |tag: &str| -> Vec<String> {
-        tag.split(is_version).filter(|word| !word.is_empty()).map(str::to_owned).collect()
+        tag.split(is_version).filter(|word| !matches!(*word, "" | "r")).map(str::to_owned).collect()
     };
     let numbers = |tag: &str| -> Vec<u64> {
         tag.split(|c: char| !c.is_ascii_digit()).filter_map(|it| it.parse().ok()).collect()
@@ -139,6 +140,13 @@ fn is_in_series(current: &str, candidate: &str, image: &Sbom, new_base: &Sbom) -
     let part_count =
         if is_release(current, image) && is_release(candidate, new_base) { 1 } else { 2 };
     series(current).zip(series(candidate)).take(part_count).all(|(a, b)| a == b)
+}
+
+/// Returns the last part of a reference's repository, which a mirror does not change.
+pub(crate) fn repository(reference: &str) -> &str {
+    let name = reference.split('@').next().unwrap_or_default();
+    let name = name.rsplit('/').next().unwrap_or_default();
+    name.split(':').next().unwrap_or_default()
 }
 
 /// Returns the parts of the version in a reference's tag.

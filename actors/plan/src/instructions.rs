@@ -99,7 +99,7 @@ pub(crate) fn upgrade(upgrades: &[Upgrade<'_>], origin: &Origin) -> Vec<StepInst
     writer.map(|(_, write)| write(upgrades, origin)).unwrap_or_default()
 }
 
-fn python(upgrades: &[Upgrade<'_>], _: &Origin) -> Vec<StepInstruction> {
+fn python(upgrades: &[Upgrade<'_>], origin: &Origin) -> Vec<StepInstruction> {
     let (old, new) = upgrades[0];
     let (name, from, to) = (&old.name, &old.version, &new.version);
     let pin = format!("-{name}=={from}\n+{name}=={to}");
@@ -109,10 +109,25 @@ fn python(upgrades: &[Upgrade<'_>], _: &Origin) -> Vec<StepInstruction> {
             instruction("requirements.txt, if it pins the package", "diff", pin),
         ]
     } else if is_found_in(old, |path| path.ends_with(".txt")) {
-        vec![instruction("requirements.txt", "diff", pin)]
+        vec![instruction("Requirements file (keep extras and markers; update hashes)", "diff", pin)]
+    } else if is_found_in(old, |path| path.ends_with("/uv.lock")) {
+        uv(&format!("'{name}=={to}'"), origin).into_iter().collect()
     } else {
         Vec::new()
     }
+}
+
+fn uv(requirement: &str, origin: &Origin) -> Option<StepInstruction> {
+    let add = |project: &String| {
+        is_plain(project, "._-").then(|| format!("uv add --package {project} {requirement}"))
+    };
+    let command = match origin.projects.len() {
+        0 => format!("uv lock --upgrade-package {requirement}"),
+        1 => add(origin.projects.keys().next()?)?,
+        // Each `uv add` would fail while another member pins the old version.
+        _ => return None,
+    };
+    Some(instruction("uv", "sh", command))
 }
 
 fn npm(upgrades: &[Upgrade<'_>], origin: &Origin) -> Vec<StepInstruction> {
@@ -127,13 +142,23 @@ fn npm(upgrades: &[Upgrade<'_>], origin: &Origin) -> Vec<StepInstruction> {
     }) {
         return vec![instruction("npm", "sh", format!("npm install --global {name}@{to}"))];
     }
-    let Some(indirect) = npm_override(upgrades[0], origin) else { return Vec::new() };
-    // After `npm install` alone, a library that needs the old version gets its own copy.
-    let direct = match origin.dependents.is_empty() {
-        true => format!("npm install {name}@{to}"),
-        false => format!("npm install {name}@{to} && {indirect}"),
+    let Some((indirect, workspaces)) =
+        npm_override(upgrades[0], origin).zip(npm_workspaces(origin))
+    else {
+        return Vec::new();
     };
     let is_nested = !is_found_in(old, |path| path.matches("/node_modules/").count() < 2);
+    if let Some(alias) = npm_alias(old) {
+        let is_direct = !is_nested && origin.dependents.is_empty();
+        let command = format!("npm install {alias}@npm:{name}@{to}{workspaces}");
+        let is_usable = is_direct && is_plain_name(PackageKind::Npm, alias);
+        return is_usable.then(|| instruction("npm", "sh", command)).into_iter().collect();
+    }
+    // After `npm install` alone, a library that needs the old version gets its own copy.
+    let direct = match origin.dependents.is_empty() {
+        true => format!("npm install {name}@{to}{workspaces}"),
+        false => format!("npm install {name}@{to}{workspaces} && {indirect}"),
+    };
     match (origin.via.is_empty() && !is_nested, origin.is_certain || is_nested) {
         (true, true) => vec![instruction("npm", "sh", direct)],
         (false, true) => vec![instruction("npm", "sh", indirect)],
@@ -142,6 +167,28 @@ fn npm(upgrades: &[Upgrade<'_>], origin: &Origin) -> Vec<StepInstruction> {
             instruction("npm, otherwise", "sh", indirect),
         ],
     }
+}
+
+/// Returns the package's directory in `node_modules`, if it is never installed under its own name.
+fn npm_alias(package: &Package) -> Option<&str> {
+    let directories = package.locations.iter().filter_map(|location| {
+        location.path.rsplit_once("/node_modules/")?.1.strip_suffix("/package.json")
+    });
+    directories.max_by_key(|it| *it == package.name).filter(|it| *it != package.name)
+}
+
+/// Returns the options that select the workspaces that depend on a package, or `None` if a name is
+/// not safe to print.
+fn npm_workspaces(origin: &Origin) -> Option<String> {
+    let mut options = String::new();
+    for (name, _) in origin.projects.iter().filter(|(_, is_member)| **is_member) {
+        options += " --workspace ";
+        options += is_plain_name(PackageKind::Npm, name).then_some(name)?;
+    }
+    if !options.is_empty() && origin.projects.values().any(|is_member| !is_member) {
+        options += " --include-workspace-root";
+    }
+    Some(options)
 }
 
 fn npm_override((old, new): Upgrade<'_>, origin: &Origin) -> Option<String> {

@@ -25,7 +25,9 @@ mod minimal;
 mod scenario;
 
 mod instructions;
+mod library;
 mod origin;
+mod places;
 mod reasons;
 mod steps;
 mod text;

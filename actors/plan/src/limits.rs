@@ -14,5 +14,8 @@ pub const EVALUATIONS_MAX: usize = 48;
 /// Direct dependencies that are named for one step.
 pub const VIA_MAX: usize = 5;
 
+/// Projects or environments that one sentence names. A step's `packages` have all locations.
+pub const PLACES_MAX: usize = 20;
+
 /// Messages that are kept for one policy rule.
 pub const MESSAGES_MAX: usize = 5;

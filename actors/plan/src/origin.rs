@@ -2,14 +2,24 @@
 //! package.
 
 use crate::limits::VIA_MAX;
+use crate::places;
 use crate::versions::is_in_series;
 use kedge_artifact::package::{Package, PackageDetails, PackageId, PackageKind};
 use kedge_artifact::provenance::Provenance;
 use kedge_artifact::sbom::{RelationshipKind, Sbom};
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 /// Directories into which Python packages copy other projects.
 const PYTHON_VENDOR_DIRECTORIES: [&str; 3] = ["/_vendor/", "/vendor/", ".libs/"];
+
+/// Python projects whose import directory has another name, as (directory, project).
+const PYTHON_PROJECTS: [(&str, &str); 5] = [
+    ("PIL", "pillow"),
+    ("cv2", "opencv-python"),
+    ("pkg_resources", "setuptools"),
+    ("sklearn", "scikit-learn"),
+    ("zmq", "pyzmq"),
+];
 
 pub(crate) struct Graph<'a> {
     packages: HashMap<&'a PackageId, &'a Package>,
@@ -26,6 +36,9 @@ pub(crate) struct Origin {
     pub(crate) via: Vec<String>,
     /// True if the application itself is known to depend, or not to depend, on the packages.
     pub(crate) is_certain: bool,
+    /// The user's projects that depend on the package directly, and whether each is a member of a
+    /// workspace.
+    pub(crate) projects: BTreeMap<String, bool>,
     /// The libraries that depend on this copy of the package.
     pub(crate) dependents: BTreeSet<String>,
     /// True if the application depends on another version in the same series, so that the range in
@@ -60,13 +73,25 @@ impl<'a> Graph<'a> {
         Self { packages, dependents, npm_direct, go_programs }
     }
 
-    fn parents(&self, package: &Package) -> Vec<&'a Package> {
+    fn parents(&self, package: &Package, place: Option<&str>) -> Vec<&'a Package> {
+        let is_there = |parent: &&Package| {
+            let mut paths = parent.locations.iter().map(|it| places::containing(parent, &it.path));
+            place.is_none_or(|place| paths.any(|path| path == place))
+        };
         let ids = self.dependents.get(&package.id).into_iter().flatten();
-        ids.filter_map(|id| self.packages.get(id).copied()).collect()
+        ids.filter_map(|id| self.packages.get(id).copied()).filter(is_there).collect()
     }
 
-    /// Returns the origin of a unit's first package.
-    pub(crate) fn origin(&self, members: &[&Package]) -> Origin {
+    /// Returns true for an application, and for the root of a file that lists the project itself.
+    fn is_project(&self, package: &Package) -> bool {
+        let lists_project = |path: &str| path.ends_with("/pom.xml") || path.ends_with("/uv.lock");
+        is_application(package)
+            || !self.dependents.contains_key(&package.id)
+                && package.locations.iter().any(|it| lists_project(&it.path))
+    }
+
+    /// Returns the origin of a unit's first package. With a `place`, only its dependents count.
+    pub(crate) fn origin(&self, members: &[&Package], place: Option<&str>) -> Origin {
         let package = members[0];
         let paths = || package.locations.iter().map(|location| location.path.as_str());
         let owner = package.owned_by.as_ref().and_then(|id| self.packages.get(id));
@@ -75,13 +100,17 @@ impl<'a> Graph<'a> {
             true => self.go_programs.get(path).copied().filter(|main| *main != package.name),
             false => outer_archive(package, path),
         });
-        let (via, is_certain) = self.via(members);
-        let libraries = self.parents(package).into_iter().filter(|it| !is_application(it));
+        let (via, is_certain) = self.via(members, place);
+        let (projects, libraries): (Vec<_>, Vec<_>) =
+            self.parents(package, place).into_iter().partition(|it| self.is_project(it));
+        let project =
+            |it: &&Package| (it.name.clone(), Provenance::of(&it.purl) == Provenance::Local);
         let mut direct = self.npm_direct.get(package.name.as_str()).into_iter().flatten();
         Origin {
             via,
             is_certain,
-            dependents: libraries.map(|it| it.name.clone()).collect(),
+            projects: projects.iter().map(project).collect(),
+            dependents: libraries.iter().map(|it| it.name.clone()).collect(),
             has_direct_sibling: direct
                 .any(|version| *version != package.version && is_in_series(package, version)),
             built_into: built_into.map(str::to_owned),
@@ -95,14 +124,14 @@ impl<'a> Graph<'a> {
     }
 
     /// Follows the dependents up to the application, or to packages that have no dependents.
-    fn via(&self, members: &[&Package]) -> (Vec<String>, bool) {
+    fn via(&self, members: &[&Package], place: Option<&str>) -> (Vec<String>, bool) {
         let mut seen = HashSet::from([&members[0].id]);
         let mut queue = vec![members[0]];
         let mut names = BTreeSet::new();
         let mut is_certain = false;
         while let Some(package) = queue.pop() {
-            let parents = self.parents(package);
-            let is_direct = parents.iter().any(|parent| is_application(parent));
+            let parents = self.parents(package, place);
+            let is_direct = parents.iter().any(|parent| self.is_project(parent));
             is_certain |= is_direct;
             if is_direct || parents.is_empty() {
                 if members.iter().any(|member| member.id == package.id) {
@@ -137,7 +166,7 @@ fn file_name(path: &str) -> &str {
 
 /// Returns true if a Java archive is named after the package, and not after a project that has
 /// copied its classes.
-fn is_own_archive(package: &Package, archive: &str) -> bool {
+pub(crate) fn is_own_archive(package: &Package, archive: &str) -> bool {
     let artifact = package.name.rsplit(':').next().unwrap_or_default();
     file_name(archive).to_ascii_lowercase().contains(&artifact.to_ascii_lowercase())
 }
@@ -164,5 +193,6 @@ fn bundle<'p>(package: &Package, path: &'p str) -> Option<&'p str> {
     }
     let (_, installed) = path.split_once("-packages/")?;
     let end = PYTHON_VENDOR_DIRECTORIES.iter().find_map(|directory| installed.find(directory))?;
-    installed[..end].split('/').next()
+    let directory = installed[..end].split('/').next()?;
+    Some(PYTHON_PROJECTS.iter().find(|it| it.0 == directory).map_or(directory, |it| it.1))
 }

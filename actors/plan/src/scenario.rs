@@ -65,6 +65,8 @@ impl<'a> Change<'a> {
 pub(crate) struct Scenario<'a> {
     pub(crate) asset: &'a Asset<'a>,
     pub(crate) rebased: Option<&'a Rebased>,
+    /// The base's layers in the SBOM to which the package changes apply.
+    pub(crate) layers: BaseLayers,
     /// If there is a new base, it is the first change.
     pub(crate) changes: Vec<Change<'a>>,
     /// The kinds of gap that only the target versions have.
@@ -86,21 +88,25 @@ impl<'a> Scenario<'a> {
         rebased: Option<&'a Rebased>,
     ) -> Self {
         let (sbom, matches) = start(asset, rebased);
-        let current = BaseLayers::of(asset.sbom, asset.base.map_or(0, |base| base.layer_count));
-        let layers = rebased.map_or(&current, |rebased| &rebased.layers);
+        let current = || BaseLayers::of(sbom, asset.base.map_or(0, |base| base.layer_count));
+        let layers = rebased.map_or_else(current, |rebased| rebased.layers.clone());
         let findings = findings::by_package(&matches.findings);
         let is_malware = |package: &&Package| {
             findings.get(&package.id).is_some_and(|list| list.iter().any(|it| it.is_malware()))
         };
         let (malware, others): (Vec<_>, Vec<_>) = sbom.packages.iter().partition(is_malware);
         let mut changes = Vec::new();
-        for unit in units::group(&malware, &findings, layers) {
+        for unit in units::group(&malware, &findings, &layers) {
             let mut change = Change::new(FixStepKind::Remove);
             change.add(&unit, None, &findings);
             changes.push(change);
         }
         let mut search = Search { sbom, findings: &findings, find: checks.find, gaps: Vec::new() };
-        changes.extend(upgrades(&units::group(&others, &findings, layers), &findings, &mut search));
+        changes.extend(upgrades(
+            &units::group(&others, &findings, &layers),
+            &findings,
+            &mut search,
+        ));
         if let Some(rebased) = rebased {
             for change in &mut changes {
                 change.needs_base = change.from_base || change.kind == FixStepKind::OsPackages;
@@ -114,7 +120,7 @@ impl<'a> Scenario<'a> {
         new_gaps.retain(|gap| matches.problems.iter().all(|known| known.code != gap.code));
         new_gaps.sort();
         new_gaps.dedup();
-        Self { asset, rebased, changes, new_gaps }
+        Self { asset, rebased, layers, changes, new_gaps }
     }
 
     /// Adds the new base to a selection that depends on it.

@@ -1,22 +1,20 @@
 //! Describes a change as a step of the plan.
 
-use crate::base::Rebased;
+use crate::base::{Rebased, repository};
 use crate::findings::{self, display_id, priority};
 use crate::gate::Assessment;
 use crate::input::Asset;
 use crate::instructions::{self, Upgrade};
-use crate::limits::MESSAGES_MAX;
+use crate::library::{self, short_name};
 use crate::minimal::Assessments;
-use crate::origin::{Graph, Origin};
+use crate::origin::Graph;
 use crate::scenario::{self, Change, Scenario};
 use crate::text::{agree, count, list};
-use crate::units::family;
-use crate::versions::{compatibility, inexactness, is_go_toolchain, is_pre_release};
 use kedge_api::kedge::fix_plan::{
     FixStep, FixStepKind, PackageUpgrade, PlanBase, PlanFinding, SeriesAlternative,
 };
 use kedge_artifact::finding::Finding;
-use kedge_artifact::package::{Package, PackageKind};
+use kedge_artifact::package::Package;
 use kedge_artifact::sbom::Sbom;
 use std::collections::HashSet;
 
@@ -56,12 +54,22 @@ impl<'a> Describer<'a> {
         match (change.kind, self.scenario.rebased) {
             (FixStepKind::BaseImage, Some(rebased)) => self.base(&mut step, rebased),
             (FixStepKind::Upgrade, _) if !upgrades.is_empty() => {
-                self.library(&mut step, &upgrades);
+                library::describe(
+                    &mut step,
+                    &upgrades,
+                    self.sbom,
+                    &self.graph,
+                    &self.scenario.layers,
+                );
                 step.alternative = alternative(change, before, &step.to);
             }
             (FixStepKind::OsPackages, _) => self.os_packages(&mut step, &upgrades),
             (FixStepKind::Remove, _) => self.removal(&mut step, change.packages[0].0),
             (FixStepKind::BaseImage | FixStepKind::Upgrade, _) => {}
+        }
+        if change.needs_base {
+            let note = "Rebuild on the new base image first: this change applies to its packages.";
+            step.notes.insert(0, note.into());
         }
         step.notes.extend(alternative_note(&step));
         step.notes.extend(introduced_note(&step, &fixed, &introduced));
@@ -89,20 +97,18 @@ impl<'a> Describer<'a> {
                 count(rebased.own_os_count, "OS package")
             ));
         }
-        if !rebased.is_in_series {
+        if repository(&step.from) != repository(&step.to) {
+            step.estimate = true;
+            step.notes.push(
+                "The new base image is from another repository. Check that it has the runtime and \
+                 the libraries that the application needs."
+                    .into(),
+            );
+        } else if !rebased.is_in_series {
             step.notes.push(
                 "The new base image is from another release series. Test the application on it."
                     .into(),
             );
-        }
-        let known = asset.matches.gaps(asset.sbom);
-        let gaps = rebased.matches.gaps(&rebased.sbom);
-        for gap in gaps.iter().filter(|gap| gap.is_gap() && !known.contains(gap)).take(MESSAGES_MAX)
-        {
-            step.notes.push(format!(
-                "The new base image is not completely checked either: {}.",
-                gap.message
-            ));
         }
         let major = |sbom: &Sbom| {
             sbom.distro.as_ref().and_then(|it| it.version_id.split('.').next().map(str::to_owned))
@@ -142,7 +148,7 @@ impl<'a> Describer<'a> {
     fn removal(&self, step: &mut FixStep, package: &Package) {
         step.title = format!("Remove {}", short_name(package));
         step.from.clone_from(&package.version);
-        step.via = self.graph.origin(&[package]).via;
+        step.via = self.graph.origin(&[package], None).via;
         step.description =
             "The package is malicious. Remove it, and replace every credential that \
                             the build or the application could read."
@@ -151,70 +157,6 @@ impl<'a> Describer<'a> {
             step.notes.push(format!("It is installed through {}.", list(&step.via)));
         }
     }
-
-    fn library(&self, step: &mut FixStep, upgrades: &[Upgrade<'_>]) {
-        let (old, new) = upgrades[0];
-        let origin = self.graph.origin(&upgrades.iter().map(|it| it.0).collect::<Vec<_>>());
-        step.title = format!("Upgrade {}", short_name(old));
-        (step.from, step.to) = (old.version.clone(), new.version.clone());
-        step.compatibility = compatibility(old, &new.version).to_owned();
-        step.instructions = instructions::upgrade(upgrades, &origin);
-        step.description = library_description(upgrades, &origin);
-        if let Some(outer) = &origin.bundled_in {
-            step.estimate = true;
-            step.notes.push(format!(
-                "The result is an estimate: {outer} has its own copy, and kedge does not know \
-                 which release of {outer} contains the fix."
-            ));
-        }
-        if is_pre_release(old, &new.version) && !is_pre_release(old, &old.version) {
-            step.notes.push(format!(
-                "{} is a pre-release, but advisories name no other fix. Use a later release if \
-                 there is one.",
-                new.version
-            ));
-        }
-        step.notes.extend(inexactness(new));
-        step.bundled_in = origin.bundled_in.or(origin.built_into).unwrap_or_default();
-        step.via = origin.via;
-    }
-}
-
-fn library_description(upgrades: &[Upgrade<'_>], origin: &Origin) -> String {
-    let (old, new) = upgrades[0];
-    let (name, version) = (&old.name, &new.version);
-    if let Some(outer) = origin.bundled_in.as_ref().filter(|_| origin.is_only_bundled) {
-        return format!("Upgrade {outer} to a release that contains {name} {version} or later.");
-    }
-    let mut text = match is_go_toolchain(old) {
-        true => format!("Compile with Go {}.", version.trim_start_matches(['g', 'o', 'v'])),
-        false => format!("Upgrade {name} to {version}."),
-    };
-    let others = upgrades.iter().filter(|(other, _)| other.name != *name);
-    let others: Vec<&str> = others.map(|(other, _)| short_name(other)).collect();
-    if let Some(project) = family(old).filter(|_| !others.is_empty()) {
-        text += &format!(
-            " Upgrade {} with it, because {project} is released as a whole.",
-            list(&others)
-        );
-    }
-    if !origin.via.is_empty() {
-        let that = agree(origin.via.len(), "that package", "those packages");
-        let via = list(&origin.via);
-        text += &format!(" It is installed through {via}; you may have to upgrade {that} too.");
-    }
-    if let Some(outer) = &origin.built_into {
-        text += &format!(" It is part of {outer}. If you do not build that, get a newer release.");
-    }
-    text
-}
-
-fn short_name(package: &Package) -> &str {
-    if is_go_toolchain(package) {
-        return "Go";
-    }
-    let artifact = package.name.split_once(':').filter(|_| package.kind == PackageKind::Java);
-    artifact.map_or(&package.name, |(_, artifact)| artifact)
 }
 
 fn package_upgrade(old: &Package, new: Option<&Package>) -> PackageUpgrade {
@@ -224,6 +166,7 @@ fn package_upgrade(old: &Package, new: Option<&Package>) -> PackageUpgrade {
         from: old.version.clone(),
         to: new.map(|new| new.version.clone()).unwrap_or_default(),
         path: old.locations.first().map(|location| location.path.clone()).unwrap_or_default(),
+        other_paths: old.locations.iter().skip(1).map(|location| location.path.clone()).collect(),
     }
 }
 
@@ -254,9 +197,15 @@ fn alternative_note(step: &FixStep) -> Option<String> {
     let SeriesAlternative { version, leaves } = step.alternative.as_ref()?;
     let ids: Vec<&str> = leaves.iter().map(|finding| finding.vulnerability.as_str()).collect();
     let rest = if ids.is_empty() { "nothing more".to_owned() } else { list(&ids) };
-    Some(format!(
+    let mut note = format!(
         "In the current release series, the best version is {version}; it leaves {rest} open."
-    ))
+    );
+    // Only the findings of the installed version have been evaluated.
+    let is_harmless = |finding: &PlanFinding| !finding.blocking && step.fixed.contains(finding);
+    if step.fixed.iter().any(|finding| finding.blocking) && leaves.iter().all(is_harmless) {
+        note += " It is enough to fix the blocking findings.";
+    }
+    Some(note)
 }
 
 fn introduced_note(step: &FixStep, fixed: &[&Finding], introduced: &[&Finding]) -> Option<String> {

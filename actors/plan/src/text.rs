@@ -12,12 +12,15 @@ pub(crate) const fn agree<'a>(number: usize, singular: &'a str, plural: &'a str)
 
 /// Returns `a`, `a and b`, `a, b and c`, or `a, b, c and 2 more`.
 pub(crate) fn list<T: AsRef<str>>(items: &[T]) -> String {
-    const SHOWN: usize = 3;
+    list_up_to(3, items)
+}
+
+pub(crate) fn list_up_to<T: AsRef<str>>(shown: usize, items: &[T]) -> String {
     let words: Vec<&str> = items.iter().map(AsRef::as_ref).collect();
     match words.as_slice() {
         [] => String::new(),
         [only] => (*only).to_owned(),
-        [first @ .., last] if first.len() <= SHOWN => format!("{} and {last}", first.join(", ")),
-        all => format!("{} and {} more", all[..SHOWN].join(", "), all.len() - SHOWN),
+        [first @ .., last] if first.len() <= shown => format!("{} and {last}", first.join(", ")),
+        all => format!("{} and {} more", all[..shown].join(", "), all.len() - shown),
     }
 }

@@ -11,6 +11,12 @@ const PRE_RELEASE_WORDS: [&str; 10] =
 const SPRING_PLAIN_SINCE: [(&str, [u64; 2]); 3] =
     [("Spring Framework", [5, 3]), ("Spring Boot", [2, 4]), ("Spring Security", [5, 4])];
 
+/// The release dates in the versions of Jetty 9.4.41 and later.
+const JETTY_9_4_DATES: [u32; 18] = [
+    20210516, 20210604, 20210629, 20210927, 20220203, 20220331, 20220610, 20220622, 20220914,
+    20221201, 20230217, 20230823, 20231009, 20240208, 20240627, 20240826, 20241219, 20250814,
+];
+
 pub(crate) fn is_go_toolchain(package: &Package) -> bool {
     package.kind == PackageKind::Go && package.name == "stdlib"
 }
@@ -143,6 +149,11 @@ fn spell_maven(package: &Package, target: &str) -> String {
         let bare = target.strip_suffix(".RELEASE").unwrap_or(target);
         let suffix = if series < *since && is_numeric(bare) { ".RELEASE" } else { "" };
         return format!("{bare}{suffix}");
+    }
+    let patch = target.strip_prefix("9.4.").and_then(|patch| patch.parse::<usize>().ok());
+    let date = patch.and_then(|patch| JETTY_9_4_DATES.get(patch.checked_sub(41)?));
+    if let Some(date) = date.filter(|_| project == "Jetty") {
+        return format!("{target}.v{date}");
     }
     if project == "Netty" && is_numeric(target) {
         return format!("{target}.Final");

@@ -96,11 +96,11 @@ pub(crate) fn whole(plan: &FixPlan, is_wide: bool, style: Style) -> String {
     let mut page = Page::new(style);
     page.heading(&format!("Fix plan for {}", plan.target));
     page.paragraph("", &format!("{}. {}", plan.summary, plan.effect));
-    if let Some(base) = &plan.base {
+    if let Some(base) = plan.base.as_ref().filter(|_| total(plan.now.findings) > 0) {
         let name = if base.name.is_empty() { String::new() } else { format!(" {}", base.name) };
         let (inherited, own) = (total(base.findings), total(plan.own_findings));
         let share = format!("{inherited} of {}", text::count_u64(inherited + own, "finding"));
-        page.paragraph("", &format!("The base image{name} has {share}."));
+        page.paragraph("", &format!("The base image{name} accounts for {share}."));
     }
     if !plan.steps.is_empty() || !plan.unfixed.is_empty() {
         page.text.push_str(&format!("\n{}", outcomes(plan).text(style)));
@@ -176,7 +176,7 @@ fn steps(page: &mut Page, plan: &FixPlan, is_wide: bool) {
         }
     }
     if plan.steps.len() > detailed {
-        page.paragraph("     ", "For the instructions of every change, use -o wide.");
+        page.paragraph("     ", "For the details of every change, use -o wide.");
     }
 }
 

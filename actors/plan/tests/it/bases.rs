@@ -52,6 +52,14 @@ fn a_base_in_the_current_series_is_preferred() {
 }
 
 #[test]
+fn a_base_from_another_repository_is_an_estimate() {
+    for (name, is_estimate) in [("other:2", true), ("mirror.example/base:2", false)] {
+        let plan = plan(Vec::new(), &[(name, &base("7.1-3"))]);
+        assert_eq!(plan.steps[0].estimate, is_estimate, "{name}");
+    }
+}
+
+#[test]
 fn own_os_packages_make_the_result_an_estimate() {
     let plan = plan(vec![deb("git", "2.1-1")], &[("base:3", &base("7.1-3"))]);
     assert_eq!(headlines(plan.main_steps()), ["Rebuild on base:3", "Upgrade git 2.1-1 → 2.1-2"]);
@@ -76,6 +84,7 @@ fn a_newer_tag_has_the_same_variant() {
         ("11.0.12", "11.0.22", true),
         ("11.0.12", "11", true),
         ("3.9-slim", "3.12-slim", true),
+        ("3.9", "3.9-r2", true),
         ("latest", "latest", true),
         ("3.12-slim", "3.9-slim", false),
         ("3.9-slim", "3.12-alpine", false),

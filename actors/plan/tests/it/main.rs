@@ -2,6 +2,7 @@
 
 mod bases;
 mod fixture;
+mod places;
 mod properties;
 mod steps;
 mod verdicts;

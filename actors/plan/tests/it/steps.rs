@@ -92,6 +92,12 @@ fn versions_are_spelled_as_in_the_registry() {
             "5.2.20.RELEASE",
         ),
         ("maven", jar("org.springframework:spring-web", "5.2.1.RELEASE"), "5.3.18", "5.3.18"),
+        (
+            "maven",
+            jar("org.eclipse.jetty:jetty-http", "9.4.12.v20180830"),
+            "9.4.52",
+            "9.4.52.v20230823",
+        ),
         ("go", go("golang.org/x/net", "v0.7.0"), "0.17.0", "v0.17.0"),
         ("go", go("example.com/a", "v20.10.7+incompatible"), "24.0.9", "v24.0.9+incompatible"),
         ("go", go("gopkg.in/yaml.v2", "v2.2.2"), "2.2.8", "v2.2.8"),
@@ -106,7 +112,7 @@ fn versions_are_spelled_as_in_the_registry() {
 #[test]
 fn a_version_that_the_registry_names_differently_gets_a_note_and_no_instruction() {
     for (name, installed, fixed, note) in [
-        ("org.eclipse.jetty:jetty-http", "9.4.12.v20180830", "9.4.47", "ends in its release date"),
+        ("org.eclipse.jetty:jetty-http", "9.4.12.v20180830", "9.4.30", "ends in its release date"),
         ("org.bouncycastle:bcprov-jdk15on", "1.60", "1.78", "is named bcprov-jdk18on"),
     ] {
         let feed =

@@ -22,7 +22,7 @@ fn only_the_steps_that_the_policy_needs_are_required() {
     let setup = Setup { policy: Some(&policy(Vec::new())), ..Setup::default() };
     let plan = setup.plan(&sbom(vec![npm("b", "1.0.0"), npm("a", "1.0.0")]), &feed());
     assert_eq!(plan.summary, "1 change makes this image pass");
-    assert_eq!(plan.effect, "The plan fixes 1 of 2 open findings and adds no new findings.");
+    assert!(plan.effect.starts_with("The required part of the plan fixes 1 of 2 open findings"));
     assert_eq!(headlines(plan.main_steps()), ["Upgrade a 1.0.0 → 1.0.1"]);
     assert_eq!((plan.after_required.findings.low, plan.after_all.findings.low), (1, 0));
     assert_eq!(plan.reasons[0].sentence, "1 high finding is open.");
@@ -35,6 +35,19 @@ fn a_blocker_without_a_fix_remains() {
     assert_eq!(plan.summary, "1 change helps, but this image stays blocked");
     assert_eq!(plan.remaining[0].packages[0].vulnerabilities, ["CVE-2030-3"]);
     assert!(plan.remaining[0].advice.starts_with("1 has no fix yet."));
+    let markdown = plan.markdown();
+    assert!(markdown.contains("Cause: c 1.0.0"), "{markdown}");
+}
+
+#[test]
+fn a_step_says_if_the_current_series_fixes_what_blocks() {
+    for (later, is_enough) in [(SeverityRank::Low, true), (SeverityRank::High, false)] {
+        let feed = feed().with("npm a", "CVE-2030-4", later, &["..2.0.0"]);
+        let setup = Setup { policy: Some(&policy(Vec::new())), ..Setup::default() };
+        let plan = setup.plan(&sbom(vec![npm("a", "1.0.0")]), &feed);
+        let note = &plan.steps[0].notes[0];
+        assert_eq!(note.ends_with("It is enough to fix the blocking findings."), is_enough);
+    }
 }
 
 #[test]

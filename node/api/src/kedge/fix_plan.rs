@@ -219,6 +219,8 @@ pub struct PackageUpgrade {
     pub to: String,
     /// The package's first location.
     pub path: String,
+    /// Its other locations. The step applies to all of them.
+    pub other_paths: Vec<String>,
 }
 
 /// A command or file change.

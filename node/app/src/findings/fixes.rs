@@ -44,16 +44,23 @@ async fn required_fixes(cx: &Context, image: &Image, tag: &str) -> Result<Vec<Fi
     Ok(plan.steps.iter().filter(|step| step.required).take(IMAGE_FIXES_MAX).map(to_fix).collect())
 }
 
-/// Keeps only the instructions that have one line, because not every markup has code blocks.
+/// Puts an instruction on one line, because not every markup has code blocks. Of a diff, only the
+/// new line remains. Otherwise, only XML has several lines.
+fn to_command(instruction: &StepInstruction) -> Option<FixCommand> {
+    let lines = instruction.text.lines();
+    let lines: Vec<&str> = match instruction.language.as_str() {
+        "diff" => lines.filter_map(|line| line.strip_prefix('+')).collect(),
+        _ => lines.collect(),
+    };
+    let text = Some(lines.join(" ")).filter(|text| text.len() <= FIX_COMMAND_BYTES_MAX)?;
+    Some(FixCommand { label: instruction.label.clone(), text })
+}
+
 fn to_fix(step: &FixStep) -> Fix {
-    let is_short =
-        |it: &&StepInstruction| it.text.len() <= FIX_COMMAND_BYTES_MAX && !it.text.contains('\n');
-    let convert =
-        |it: &StepInstruction| FixCommand { label: it.label.clone(), text: it.text.clone() };
     Fix {
         change: step.headline(),
         description: step.description.clone(),
-        commands: step.instructions.iter().filter(is_short).map(convert).collect(),
+        commands: step.instructions.iter().filter_map(to_command).collect(),
         assets: Vec::new(),
     }
 }
@@ -164,6 +171,17 @@ async fn selected_steps(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_command_has_one_line() {
+        let command = |language: &str, text: &str| {
+            let (language, text) = (language.into(), text.into());
+            to_command(&StepInstruction { label: String::new(), language, text }).map(|it| it.text)
+        };
+        assert_eq!(command("diff", "-FROM a:1\n+FROM a:2").unwrap(), "FROM a:2");
+        assert_eq!(command("xml", "<a/>\n<b/>").unwrap(), "<a/> <b/>");
+        assert_eq!(command("sh", &"a".repeat(FIX_COMMAND_BYTES_MAX + 1)), None);
+    }
 
     #[test]
     fn a_ticket_reports_the_steps_and_assets_that_it_omits() {

@@ -1,12 +1,15 @@
 //! Renders a fix plan as GitHub Flavored Markdown, for pull request comments and job summaries.
 
-use super::{FixPlan, FixStep, PlanOutcome};
+use super::{FixPlan, FixStep, PackageVulnerabilities, PlanOutcome, PolicyReason};
 use std::fmt::Write as _;
 
 /// Optional steps and gaps that are listed. A GitHub comment is limited to 65,536 characters.
 const ROWS_MAX: usize = 30;
 /// Required steps that are described in full. The other required steps are listed in a table.
 const DETAILED_STEPS_MAX: usize = 20;
+
+/// Packages that are named for a rule, and vulnerabilities that are named for a package.
+const NAMES_MAX: usize = 5;
 
 impl FixPlan {
     #[must_use]
@@ -21,8 +24,7 @@ impl FixPlan {
         }
         write_table(&mut out, "Further changes", &main[detailed..]);
         write_table(&mut out, "Optional upgrades", &self.steps[main.len()..]);
-        let remaining = self.remaining.iter().map(|it| format!("{} {}", it.sentence, it.advice));
-        write_list(&mut out, "Still blocking", remaining.collect());
+        write_list(&mut out, "Still blocking", self.remaining.iter().map(reason).collect());
         let gaps = self.not_checked.iter().map(|gap| gap.message.clone());
         write_list(&mut out, "Not checked", gaps.collect());
         write_list(&mut out, "Notes", self.notes.clone());
@@ -43,6 +45,24 @@ impl FixPlan {
             write_outcome(out, "After all changes", &self.after_all);
         }
         out.push('\n');
+    }
+}
+
+fn reason(reason: &PolicyReason) -> String {
+    let some = |names: &[String], separator| {
+        let rest = if names.len() > NAMES_MAX { " and others" } else { "" };
+        format!("{}{rest}", names[..names.len().min(NAMES_MAX)].join(separator))
+    };
+    let package = |it: &PackageVulnerabilities| {
+        format!("{} {} ({})", it.name, it.version, some(&it.vulnerabilities, ", "))
+    };
+    let packages = reason.packages.iter().take(NAMES_MAX + 1).map(package);
+    let causes: Vec<String> = packages.chain(reason.messages.iter().cloned()).collect();
+    let text = format!("{} {}", reason.sentence, reason.advice);
+    if causes.is_empty() {
+        text
+    } else {
+        format!("{} Cause: {}", text.trim_end(), some(&causes, "; "))
     }
 }
 

@@ -1,0 +1,96 @@
+//! Packages that several projects or environments contain, and the user's own projects.
+
+use crate::fixture::*;
+use kedge_api::kedge::fix_plan::FixStep;
+use kedge_artifact::package::{Location, Package, PackageKind};
+use kedge_artifact::sbom::{Relationship, RelationshipKind};
+use kedge_plan::CurrentBase;
+
+fn at(kind: PackageKind, name: &str, version: &str, paths: &[&str]) -> Package {
+    let location = |path: &&str| Location { path: (*path).into(), layer: None };
+    Package { locations: paths.iter().map(location).collect(), ..package(kind, name, version, "") }
+}
+
+/// Returns the step for the package `x`. An edge has the indexes of a dependent and a dependency.
+fn step(scope: &str, packages: Vec<Package>, edges: &[(usize, usize)]) -> FixStep {
+    let mut sbom = sbom(packages);
+    for &(from, to) in edges {
+        let (from, to) = (sbom.packages[from].id.clone(), sbom.packages[to].id.clone());
+        sbom.relationships.push(Relationship { from, to, kind: RelationshipKind::DependsOn });
+    }
+    let feed = Feed::default().high(&format!("{scope} x"), "CVE-2030-1", &["..1.0.1"]);
+    Setup::default().plan(&sbom, &feed).steps.remove(0)
+}
+
+fn instructions(step: &FixStep) -> Vec<String> {
+    step.instructions.iter().map(|it| format!("{}: {}", it.label, it.text)).collect()
+}
+
+#[test]
+fn each_project_gets_its_own_instruction() {
+    let npm = |name, paths| at(PackageKind::Npm, name, "1.0.0", paths);
+    let packages = vec![
+        npm("web", &["/web/package.json"]),
+        npm("worker", &["/worker/package.json"]),
+        npm("library", &["/worker/package-lock.json"]),
+        npm(
+            "x",
+            &[
+                "/web/package-lock.json",
+                "/web/node_modules/x/package.json",
+                "/worker/package-lock.json",
+            ],
+        ),
+    ];
+    let step = step("npm", packages, &[(0, 3), (1, 2), (2, 3)]);
+    let start = "Upgrade x to 1.0.1 in each of 2 places: /web and /worker.";
+    assert!(step.description.starts_with(start), "{}", step.description);
+    let expected = [
+        "In /web: npm: npm install x@1.0.1",
+        "In /worker: npm: npm pkg set 'overrides[x@1.0.0]=1.0.1' && npm update x",
+    ];
+    assert_eq!(instructions(&step), expected);
+    assert_eq!(step.packages[0].other_paths.len(), 2);
+}
+
+#[test]
+fn a_copy_in_the_base_image_is_named() {
+    let copy = |prefix: &str| {
+        let path = format!("{prefix}/lib/python3.11/site-packages/x-1.0.0.dist-info/METADATA");
+        package(PackageKind::Python, "x", "1.0.0", &path)
+    };
+    let mut sbom = image(vec![("base", vec![copy("/usr")]), ("app", vec![copy("/venv")])]);
+    let own = sbom.packages.remove(1);
+    sbom.packages[0].locations.extend(own.locations);
+    let feed = Feed::default().high("pypi x", "CVE-2030-1", &["..1.0.1"]);
+    let base = Some(CurrentBase { name: "python:3", digest: "", layer_count: 1, sbom: None });
+    let description = "Upgrade x to 1.0.1 in each of 2 places: /usr/lib/python3.11/site-packages \
+                       (from the base image) and /venv/lib/python3.11/site-packages.";
+    let plan = Setup { base, ..Setup::default() }.plan(&sbom, &feed);
+    assert_eq!(plan.steps[0].description, description);
+}
+
+#[test]
+fn npm_commands_name_the_workspace_and_the_alias() {
+    let mut member = at(PackageKind::Npm, "api", "1.0.0", &["/package-lock.json"]);
+    member.purl += "?repository_url=local";
+    let packages = vec![member, at(PackageKind::Npm, "x", "1.0.0", &["/package-lock.json"])];
+    let in_workspace = step("npm", packages, &[(0, 1)]);
+    assert_eq!(instructions(&in_workspace), ["npm: npm install x@1.0.1 --workspace api"]);
+    let alias =
+        |path| instructions(&step("npm", vec![at(PackageKind::Npm, "x", "1.0.0", &[path])], &[]));
+    assert_eq!(alias("/node_modules/old/package.json"), ["npm: npm install old@npm:x@1.0.1"]);
+    assert!(alias("/node_modules/next/dist/compiled/x/package.json").is_empty());
+}
+
+#[test]
+fn the_root_of_a_lock_file_is_not_a_dependency() {
+    let packages =
+        ["app", "requests", "x"].map(|it| at(PackageKind::Python, it, "1.0.0", &["/uv.lock"]));
+    let indirect = step("pypi", packages.to_vec(), &[(0, 1), (1, 2)]);
+    assert_eq!(indirect.via, ["requests"]);
+    assert_eq!(instructions(&indirect), ["uv: uv lock --upgrade-package 'x==1.0.1'"]);
+    let direct = step("pypi", packages.to_vec(), &[(0, 1), (0, 2)]);
+    assert!(direct.via.is_empty());
+    assert_eq!(instructions(&direct), ["uv: uv add --package app 'x==1.0.1'"]);
+}
