@@ -5,8 +5,9 @@ usage: fix_plans.py KEDGECTL MIRROR WORK_DIR [PROJECT…]
 needs: root, debootstrap, pip 22.3 or later, npm, Maven, Go and Cargo, each with its own configuration.
 
 MIRROR is a directory of feeds, as for `kedgectl db update --mirror`. WORK_DIR keeps the database and the Debian root
-for the next run, and each project's files, plans and log. The script prints the table of results/fix-plans.md, and
-then every difference. The installed packages are vulnerable, and the script does not run the projects.
+for the next run, and each project's files, plans and log. The script prints the table of results/fix-plans.md, then
+every difference, and the time that the plan adds to each scan. The installed packages are vulnerable, and the script
+does not run the projects.
 """
 
 from __future__ import annotations
@@ -17,9 +18,11 @@ import json
 import os
 import re
 import shutil
+import statistics
 import subprocess
 import sys
 import tarfile
+import time
 from collections import Counter
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -34,6 +37,7 @@ DEBIAN_11_0 = {
     "util-linux": "2.36.1-8", "zlib1g": "1:1.2.11.dfsg-2", "curl": "7.74.0-1.3",
 }
 DPKG_STATUS = "var/lib/dpkg/status"
+TIMED_ROUNDS = 41
 
 
 def stop_rule(comparison: str, severity: str) -> Json:
@@ -335,6 +339,19 @@ class Bench:
             recipe.remarks.append(f"the scan exits with {done.returncode}, but its verdict means {expected}")
         return Scan(result["fix_plan"], Counter((it["vulnerability"], it["package"]["name"]) for it in result["findings"]))
 
+    def time_scans(self, project: Project) -> tuple[float, float]:
+        """Returns the median milliseconds of a scan, and of the difference to the next scan, which has a plan."""
+        image = f"docker-archive:{self.work / 'projects' / project.name / 'now.tar'}"
+        command = [str(self.kedgectl), "scan", image, "--offline", "--quiet", "--catalogers=+cargo-lock",
+                   f"--policy={self.work / 'policy.json'}", "-o", "json"]
+        without: list[float] = []
+        with_plan: list[float] = []
+        for times, flags in [(without, []), (with_plan, ["--fix-plan"])] * TIMED_ROUNDS:
+            began = time.perf_counter()
+            subprocess.run([*command, *flags], env=self.environment, capture_output=True, check=True)
+            times.append((time.perf_counter() - began) * 1000)
+        return statistics.median(without), statistics.median(b - a for a, b in zip(without, with_plan, strict=True))
+
     def measure(self, project: Project, differences: list[str]) -> list[str]:
         """Returns the cells of the project's row."""
         first = Recipe(self.work / "projects" / project.name / "now", project.base)
@@ -387,15 +404,21 @@ def main() -> None:
         sys.exit(__doc__)
     bench = Bench(*(Path(argument).resolve() for argument in sys.argv[1:4]))
     differences: list[str] = []
+    built: list[Project] = []
     print("| Project | Required steps | Before | Required: predicted | Actual | All: predicted | Actual |")
     print("| --- " * 7 + "|")
     for project in PROJECTS:
         if project.name in names or not names:
             try:
                 print(f"| `{project.name}` | {' | '.join(bench.measure(project, differences))} |", flush=True)
+                built.append(project)
             except NotRun as error:
                 differences.append(f"{project.name} was not run: {error}")
     print("", *differences, sep="\n")
+    print("\n| Project | Scan | The plan adds | Share |\n| --- | --- | --- | --- |")
+    for project in built:
+        scan, added = bench.time_scans(project)
+        print(f"| `{project.name}` | {scan:.0f} ms | {added:.1f} ms | {added / scan:.1%} |")
 
 
 if __name__ == "__main__":
