@@ -7,31 +7,48 @@ use http::{HeaderMap, StatusCode};
 use kedge_rest::{Body, Response};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
-const ASSETS: [(&str, &str, &str); 3] = [
-    ("console.css", "text/css; charset=utf-8", include_str!("../assets/console.css")),
-    ("console.js", "text/javascript; charset=utf-8", include_str!("../assets/console.js")),
-    ("icon.svg", "image/svg+xml", include_str!("../assets/icon.svg")),
+/// A file's name in `assets/`, and its content.
+type File = (&'static str, &'static str);
+
+macro_rules! files {
+    ($($name:literal),+) => {
+        &[$(($name, include_str!(concat!("../assets/", $name)))),+]
+    };
+}
+
+/// The name and content type of each asset, and the files that it consists of.
+const ASSETS: &[(&str, &str, &[File])] = &[
+    (
+        "console.css",
+        "text/css; charset=utf-8",
+        files!["console.css", "assets.css", "policies.css", "reports.css", "settings.css"],
+    ),
+    ("console.js", "text/javascript; charset=utf-8", files!["console.js"]),
+    ("icon.svg", "image/svg+xml", files!["icon.svg"]),
 ];
+
+fn content(files: &[File]) -> String {
+    files.iter().map(|(name, text)| load_source(&format!("assets/{name}"), text)).collect()
+}
 
 /// Returns a hash of the assets. URLs include it, so that browsers can cache the assets
 /// indefinitely.
 pub(crate) fn content_hash() -> String {
     let mut hasher = DefaultHasher::new();
-    for (name, _, text) in ASSETS {
-        load_source(&format!("assets/{name}"), text).hash(&mut hasher);
+    for (.., files) in ASSETS {
+        content(files).hash(&mut hasher);
     }
     format!("{:016x}", hasher.finish())
 }
 
 /// Serves `/console/assets/NAME`.
 pub(crate) fn answer(name: &str, request_headers: &HeaderMap) -> Response {
-    let Some((_, kind, text)) = ASSETS.into_iter().find(|(own, ..)| *own == name) else {
+    let Some((_, kind, files)) = ASSETS.iter().find(|(own, ..)| *own == name) else {
         let mut response = Response::new(Body::empty());
         *response.status_mut() = StatusCode::NOT_FOUND;
         return with_headers(response);
     };
-    let text = load_source(&format!("assets/{name}"), text);
-    let mut response = compressed(text.into_owned().into_bytes(), request_headers);
+    let mut response = compressed(content(files).into_bytes(), request_headers);
     set(&mut response, CONTENT_TYPE, kind);
     // Asset URLs include `content_hash`.
     set(&mut response, CACHE_CONTROL, "public, max-age=31536000, immutable");

@@ -4,7 +4,7 @@
 //! visitor's credentials, so the console cannot show or do anything that the API forbids, and
 //! `kedgectl` or any other client can do everything that the console does.
 //!
-//! A *page* consists of a file in `pages/`, a template, and a row in `pages::PAGES`. Its `show`
+//! A *page* consists of a file in `pages/`, a template, and a row in `routes/`. Its `show`
 //! function loads the template's context, and its optional `act` function handles its forms. Both
 //! receive a `Visit`, which holds the request's parameters and an API `Client`. Text from images,
 //! feeds and users reaches a page only through templates, which escape it.
@@ -23,6 +23,7 @@ mod page;
 mod pages;
 mod parse;
 mod response;
+mod routes;
 mod severity;
 mod sign_in;
 mod sign_on;
@@ -80,7 +81,7 @@ impl Console {
     #[must_use]
     pub fn new(interface: Interface) -> Self {
         let mut routes = matchit::Router::new();
-        for page in pages::PAGES {
+        for page in routes::pages() {
             routes.insert(page.path, page).expect("page paths are unique");
         }
         let shared = Shared {

@@ -119,13 +119,14 @@ pub(crate) fn sections(path: &str, is_team_limited: bool) -> Vec<Value> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::pages::{PAGES, START};
+    use crate::pages::START;
+    use crate::routes::pages;
 
     #[test]
     fn every_page_is_in_the_menu_or_below_one_that_is() {
         // These pages are reached from the layout, from messages or after signing in.
         let others = [START, "/search", "/asset"];
-        for page in PAGES.iter().filter(|page| !others.contains(&page.path)) {
+        for page in pages().filter(|page| !others.contains(&page.path)) {
             assert!(links().any(|(_, entry)| is_below(page.path, entry)), "{}", page.path);
         }
     }
@@ -133,7 +134,7 @@ mod tests {
     #[test]
     fn every_entry_is_a_page() {
         for (_, path) in links() {
-            assert!(PAGES.iter().any(|page| page.path == path), "{path}");
+            assert!(pages().any(|page| page.path == path), "{path}");
         }
     }
 }

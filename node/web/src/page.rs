@@ -19,12 +19,14 @@ pub(crate) type Show = fn(Visit) -> BoxFuture<'static, Content>;
 /// Handles a page's form and returns the path to redirect to.
 pub(crate) type Act = fn(Visit, Form) -> BoxFuture<'static, Result<String, PageError>>;
 
+/// A template's name and source.
+pub(crate) type Template = (&'static str, &'static str);
+
 /// A row of the page table.
 pub(crate) struct Page {
     /// Path below `/console`, with `{parameters}`.
     pub(crate) path: &'static str,
-    /// Template name and source.
-    pub(crate) template: (&'static str, &'static str),
+    pub(crate) template: Template,
     pub(crate) show: Show,
     pub(crate) act: Option<Act>,
 }

@@ -1,30 +1,16 @@
 //! The template environment with its functions and filters.
 
-use crate::pages::PAGES;
+use crate::page::Template;
 use crate::severity::Counts;
-use crate::{BASE, assets, links, sign_in, sign_on, words};
+use crate::{BASE, assets, links, routes, sign_in, sign_on, words};
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::Serde;
 use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior, Value};
 use std::borrow::Cow;
 use std::path::Path;
 
-/// Shared layouts, partials and the error page.
-const SHARED: [(&str, &str); 10] = [
-    ("access_tabs.html", include_str!("../templates/access_tabs.html")),
-    ("base.html", include_str!("../templates/base.html")),
-    ("decision_parts.html", include_str!("../templates/decision_parts.html")),
-    ("finding_parts.html", include_str!("../templates/finding_parts.html")),
-    ("image_frame.html", include_str!("../templates/image_frame.html")),
-    ("parts.html", include_str!("../templates/parts.html")),
-    ("plan_parts.html", include_str!("../templates/plan_parts.html")),
-    ("policy_preview.html", include_str!("../templates/policy_preview.html")),
-    ("refused.html", include_str!("../templates/refused.html")),
-    ("table.html", include_str!("../templates/table.html")),
-];
-
 /// Stroke-only 16-pixel icons.
-const ICONS: [(&str, &str); 31] = [
+const ICONS: &[(&str, &str)] = &[
     ("home", "M2.5 7 8 2.5 13.5 7v6.5h-4v-4h-3v4h-4z"),
     ("image", "M2 4.5 8 1.5l6 3v7l-6 3-6-3zM2 4.5l6 3 6-3M8 7.5v7"),
     (
@@ -71,6 +57,12 @@ const ICONS: [(&str, &str); 31] = [
     ("sort", "M5 6l3-3 3 3M5 10l3 3 3-3"),
     ("ascending", "M8 13V3M4.5 6.5 8 3l3.5 3.5"),
     ("descending", "M8 3v10M4.5 9.5 8 13l3.5-3.5"),
+    ("partial", "M8 2a6 6 0 1 0 0 12A6 6 0 0 0 8 2M5.5 8h5"),
+    ("upload", "M8 10.5v-8M4.5 6 8 2.5 11.5 6M2.5 11v2.5h11V11"),
+    ("download", "M8 2.5v8M4.5 7 8 10.5 11.5 7M2.5 11v2.5h11V11"),
+    ("bell", "M4 11V7a4 4 0 0 1 8 0v4l1 1.5H3zM6.8 14h2.4"),
+    ("lock", "M3.5 7h9v6.5h-9zM5.5 7V5a2.5 2.5 0 0 1 5 0v2"),
+    ("grip", "M6 4h.1M10 4h.1M6 8h.1M10 8h.1M6 12h.1M10 12h.1"),
 ];
 
 /// All templates.
@@ -121,12 +113,8 @@ impl Templates {
     }
 }
 
-fn all() -> impl Iterator<Item = (&'static str, &'static str)> {
-    PAGES
-        .iter()
-        .map(|page| page.template)
-        .chain(SHARED)
-        .chain([sign_in::TEMPLATE, sign_on::TEMPLATE])
+fn all() -> impl Iterator<Item = Template> {
+    routes::templates().chain([sign_in::TEMPLATE, sign_on::TEMPLATE])
 }
 
 /// Returns a file of this crate. Debug builds read it from the source tree, so that pages can be
@@ -141,7 +129,7 @@ pub(crate) fn load_source(path: &str, built_with: &'static str) -> Cow<'static, 
 }
 
 fn icon(name: &str) -> Result<Value, Error> {
-    let found = ICONS.into_iter().find(|(own, _)| *own == name);
+    let found = ICONS.iter().find(|(own, _)| *own == name);
     let (_, path) = found
         .ok_or_else(|| Error::new(ErrorKind::InvalidOperation, format!("unknown icon {name}")))?;
     Ok(Value::from_safe_string(format!(

@@ -1,9 +1,9 @@
 //! Accounts and users. The submodules cover the visitor's own credentials, identity providers and
 //! roles.
 
-pub(super) mod own;
-pub(super) mod providers;
-pub(super) mod roles;
+pub(crate) mod own;
+pub(crate) mod providers;
+pub(crate) mod roles;
 
 use crate::form::Form;
 use crate::page::{Content, PageError, Visit, if_allowed};
@@ -18,7 +18,7 @@ use kedge_api::kedge::users::{CreateUserWithRole, NewUserRequest};
 use minijinja::context;
 use minijinja::value::Serde;
 
-pub(super) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let own = visit.client.call(GetUser {}).await?.account_name;
     let account = visit.client.account().map_or(own, str::to_owned);
     let (accounts, users, roles) = join!(
@@ -34,7 +34,7 @@ pub(super) async fn show(visit: Visit) -> Content {
     })
 }
 
-pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
+pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     let client = &visit.client;
     let (account_name, username) =
         (form.text("account").to_owned(), form.text("username").to_owned());

@@ -10,7 +10,7 @@ use minijinja::value::Serde;
 /// Decisions per page.
 const ROWS: u32 = 50;
 
-pub(super) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let page = visit.page();
     let answer = visit.query("answer").unwrap_or_default();
     let query = ListEventsQuery {

@@ -12,7 +12,7 @@ use minijinja::value::Serde;
 /// Alerts per page.
 const ROWS: u32 = 50;
 
-pub(super) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let page = visit.page();
     let query = ListAlertsQuery {
         state: visit.query_text("state"),
@@ -47,7 +47,7 @@ fn later(days: i64) -> String {
     time.strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
 }
 
-pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
+pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     let text = |name: &str| Some(form.text(name).to_owned());
     let update = match form.action() {
         "assign" => AlertUpdate { assignee: text("assignee"), ..AlertUpdate::default() },

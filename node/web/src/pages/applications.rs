@@ -21,12 +21,12 @@ const ROWS: usize = 200;
 
 const WITH_VERSIONS: ApplicationsQuery = ApplicationsQuery { include_versions: Some(true) };
 
-pub(super) async fn list(visit: Visit) -> Content {
+pub(crate) async fn list(visit: Visit) -> Content {
     let applications = visit.client.call(GetApplications { query: WITH_VERSIONS }).await?;
     Ok(context! { applications => Serde(applications) })
 }
 
-pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
+pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     let text = |name: &str| form.text(name).to_owned();
     match form.action() {
         "add" => {
@@ -48,7 +48,7 @@ pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     }
 }
 
-pub(super) async fn one(visit: Visit) -> Content {
+pub(crate) async fn one(visit: Visit) -> Content {
     let id = || visit.param("id").to_owned();
     let operation = GetApplication { application_id: id(), query: WITH_VERSIONS };
     let application = visit.client.call(operation).await?;
@@ -79,7 +79,7 @@ pub(super) async fn one(visit: Visit) -> Content {
     })
 }
 
-pub(super) async fn act_on_one(visit: Visit, form: Form) -> Result<String, PageError> {
+pub(crate) async fn act_on_one(visit: Visit, form: Form) -> Result<String, PageError> {
     let id = visit.segment("id");
     let version = encode(form.text("version"));
     let text = |name: &str| form.text(name).to_owned();

@@ -26,7 +26,7 @@ use minijinja::value::Serde;
 /// Maximum number of archived images listed, newest first.
 const SHOWN: usize = 200;
 
-pub(super) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let summary = visit.client.call(ListArchives {}).await?;
     let mut images = visit.client.call(ListAnalysisArchive {}).await?;
     images.truncate(SHOWN);
@@ -81,7 +81,7 @@ pub(super) async fn add(client: &Client, digest: &str) -> Result<(), PageError> 
     }
 }
 
-pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
+pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     let text = |name: &str| form.text(name).to_owned();
     match form.action() {
         "preview" => {

@@ -35,7 +35,7 @@ async fn source(visit: &Visit, name: &str) -> Result<Option<String>, PageError> 
     Ok(newest.map(|source| format!("/sources/{}", encode(&source.uuid))))
 }
 
-pub(super) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let Some(name) = visit.query("name") else {
         return Err(PageError::Redirect("/images".to_owned()));
     };

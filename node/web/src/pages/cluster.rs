@@ -5,7 +5,7 @@ use kedge_api::kedge::cluster::GetClusterStatus;
 use minijinja::context;
 use minijinja::value::Serde;
 
-pub(super) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let status = visit.client.call(GetClusterStatus {}).await?;
     Ok(context! { status => Serde(status) })
 }

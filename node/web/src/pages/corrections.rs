@@ -21,7 +21,7 @@ const FIELDS: [(&str, &str); 7] = [
     ("to_cpes", "cpes"),
 ];
 
-pub(super) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let corrections =
         visit.client.call(GetCorrections { query: CorrectionsQuery::default() }).await?;
     Ok(context! { corrections => Serde(corrections) })
@@ -38,7 +38,7 @@ fn filled(form: &Form, are_new: bool) -> Vec<CorrectionFieldMatch> {
     fields.filter(|field| !field.field_value.is_empty()).collect()
 }
 
-pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
+pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     match form.action() {
         "add" => {
             let description = form.text("description");

@@ -17,7 +17,7 @@ const NEWEST: usize = 8;
 /// Number of events shown.
 const EVENTS: u32 = 6;
 
-pub(super) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let client = &visit.client;
     let newest = SearchImagesQuery { limit: Some(NEWEST), ..Default::default() };
     let parked = ListJobsQuery { state: Some(JobState::Parked), ..Default::default() };

@@ -23,7 +23,7 @@ const DECISIONS: Table = Table {
     unit: ["decision", "decisions"],
 };
 
-pub(super) async fn list(visit: Visit) -> Content {
+pub(crate) async fn list(visit: Visit) -> Content {
     let offset: usize = visit.query_as("offset", parse::number)?.unwrap_or(0);
     let query = ListDecisionsQuery {
         status: visit.query_as("status", parse::variant)?,
@@ -43,13 +43,13 @@ pub(super) async fn list(visit: Visit) -> Content {
     Ok(context! { layout => DECISIONS.value(&visit, window), decisions => Serde(list.decisions) })
 }
 
-pub(super) async fn one(visit: Visit) -> Content {
+pub(crate) async fn one(visit: Visit) -> Content {
     let id = parse::number("id", visit.param("id"))?;
     let decision = visit.client.call(GetDecision { id }).await?;
     Ok(context! { decision => Serde(decision) })
 }
 
-pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
+pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     let id: u64 = parse::number("id", visit.param("id"))?;
     let revision = parse::number("revision", form.text("revision"))?;
     match form.action() {

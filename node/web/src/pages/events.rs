@@ -8,7 +8,7 @@ use minijinja::value::Serde;
 /// Events per page.
 const ROWS: u32 = 50;
 
-pub(super) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let page = visit.page();
     let query = ListEventsQuery {
         level: visit.query_text("level"),

@@ -2,7 +2,7 @@
 
 mod new;
 
-pub(super) use new::{act as accept, show as new};
+pub(crate) use new::{act as accept, show as new};
 
 use crate::client::JSON;
 use crate::form::Form;
@@ -15,7 +15,7 @@ use kedge_rest::Body;
 use minijinja::context;
 use minijinja::value::Serde;
 
-pub(super) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let (exceptions, documents, policies) = join!(
         visit.client.call(ListExceptions {}),
         visit.client.call(ListVexDocuments {}),
@@ -30,7 +30,7 @@ pub(super) async fn show(visit: Visit) -> Content {
     })
 }
 
-pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
+pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     let name = form.text("name").to_owned();
     match form.action() {
         "add" => {

@@ -10,13 +10,13 @@ use kedge_api::kedge::generations::{GetFeedStatus, ReleaseFeeds, RollBackFeeds, 
 use minijinja::context;
 use minijinja::value::Serde;
 
-pub(super) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let (status, drivers) =
         join!(visit.client.call(GetFeedStatus {}), visit.client.call(ListFeedDrivers {}));
     Ok(context! { status => Serde(status?), drivers => Serde(drivers?.drivers) })
 }
 
-pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
+pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     let client = &visit.client;
     let driver = form.text("driver").to_owned();
     let (request, done) = match form.action() {

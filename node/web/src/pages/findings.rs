@@ -1,7 +1,7 @@
 //! The findings of all assets. The page's URL has the parameters of the API operation.
 
-pub(super) mod triage;
-pub(super) mod views;
+pub(crate) mod triage;
+pub(crate) mod views;
 
 use crate::page::{Content, PageError, Visit, if_allowed, other_accounts};
 use crate::pages::notifications::endpoint_choices;
@@ -173,7 +173,7 @@ fn parameters(visit: &Visit) -> Result<Parameters, PageError> {
     Ok(parameters)
 }
 
-pub(super) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let parameters = parameters(&visit)?;
     let group = visit.query_as("group", parse::variant)?.unwrap_or(FindingGrouping::Vulnerability);
     let table = match group {

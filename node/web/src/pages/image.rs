@@ -11,14 +11,14 @@ mod raw;
 mod relationships;
 mod stig;
 
-pub(super) use annotations::{act as annotate, show as annotations};
-pub(super) use changes::show as changes;
-pub(super) use dependencies::show as package;
-pub(super) use history::show as history;
-pub(super) use layers::show as layers;
-pub(super) use raw::show as raw;
-pub(super) use relationships::{act as relate, show as relationships};
-pub(super) use stig::{act as act_on_stig, show as stig};
+pub(crate) use annotations::{act as annotate, show as annotations};
+pub(crate) use changes::show as changes;
+pub(crate) use dependencies::show as package;
+pub(crate) use history::show as history;
+pub(crate) use layers::show as layers;
+pub(crate) use raw::show as raw;
+pub(crate) use relationships::{act as relate, show as relationships};
+pub(crate) use stig::{act as act_on_stig, show as stig};
 
 use crate::client::Client;
 use crate::form::Form;
@@ -94,7 +94,7 @@ fn counts(findings: &[Finding]) -> Serde<Counts> {
     Serde(Counts::of(findings.iter().map(|finding| finding.severity.as_str())))
 }
 
-pub(super) async fn plan(visit: Visit) -> Content {
+pub(crate) async fn plan(visit: Visit) -> Content {
     let (image, head) = head(&visit, "").await?;
     if image.analysis_status != AnalysisStatus::Analyzed {
         return Ok(head);
@@ -112,7 +112,7 @@ pub(super) async fn plan(visit: Visit) -> Content {
     Ok(context! { analyzers, fix => plan, ..head })
 }
 
-pub(super) async fn workloads(visit: Visit) -> Content {
+pub(crate) async fn workloads(visit: Visit) -> Content {
     let (_, head) = head(&visit, "workloads").await?;
     let image_digest = Some(digest(&visit));
     let query = RunningQuery { image_digest, history: Some(true), ..Default::default() };
@@ -120,7 +120,7 @@ pub(super) async fn workloads(visit: Visit) -> Content {
     Ok(context! { reported => reported.map(|list| Serde(list.images)), ..head })
 }
 
-pub(super) async fn vulnerabilities(visit: Visit) -> Content {
+pub(crate) async fn vulnerabilities(visit: Visit) -> Content {
     let (_, head) = head(&visit, "vulnerabilities").await?;
     let found = visit.client.call(all_findings(&visit)).await?;
     let all = counts(&found.findings);
@@ -155,7 +155,7 @@ pub(super) async fn vulnerabilities(visit: Visit) -> Content {
     })
 }
 
-pub(super) async fn why(visit: Visit) -> Content {
+pub(crate) async fn why(visit: Visit) -> Content {
     let (_, head) = head(&visit, "vulnerabilities").await?;
     let (image_digest, vulnerability) = (digest(&visit), visit.param("id").to_owned());
     let explanation =
@@ -163,7 +163,7 @@ pub(super) async fn why(visit: Visit) -> Content {
     Ok(context! { explanation => Serde(explanation), ..head })
 }
 
-pub(super) async fn packages(visit: Visit) -> Content {
+pub(crate) async fn packages(visit: Visit) -> Content {
     let (_, head) = head(&visit, "packages").await?;
     let sbom = visit.client.call(GetImageSbomNativeJson { image_digest: digest(&visit) }).await?;
     let packages = sbom["packages"].as_array().cloned().unwrap_or_default();
@@ -197,7 +197,7 @@ pub(super) async fn packages(visit: Visit) -> Content {
     })
 }
 
-pub(super) async fn policy(visit: Visit) -> Content {
+pub(crate) async fn policy(visit: Visit) -> Content {
     let (image, head) = head(&visit, "policy").await?;
     let evaluation = evaluation(&visit, &image, true).await?;
     let evaluation = evaluation.ok_or_else(|| {
@@ -207,7 +207,7 @@ pub(super) async fn policy(visit: Visit) -> Content {
     Ok(context! { evaluation => Serde(evaluation), evaluated_tag, ..head })
 }
 
-pub(super) async fn files(visit: Visit) -> Content {
+pub(crate) async fn files(visit: Visit) -> Content {
     let (_, head) = head(&visit, "files").await?;
     let (files, analyzers) = join!(
         visit.client.call(GetImageContentByTypeFiles { image_digest: digest(&visit) }),
@@ -249,7 +249,7 @@ pub(super) async fn analyze(client: &Client, digest: &str) -> Result<(), PageErr
     client.send(AddImage { query, body }).await
 }
 
-pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
+pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     let image = image(&visit).await?;
     match form.action() {
         "analyze" => {

@@ -18,7 +18,7 @@ const ROWS: usize = 50;
 /// The query parameters that filter the list.
 const FILTERS: [&str; 6] = ["q", "team", "state", "verdict", "running", "after"];
 
-pub(super) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let query = SearchImagesQuery {
         text: visit.query_text("q"),
         analysis_status: visit.query_as("state", parse::variant)?,
@@ -36,7 +36,7 @@ pub(super) async fn show(visit: Visit) -> Content {
     Ok(context! { teams, total => found.total, images => Serde(found.images), is_filtered, next })
 }
 
-pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
+pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     match form.action() {
         "add" => add(&visit.client, form.text("reference")).await,
         "analyze" => {

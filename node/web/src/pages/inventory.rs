@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 /// Maximum number of images listed.
 const ROWS: usize = 200;
 
-pub(super) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let query = RunningQuery {
         cluster: visit.query_text("cluster"),
         namespace: visit.query_text("namespace"),
@@ -50,7 +50,7 @@ pub(super) async fn show(visit: Visit) -> Content {
     })
 }
 
-pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
+pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     let enabled = match form.action() {
         "analyze" => true,
         "leave" => false,

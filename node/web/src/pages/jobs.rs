@@ -10,7 +10,7 @@ use minijinja::value::Serde;
 /// Jobs per page.
 const ROWS: u32 = 50;
 
-pub(super) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let query = ListJobsQuery {
         state: visit.query_as("state", parse::variant)?,
         kind: visit.query_text("kind"),
@@ -23,7 +23,7 @@ pub(super) async fn show(visit: Visit) -> Content {
     Ok(context! { jobs => Serde(found.jobs), next })
 }
 
-pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
+pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     let job_id = form.text("job").to_owned();
     match form.action() {
         "retry" => visit.client.send(RetryJob { job_id }).await?,

@@ -67,7 +67,7 @@ async fn add(visit: &Visit, form: &Form) -> Result<Target, PageError> {
     visit.client.call(AddNotificationTarget { body: request(form, &[]) }).await
 }
 
-pub(super) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let draft = visit.form().filter(|_| visit.is_draft());
     let added = match draft.filter(|form| form.action() == ADD) {
         Some(form) => Some(add(&visit, form).await?),
@@ -126,7 +126,7 @@ async fn preview(visit: &Visit, body: TargetRequest) -> Result<Preview, PageErro
     visit.client.call(PreviewNotification { body }).await
 }
 
-pub(super) async fn one(visit: Visit) -> Content {
+pub(crate) async fn one(visit: Visit) -> Content {
     let message = visit.client.call(GetNotification { id: visit.param("id").to_owned() }).await?;
     Ok(context! { message => Serde(message) })
 }
@@ -206,7 +206,7 @@ fn request(form: &Form, known: &[Selector]) -> TargetRequest {
     }
 }
 
-pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
+pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     let id = form.text("id").to_owned();
     match form.action() {
         // Validate here so that errors are shown next to the form.

@@ -11,7 +11,7 @@ use minijinja::value::Serde;
 /// Rows per page.
 const ROWS: u32 = 50;
 
-pub(super) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let typed = visit.query("q").unwrap_or_default().trim();
     let is_exact = visit.query("exact").is_some();
     let name = if is_exact { typed.to_owned() } else { containing(typed) };

@@ -6,8 +6,8 @@ mod editor;
 mod json;
 mod versions;
 
-pub(super) use editor::{act as act_on_one, show as one};
-pub(super) use versions::{act as go_back, show as versions};
+pub(crate) use editor::{act as act_on_one, show as one};
+pub(crate) use versions::{act as go_back, show as versions};
 
 use crate::client::encode;
 use crate::form::Form;
@@ -19,7 +19,7 @@ use minijinja::context;
 use minijinja::value::Serde;
 use serde_json::Value;
 
-pub(super) async fn list(visit: Visit) -> Content {
+pub(crate) async fn list(visit: Visit) -> Content {
     let (policies, packs) = join!(
         visit.client.call(ListPolicies { query: PolicyDetailQuery { detail: Some(true) } }),
         visit.client.call(ListPolicyPacks {}),
@@ -44,7 +44,7 @@ async fn ready(visit: &Visit, id: &str) -> Result<Value, PageError> {
     Ok(document)
 }
 
-pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
+pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     match form.action() {
         "add" => {
             // A built-in policy is preselected, so a pasted document takes precedence.

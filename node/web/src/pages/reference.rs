@@ -27,7 +27,7 @@ fn chosen(visit: &Visit, operations: &[Value]) -> Option<Value> {
     operations.iter().find(|operation| operation["id"] == id).cloned()
 }
 
-pub(super) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let document = visit.client.call(GetOpenapi {}).await?;
     let mut operations = operations(&document);
     let chosen = chosen(&visit, &operations);
@@ -66,7 +66,7 @@ async fn send(visit: &Visit, trial: Trial) -> Content {
 }
 
 /// Validates the form. If it is valid, [`show`] sends the request.
-pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
+pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     if form.action() != "try" {
         return Err(PageError::method_not_allowed());
     }

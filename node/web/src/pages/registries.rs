@@ -12,7 +12,7 @@ use kedge_api::kedge::registries::{ListRegistryTypes, RegistryTestRequest, TestR
 use minijinja::context;
 use minijinja::value::Serde;
 
-pub(super) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let registries = visit.client.call(ListRegistries {}).await?;
     let kinds = visit.client.call(ListRegistryTypes {}).await?;
     let named = |name: &str| {
@@ -55,7 +55,7 @@ fn request(form: &Form) -> RegistryConfigurationRequest {
     }
 }
 
-pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
+pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     let query = ValidateQuery { validate: Some(form.is_checked("validate")) };
     let registry = form.text("registry").to_owned();
     let name = encode(&registry);

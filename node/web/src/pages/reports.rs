@@ -98,7 +98,7 @@ fn flags(chosen: &BTreeMap<String, String>) -> String {
     flags.collect()
 }
 
-pub(super) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let (templates, saved) =
         join!(visit.client.call(ListReportTemplates {}), visit.client.call(ListReports {}));
     let (ReportTemplateList { templates, formats }, saved) = (templates?, saved?);
@@ -146,7 +146,7 @@ pub(super) async fn show(visit: Visit) -> Content {
     })
 }
 
-pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
+pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     let client = &visit.client;
     match form.action() {
         "save" => {

@@ -11,7 +11,7 @@ use kedge_api::kedge::repositories::{
 use minijinja::context;
 use minijinja::value::Serde;
 
-pub(super) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let list = visit.client.call(ListRepositories {}).await?;
     let edited = visit.query("edit").map(str::to_owned);
     let edited = list.repositories.iter().find(|row| Some(&row.repository) == edited.as_ref());
@@ -54,7 +54,7 @@ async fn preview(visit: &Visit, form: &Form) -> Result<Option<minijinja::Value>,
     Ok(answer.preview.map(|it| minijinja::Value::from(Serde(it))))
 }
 
-pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
+pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     let subscription_id = form.text("id").to_owned();
     match form.action() {
         "preview" => {

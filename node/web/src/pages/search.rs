@@ -64,7 +64,7 @@ fn sources(mut all: Vec<Source>, is_wanted: &dyn Fn(&str) -> bool) -> Vec<Value>
     links.collect()
 }
 
-pub(super) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let Some(text) = visit.query("q") else {
         return Ok(context! { total => 0, images => (), packages => (), others => () });
     };

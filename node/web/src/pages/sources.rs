@@ -23,7 +23,7 @@ use minijinja::{Value, context};
 /// Maximum number of rows listed.
 const ROWS: usize = 200;
 
-pub(super) async fn list(visit: Visit) -> Content {
+pub(crate) async fn list(visit: Visit) -> Content {
     let mut sources = visit.client.call(ListSources {}).await?.items;
     if let Some(wanted) = visit.query("name") {
         let has = |text: &str| text.to_lowercase().contains(&wanted.to_lowercase());
@@ -36,7 +36,7 @@ pub(super) async fn list(visit: Visit) -> Content {
 }
 
 /// Uploads an SBOM as a source without a host.
-pub(super) async fn upload(visit: Visit, form: Form) -> Result<String, PageError> {
+pub(crate) async fn upload(visit: Visit, form: Form) -> Result<String, PageError> {
     if form.action() != "upload" {
         return Err(PageError::method_not_allowed());
     }
@@ -51,7 +51,7 @@ pub(super) async fn upload(visit: Visit, form: Form) -> Result<String, PageError
     Ok(format!("/sources/{}?done=added", encode(&added.source.uuid)))
 }
 
-pub(super) async fn one(visit: Visit) -> Content {
+pub(crate) async fn one(visit: Visit) -> Content {
     let id = || visit.param("id").to_owned();
     let found = GetSourceVulnerabilities {
         source_id: id(),
@@ -111,7 +111,7 @@ fn packages(visit: &Visit, sbom: &serde_json::Value) -> Value {
     context! { package_count => all.len(), packages => Serde(packages), part => Serde(part) }
 }
 
-pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
+pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     match form.action() {
         "delete" => {
             let (source_id, query) = (visit.param("id").to_owned(), DeleteSourceQuery::default());

@@ -27,7 +27,7 @@ fn has_initial_password(user: &User) -> bool {
     user.password_last_updated.is_some_and(|changed| changed.0 / 1000 == user.created_at.0 / 1000)
 }
 
-pub(super) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let client = &visit.client;
     let query = SearchImagesQuery { limit: Some(1), history: Some(true), ..Default::default() };
     let access = |permission: &str| ExplainAccess {
@@ -61,7 +61,7 @@ pub(super) async fn show(visit: Visit) -> Content {
     })
 }
 
-pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
+pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     match form.action() {
         "registry" => {
             let text = |name: &str| Some(form.text(name).to_owned());

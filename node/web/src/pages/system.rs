@@ -8,7 +8,7 @@ use kedge_api::kedge::support::{GetDiagnosis, GetLogFilters, LogFilterRequest, S
 use minijinja::context;
 use minijinja::value::Serde;
 
-pub(super) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let (diagnosis, backups, logs) = join!(
         visit.client.call(GetDiagnosis {}),
         visit.client.call(ListBackups {}),
@@ -23,7 +23,7 @@ pub(super) async fn show(visit: Visit) -> Content {
     })
 }
 
-pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
+pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     match form.action() {
         "backup" => visit.client.send(RunBackup {}).await?,
         "test" => visit.client.send(TestBackup {}).await?,

@@ -116,7 +116,7 @@ async fn change_member(visit: &Visit, form: &Form) -> Result<String, PageError> 
     Ok(links::place("/teams", &query.into()))
 }
 
-pub(super) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let (list, editor, endpoints) =
         join!(visit.client.call(ListTeams {}), editor(&visit), endpoint_choices(&visit));
     let (list, editor) = (list?, editor?);
@@ -131,7 +131,7 @@ pub(super) async fn show(visit: Visit) -> Content {
     })
 }
 
-pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
+pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     match form.action() {
         "save-team" => {
             let Team { name, description, endpoints, .. } = read_team(&form);

@@ -7,12 +7,12 @@ use kedge_api::kedge::triage::{GetTriageSettings, PutTriageSettings, TargetDays,
 use minijinja::context;
 use minijinja::value::Serde;
 
-pub(super) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let settings = visit.client.call(GetTriageSettings {}).await?;
     Ok(context! { settings => Serde(settings) })
 }
 
-pub(super) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
+pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     let days = |name: &str| form.optional(name).map(|text| parse::number(name, &text)).transpose();
     let target_days = TargetDays {
         exploited: days("exploited")?,

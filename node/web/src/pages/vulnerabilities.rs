@@ -104,7 +104,7 @@ fn merge(pages: Vec<VulnerabilityRecordList>) -> (Vec<VulnerabilityRecord>, Opti
     (records, next)
 }
 
-pub(super) async fn list(visit: Visit) -> Content {
+pub(crate) async fn list(visit: Visit) -> Content {
     let named = visit.query("q").and_then(super::search::exact);
     if let Some(path) = named.filter(|path| path.starts_with("/vulnerabilities/")) {
         return Err(PageError::Redirect(path));
@@ -200,7 +200,7 @@ async fn triage_sections(visit: &Visit, page: &FindingPage) -> Content {
     })
 }
 
-pub(super) async fn one(visit: Visit) -> Content {
+pub(crate) async fn one(visit: Visit) -> Content {
     let id = visit.param("id");
     let records = SearchVulnerabilitiesQuery {
         id: vec![id.to_owned()],

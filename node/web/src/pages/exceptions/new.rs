@@ -60,7 +60,7 @@ async fn choice(visit: &Visit, scope: &str, subject: ExceptionSubject) -> Conten
     })
 }
 
-pub(in crate::pages) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let vulnerability = visit.query("vulnerability").unwrap_or_default().to_owned();
     let package = of_all_versions(visit.query("package").unwrap_or_default());
     let (image, repository) = origin(&visit).await?;
@@ -90,7 +90,7 @@ pub(in crate::pages) async fn show(visit: Visit) -> Content {
     Ok(context! { vulnerability, package, choices, tomorrow => day(1), end => day(DAYS) })
 }
 
-pub(in crate::pages) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
+pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     let (mut image, mut repository) = (None, None);
     match form.text("scope") {
         "image" => image = visit.query("image").map(str::to_owned),

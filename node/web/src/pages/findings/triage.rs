@@ -83,7 +83,7 @@ impl Draft {
 }
 
 /// Returns the teams that a message about the selection would reach.
-pub(in crate::pages) async fn recipients(
+pub(crate) async fn recipients(
     visit: &Visit,
     selection: Selection,
 ) -> Result<NotifyResult, PageError> {
@@ -92,7 +92,7 @@ pub(in crate::pages) async fn recipients(
 }
 
 /// Returns the expiry time that the macro `expiry_field` submitted.
-pub(in crate::pages) fn expiry(form: &Form) -> Result<Option<String>, PageError> {
+pub(crate) fn expiry(form: &Form) -> Result<Option<String>, PageError> {
     match form.text("expiry") {
         "never" => Ok(None),
         "keep" => Ok(form.optional("current_expiry")),
@@ -119,7 +119,7 @@ async fn preview(visit: &Visit, draft: &Draft) -> Content {
     Ok(context! { preview => Serde(preview) })
 }
 
-pub(in crate::pages) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let draft = Draft::read(&visit, visit.form())?;
     let result = match preview(&visit, &draft).await {
         // Keep the form on the page, with the visitor's text.
@@ -156,7 +156,7 @@ async fn notify(visit: &Visit, draft: &Draft, form: &Form) -> Result<String, Pag
     }
 }
 
-pub(in crate::pages) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
+pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     let draft = Draft::read(&visit, Some(&form))?;
     if form.action() != "confirm" {
         return Err(PageError::Draft);

@@ -67,7 +67,7 @@ pub(super) fn tab(view: &SavedView, current: &Parameters) -> Value {
     }
 }
 
-pub(in crate::pages) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
+pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     let (name, filter) = (form.text("name").to_owned(), form.text("filter").to_owned());
     let mut query = links::parse_query(&filter);
     let done = match form.action() {

@@ -11,7 +11,7 @@ use kedge_api::anchore::annotations::{
 use minijinja::context;
 use minijinja::value::Serde;
 
-pub(in crate::pages) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let (_, head) = head(&visit, "annotations").await?;
     let (image_digest, query) = (digest(&visit), AnnotationsQuery::default());
     let found = visit.client.call(ListImageVulnAnnotations { image_digest, query }).await?;
@@ -23,7 +23,7 @@ pub(in crate::pages) async fn show(visit: Visit) -> Content {
     })
 }
 
-pub(in crate::pages) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
+pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     let (image_digest, digest) = (digest(&visit), visit.segment("digest"));
     match form.action() {
         "delete" => {

@@ -37,7 +37,7 @@ fn offers(
     all
 }
 
-pub(in crate::pages) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let (image, head) = head(&visit, "changes").await?;
     let repository = image.image_detail.first().map(|detail| detail.repo.clone());
     let query = SearchImagesQuery {

@@ -112,7 +112,7 @@ impl<'a> Graph<'a> {
     }
 }
 
-pub(in crate::pages) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let (_, head) = head(&visit, "packages").await?;
     let sbom = visit.client.call(GetImageSbomNativeJson { image_digest: digest(&visit) }).await?;
     let graph = Graph::of(&sbom);

@@ -20,7 +20,7 @@ async fn verdicts(
     Ok(check.map(|check| check.evaluations))
 }
 
-pub(in crate::pages) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let (image, head) = head(&visit, "history").await?;
     let newest = image.image_detail.first().map(|detail| detail.full_tag.as_str());
     let tag = visit.query("tag").or(newest).map(str::to_owned);

@@ -81,7 +81,7 @@ fn rows(sbom: &Value, history: &[Value], findings: &[Finding]) -> Vec<Row> {
     rows
 }
 
-pub(in crate::pages) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let (_, head) = head(&visit, "layers").await?;
     let (image_digest, metadata_type) = (digest(&visit), "docker_history".to_owned());
     let (history, sbom, found, ancestors) = join!(

@@ -9,7 +9,7 @@ use kedge_api::anchore::content::GetImageMetadataByType;
 use kedge_api::anchore::images::GetImage;
 use minijinja::context;
 
-pub(in crate::pages) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let (_, head) = head(&visit, "raw").await?;
     let document = visit.query("document").unwrap_or_default().to_owned();
     let image_digest = digest(&visit);

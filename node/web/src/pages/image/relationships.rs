@@ -90,7 +90,7 @@ async fn difference(visit: &Visit, own: &str, all: &[ArtifactRelationship]) -> C
     })
 }
 
-pub(in crate::pages) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let (image, head) = head(&visit, "relationships").await?;
     let own = &image.image_digest.to_string();
     let query = ListRelationshipsQuery { artifact_id: Some(own.to_owned()), artifact_type: None };
@@ -119,7 +119,7 @@ pub(in crate::pages) async fn show(visit: Visit) -> Content {
     })
 }
 
-pub(in crate::pages) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
+pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     let place = format!("/images/{}/relationships", visit.segment("digest"));
     match form.action() {
         "add" => {

@@ -7,13 +7,13 @@ use kedge_api::anchore::stigs::{DeleteImageStig, ListImageStig, PostImageStig};
 use minijinja::context;
 use minijinja::value::Serde;
 
-pub(in crate::pages) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let (_, head) = head(&visit, "stig").await?;
     let found = visit.client.call(ListImageStig { image_digest: digest(&visit) }).await?;
     Ok(context! { results => Serde(found.items), ..head })
 }
 
-pub(in crate::pages) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
+pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     let (image_digest, digest) = (digest(&visit), visit.segment("digest"));
     match form.action() {
         "add" => {

@@ -109,7 +109,7 @@ async fn record(visit: &Visit, detail: Option<bool>) -> Result<Value, PageError>
     visit.client.call_as(GetPolicy { policy_id, query: PolicyDetailQuery { detail } }).await
 }
 
-pub(in crate::pages) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let (record, gates) =
         join!(record(&visit, Some(true)), visit.client.call_as::<Value>(DescribePolicy {}));
     let (record, gates) = (record?, gates?);
@@ -164,7 +164,7 @@ async fn preview(visit: &Visit, document: &Value) -> Result<Value, PageError> {
     visit.client.call_with_json(PreviewPolicy {}, &body).await
 }
 
-pub(in crate::pages) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
+pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     let id = visit.segment("id");
     let policy_id = visit.param("id").to_owned();
     match form.action() {

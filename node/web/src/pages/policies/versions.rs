@@ -13,7 +13,7 @@ use minijinja::context;
 use minijinja::value::Serde;
 use serde_json::Value;
 
-pub(in crate::pages) async fn show(visit: Visit) -> Content {
+pub(crate) async fn show(visit: Visit) -> Content {
     let id = || visit.param("id").to_owned();
     let (policy, versions) = join!(
         visit.client.call(GetPolicy { policy_id: id(), query: PolicyDetailQuery::default() }),
@@ -42,7 +42,7 @@ pub(in crate::pages) async fn show(visit: Visit) -> Content {
     })
 }
 
-pub(in crate::pages) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
+pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     let id = visit.segment("id");
     match form.action() {
         "restore" => {

@@ -1,0 +1,85 @@
+//! The overview, search and triage pages, and the shared layout.
+
+use crate::page::{Page, Template};
+use crate::pages::{
+    START, dashboard, decisions, exceptions, findings, search, start, vulnerabilities,
+};
+use futures::FutureExt as _;
+
+pub(super) const PARTIALS: &[Template] = &[
+    template!("base.html"),
+    template!("decision_parts.html"),
+    template!("finding_parts.html"),
+    template!("parts.html"),
+    template!("refused.html"),
+    template!("table.html"),
+];
+
+pub(super) const PAGES: &[Page] = &[
+    Page {
+        path: "/",
+        template: template!("dashboard.html"),
+        show: |visit| dashboard::show(visit).boxed(),
+        act: None,
+    },
+    Page {
+        path: START,
+        template: template!("start.html"),
+        show: |visit| start::show(visit).boxed(),
+        act: Some(|visit, form| start::act(visit, form).boxed()),
+    },
+    Page {
+        path: "/search",
+        template: template!("search.html"),
+        show: |visit| search::show(visit).boxed(),
+        act: None,
+    },
+    Page {
+        path: "/findings",
+        template: template!("findings.html"),
+        show: |visit| findings::show(visit).boxed(),
+        act: Some(|visit, form| findings::views::act(visit, form).boxed()),
+    },
+    Page {
+        path: "/findings/triage",
+        template: template!("triage.html"),
+        show: |visit| findings::triage::show(visit).boxed(),
+        act: Some(|visit, form| findings::triage::act(visit, form).boxed()),
+    },
+    Page {
+        path: "/decisions",
+        template: template!("decisions.html"),
+        show: |visit| decisions::list(visit).boxed(),
+        act: None,
+    },
+    Page {
+        path: "/decisions/{id}",
+        template: template!("decision.html"),
+        show: |visit| decisions::one(visit).boxed(),
+        act: Some(|visit, form| decisions::act(visit, form).boxed()),
+    },
+    Page {
+        path: "/vulnerabilities",
+        template: template!("vulnerabilities.html"),
+        show: |visit| vulnerabilities::list(visit).boxed(),
+        act: None,
+    },
+    Page {
+        path: "/vulnerabilities/{id}",
+        template: template!("vulnerability.html"),
+        show: |visit| vulnerabilities::one(visit).boxed(),
+        act: None,
+    },
+    Page {
+        path: "/exceptions",
+        template: template!("exceptions.html"),
+        show: |visit| exceptions::show(visit).boxed(),
+        act: Some(|visit, form| exceptions::act(visit, form).boxed()),
+    },
+    Page {
+        path: "/exceptions/new",
+        template: template!("exception.html"),
+        show: |visit| exceptions::new(visit).boxed(),
+        act: Some(|visit, form| exceptions::accept(visit, form).boxed()),
+    },
+];
