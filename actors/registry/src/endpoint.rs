@@ -124,11 +124,11 @@ impl Endpoint {
         }
     }
 
-    /// Returns true if the credentials apply to a URL path. They always apply to `/v2/` and to
-    /// paths outside any repository.
+    /// Returns true if the credentials apply to a URL path. They always apply to `/v2/`, the
+    /// catalog and other paths outside any repository.
     pub(crate) fn covers(&self, path: &str) -> bool {
         let requested = path.strip_prefix("/v2/").unwrap_or("");
-        if self.repositories.is_empty() || requested.is_empty() {
+        if self.repositories.is_empty() || matches!(requested, "" | "_catalog") {
             return true;
         }
         let named = self.repositories.split('/').take_while(|segment| *segment != "*");

@@ -28,6 +28,7 @@ pub mod options;
 pub mod reader;
 
 mod auth;
+mod catalog;
 mod challenge;
 mod push;
 mod request;

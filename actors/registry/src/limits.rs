@@ -27,6 +27,10 @@ pub const TAGS_MAX: usize = 200_000;
 /// Tags requested per page.
 pub const TAG_PAGE_COUNT: usize = 1000;
 
+/// Maximum repositories in a catalog, which is read in pages like a tag list. Large companies have
+/// tens of thousands.
+pub const REPOSITORIES_MAX: usize = 100_000;
+
 /// Maximum redirects per request. A registry needs one redirect, or two if it is behind a mirror.
 pub const REDIRECTS_MAX: usize = 5;
 

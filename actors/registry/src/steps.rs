@@ -88,6 +88,13 @@ impl Step {
 }
 
 impl Client {
+    /// Returns true if requests to the registry use plain HTTP. After another request to the same
+    /// registry, the result comes from the cache.
+    pub async fn is_plain_http(&self, endpoint: &Endpoint) -> Result<bool, Error> {
+        let session = Session::open(self.shared(), endpoint, self.deadline()).await?;
+        Ok(session.base.scheme() == "http")
+    }
+
     /// Tests DNS, the connection and the certificate, without credentials. Stops at the first
     /// failure.
     pub async fn try_connection(&self, endpoint: &Endpoint) -> Vec<Step> {

@@ -76,7 +76,7 @@ fn well_formed(mut tags: Vec<String>, session: &Session, repository: &str) -> Ve
 }
 
 /// Returns the target of `Link: <…>; rel="next"` (RFC 8288).
-fn next_page(headers: &HeaderMap, current: &Url) -> Option<Url> {
+pub(crate) fn next_page(headers: &HeaderMap, current: &Url) -> Option<Url> {
     headers.get_all(LINK).iter().filter_map(|value| value.to_str().ok()).find_map(|value| {
         let (target, params) = value.trim().strip_prefix('<')?.split_once('>')?;
         let next = params.split(';').any(|param| {

@@ -1,6 +1,7 @@
 //! Tests a registry connection step by step: name, connection, certificate, login, scope.
 
-use crate::registries::credentials::{CredentialError, StoredRegistry};
+use crate::registries::credentials::{Candidate, CredentialError, StoredRegistry};
+use crate::registries::health::Check;
 use crate::registries::lookup::Registries;
 use crate::registries::passes;
 use crate::runtime::fault::Fault;
@@ -21,7 +22,31 @@ impl Registries {
         let owner = owner.ok_or_else(|| CredentialError::NoAccount(entry.account.clone()))?;
         let stored = StoredRegistry::read(&self.shared, entry.clone(), owner.data_key)?;
         let endpoint = stored.endpoint(&self.shared)?;
-        Ok(self.try_steps(&entry.account.0, entry.kind, endpoint, image).await)
+        let steps = self.try_steps(&entry.account.0, entry.kind, endpoint, image).await;
+        // An image that cannot be pulled does not mean that the credentials are invalid.
+        let failed = steps.iter().find(|step| step.result == StepResult::Failed);
+        let failed = failed.filter(|step| step.name != StepName::Scope);
+        self.record_check(entry, failed.map(|step| step.text.clone())).await;
+        Ok(steps)
+    }
+
+    /// Tests a registry that is not stored yet.
+    pub async fn try_candidate(&self, candidate: &Candidate<'_>) -> Result<Vec<Step>, Fault> {
+        let endpoint = candidate.endpoint(&self.shared)?;
+        Ok(self.try_steps(&candidate.account.0, candidate.kind, endpoint, None).await)
+    }
+
+    /// Records the result of a check that this node has just made.
+    pub async fn record_check(&self, entry: &Registry, failure: Option<String>) {
+        let plain_http = match (failure, self.stored_endpoint(entry)) {
+            (Some(message), _) | (None, Err(Fault { message, .. })) => Err(message),
+            (None, Ok(endpoint)) => {
+                let is_plain = self.shared.registry.is_plain_http(&endpoint).await;
+                is_plain.map_err(|error| error.to_string())
+            }
+        };
+        let check = Check { at: self.shared.now(), revision: entry.last_updated, plain_http };
+        self.health().insert(entry, check);
     }
 
     async fn try_steps(

@@ -17,8 +17,10 @@ use std::sync::Arc;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Check {
     pub at: Timestamp,
-    /// Error code and message; `None` on success.
-    pub failure: Option<(String, String)>,
+    /// `last_updated` of the entry that was checked.
+    pub revision: Timestamp,
+    /// Whether the registry uses plain HTTP, or the error message.
+    pub plain_http: Result<bool, String>,
 }
 
 type Checks = BTreeMap<(String, String), Check>;
@@ -28,11 +30,16 @@ type Checks = BTreeMap<(String, String), Check>;
 pub struct RegistryHealth(Arc<Mutex<Checks>>);
 
 impl RegistryHealth {
-    /// Returns the latest check, or `None` before the first one.
+    /// Returns the latest check, or `None` if the entry was not checked since its last change.
     #[must_use]
-    pub fn get(&self, account: &str, registry: &str) -> Option<Check> {
+    pub fn get(&self, entry: &Registry) -> Option<Check> {
         let checks = self.0.lock();
-        checks.get(&(account.to_owned(), registry.to_owned())).cloned()
+        let check = checks.get(&(entry.account.0.clone(), entry.registry.clone()));
+        check.filter(|check| check.revision == entry.last_updated).cloned()
+    }
+
+    pub(crate) fn insert(&self, entry: &Registry, check: Check) {
+        self.0.lock().insert((entry.account.0.clone(), entry.registry.clone()), check);
     }
 
     pub(crate) fn replace(&self, checks: Checks) {

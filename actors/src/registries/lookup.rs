@@ -8,11 +8,12 @@ use crate::runtime::shared::Shared;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::image::Platform;
 use kedge_artifact::reference::Reference;
+use kedge_artifact::text::wildcard;
 use kedge_artifact::time::Timestamp;
 use kedge_model::registry::{Registry, RegistryKind};
 use kedge_model::tokens::AccountName;
 use kedge_registry::login::TemporaryCredentials;
-use kedge_registry::{Budget, Credential, Endpoint, Password};
+use kedge_registry::{Budget, Credential, Endpoint, Error, Password};
 use kedge_source::{ImageSource, ListedImage, RegistrySource};
 use kedge_state::account;
 use std::sync::Arc;
@@ -107,7 +108,7 @@ impl Registries {
     }
 
     /// Returns a stored registry's endpoint, before any token exchange.
-    fn stored_endpoint(&self, entry: &Registry) -> Result<Endpoint, Fault> {
+    pub(super) fn stored_endpoint(&self, entry: &Registry) -> Result<Endpoint, Fault> {
         let owner = self.shared.handle.read(|view| account::get(view, &entry.account))?;
         let owner = owner.ok_or_else(|| CredentialError::NoAccount(entry.account.clone()))?;
         let stored = StoredRegistry::read(&self.shared, entry.clone(), owner.data_key)?;
@@ -130,6 +131,36 @@ impl Registries {
                 Ok(String::new())
             }
         }
+    }
+
+    /// Lists the repositories at `host` that match a pattern, sorted and without the host. Uses the
+    /// credentials that apply to all repositories that the pattern can match.
+    pub async fn catalog(
+        &self,
+        account: &AccountName,
+        host: &str,
+        pattern: &str,
+    ) -> Result<Vec<String>, Fault> {
+        let endpoint = credentials::for_repository(&self.shared, account, host, pattern).await?;
+        let mut names = match self.shared.registry.catalog(&endpoint).await {
+            Ok(names) => names,
+            Err(
+                error @ (Error::NotFound { .. }
+                | Error::AuthFailed { .. }
+                | Error::NotARegistry { .. }),
+            ) => {
+                let text = format!(
+                    "registry {host} does not list its repositories ({error}); enter the full name \
+                     of each repository, or store credentials that may read the catalog"
+                );
+                return Err(Fault::permanent("catalog_unavailable", 400, text));
+            }
+            Err(error) => return Err(error.into()),
+        };
+        names.retain(|name| wildcard(pattern, name));
+        names.sort_unstable();
+        names.dedup();
+        Ok(names)
     }
 
     /// Resolves a reference for a platform. The digest of a single image resolves to that image,

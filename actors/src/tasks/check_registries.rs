@@ -21,9 +21,11 @@ pub(super) const TASK: Task<Services> = Task {
     run: |services| Box::pin(check(services)),
 };
 
-async fn try_login(shared: &Shared, entry: &Registry, data_key: &[u8]) -> Result<(), Fault> {
+/// Returns true if the registry uses plain HTTP.
+async fn try_login(shared: &Shared, entry: &Registry, data_key: &[u8]) -> Result<bool, Fault> {
     let endpoint = credentials::of_entry(shared, entry, data_key).await?;
-    Ok(shared.registry.ping(&endpoint).await?)
+    shared.registry.ping(&endpoint).await?;
+    Ok(shared.registry.is_plain_http(&endpoint).await?)
 }
 
 async fn check(services: Arc<Services>) -> Result<u64, Fault> {
@@ -35,15 +37,16 @@ async fn check(services: Arc<Services>) -> Result<u64, Fault> {
     let (mut up, mut down) = (0, 0);
     for (entry, data_key) in health::entries(shared)? {
         let is_leader = shared.handle.is_leader();
-        let mut failure = try_login(shared, &entry, &data_key).await.err();
-        let is_refused = failure.as_ref().is_some_and(|fault| fault.code == "registry_auth_failed");
+        let mut result = try_login(shared, &entry, &data_key).await;
+        let is_refused = result.as_ref().is_err_and(|fault| fault.code == "registry_auth_failed");
         if is_leader && is_refused && matches!(passes::renew(shared, &entry, true).await, Ok(true))
         {
-            failure = try_login(shared, &entry, &data_key).await.err();
+            result = try_login(shared, &entry, &data_key).await;
         }
+        let failure = result.as_ref().err();
         let key = (entry.account.0.clone(), entry.registry.clone());
-        let before = health.get(&key.0, &key.1);
-        if let (Some(fault), true) = (&failure, before.is_none_or(|check| check.failure.is_none()))
+        let before = health.get(&entry);
+        if let (Some(fault), true) = (failure, before.is_none_or(|check| check.plain_http.is_ok()))
         {
             tracing::warn!(
                 account = key.0,
@@ -57,14 +60,14 @@ async fn check(services: Arc<Services>) -> Result<u64, Fault> {
         // while, so a successful check with that token does not clear the recorded renewal failure.
         let is_lasting = !passes::is_renewed(&entry) || passes::is_fresh(shared, &entry)?;
         if is_leader && (failure.is_some() || is_lasting) {
-            health::record_result(shared, &entry, failure.as_ref()).await;
+            health::record_result(shared, &entry, failure).await;
         }
         match failure {
             None => up += 1,
             Some(_) => down += 1,
         }
-        let failure = failure.map(|fault| (fault.code, fault.message));
-        checks.insert(key, Check { at: shared.now(), failure });
+        let plain_http = result.map_err(|fault| fault.message);
+        checks.insert(key, Check { at: shared.now(), revision: entry.last_updated, plain_http });
     }
     health.replace(checks);
     shared.metrics.registries(up, down);

@@ -8,15 +8,18 @@ use crate::output::table::{Cell, Tone};
 use crate::text;
 use clap::{Args, Subcommand};
 use kedge_api::kedge::repositories::{
-    CreateRegistryHook, DeleteRegistryHook, ListRepositories, Repository, TagSelection,
-    WatchPreview, WatchRepository, WatchRequest,
+    CatalogEntry, CatalogQuery, CreateRegistryHook, DeleteRegistryHook, ListCatalog,
+    ListRepositories, Repository, TagSelection, WatchAnswer, WatchPreview, WatchRepository,
+    WatchRequest,
 };
 
 /// Watch repositories and analyze new tags automatically
 #[derive(Debug, Subcommand)]
 pub(crate) enum RepoCommand {
-    /// Watch a repository, or change its watch settings
+    /// Watch a repository or all that match a pattern, or change a repository's watch settings
     Add(Box<AddArgs>),
+    /// List the repositories in a registry
+    Catalog(CatalogArgs),
     /// List watched repositories
     List(ListOutput),
     /// Resume watching a repository
@@ -30,8 +33,16 @@ pub(crate) enum RepoCommand {
 }
 
 #[derive(Debug, Args)]
+pub(crate) struct CatalogArgs {
+    /// Registry, optionally with a repository pattern; * is a wildcard
+    pattern: String,
+    #[command(flatten)]
+    output: ListOutput,
+}
+
+#[derive(Debug, Args)]
 pub(crate) struct AddArgs {
-    /// Repository, including the registry
+    /// Repository, including the registry; with *, all matching repositories that have no watch yet
     repository: String,
     /// Also analyze tags again when they move to a new image
     #[arg(long, alias = "auto-subscribe")]
@@ -77,6 +88,18 @@ pub(crate) struct WebhookArgs {
 }
 
 impl AddArgs {
+    fn request(&self, repository: String) -> WatchRepository {
+        let body = WatchRequest {
+            repository,
+            follow_tags: self.watch.then_some(true),
+            exclude_existing_tags: self.exclude_existing_tags.then_some(true),
+            tags: self.selection(),
+            platforms: (!self.platform.is_empty()).then(|| self.platform.clone()),
+            dry_run: self.dry_run,
+        };
+        WatchRepository { body }
+    }
+
     /// Returns the tag selection, or `None` to keep the existing one if no selection flag is set.
     fn selection(&self) -> Option<TagSelection> {
         let selection = TagSelection {
@@ -92,7 +115,16 @@ impl AddArgs {
 
 pub(crate) async fn run(session: &Session, command: RepoCommand) -> Result<Exit, Failure> {
     match command {
+        RepoCommand::Add(args) if args.repository.contains('*') => add_many(session, &args).await?,
         RepoCommand::Add(args) => add(session, &args).await?,
+        RepoCommand::Catalog(args) => {
+            let columns: [Column<CatalogEntry>; 2] = [
+                column("REPOSITORY", |row| row.repository.as_str().into()),
+                column("HAS WATCH", |row| if row.has_watch { "yes".into() } else { "no".into() }),
+            ];
+            let entries = catalog(session, &args.pattern).await?;
+            args.output.list(session.out, "CatalogEntryList", &entries, &columns)?;
+        }
         RepoCommand::List(output) => {
             let list = session.client()?.call(ListRepositories {}).await?;
             output.list(session.out, "RepositoryList", &list.repositories, &columns())?;
@@ -125,17 +157,50 @@ async fn switch(session: &Session, repository: &str, active: bool) -> Result<(),
     subscription::switch(session, &wanted, active).await.map(drop).map_err(unwatched)
 }
 
+async fn catalog(session: &Session, pattern: &str) -> Result<Vec<CatalogEntry>, Failure> {
+    let query = CatalogQuery { pattern: pattern.to_owned() };
+    Ok(session.client()?.call(ListCatalog { query }).await?.repositories)
+}
+
+/// Watches the repositories that match a pattern. A failure does not skip the other repositories.
+async fn add_many(session: &Session, args: &AddArgs) -> Result<(), Failure> {
+    let entries = catalog(session, &args.repository).await?;
+    if entries.is_empty() {
+        let text = format!("no repository matches {}", args.repository);
+        return Err(Failure::usage(text).hint("list repositories with 'kedgectl repo catalog'"));
+    }
+    let (watched, new): (Vec<_>, Vec<_>) = entries.into_iter().partition(|entry| entry.has_watch);
+    if !watched.is_empty() {
+        session.ui.note(&format!("existing watches, which are unchanged: {}", watched.len()));
+    }
+    let (client, mut answers, mut failure) = (session.client()?, Vec::new(), None);
+    for CatalogEntry { repository, .. } in new {
+        match client.call(args.request(repository.clone())).await {
+            Ok(answer) => answers.push(answer),
+            Err(error) => {
+                session.ui.warn(&format!("skipped {repository}: {error}"));
+                failure = Some(Failure::from(error));
+            }
+        }
+    }
+    let columns: [Column<WatchAnswer>; 4] = [
+        column("REPOSITORY", |row| row.repository.as_str().into()),
+        column("WATCHED", |row| if row.active { "yes".into() } else { "no".into() }),
+        column("TO ANALYZE", |row| {
+            row.preview.as_ref().map(|it| it.new_count.to_string()).unwrap_or_default().into()
+        }),
+        column("DOWNLOAD", |row| {
+            row.preview.as_ref().map(|it| text::bytes(it.download_bytes)).unwrap_or_default().into()
+        }),
+    ];
+    let shown = if args.dry_run { &columns[..] } else { &columns[..2] };
+    args.output.list(session.out, "WatchList", &answers, shown)?;
+    failure.map_or(Ok(()), Err)
+}
+
 async fn add(session: &Session, args: &AddArgs) -> Result<(), Failure> {
-    let body = WatchRequest {
-        repository: args.repository.clone(),
-        follow_tags: args.watch.then_some(true),
-        exclude_existing_tags: args.exclude_existing_tags.then_some(true),
-        tags: args.selection(),
-        platforms: (!args.platform.is_empty()).then(|| args.platform.clone()),
-        dry_run: args.dry_run,
-    };
     let stage = session.ui.stage("Reading the tags");
-    let answer = session.client()?.call(WatchRepository { body }).await?;
+    let answer = session.client()?.call(args.request(args.repository.clone())).await?;
     drop(stage);
     let mut facts = vec![
         ("repository", answer.repository.as_str().into()),

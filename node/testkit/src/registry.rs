@@ -228,6 +228,12 @@ async fn serve(
             None => missing("BLOB_UNKNOWN"),
         };
     }
+    // As in Harbor, only authenticated clients get a catalog.
+    if rest == "_catalog" && shared.login.is_some() {
+        let content = shared.content.lock().unwrap();
+        let names = content.manifests.keys().filter_map(|name| name.split([':', '@']).next());
+        return json!({"repositories": names.collect::<Vec<_>>()}).to_string().into_response();
+    }
     if let Some(repository) = rest.strip_suffix("/tags/list") {
         let content = shared.content.lock().unwrap();
         let of_repository = |name: &String| {

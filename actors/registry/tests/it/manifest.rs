@@ -253,6 +253,30 @@ async fn tag_list_cannot_loop_or_change_host() {
 }
 
 #[tokio::test]
+async fn catalog_has_pages_omits_invalid_names_and_cannot_loop_or_change_host() {
+    let fake = Fake::http(|seen| {
+        if seen.path.contains("last=b") {
+            return Reply::ok(r#"{"repositories":["shop/web","../x"]}"#);
+        }
+        let link = ("Link", r#"</v2/_catalog?last=b>; rel="next""#);
+        Reply::new(200, &[link], r#"{"repositories":["b"]}"#)
+    })
+    .await;
+    assert_eq!(client().catalog(&fake.endpoint()).await.unwrap(), ["b", "shop/web"]);
+
+    let other = Fake::http(|_| Reply::ok("{}")).await;
+    for (next, code) in [
+        ("/v2/_catalog?x".to_owned(), "registry_answer_too_large"),
+        (other.url("/v2/_catalog"), "registry_redirect_refused"),
+    ] {
+        let link = format!("<{next}>; rel=\"next\"");
+        let fake = Fake::http(move |_| Reply::new(200, &[("Link", &link)], "{}")).await;
+        assert_eq!(client().catalog(&fake.endpoint()).await.unwrap_err().code(), code);
+    }
+    assert_eq!(other.seen_all(), 0);
+}
+
+#[tokio::test]
 async fn closed_port_is_unreachable() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let host = listener.local_addr().unwrap().to_string();

@@ -75,6 +75,23 @@ pub struct RegistryConfiguration {
     /// registry has reported none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub registry_pull_budget: Option<RegistryPullBudget>,
+    /// The responding node's latest connection check. Omitted if the node has not checked the
+    /// registry since its last change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub registry_check: Option<RegistryCheck>,
+}
+
+/// The result of connecting and logging in to a registry.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct RegistryCheck {
+    pub checked_at: Timestamp,
+    /// Whether the connection uses plain HTTP. Omitted if the check failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plain_http: Option<bool>,
+    /// The error message. Omitted if the check passed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure: Option<String>,
 }
 
 /// A registry's pull rate limit for a set of credentials.

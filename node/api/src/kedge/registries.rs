@@ -1,5 +1,6 @@
 //! Setup help for each registry type, and step-by-step connection tests.
 
+use crate::anchore::registries::RegistryConfigurationRequest;
 use crate::routes::Access::InAccount;
 use crate::routes::ApiFamily;
 use kedge_model::permission::Permission;
@@ -17,6 +18,10 @@ operations! {
     /// Test a registry's name resolution, connection, certificate, login and scope
     TestRegistry: POST "/kedge/v1/registries/test", InAccount(Permission::GetRegistry),
         body: RegistryTestRequest => Vec<RegistryStep>;
+
+    /// Test the settings of a new registry without storing them
+    PreviewRegistry: POST "/kedge/v1/registries/preview", InAccount(Permission::CreateRegistry),
+        body: RegistryConfigurationRequest => Vec<RegistryStep>;
 }
 
 /// Setup help for one registry type.

@@ -33,6 +33,39 @@ operations! {
     RegistryNotice: POST "/kedge/v1/registry-notices", Open,
         query: NoticeQuery, raw_body(Body::JsonObject) => NoticeAnswer,
         .limit(ConcurrencyLimit::Monitoring).repeat(Repeat::Idempotent).unaudited();
+
+    /// List the repositories in a registry's catalog that match a pattern
+    ListCatalog: GET "/kedge/v1/repositories/catalog", InAccount(Permission::CreateRepository),
+        query: CatalogQuery => Catalog;
+}
+
+/// Query of `GET /kedge/v1/repositories/catalog`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
+#[serde(deny_unknown_fields)]
+pub struct CatalogQuery {
+    /// A registry and an optional repository pattern, such as `registry.example.com/shop/*`. `*`
+    /// matches any text, including slashes. The registry is optional if only one stored registry
+    /// applies to the pattern.
+    pub pattern: String,
+}
+
+/// Response of `GET /kedge/v1/repositories/catalog`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct Catalog {
+    /// Repositories, sorted by name.
+    pub repositories: Vec<CatalogEntry>,
+}
+
+/// A repository in a registry's catalog.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct CatalogEntry {
+    /// Repository, including the registry.
+    pub repository: String,
+    /// Whether the account has a watch for the repository, active or paused.
+    pub has_watch: bool,
 }
 
 /// Selects tags in a repository. An empty selection matches all tags.

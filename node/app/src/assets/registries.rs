@@ -133,6 +133,35 @@ fn validation_error(kind: RegistryKind, fault: &Fault) -> AppError {
     }
 }
 
+/// Splits `[HOST/]PATTERN` or `HOST` into the canonical host and the repository pattern. Without a
+/// host, exactly one of the account's registries must apply to the pattern.
+pub(super) fn parse_pattern<'a>(
+    cx: &Context,
+    caller: &Identity,
+    text: &'a str,
+) -> Result<(String, &'a str), AppError> {
+    let invalid = |cause: &str| {
+        AppError::invalid(format!(
+            "pattern '{}' {cause}; expected a pattern such as registry.example.com/shop/*",
+            truncate_chars(text, 60)
+        ))
+    };
+    let (host, pattern) = text.split_once('/').unwrap_or((text, ""));
+    // As in an image reference, any other first segment is part of the repository.
+    if host.contains(['.', ':']) || host == "localhost" {
+        let host = check_registry_name(host).map_err(|_| invalid("has an invalid registry"))?;
+        return Ok((host, if pattern.is_empty() { "*" } else { pattern }));
+    }
+    let entries = cx.handle().read(|view| registry::list(view, &caller.account))?;
+    let fitting = entries.iter().filter(|entry| entry.fit(entry.host(), text).is_some());
+    let mut hosts = fitting.map(|entry| entry.host().to_owned());
+    match hosts.next() {
+        Some(host) if hosts.all(|other| other == host) => Ok((host, text)),
+        Some(_) => Err(invalid("has no registry, and several stored registries apply")),
+        None => Err(invalid("has no registry, and no stored registry applies")),
+    }
+}
+
 fn registry_not_found(text: &'static str) -> AppError {
     Rejection::new(RejectionCode::RegistryNotFound, text).into()
 }
@@ -186,7 +215,12 @@ async fn check_candidate(
     password: &str,
     reach: &Reach,
 ) -> Result<Option<TemporaryCredentials>, AppError> {
-    let candidate = Candidate {
+    let checked = cx.system().registries().check(&candidate(entry, password, reach)).await;
+    checked.map_err(|fault| validation_error(entry.kind, &fault))
+}
+
+fn candidate<'a>(entry: &'a PutRegistry, password: &str, reach: &'a Reach) -> Candidate<'a> {
+    Candidate {
         account: &entry.account,
         registry: &entry.registry,
         kind: entry.kind,
@@ -194,9 +228,7 @@ async fn check_candidate(
         password: password.to_owned().into(),
         verify_tls: entry.verify_tls,
         reach,
-    };
-    let checked = cx.system().registries().check(&candidate).await;
-    checked.map_err(|fault| validation_error(entry.kind, &fault))
+    }
 }
 
 /// Rejects the node's own identity if the account may not use it, even if validation is off.

@@ -2,6 +2,7 @@
 
 use crate::Context;
 use crate::assets::pushes;
+use crate::assets::registries::parse_pattern;
 use crate::assets::subscriptions::{SubscriptionView, parse_key, watch_value};
 use crate::error::AppError;
 use crate::handler::Handlers;
@@ -10,8 +11,8 @@ use crate::limits::WATCH_TAGS_SHOWN_MAX;
 use kedge_actors::runtime::fault::Fault;
 use kedge_actors::watches::{Preview, choice};
 use kedge_api::kedge::repositories::{
-    ListRepositories, Operations, Repository, RepositoryList, TagSelection, WatchAnswer,
-    WatchPreview, WatchRepository, WatchRequest,
+    Catalog, CatalogEntry, CatalogQuery, ListCatalog, ListRepositories, Operations, Repository,
+    RepositoryList, TagSelection, WatchAnswer, WatchPreview, WatchRepository, WatchRequest,
 };
 use kedge_artifact::digest::Digest;
 use kedge_artifact::image::Platform;
@@ -34,6 +35,7 @@ pub(super) fn handlers() -> Handlers<Operations> {
         .add(pushes::create_registry_hook)
         .add(pushes::delete_registry_hook)
         .add_http(pushes::registry_notice)
+        .add(list_catalog)
 }
 
 /// The requested settings of a watch, from either API. An absent setting keeps its stored value, or
@@ -107,6 +109,27 @@ async fn list_repositories(
     let rows = cx.read_blocking(read).await?.into_iter();
     let repositories = rows.map(|(row, last, login)| to_api_repository(row, last, login));
     Ok(RepositoryList { repositories: repositories.collect() })
+}
+
+async fn list_catalog(
+    cx: &Context,
+    caller: &Identity,
+    ListCatalog { query }: ListCatalog,
+) -> Result<Catalog, AppError> {
+    let CatalogQuery { pattern } = query;
+    let (host, pattern) = parse_pattern(cx, caller, &pattern)?;
+    let names = cx.system().registries().catalog(&caller.account, &host, pattern).await?;
+    let account = caller.account.clone();
+    let rows = cx.read_blocking(move |handle| {
+        handle.read(|view| subscription::list(view, &account, SubscriptionKind::RepoUpdate))
+    });
+    let rows = rows.await?.into_iter().filter(|row| row.state != SubscriptionState::Deleted);
+    let watched: HashSet<String> = rows.map(|row| row.place.name()).collect();
+    let entries = names.into_iter().map(|name| {
+        let repository = format!("{host}/{name}");
+        CatalogEntry { has_watch: watched.contains(&repository), repository }
+    });
+    Ok(Catalog { repositories: entries.collect() })
 }
 
 async fn watch_repository(

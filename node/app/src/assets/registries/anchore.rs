@@ -13,9 +13,9 @@ use crate::handler::Handlers;
 use crate::identity::Identity;
 use crate::{Context, repeat};
 use kedge_api::anchore::registries::{
-    CreateRegistry, DeleteRegistry, GetRegistry, ListRegistries, Operations, RegistryConfiguration,
-    RegistryConfigurationRequest, RegistryProblem, RegistryPullBudget, UpdateRegistry,
-    ValidateQuery,
+    CreateRegistry, DeleteRegistry, GetRegistry, ListRegistries, Operations, RegistryCheck,
+    RegistryConfiguration, RegistryConfigurationRequest, RegistryProblem, RegistryPullBudget,
+    UpdateRegistry, ValidateQuery,
 };
 use kedge_api::anchore::users::Secret;
 use kedge_model::command::{Command, PutRegistry};
@@ -36,6 +36,7 @@ pub(crate) fn handlers() -> Handlers<Operations> {
 fn to_api_registry(cx: &Context, entry: RegistryEntry) -> RegistryConfiguration {
     // The pull budget is the latest value that this node received from the registry.
     let budget = cx.system().registries().budget(&entry.row);
+    let check = cx.system().registries().health().get(&entry.row);
     let RegistryEntry { row, reach, trouble } = entry;
     RegistryConfiguration {
         registry: row.registry,
@@ -59,6 +60,11 @@ fn to_api_registry(cx: &Context, entry: RegistryEntry) -> RegistryConfiguration 
             limit: budget.limit,
             remaining: budget.remaining,
             window_s: budget.window_s,
+        }),
+        registry_check: check.map(|check| RegistryCheck {
+            checked_at: check.at,
+            plain_http: check.plain_http.as_ref().ok().copied(),
+            failure: check.plain_http.err(),
         }),
     }
 }
@@ -85,6 +91,33 @@ async fn create_registry(
 ) -> Result<Vec<RegistryConfiguration>, AppError> {
     let ValidateQuery { validate } = query;
     let validate = validate.unwrap_or(true);
+    let NewRegistry { entry, password, reach } = parse_new_registry(cx, caller, body).await?;
+    let temporary =
+        if validate { check_candidate(cx, &entry, &password, &reach).await? } else { None };
+    Ok(respond(cx, put_registry(cx, caller, entry, reach, temporary).await?, validate).await)
+}
+
+/// Returns the response for a stored entry, whose validation counts as its first check.
+async fn respond(cx: &Context, entry: RegistryEntry, is_valid: bool) -> Vec<RegistryConfiguration> {
+    if is_valid {
+        cx.system().registries().record_check(&entry.row, None).await;
+    }
+    vec![to_api_registry(cx, entry)]
+}
+
+/// A registry that the caller is allowed to add.
+pub(super) struct NewRegistry {
+    pub(super) entry: PutRegistry,
+    pub(super) password: String,
+    pub(super) reach: Reach,
+}
+
+/// Validates a request without contacting the registry.
+pub(super) async fn parse_new_registry(
+    cx: &Context,
+    caller: &Identity,
+    body: RegistryConfigurationRequest,
+) -> Result<NewRegistry, AppError> {
     let RegistryConfigurationRequest {
         registry,
         registry_name,
@@ -125,9 +158,7 @@ async fn create_registry(
     };
     check_identity(cx, &entry, &password)?;
     check_identity_access(cx, caller, &entry, &password, &reach, None)?;
-    let temporary =
-        if validate { check_candidate(cx, &entry, &password, &reach).await? } else { None };
-    Ok(vec![to_api_registry(cx, put_registry(cx, caller, entry, reach, temporary).await?)])
+    Ok(NewRegistry { entry, password, reach })
 }
 
 async fn get_registry(
@@ -210,7 +241,7 @@ async fn update_registry(
     if keeps_password && let Some(latest) = find_registry(cx, caller, &name)? {
         check_newer_password(&entry, &reach, &stored, &latest)?;
     }
-    Ok(vec![to_api_registry(cx, put_registry(cx, caller, entry, reach, temporary).await?)])
+    Ok(respond(cx, put_registry(cx, caller, entry, reach, temporary).await?, validate).await)
 }
 
 /// Returns the registry type after an update. If the request has no type, the stored type is kept,

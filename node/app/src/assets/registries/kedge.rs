@@ -1,20 +1,22 @@
-//! Handlers that describe the registry types and test a stored entry step by step.
+//! Handlers that describe the registry types and test an entry step by step.
 
-use super::get_entry;
+use super::anchore::{NewRegistry, parse_new_registry};
 use super::kinds::KINDS;
+use super::{candidate, get_entry};
 use crate::Context;
 use crate::error::AppError;
 use crate::handler::Handlers;
 use crate::identity::Identity;
+use kedge_actors::registries::Step;
 use kedge_api::kedge::registries::{
-    ListRegistryTypes, Operations, RegistryStep, RegistryTestRequest, RegistryTypeHelp,
-    TestRegistry,
+    ListRegistryTypes, Operations, PreviewRegistry, RegistryStep, RegistryTestRequest,
+    RegistryTypeHelp, TestRegistry,
 };
 use kedge_artifact::reference::Reference;
 use kedge_artifact::text::truncate_chars;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
-    Handlers::new().add(list_registry_types).add(test_registry)
+    Handlers::new().add(list_registry_types).add(test_registry).add(preview_registry)
 }
 
 async fn list_registry_types(
@@ -43,12 +45,26 @@ async fn test_registry(
     let image = image.filter(|image| !image.is_empty());
     let image = image.map(|image| parse_image(row.host(), &image)).transpose()?;
     let steps = cx.system().registries().try_stored(&row, image.as_ref()).await?;
-    let steps = steps.into_iter().map(|step| RegistryStep {
+    Ok(steps.into_iter().map(to_api_step).collect())
+}
+
+async fn preview_registry(
+    cx: &Context,
+    caller: &Identity,
+    PreviewRegistry { body }: PreviewRegistry,
+) -> Result<Vec<RegistryStep>, AppError> {
+    let NewRegistry { entry, password, reach } = parse_new_registry(cx, caller, body).await?;
+    let steps =
+        cx.system().registries().try_candidate(&candidate(&entry, &password, &reach)).await?;
+    Ok(steps.into_iter().map(to_api_step).collect())
+}
+
+fn to_api_step(step: Step) -> RegistryStep {
+    RegistryStep {
         step: step.name.as_str().to_owned(),
         result: step.result.as_str().to_owned(),
         message: step.text,
-    });
-    Ok(steps.collect())
+    }
 }
 
 /// Parses the name of an image in the registry at `host`. The name may omit the host.
