@@ -9,8 +9,8 @@ use crate::output::list::{Column, ListOutput, column, wide};
 use crate::text;
 use clap::{Args, Subcommand};
 use kedge_api::kedge::audit::{
-    AuditExportPage, AuditExportQuery, AuditQuery, AuditRecord, ExportAuditRecords, GetAuditKey,
-    GetRetention, ListAuditRecords, RetentionUpdate, UpdateRetention,
+    AuditExportPage, AuditExportQuery, AuditOutcome, AuditQuery, AuditRecord, ExportAuditRecords,
+    GetAuditKey, GetRetention, ListAuditRecords, RetentionUpdate, UpdateRetention,
 };
 use kedge_client::Client;
 use kedge_fetch::bundle::PublicKey;
@@ -37,6 +37,19 @@ pub(crate) struct ListArgs {
     /// Maximum number of records (up to 1000)
     #[arg(long, value_name = "COUNT", default_value_t = 50)]
     limit: u32,
+    /// Filter by user
+    #[arg(long, value_name = "NAME")]
+    username: Option<String>,
+    /// Filter by outcome
+    #[arg(long, value_name = "OUTCOME", value_parser = ["done", "rejected"])]
+    outcome: Option<String>,
+    /// Show only records whose account, address, request ID, operation, path or subject contains
+    /// this text
+    #[arg(long, value_name = "TEXT")]
+    text: Option<String>,
+    /// Show only records before this record number
+    #[arg(long, value_name = "NUMBER")]
+    before: Option<u64>,
     #[command(flatten)]
     output: ListOutput,
 }
@@ -76,14 +89,28 @@ pub(crate) struct RetentionArgs {
 /// Records per request.
 const PAGE: u32 = 1_000;
 
+async fn list(session: &Session, args: ListArgs) -> Result<(), Failure> {
+    let ListArgs { limit, username, outcome, text, before, output } = args;
+    let outcome = outcome
+        .map(|word| if word == "done" { AuditOutcome::Done } else { AuditOutcome::Rejected });
+    let limit = limit.clamp(1, PAGE);
+    let mut query = AuditQuery { after: None, limit: Some(limit), before, username, outcome, text };
+    let (client, mut records) = (session.client()?, Vec::new());
+    while records.len() < limit as usize {
+        let page = client.call(ListAuditRecords { query: query.clone() }).await?;
+        records.extend(page.records.into_iter().rev());
+        query.before = page.next_before;
+        if query.before.is_none() {
+            break;
+        }
+    }
+    records.truncate(limit as usize);
+    output.list(session.out, "AuditRecordList", &records, &columns())
+}
+
 pub(crate) async fn run(session: &Session, command: AuditCommand) -> Result<Exit, Failure> {
     match command {
-        AuditCommand::List(args) => {
-            let query = AuditQuery { after: None, limit: Some(args.limit) };
-            let mut page = session.client()?.call(ListAuditRecords { query }).await?;
-            page.records.reverse();
-            args.output.list(session.out, "AuditRecordList", &page.records, &columns())?;
-        }
+        AuditCommand::List(args) => list(session, args).await?,
         AuditCommand::Export => export(session).await?,
         AuditCommand::Verify(args) => verify(session, args).await?,
         AuditCommand::Key => session.out.print(node_key(session).await?.as_bytes())?,
@@ -209,7 +236,7 @@ async fn each_unsigned(
 ) -> Result<(), Failure> {
     let mut after = 0;
     loop {
-        let query = AuditQuery { after: Some(after), limit: Some(PAGE) };
+        let query = AuditQuery { after: Some(after), limit: Some(PAGE), ..AuditQuery::default() };
         let page = client.call(ListAuditRecords { query }).await?;
         let Some(last) = page.records.last() else { return Ok(()) };
         after = last.number;

@@ -146,3 +146,16 @@ fn an_older_node_gives_an_unsigned_export_with_a_warning() {
     assert!(run.stdout.lines().count() == 1 && run.stderr.contains("unsigned"), "{run:?}");
     assert_ne!(logged_in(&stub).run(&["audit", "verify"]).code, 0);
 }
+
+#[test]
+fn a_search_continues_after_an_empty_page() {
+    let stub = Stub::new(vec![
+        ("GET /kedge/v1/audit?before=9", 200, json!({"records": chain(&[2], "ann")}).to_string()),
+        ("GET /kedge/v1/audit", 200, json!({"records": [], "next_before": 9}).to_string()),
+    ]);
+    let mut home = Home::new();
+    home.set("KEDGE_URL", &stub.url);
+    home.set("KEDGE_API_KEY", "kedge_canary");
+    assert!(home.ok(&["audit", "list", "--username", "ann"]).stdout.contains("ann"));
+    assert!(stub.requests().iter().all(|request| request.line.contains("username=ann")));
+}

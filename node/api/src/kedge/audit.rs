@@ -41,6 +41,21 @@ pub struct AuditQuery {
     pub after: Option<u64>,
     /// Page size (maximum: 1,000).
     pub limit: Option<u32>,
+    /// Return the newest records before this record number: `next_before` from the previous page.
+    /// This parameter and the filters cannot be combined with `after`.
+    pub before: Option<u64>,
+    /// Filter by user.
+    pub username: Option<String>,
+    /// Filter by whether the request succeeded.
+    #[cfg_attr(test, param(inline))]
+    pub outcome: Option<AuditOutcome>,
+    /// Any part of the account, address, request ID, operation, path or subject, ignoring case.
+    pub text: Option<String>,
+}
+
+states! {
+    /// `rejected` covers every outcome other than `done`.
+    AuditOutcome { Done = "done", Rejected = "rejected" }
 }
 
 /// A record of the audit log.
@@ -110,6 +125,11 @@ impl AuditRecord {
 pub struct AuditPage {
     /// Records, oldest first.
     pub records: Vec<AuditRecord>,
+    /// The `before` of the next page. A request searches a limited number of records, so a page
+    /// with filters can be short or empty and still have a next page. Omitted on the last page, and
+    /// with `after`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_before: Option<u64>,
 }
 
 /// Query of `GET /kedge/v1/audit/export`.

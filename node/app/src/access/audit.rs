@@ -1,9 +1,11 @@
 //! The audit log, which records every change with its request, and rejected requests.
 //!
 //! A change is recorded by its own command. Rejected requests and actions that change no replicated
-//! state are queued in memory and written in batches. `export` serves the log as signed pages.
+//! state are queued in memory and written in batches. `export` serves the log as signed pages,
+//! and `search` filters it.
 
 mod export;
+mod search;
 
 use crate::Context;
 use crate::access::authentication;
@@ -46,23 +48,28 @@ pub(crate) fn handlers() -> Handlers<Operations> {
         .add(update_retention)
 }
 
-/// Returns the records after a number, or the newest records, oldest first. The result has no gaps,
-/// so it omits the older access changes that an export includes.
+/// Returns the records after a number, or the newest records, oldest first. Without filters, the
+/// result has no gaps, so it omits the older access changes that an export includes.
 async fn list_audit_records(
     cx: &Context,
     _: &Identity,
     ListAuditRecords { query }: ListAuditRecords,
 ) -> Result<AuditPage, AppError> {
-    let AuditQuery { after, limit } = query;
+    let AuditQuery { after, limit, before, username, outcome, text } = query;
+    let filter = search::Filter { username, outcome, text: text.map(|text| text.to_lowercase()) };
+    if after.is_some() && (before.is_some() || filter != search::Filter::default()) {
+        return Err(AppError::invalid("after cannot be combined with before or a filter"));
+    }
     let limit = limit.map_or(AUDIT_PAGE_DEFAULT, |limit| limit as usize);
     let limit = limit.clamp(1, AUDIT_PAGE_MAX);
-    let records = cx.read_blocking(move |handle| {
-        handle.read(|view| match after {
-            Some(number) => state::after(view, number.max(state::dropped_through(view)?), limit),
-            None => state::latest(view, limit),
-        })
+    let page = cx.read_blocking(move |handle| match after {
+        Some(number) => handle
+            .read(|view| state::after(view, number.max(state::dropped_through(view)?), limit))
+            .map(|records| (records, None)),
+        None => search::newest(handle, &filter, before, limit),
     });
-    Ok(AuditPage { records: records.await?.into_iter().map(record_to_api).collect() })
+    let (records, next_before) = page.await?;
+    Ok(AuditPage { records: records.into_iter().map(record_to_api).collect(), next_before })
 }
 
 async fn get_retention(cx: &Context, _: &Identity, _: GetRetention) -> Result<Retention, AppError> {
