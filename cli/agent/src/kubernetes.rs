@@ -13,8 +13,7 @@ mod report;
 mod webhooks;
 
 pub use api::{Access, Error, Token};
-pub(crate) use webhooks::AGENT_ROOT;
-pub use webhooks::{PATH_ANNOTATION, Webhooks, agent_path};
+pub use webhooks::Webhooks;
 
 use crate::health::{self, AgentInfo};
 use crate::{Logger, Nodes};

@@ -1,9 +1,8 @@
 //! Decides which webhook a request is for and whether the caller may use it, before the body is read.
 
 use super::{AdmissionHandler, NodeReply, Reply};
-use crate::kubernetes::AGENT_ROOT;
 use http::StatusCode;
-use kedge_api::kedge::admission::{ROOT, WebhookAddress};
+use kedge_api::kedge::admission::{AGENT_ROOT, ROOT, WebhookAddress};
 use percent_encoding::percent_decode_str;
 use tokio::time::{Instant, timeout_at};
 

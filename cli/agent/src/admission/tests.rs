@@ -1,13 +1,14 @@
 //! Tests the admission handler between a mock API server and a mock node.
 
 use super::*;
-use crate::kubernetes::{Access, PATH_ANNOTATION, Token, agent_path};
+use crate::kubernetes::{Access, Token};
 use crate::limits::REVIEW_BYTES_MAX;
 use http_body_util::{BodyExt as _, Full, StreamBody};
 use hyper::body::{Bytes, Frame, Incoming};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
+use kedge_api::kedge::admission::{PATH_ANNOTATION, agent_path};
 use std::convert::Infallible;
 use std::task::Poll;
 use tokio::net::TcpListener;

@@ -6,32 +6,12 @@
 
 use super::api::{Access, Api, Error};
 use crate::limits::WEBHOOK_LIST_INTERVAL;
-use kedge_egress::signature::body_digest;
+use kedge_api::kedge::admission::{PATH_ANNOTATION, agent_token};
 use serde::Deserialize;
 use std::collections::HashMap;
 use tokio::time::{Instant, sleep_until};
 
-/// The annotation that holds the path at which the nodes serve a webhook. The path includes the
-/// key.
-pub const PATH_ANNOTATION: &str = "admission.kedge/path";
-/// The path segments that precede the token in a request to the agent.
-pub(crate) const AGENT_ROOT: [&str; 3] = ["kedge", "v1", "agent"];
-
 const RESOURCE: &str = "apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations";
-/// Hex digits of a token: 160 bits, within the 63 characters of a DNS label.
-const TOKEN_CHARS: usize = 40;
-
-fn token(node_path: &str) -> String {
-    let mut token = body_digest(format!("kedge agent token\0{node_path}").as_bytes());
-    token.truncate(TOKEN_CHARS);
-    token
-}
-
-/// Returns the agent's path for a webhook that has `node_path` in its [`PATH_ANNOTATION`].
-#[must_use]
-pub fn agent_path(node_path: &str) -> String {
-    format!("/{}/{}", AGENT_ROOT.join("/"), token(node_path))
-}
 
 #[derive(Deserialize)]
 struct Configuration {
@@ -101,7 +81,7 @@ impl Webhooks {
         let take = |page: Vec<Configuration>| {
             let annotated =
                 page.into_iter().filter_map(|it| it.metadata.annotations?.remove(PATH_ANNOTATION));
-            paths.extend(annotated.map(|path| (token(&path), path)));
+            paths.extend(annotated.map(|path| (agent_token(&path), path)));
         };
         self.api.list(RESOURCE, take).await?;
         *self.paths.lock() = paths;

@@ -1,24 +1,14 @@
-//! Generates the Kubernetes configuration for an admission webhook.
+//! Prints the Kubernetes configuration for an admission webhook.
 
-use super::rule::pins;
 use crate::Session;
 use crate::exit::Failure;
 use crate::input;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
-use kedge_agent::kubernetes::{PATH_ANNOTATION, agent_path};
-use kedge_api::anchore::users::Secret;
-use kedge_api::kedge::admission::{AdmissionWebhook, KEY_IN_HEADER, WebhookAddress};
+use kedge_api::kedge::admission::{AdmissionWebhook, ManifestOptions, TIMEOUT_S_MAX, is_namespace};
 use kedge_client::Client;
-use std::collections::BTreeSet;
 use std::path::PathBuf;
-
-/// Maximum webhook timeout that Kubernetes allows, in seconds.
-const TIMEOUT_S_MAX: u32 = 30;
-/// The Service that `install agent` creates by default.
-const AGENT_SERVICE: &str = "kedge-agent";
-const HTTPS_PORT: u16 = 443;
 
 #[derive(Debug, Args)]
 pub(crate) struct ManifestArgs {
@@ -52,107 +42,13 @@ impl ManifestArgs {
         if !(1..=TIMEOUT_S_MAX).contains(&self.timeout) {
             return Err(Failure::usage(format!("--timeout must be between 1 and {TIMEOUT_S_MAX}")));
         }
-        let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-        let is_name = |name: &str| !name.is_empty() && name.chars().all(is_plain);
-        if let Some(name) = self.exempt.iter().find(|name| !is_name(name)) {
+        if let Some(name) = self.exempt.iter().find(|name| !is_namespace(name)) {
             return Err(Failure::usage(format!(
                 "--exempt: '{name}' is not a valid namespace name"
             )));
         }
         Ok(())
     }
-
-    /// Returns, as a YAML list, the namespaces whose pods must start while the webhook is down.
-    fn exempted(&self, base: &str) -> String {
-        let mut names = BTreeSet::from(["kube-system"]);
-        names.extend(self.exempt.iter().map(String::as_str));
-        // The DNS name of an in-cluster Service is `NAME.NAMESPACE.svc`.
-        let host = base.split('/').nth(2).unwrap_or_default();
-        let labels: Vec<&str> = host.split(['.', ':']).collect();
-        if let [_, namespace, "svc", ..] = labels[..] {
-            names.insert(namespace);
-        }
-        names.into_iter().collect::<serde_json::Value>().to_string()
-    }
-}
-
-/// A Service in the cluster. API servers do not resolve a Service's DNS name, so that name cannot
-/// be used in a URL.
-struct Service<'a> {
-    name: &'a str,
-    namespace: &'a str,
-    port: u16,
-}
-
-impl<'a> Service<'a> {
-    /// Parses `https://NAME.NAMESPACE.svc[.cluster.local][:PORT]`.
-    fn parse(base: &'a str) -> Option<Self> {
-        let authority = base.strip_prefix("https://").filter(|rest| !rest.contains('/'))?;
-        let (host, port) = match authority.split_once(':') {
-            Some((host, port)) => (host, port.parse().ok()?),
-            None => (authority, HTTPS_PORT),
-        };
-        match host.split('.').collect::<Vec<_>>()[..] {
-            [name, namespace, "svc"] | [name, namespace, "svc", .., "local"] => {
-                Some(Self { name, namespace, port })
-            }
-            _ => None,
-        }
-    }
-}
-
-/// The address at which the API server calls a webhook.
-struct Endpoint<'a> {
-    base: &'a str,
-    service: Option<Service<'a>>,
-    /// The path that the nodes returned, with the key.
-    node_path: &'a str,
-    is_agent: bool,
-    /// Base64 of the CA certificate; empty for public CAs.
-    ca: &'a str,
-}
-
-impl<'a> Endpoint<'a> {
-    fn new(base: &'a str, node_path: &'a str, ca: &'a str, args: &ManifestArgs) -> Self {
-        let service = Service::parse(base);
-        let is_agent = args.agent || service.as_ref().is_some_and(|it| it.name == AGENT_SERVICE);
-        Self { base, service, node_path, is_agent, ca }
-    }
-
-    /// Splits the path into its prefix and the key.
-    fn split_key(&self) -> (&str, &str) {
-        self.node_path.rsplit_once('/').unwrap_or_default()
-    }
-
-    fn path(&self, webhook: &AdmissionWebhook) -> String {
-        if self.is_agent {
-            return agent_path(self.node_path);
-        }
-        if self.service.is_none() {
-            return self.node_path.to_owned();
-        }
-        let (account, name) = (webhook.account_name.clone(), webhook.name.clone());
-        WebhookAddress { account, name, key: self.split_key().1.to_owned() }.service_path()
-    }
-
-    /// The content of `clientConfig`.
-    fn client_config(&self, path: &str) -> String {
-        let target = match &self.service {
-            Some(Service { name, namespace, port }) => {
-                let (name, namespace, path) = (quoted(name), quoted(namespace), quoted(path));
-                format!(
-                    "service: {{name: {name}, namespace: {namespace}, port: {port}, path: {path}}}"
-                )
-            }
-            None => format!("url: {}", quoted(&format!("{}{path}", self.base))),
-        };
-        if self.ca.is_empty() { target } else { format!("{target}\n      caBundle: {}", self.ca) }
-    }
-}
-
-/// Quotes text as a JSON string, which is also valid YAML.
-fn quoted(text: &str) -> String {
-    serde_json::Value::from(text).to_string()
 }
 
 pub(super) fn print(
@@ -162,16 +58,22 @@ pub(super) fn print(
     args: &ManifestArgs,
 ) -> Result<(), Failure> {
     args.check()?;
-    let path = webhook.path.as_ref().map(Secret::expose).unwrap_or_default();
-    let base = args.node.as_deref().unwrap_or(client.node()).trim_end_matches('/');
-    let ca = match &args.ca {
+    let base = args.node.as_deref().unwrap_or(client.node());
+    let ca_base64 = match &args.ca {
         Some(path) => STANDARD.encode(input::document(path)?),
         None => String::new(),
     };
-    let endpoint = Endpoint::new(base, path, &ca, args);
+    let options = ManifestOptions {
+        url: base.to_owned(),
+        is_agent: args.agent,
+        ca_base64,
+        timeout_s: args.timeout,
+        fail_open: args.fail_open,
+        exempt: args.exempt.clone(),
+    };
     let text = match args.image_policy {
-        true => kubeconfig(&endpoint),
-        false => manifest(webhook, &endpoint, args),
+        true => options.kubeconfig(webhook),
+        false => options.manifest(webhook),
     };
     session.out.print(text.as_bytes())?;
     if !base.starts_with("https://") {
@@ -180,13 +82,13 @@ pub(super) fn print(
              https:// URL with --node",
         );
     }
-    if args.image_policy && endpoint.service.is_some() {
+    if args.image_policy && options.calls_service() {
         session.ui.warn(
             "ImagePolicyWebhook cannot call a Service; pass --node with a host name that the \
              API server can resolve",
         );
     }
-    if !args.image_policy && !endpoint.is_agent {
+    if !args.image_policy && !options.calls_agent() {
         session.ui.note(
             "if the nodes are unreachable, Kubernetes shows the webhook URL and its key to \
              kubectl users; use an agent (--agent) to prevent this",
@@ -197,179 +99,4 @@ pub(super) fn print(
          replace it",
     );
     Ok(())
-}
-
-/// Resources to validate: pods and every resource with a pod template.
-const WORKLOADS: &str = r#"
-      - operations: [CREATE, UPDATE]
-        apiGroups: [""]
-        apiVersions: ["*"]
-        resources: [pods, pods/ephemeralcontainers, podtemplates, replicationcontrollers]
-      - operations: [CREATE, UPDATE]
-        apiGroups: [apps]
-        apiVersions: ["*"]
-        resources: [daemonsets, deployments, replicasets, statefulsets]
-      - operations: [CREATE, UPDATE]
-        apiGroups: [batch]
-        apiVersions: ["*"]
-        resources: [cronjobs, jobs]"#;
-
-/// Resources in which tags are pinned. Only pods are mutated, so workloads such as Deployments stay
-/// unchanged.
-const PODS: &str = r#"
-      - operations: [CREATE, UPDATE]
-        apiGroups: [""]
-        apiVersions: ["*"]
-        resources: [pods, pods/ephemeralcontainers]"#;
-
-fn manifest(webhook: &AdmissionWebhook, endpoint: &Endpoint<'_>, args: &ManifestArgs) -> String {
-    let validating = configuration(webhook, endpoint, false, args);
-    if !webhook.rules.iter().any(pins) {
-        return validating;
-    }
-    let mutating = configuration(webhook, endpoint, true, args);
-    // Request reinvocation, because a later webhook may add containers.
-    format!("{validating}---\n{mutating}    reinvocationPolicy: IfNeeded\n")
-}
-
-fn configuration(
-    webhook: &AdmissionWebhook,
-    endpoint: &Endpoint<'_>,
-    is_mutating: bool,
-    args: &ManifestArgs,
-) -> String {
-    let (kind, asked, suffix) =
-        if is_mutating { ("Mutating", PODS, "/pin") } else { ("Validating", WORKLOADS, "") };
-    let client_config = endpoint.client_config(&format!("{}{suffix}", endpoint.path(webhook)));
-    let annotations = if endpoint.is_agent && !is_mutating {
-        format!("\n  annotations:\n    {PATH_ANNOTATION}: {}", quoted(endpoint.node_path))
-    } else {
-        String::new()
-    };
-    let (policy, timeout) = (if args.fail_open { "Ignore" } else { "Fail" }, args.timeout);
-    let exempted = args.exempted(endpoint.base);
-    let object = quoted(&format!("kedge-{}", webhook.name));
-    format!(
-        r#"apiVersion: admissionregistration.k8s.io/v1
-kind: {kind}WebhookConfiguration
-metadata:
-  name: {object}{annotations}
-webhooks:
-  - name: images.admission.kedge
-    clientConfig:
-      {client_config}
-    rules:{asked}
-    # Exempt the namespaces that must start while this webhook is down.
-    namespaceSelector:
-      matchExpressions:
-        - {{key: kubernetes.io/metadata.name, operator: NotIn, values: {exempted}}}
-    failurePolicy: {policy}
-    timeoutSeconds: {timeout}
-    sideEffects: NoneOnDryRun
-    admissionReviewVersions: [v1]
-"#
-    )
-}
-
-/// Passes the key as a bearer token, so that API server errors do not reveal it.
-fn kubeconfig(endpoint: &Endpoint<'_>) -> String {
-    let ca = if endpoint.ca.is_empty() {
-        String::new()
-    } else {
-        format!("\n      certificate-authority-data: {}", endpoint.ca)
-    };
-    let (path, key) = endpoint.split_key();
-    let (url, key) = (quoted(&format!("{}{path}/{KEY_IN_HEADER}", endpoint.base)), quoted(key));
-    format!(
-        r#"apiVersion: v1
-kind: Config
-clusters:
-  - name: kedge
-    cluster:
-      server: {url}{ca}
-users:
-  - name: api-server
-    user: {{token: {key}}}
-contexts:
-  - name: kedge
-    context: {{cluster: kedge, user: api-server}}
-current-context: kedge
-"#
-    )
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const PATH: &str = "/kedge/v1/admission/Team_A/prod/kwh_Secret";
-
-    fn args(exempt: &str) -> ManifestArgs {
-        ManifestArgs {
-            node: None,
-            agent: false,
-            ca: None,
-            timeout: 10,
-            fail_open: false,
-            exempt: vec![exempt.to_owned()],
-            image_policy: false,
-        }
-    }
-
-    fn printed(base: &str, agent: bool) -> String {
-        let webhook = serde_json::json!({"name": "prod", "account_name": "Team_A", "unmatched": "allow",
-            "rules": [{"name": "all", "pin": "on"}],
-            "created_at": "2026-01-01T00:00:00Z", "last_updated": "2026-01-01T00:00:00Z"});
-        let args = ManifestArgs { agent, ..args("kedge") };
-        let endpoint = Endpoint::new(base, PATH, "", &args);
-        manifest(&serde_json::from_value(webhook).unwrap(), &endpoint, &args)
-    }
-
-    #[test]
-    fn webhook_namespaces_are_exempt() {
-        for (url, names) in [
-            ("https://kedge.example.com/a", r#"["kedge","kube-system"]"#),
-            ("https://agent.security.svc:443/a", r#"["kedge","kube-system","security"]"#),
-        ] {
-            let text = printed(url, false);
-            assert!(text.contains(&format!("NotIn, values: {names}}}\n")), "{text}");
-        }
-        assert!(args("kedge").check().is_ok() && args("team-*").check().is_err());
-    }
-
-    #[test]
-    fn an_agent_is_called_as_a_service_without_the_key() {
-        for (base, agent, service) in [
-            (
-                "https://kedge-agent.kedge.svc",
-                false,
-                r#""kedge-agent", namespace: "kedge", port: 443"#,
-            ),
-            ("https://a.b.svc.cluster.local:8443", true, r#""a", namespace: "b", port: 8443"#),
-        ] {
-            let (text, path) = (printed(base, agent), agent_path(PATH));
-            for suffix in ["", "/pin"] {
-                let line = format!("service: {{name: {service}, path: \"{path}{suffix}\"}}\n");
-                assert!(text.contains(&line), "{text}");
-            }
-            let with_key: Vec<&str> = text.lines().filter(|line| line.contains("kwh")).collect();
-            assert_eq!(with_key, [format!("    admission.kedge/path: \"{PATH}\"")]);
-        }
-    }
-
-    #[test]
-    fn nodes_are_called_by_url_or_as_a_service_with_an_encoded_path() {
-        let text = printed("https://a.b.svc.example.com", false);
-        assert!(text.contains(&format!("url: \"https://a.b.svc.example.com{PATH}\"\n")), "{text}");
-        let text = printed("https://kedge.kedge.svc:8228", false);
-        let path = "/kedge/v1/admission/x-5465616d5f41/prod/kwh-536563726574";
-        assert!(text.contains(&format!("port: 8228, path: \"{path}\"}}")), "{text}");
-    }
-
-    #[test]
-    fn the_kubeconfig_has_the_key_as_a_token() {
-        let text = kubeconfig(&Endpoint::new("https://node", PATH, "", &args("kedge")));
-        assert!(text.contains(r#"server: "https://node/kedge/v1/admission/Team_A/prod/bearer""#));
-        assert!(text.contains(r#"user: {token: "kwh_Secret"}"#), "{text}");
-    }
 }

@@ -43,11 +43,6 @@ pub(crate) enum Pin {
 
 const OFF: &str = "off";
 
-/// Returns true if the rule pins tags, even as a dry run. Pinning requires a mutating webhook.
-pub(super) fn pins(rule: &AdmissionRule) -> bool {
-    rule.pin.as_ref().is_some_and(|pin| pin != OFF)
-}
-
 /// Rule options. Patterns may contain *; a rule without selectors matches every image
 #[derive(Debug, Args)]
 pub(crate) struct RuleArgs {
@@ -139,12 +134,12 @@ pub(super) async fn run(
             let AddArgs { webhook, rule, args, first } = *args;
             let known = get(client, &webhook).await?;
             let mut rules = known.rules;
-            let had_pins = rules.iter().any(pins);
+            let had_pins = rules.iter().any(AdmissionRule::pins);
             let place = rules.iter().position(|known| known.name == rule);
             rules.retain(|known| known.name != rule);
             let place = if first { 0 } else { place.unwrap_or(rules.len()) };
             let added = args.read(rule.clone());
-            let enables_pinning = pins(&added) && !had_pins;
+            let enables_pinning = added.pins() && !had_pins;
             rules.insert(place, added);
             store(client, &webhook, rules, known.unmatched, false).await?;
             session

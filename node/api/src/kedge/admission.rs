@@ -2,11 +2,16 @@
 //!
 //! A webhook is a named list of rules with a secret key. `address` encodes the account, name and
 //! key in a URL path, and `review` parses the requests that Kubernetes sends to that path.
+//! `manifest` generates the configuration that makes Kubernetes call the webhook.
 
 mod address;
+mod manifest;
 mod review;
 
-pub use address::{KEY_IN_HEADER, ROOT, WebhookAddress};
+pub use address::{
+    AGENT_ROOT, KEY_IN_HEADER, PATH_ANNOTATION, ROOT, WebhookAddress, agent_path, agent_token,
+};
+pub use manifest::{ManifestOptions, TIMEOUT_S_MAX, is_namespace};
 pub use review::{ParsedReview, REVIEW_TREE_BYTES_MAX, parse_review};
 
 use crate::anchore::users::Secret;
@@ -124,6 +129,14 @@ pub struct AdmissionRule {
     /// requires a mutating webhook. With `dry-run`, the decisions only record what would change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pin: Option<String>,
+}
+
+impl AdmissionRule {
+    /// Returns true if the rule pins tags, even as a dry run. Pinning requires a mutating webhook.
+    #[must_use]
+    pub fn pins(&self) -> bool {
+        self.pin.as_ref().is_some_and(|pin| pin != "off")
+    }
 }
 
 /// An admission webhook.

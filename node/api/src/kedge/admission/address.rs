@@ -1,10 +1,19 @@
 //! The path of an admission webhook, in each form that Kubernetes can be configured with.
 
+use kedge_artifact::digest::Digest;
+
 /// Path segments that precede the account, webhook name and key.
 pub const ROOT: [&str; 3] = ["kedge", "v1", "admission"];
 /// Placeholder in the path when the key is sent in the `Authorization` header.
 pub const KEY_IN_HEADER: &str = "bearer";
+/// Path segments that precede the token in a request to the agent.
+pub const AGENT_ROOT: [&str; 3] = ["kedge", "v1", "agent"];
+/// The annotation that holds the path at which the nodes serve a webhook. The path includes the
+/// key.
+pub const PATH_ANNOTATION: &str = "admission.kedge/path";
 
+/// Hex digits of an agent token: 160 bits, within the 63 characters of a DNS label.
+const TOKEN_CHARS: usize = 40;
 const KEY_PREFIX: &str = "kwh_";
 const ENCODED_KEY_PREFIX: &str = "kwh-";
 const ENCODED_NAME_PREFIX: &str = "x-";
@@ -12,6 +21,20 @@ const ENCODED_NAME_PREFIX: &str = "x-";
 const LABEL_CHARS_MAX: usize = 63;
 /// Number of bytes that fit into one label as hex, after a prefix.
 const BYTES_PER_LABEL: usize = 29;
+
+/// Returns the token by which an agent identifies the webhook that the nodes serve at `node_path`.
+#[must_use]
+pub fn agent_token(node_path: &str) -> String {
+    let mut token = Digest::of(format!("kedge agent token\0{node_path}").as_bytes()).hex();
+    token.truncate(TOKEN_CHARS);
+    token
+}
+
+/// Returns the agent's path for a webhook that has `node_path` in its [`PATH_ANNOTATION`].
+#[must_use]
+pub fn agent_path(node_path: &str) -> String {
+    format!("/{}/{}", AGENT_ROOT.join("/"), agent_token(node_path))
+}
 
 /// A webhook's account and name, and the key that authenticates its callers.
 #[derive(Clone, PartialEq, Eq, Hash)]
