@@ -1,9 +1,10 @@
-//! Accounts and users. The submodules cover the visitor's own credentials, identity providers and
-//! roles.
+//! Accounts and users. The submodules cover the visitor's own credentials, identity providers,
+//! roles and the credentials of other users.
 
 pub(crate) mod own;
 pub(crate) mod providers;
 pub(crate) mod roles;
+pub(crate) mod user;
 
 use crate::form::Form;
 use crate::page::{Content, PageError, Visit, if_allowed};
@@ -19,8 +20,8 @@ use minijinja::context;
 use minijinja::value::Serde;
 
 pub(crate) async fn show(visit: Visit) -> Content {
-    let own = visit.client.call(GetUser {}).await?.account_name;
-    let account = visit.client.account().map_or(own, str::to_owned);
+    let own = visit.client.call(GetUser {}).await?;
+    let account = visit.client.account().unwrap_or(&own.account_name).to_owned();
     let (accounts, users, roles) = join!(
         visit.client.call(ListAccounts { query: ListAccountsQuery::default() }),
         visit.client.call(ListUsers { account_name: account.clone() }),
@@ -28,6 +29,7 @@ pub(crate) async fn show(visit: Visit) -> Content {
     );
     Ok(context! {
         current => account,
+        own => Serde(own),
         accounts => if_allowed(accounts)?.map(Serde),
         roles => if_allowed(roles)?.map(Serde),
         users => if_allowed(users)?.map(Serde),

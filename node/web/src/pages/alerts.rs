@@ -2,7 +2,8 @@
 
 use crate::client::encode;
 use crate::form::Form;
-use crate::page::{Content, PageError, Visit};
+use crate::page::{Content, PageError, Visit, if_allowed};
+use crate::pages::events::resource_names;
 use jiff::{Timestamp, ToSpan};
 use kedge_api::anchore::actions::{ActionPlan, ActionPlansQuery, AddActionPlan, GetActionPlans};
 use kedge_api::kedge::alerts::{AlertUpdate, GetAlert, ListAlerts, ListAlertsQuery, UpdateAlert};
@@ -27,11 +28,14 @@ pub(crate) async fn show(visit: Visit) -> Content {
     if let Some(id) = visit.query_text("alert") {
         let alert = visit.client.call(GetAlert { id }).await?;
         let query = ActionPlansQuery { image_tag: Some(alert.tag.clone()), ..Default::default() };
-        plans = visit.client.call(GetActionPlans { query }).await?;
+        plans = if_allowed(visit.client.call(GetActionPlans { query }).await)?.unwrap_or_default();
         edited = Some(Serde(alert));
     }
     let link = |page: u32| visit.link("page", &page.to_string());
+    let ids = found.alerts.iter().map(|alert| alert.policy_id.clone()).collect();
+    let names = resource_names(&visit, ids).await;
     Ok(context! {
+        names,
         alerts => Serde(found.alerts),
         edited,
         plans => Serde(plans),
@@ -50,11 +54,12 @@ fn later(days: i64) -> String {
 pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     let text = |name: &str| Some(form.text(name).to_owned());
     let update = match form.action() {
-        "assign" => AlertUpdate { assignee: text("assignee"), ..AlertUpdate::default() },
-        "snooze" => {
-            let days = form.text("days").parse().unwrap_or_default();
-            let until = if days == 0 { String::new() } else { later(days) };
-            AlertUpdate { snoozed_until: Some(until), ..AlertUpdate::default() }
+        "save" => {
+            // An empty choice keeps the snooze, and 0 ends it.
+            let days = form.text("days").parse::<u16>().ok();
+            let snoozed_until =
+                days.map(|days| if days == 0 { String::new() } else { later(days.into()) });
+            AlertUpdate { assignee: text("assignee"), snoozed_until, ..AlertUpdate::default() }
         }
         "close" => {
             let state = Some("closed".to_owned());

@@ -2,6 +2,7 @@
 
 use crate::form::Form;
 use crate::page::{Content, PageError, Visit};
+use crate::pages::events::resource_names;
 use crate::parse;
 use kedge_api::kedge::jobs::{CancelJob, ListJobs, ListJobsQuery, RetryJob};
 use minijinja::context;
@@ -20,7 +21,9 @@ pub(crate) async fn show(visit: Visit) -> Content {
     };
     let found = visit.client.call(ListJobs { query }).await?;
     let next = found.next.map(|next| visit.link("after", &next));
-    Ok(context! { jobs => Serde(found.jobs), next })
+    let ids = found.jobs.iter().map(|job| job.subject.clone()).collect();
+    let names = resource_names(&visit, ids).await;
+    Ok(context! { jobs => Serde(found.jobs), names, next })
 }
 
 pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {

@@ -3,37 +3,91 @@
 use crate::client::encode;
 use crate::form::Form;
 use crate::page::{Content, PageError, Visit};
+use futures::future::join_all;
+use http::StatusCode;
 use kedge_api::anchore::registries::{
-    CreateRegistry, DeleteRegistry, ListRegistries, RegistryConfigurationRequest, UpdateRegistry,
-    ValidateQuery,
+    CreateRegistry, DeleteRegistry, ListRegistries, RegistryConfiguration,
+    RegistryConfigurationRequest, UpdateRegistry, ValidateQuery,
 };
 use kedge_api::anchore::users::Secret;
-use kedge_api::kedge::registries::{ListRegistryTypes, RegistryTestRequest, TestRegistry};
-use minijinja::context;
+use kedge_api::kedge::assets::{ListAssets, ListAssetsQuery};
+use kedge_api::kedge::finding_list::AssetKind;
+use kedge_api::kedge::registries::{
+    ListRegistryTypes, PreviewRegistry, RegistryTestRequest, TestRegistry,
+};
 use minijinja::value::Serde;
+use minijinja::{Value, context};
+
+/// Maximum number of registries whose images are counted. Each count reads all assets.
+const COUNTED_MAX: usize = 20;
 
 pub(crate) async fn show(visit: Visit) -> Content {
-    let registries = visit.client.call(ListRegistries {}).await?;
-    let kinds = visit.client.call(ListRegistryTypes {}).await?;
-    let named = |name: &str| {
-        let wanted = visit.query(name)?;
-        registries.iter().find(|registry| registry.registry == wanted).cloned()
-    };
-    let edited = named("edit").map(Serde);
-    let tried = match named("test") {
+    // The test runs first, so that the list includes its result.
+    let tried = match visit.query_text("test") {
         Some(registry) => {
             let image = visit.query_text("image");
-            let body = RegistryTestRequest { registry: registry.registry.clone(), image };
-            let steps = visit.client.call(TestRegistry { body }).await?;
-            Some(context! { registry => registry.registry, steps => Serde(steps) })
+            let body = RegistryTestRequest { registry: registry.clone(), image };
+            Some(match visit.client.call(TestRegistry { body }).await {
+                Ok(steps) => context! { registry, steps => Serde(steps) },
+                Err(error) => context! { registry, error => error.value() },
+            })
         }
         None => None,
     };
-    Ok(context! { registries => Serde(registries), kinds => Serde(kinds), edited, tried })
+    let registries = visit.client.call(ListRegistries {}).await?;
+    let kinds = visit.client.call(ListRegistryTypes {}).await?;
+    let edited = registries.iter().find(|row| Some(row.registry.as_str()) == visit.query("edit"));
+    let edited = edited.cloned().map(Serde);
+    let mut counts = Vec::new();
+    for row in registries.iter().take(COUNTED_MAX) {
+        counts.push(images(&visit, row));
+    }
+    let images = join_all(counts).await;
+    let draft = visit.form().filter(|_| visit.is_draft());
+    let checks = match draft {
+        Some(form) => Some(visit.client.call(PreviewRegistry { body: request(form) }).await?),
+        None => None,
+    };
+    Ok(context! {
+        registries => Serde(registries),
+        images,
+        kinds => Serde(kinds),
+        edited,
+        tried,
+        checks => checks.map(Serde),
+        had_password => visit.form().is_some_and(|form| !form.exact("password").is_empty()),
+    })
+}
+
+/// Returns a pattern for the repositories of a registry entry.
+pub(super) fn repository_pattern(row: &RegistryConfiguration) -> String {
+    format!("{}/*", row.registry.trim_end_matches("/*"))
+}
+
+/// Returns the asset filter for a registry's images and their number, if the visitor may list them.
+async fn images(visit: &Visit, row: &RegistryConfiguration) -> Value {
+    let mut pattern = repository_pattern(row);
+    let mut count = count_images(visit, pattern.clone()).await;
+    // A path without a wildcard can also be a single repository.
+    if count == Some(0) && row.registry.contains('/') && pattern != row.registry {
+        pattern.clone_from(&row.registry);
+        count = count_images(visit, pattern.clone()).await;
+    }
+    context! { pattern, count }
+}
+
+async fn count_images(visit: &Visit, pattern: String) -> Option<u64> {
+    let query = ListAssetsQuery {
+        kind: Some(AssetKind::Image),
+        repository: Some(pattern),
+        limit: Some(0),
+        ..Default::default()
+    };
+    visit.client.call(ListAssets { query }).await.ok().map(|page| page.row_count)
 }
 
 /// Splits a field that contains several names.
-fn names(text: &str) -> Vec<String> {
+pub(super) fn names(text: &str) -> Vec<String> {
     text.split([',', ' ', '\n', '\r']).filter(|name| !name.is_empty()).map(str::to_owned).collect()
 }
 
@@ -43,7 +97,7 @@ fn request(form: &Form) -> RegistryConfigurationRequest {
     let password = Some(form.exact("password")).filter(|text| !text.is_empty());
     RegistryConfigurationRequest {
         registry: text("registry"),
-        registry_name: text("registry"),
+        registry_name: None,
         registry_type: text("type"),
         registry_user: text("username"),
         registry_pass: password.map(Secret::new),
@@ -55,17 +109,39 @@ fn request(form: &Form) -> RegistryConfigurationRequest {
     }
 }
 
+/// Returns the cause of a failed validation, without the prefix that the API contract fixes.
+fn test_failure(error: &PageError) -> Option<String> {
+    let PageError::Rejected { status: StatusCode::NOT_ACCEPTABLE, message, .. } = error else {
+        return None;
+    };
+    let (_, cause) = message.split_once("with supplied credentials - exception: ")?;
+    Some(cause.to_owned())
+}
+
 pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     let query = ValidateQuery { validate: Some(form.is_checked("validate")) };
     let registry = form.text("registry").to_owned();
     let name = encode(&registry);
     match form.action() {
         "add" => {
+            let added = visit.client.send(CreateRegistry { query, body: request(&form) }).await;
+            // The draft shows which step of the test fails.
+            added.map_err(|error| test_failure(&error).map_or(error, |_| PageError::Draft))?;
+            Ok("/registries?done=added".to_owned())
+        }
+        "add-untested" => {
+            let query = ValidateQuery { validate: Some(false) };
             visit.client.send(CreateRegistry { query, body: request(&form) }).await?;
             Ok("/registries?done=added".to_owned())
         }
         "edit" => {
-            visit.client.send(UpdateRegistry { registry, query, body: request(&form) }).await?;
+            let update = UpdateRegistry { registry, query, body: request(&form) };
+            visit.client.send(update).await.map_err(|error| match test_failure(&error) {
+                Some(cause) => PageError::invalid(&format!(
+                    "The test failed: {cause}. To save without a test, turn off Validate on Add."
+                )),
+                None => error,
+            })?;
             Ok("/registries?done=saved".to_owned())
         }
         "test" => Ok(format!("/registries?test={name}&image={}", encode(form.text("image")))),

@@ -1,13 +1,15 @@
 //! The settings pages.
 
-use crate::page::{Page, Template};
+use crate::menu;
+use crate::page::{Page, PageError, Template};
 use crate::pages::{
-    access, admission, alerts, cluster, events, feeds, jobs, notifications, reference, registries,
-    repositories, system, teams, triage_settings,
+    access, admission, alerts, audit, cluster, events, feeds, jobs, notifications, reference,
+    registries, repositories, system, teams, triage_settings,
 };
 use futures::FutureExt as _;
 
-pub(super) const PARTIALS: &[Template] = &[template!("access_tabs.html")];
+pub(super) const PARTIALS: &[Template] =
+    &[template!("access_tabs.html"), template!("settings_parts.html")];
 
 pub(super) const PAGES: &[Page] = &[
     Page {
@@ -20,12 +22,15 @@ pub(super) const PAGES: &[Page] = &[
         path: "/admission",
         template: template!("admission.html"),
         show: |visit| admission::show(visit).boxed(),
-        act: None,
+        act: Some(|visit, form| admission::act(visit, form).boxed()),
     },
     Page {
         path: "/settings",
-        template: template!("settings.html"),
-        show: |_| futures::future::ok(minijinja::context! {}).boxed(),
+        // The page always redirects.
+        template: template!("registries.html"),
+        show: |visit| {
+            async move { Err(PageError::Redirect(menu::first_settings_page(&visit).await)) }.boxed()
+        },
         act: None,
     },
     Page {
@@ -95,6 +100,12 @@ pub(super) const PAGES: &[Page] = &[
         act: Some(|visit, form| access::own::act(visit, form).boxed()),
     },
     Page {
+        path: "/access/users/{username}",
+        template: template!("access_user.html"),
+        show: |visit| access::user::show(visit).boxed(),
+        act: Some(|visit, form| access::user::act(visit, form).boxed()),
+    },
+    Page {
         path: "/access/roles",
         template: template!("access_roles.html"),
         show: |visit| access::roles::show(visit).boxed(),
@@ -105,6 +116,12 @@ pub(super) const PAGES: &[Page] = &[
         template: template!("access_sign_on.html"),
         show: |visit| access::providers::show(visit).boxed(),
         act: Some(|visit, form| access::providers::act(visit, form).boxed()),
+    },
+    Page {
+        path: "/audit",
+        template: template!("audit.html"),
+        show: |visit| audit::show(visit).boxed(),
+        act: None,
     },
     Page {
         path: "/cluster",

@@ -6,22 +6,16 @@ use futures::join;
 use kedge_api::anchore::keys::{ApiKeyPatch, ApiKeyStatus, DeleteApiKey, PatchApiKey};
 use kedge_api::anchore::roles::ListRoles;
 use kedge_api::anchore::users::{GetUser, Secret};
-use kedge_api::kedge::keys::{CreateKey, Key, KeyRequest, KeysQuery, ListKeys};
+use kedge_api::kedge::keys::{CreateKey, KeyRequest, KeysQuery, ListKeys};
 use kedge_api::kedge::sessions::{EndOneSession, ListSessions, SessionsQuery};
-use minijinja::context;
 use minijinja::value::Serde;
+use minijinja::{Value, context};
 
 /// Action of the form that creates a key.
-const NEW_KEY: &str = "new-key";
+pub(super) const NEW_KEY: &str = "new-key";
 
 pub(crate) async fn show(visit: Visit) -> Content {
-    // The API returns a key's value only on creation, so the key is created while rendering the
-    // page that displays it.
-    let wanted = visit.form().filter(|form| visit.is_draft() && form.action() == NEW_KEY);
-    let made = match wanted {
-        Some(form) => Some(make_key(&visit, form).await?),
-        None => None,
-    };
+    let made = new_key(&visit, None).await;
     let (user, sessions, keys, roles) = join!(
         visit.client.call(GetUser {}),
         visit.client.call(ListSessions { query: SessionsQuery::default() }),
@@ -29,10 +23,7 @@ pub(crate) async fn show(visit: Visit) -> Content {
         visit.client.call(ListRoles {}),
     );
     Ok(context! {
-        made => made.map(|key| {
-            let value = key.value.as_ref().map(Secret::expose).unwrap_or_default();
-            context! { name => key.name, value }
-        }),
+        made,
         user => Serde(user?),
         sessions => Serde(sessions?.sessions),
         keys => Serde(keys?.keys),
@@ -42,17 +33,23 @@ pub(crate) async fn show(visit: Visit) -> Content {
     })
 }
 
-async fn make_key(visit: &Visit, form: &Form) -> Result<Key, PageError> {
+/// Creates the key of a submitted form for `username`, or for the visitor. The API returns a key's
+/// value only on creation, so the key is created while rendering the page that displays it.
+pub(super) async fn new_key(visit: &Visit, username: Option<String>) -> Option<Value> {
+    let form = visit.form().filter(|form| visit.is_draft() && form.action() == NEW_KEY)?;
     let body = KeyRequest {
         name: form.text("name").to_owned(),
         expires_at: format!("{}T00:00:00Z", form.text("until")),
         description: None,
         scope: form.optional("scope"),
         account_only: false,
-        username: None,
+        username,
         account: None,
     };
-    visit.client.call(CreateKey { body }).await
+    Some(match visit.client.call(CreateKey { body }).await {
+        Ok(key) => context! { name => key.name, value => key.value.map(Secret::into_text) },
+        Err(error) => context! { error => error.value() },
+    })
 }
 
 pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
