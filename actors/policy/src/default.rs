@@ -27,6 +27,7 @@ fn rule(id: &str, gate: &str, trigger: &str, action: &str, params: &[(&str, &str
         description: None,
         params: params.iter().map(param).collect(),
         recommendation: None,
+        warn_until: None,
     }
 }
 

@@ -96,7 +96,10 @@ fn rule(rule: &PolicyRule) -> String {
     let mut params: Vec<String> =
         rule.params.iter().map(|param| format!("{}={}", param.name, param.value)).collect();
     params.sort_unstable();
-    let action = rule.action.to_ascii_lowercase();
+    let mut action = rule.action.to_ascii_lowercase();
+    if let Some(from) = rule.blocks_from() {
+        action = format!("warn until {from}, then {action}");
+    }
     format!("{action} {}/{} {}", rule.gate, rule.trigger, params.join(" ")).trim_end().to_owned()
 }
 

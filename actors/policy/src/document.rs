@@ -1,5 +1,6 @@
 //! The JSON schema of version 2 policy documents.
 
+use kedge_artifact::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 /// Format version of a document and of its rule sets and allowlists.
@@ -105,6 +106,19 @@ pub struct PolicyRule {
     /// Remediation advice for the rule's findings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recommendation: Option<String>,
+    /// Time in RFC 3339 format before which a `STOP` rule only warns. An extension of Anchore's
+    /// format.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warn_until: Option<String>,
+}
+
+impl PolicyRule {
+    /// Returns the time at which a `STOP` rule with `warn_until` starts to block.
+    #[must_use]
+    pub fn blocks_from(&self) -> Option<Timestamp> {
+        let text = self.warn_until.as_deref()?;
+        text.parse().ok().filter(|_| self.action.eq_ignore_ascii_case("stop"))
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

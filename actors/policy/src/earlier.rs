@@ -1,4 +1,4 @@
-//! The policy features that cluster versions 7 to 11 support. Nodes of those versions stop every
+//! The policy features that cluster versions 7 to 13 support. Nodes of those versions stop every
 //! image if the policy uses a newer feature, so a cluster that still has such nodes must not store
 //! that policy.
 
@@ -95,6 +95,12 @@ const ADDED_IN_8: &[Row] = &[
 /// with its location. Returns `None` if cluster version `level` supports the document.
 #[must_use]
 pub fn required_version(document: &PolicyDocument, level: u32) -> Option<(u32, String)> {
+    let warn_until = |rule: &PolicyRule| rule.warn_until.as_ref().map(|_| "warn_until".to_owned());
+    if level < 14
+        && let Some(what) = first_rule(document, warn_until)
+    {
+        return Some((14, what));
+    }
     if level < 12
         && let Some(what) = first_rule(document, history_param)
     {

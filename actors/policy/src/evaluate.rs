@@ -249,12 +249,21 @@ impl Run<'_> {
         let ResolvedRule { index, gate, trigger, action, ref flaws } = *ready;
         let rule = &set.rules[index];
         let place = RuleLocation { set, rule, gate, trigger };
+        let blocks_from = rule.blocks_from().filter(|from| self.now < *from);
+        let action = if blocks_from.is_some() { Action::Warn } else { action };
+        let first_index = self.findings.listed.len();
         let mut sink = Sink::new(place, action, &mut self.findings);
         let (facts, now, names) = (self.facts, self.now, &self.names);
         let overrun = Overrun::default();
         let params = Params::new(rule, trigger, &policy.expressions, &overrun);
         let outcome = (trigger.check)(&Rule { facts, now, params, id: &rule.id, names }, &mut sink);
         sink.finish();
+        if let Some(from) = blocks_from
+            && self.findings.listed[first_index..].iter().any(|finding| !finding.allowlisted)
+        {
+            let details = format!("{} warns until {from} and then blocks", place.name());
+            self.findings.remarks.push(EvaluationProblem::warn("RuleBlocksLaterWarning", details));
+        }
         for flaw in flaws {
             self.policy_gaps(&place, format!("cannot be evaluated completely: {flaw}"));
         }
@@ -301,7 +310,9 @@ impl Run<'_> {
     fn policy_gaps(&mut self, place: &RuleLocation<'_>, message: String) {
         self.failed(place, message.clone());
         let is_accepted = self.findings.listed.last().is_some_and(|finding| finding.allowlisted);
-        if !is_accepted && Action::parse(&place.rule.action) == Some(Action::Stop) {
+        let blocks = Action::parse(&place.rule.action) == Some(Action::Stop)
+            && place.rule.blocks_from().is_none_or(|from| from <= self.now);
+        if !is_accepted && blocks {
             let (id, gate, trigger) = (&place.rule.id, place.gate.name, place.trigger.name);
             let rule = format!("rule '{id}' ({gate}/{trigger})");
             self.policy_gaps.push(Problem::error("policy_rule_not_judged", rule, message));

@@ -36,6 +36,7 @@ mod cvss3;
 mod ids;
 mod items;
 mod license;
+mod lint;
 mod mapping;
 mod params;
 mod python_regex;

@@ -300,5 +300,6 @@ fn rule(number: usize, (action, gate, trigger, params, source): &Row) -> PolicyR
         description: Some((*source).to_owned()),
         params: pairs.map(param).collect(),
         recommendation: None,
+        warn_until: None,
     }
 }

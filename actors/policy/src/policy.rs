@@ -7,10 +7,11 @@ use crate::facts::{ImageFacts, ImageName};
 use crate::gates::ancestry::DENIED;
 use crate::gates::{Gate, Trigger, find};
 use crate::items::Items;
+use crate::lint::flawed_patterns;
 use crate::mapping::{choose, listed};
 use crate::params::Params;
 use crate::pattern::{Expressions, Overrun};
-use crate::validate::{flawed_patterns, validate};
+use crate::validate::validate;
 use kedge_artifact::time::Timestamp;
 
 /// Gates whose rules read [`ImageFacts::files`] or the content of retrieved files.
@@ -209,16 +210,24 @@ impl Policy {
         };
         let counts_days = |rule: &PolicyRule| rule.params.iter().any(|param| is_age(&param.name));
         let mut items = self.document.allowlists.iter().flat_map(|list| &list.items);
-        self.rules().any(counts_days) || items.any(|item| item.expires_on.is_some())
+        self.rules().any(|rule| counts_days(rule) || rule.blocks_from().is_some())
+            || items.any(|item| item.expires_on.is_some())
     }
 
-    /// Returns true if an allowlist item expires after `from` and no later than `to`, which
-    /// invalidates earlier verdicts.
+    /// Returns true if an allowlist item or a rule's warning period expires after `from` and no
+    /// later than `to`, which invalidates earlier verdicts.
     #[must_use]
     pub fn has_expiry_between(&self, from: Timestamp, to: Timestamp) -> bool {
         let items = self.document.allowlists.iter().flat_map(|list| &list.items);
-        let mut ends = items.filter_map(|item| item.expires_on.as_deref()?.parse().ok());
-        ends.any(|end: Timestamp| from < end && end <= to)
+        let ends = items.filter_map(|item| item.expires_on.as_deref()?.parse::<Timestamp>().ok());
+        let mut ends = ends.chain(self.rules().filter_map(PolicyRule::blocks_from));
+        ends.any(|end| from < end && end <= to)
+    }
+
+    /// Returns the last time, up to `now`, at which a rule changed from warning to blocking.
+    #[must_use]
+    pub fn last_rule_change(&self, now: Timestamp) -> Option<Timestamp> {
+        self.rules().filter_map(PolicyRule::blocks_from).filter(|from| *from <= now).max()
     }
 
     fn rules(&self) -> impl Iterator<Item = &PolicyRule> {

@@ -19,7 +19,7 @@ pub(crate) struct Mapping {
     #[serde(default)]
     pub(crate) id: String,
     #[serde(default)]
-    name: String,
+    pub(crate) name: String,
     description: Option<String>,
     sbom_name: Option<String>,
     sbom_version: Option<String>,
@@ -51,6 +51,12 @@ fn other_sets(document: &PolicyDocument) -> HashSet<&String> {
 pub(crate) fn mappings(document: &PolicyDocument) -> impl Iterator<Item = (usize, Mapping)> {
     let all = document.sbom_mappings.iter().enumerate().take(OBJECTS_MAX);
     all.filter_map(|(index, value)| Some((index, Mapping::deserialize(value).ok()?)))
+}
+
+/// Returns the mappings that can select an SBOM, with their indexes.
+pub(crate) fn usable_mappings(document: &PolicyDocument) -> Vec<(usize, Mapping)> {
+    let others = other_sets(document);
+    mappings(document).filter(|(_, mapping)| !mapping.is_misplaced(&others)).collect()
 }
 
 /// Parses a version 2 document. A document with `sbom_mappings` but no `mappings` is for SBOMs

@@ -1,16 +1,15 @@
 //! Parses and validates policy documents, collecting all problems instead of stopping at the first.
 
 use crate::allowlist::{needs_pattern_match, trigger_ids};
-use crate::document::{
-    AllowlistItem, ImageRef, ImageSelectionRule, PolicyDocument, PolicyRule, RuleParam, VERSION,
-};
+use crate::document::{AllowlistItem, ImageRef, PolicyDocument, PolicyRule, RuleParam, VERSION};
 use crate::evaluation::Action;
 use crate::gates::{EOL_GATES, Gate, State, Trigger, Validator, find};
-use crate::items::{flaw_of_name, is_vulnerability_id};
+use crate::items::is_vulnerability_id;
 use crate::limits::{
     ALLOWLIST_ITEMS_MAX, ALLOWLIST_PATTERNS_MAX, OBJECTS_MAX, PARAM_BYTES_MAX, PARAMS_MAX,
     POLICY_BYTES_MAX, RULES_MAX, TEXT_BYTES_MAX, VALIDATION_PROBLEMS_MAX,
 };
+use crate::lint::{flawed_patterns, unreachable_entries};
 use crate::pattern::Expressions;
 use crate::{sboms, version1};
 use kedge_artifact::text::truncate_chars;
@@ -109,6 +108,13 @@ fn examine(document: &PolicyDocument, mut report: Report) -> Vec<ValidationProbl
     check_references(document, &mut report);
     for (class, place, message) in sboms::flaws(document, report.problems.len()) {
         report.warn(class, place, message);
+    }
+    if report.is_new {
+        // These warnings must not exceed the limit on problems, because that is an error.
+        let room = VALIDATION_PROBLEMS_MAX.saturating_sub(report.problems.len());
+        for (place, message) in unreachable_entries(document).into_iter().take(room) {
+            report.warn("UnreachableMappingWarning", place, message);
+        }
     }
     report.finish()
 }
@@ -215,6 +221,17 @@ fn check_rule(place: &str, rule: &PolicyRule, report: &mut Report) {
             truncate_chars(&rule.action, 80)
         );
         report.error("InvalidGateAction", format!("{place}.action"), message);
+    }
+    if let Some(text) = rule.warn_until.as_deref().filter(|text| !text.is_empty()) {
+        let place = format!("{place}.warn_until");
+        if text.parse::<Timestamp>().is_err() {
+            let text = truncate_chars(text, 80);
+            let message = format!("'{text}' is not a time; use the form 2030-06-30T00:00:00Z");
+            report.error("ParameterValueInvalidError", place, message);
+        } else if report.is_new && rule.blocks_from().is_none() {
+            let message = "the date has no effect, because the rule's action is not STOP";
+            report.warn("ParameterValueInvalidWarning", place, message);
+        }
     }
     let Some(gate) = check_gate(&format!("{place}.gate"), &rule.gate, report) else { return };
     let Some(trigger) = gate.trigger(&rule.trigger) else {
@@ -422,37 +439,6 @@ fn check_patterns<'a>(
         check_pattern(&format!("{name}[{index}].repository"), repository, report);
         check_pattern(&format!("{name}[{index}].image.value"), &image.value, report);
     }
-}
-
-type Selection<'a> = (&'a String, &'a String, &'a ImageRef);
-
-fn selections(rules: &[ImageSelectionRule]) -> Vec<Selection<'_>> {
-    rules.iter().map(|rule| (&rule.registry, &rule.repository, &rule.image)).collect()
-}
-
-/// Returns the location and message of each mapping or image list pattern that can never match
-/// because it lists several values.
-pub(crate) fn flawed_patterns(document: &PolicyDocument) -> Vec<(String, String)> {
-    let mappings = document.mappings.iter().map(|m| (&m.registry, &m.repository, &m.image));
-    let mut flaws = Vec::new();
-    for (name, rules) in [
-        ("mappings", mappings.collect()),
-        ("allowlisted_images", selections(&document.allowlisted_images)),
-        ("denylisted_images", selections(&document.denylisted_images)),
-    ] {
-        for (index, (registry, repository, image)) in rules.into_iter().enumerate() {
-            let texts =
-                [("registry", registry), ("repository", repository), ("image.value", &image.value)];
-            // In a regular expression, whitespace may be optional.
-            for (member, text) in texts.iter().filter(|(_, text)| !text.starts_with("regexp:")) {
-                if let Some(flaw) = flaw_of_name(text) {
-                    let message = format!("'{}': {flaw}", truncate_chars(text, 80));
-                    flaws.push((format!("{name}[{index}].{member}"), message));
-                }
-            }
-        }
-    }
-    flaws
 }
 
 fn check_references(document: &PolicyDocument, report: &mut Report) {

@@ -6,11 +6,15 @@ use crate::runtime::fault::Fault;
 use crate::runtime::shared::{blocking, decompress, free};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::Finding;
+use kedge_artifact::time::Timestamp;
 use kedge_model::tokens::AccountName;
 use kedge_policy::evaluation::FinalReason;
 use kedge_policy::gates::vulnerabilities::trigger_id;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+
+/// A policy document, and the last time at which one of its rules started to block.
+pub(crate) type AppliedPolicy = (Digest, Option<Timestamp>);
 
 /// A summary of why a verdict fails.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -65,15 +69,14 @@ impl Reasons {
 }
 
 impl Evaluator {
-    /// Returns true if evaluation of all the account's images was already requested for this policy
-    /// document.
-    pub(crate) fn is_applied(&self, account: &AccountName, document: &Digest) -> bool {
-        self.applied.lock().get(account) == Some(document)
+    /// Returns true if evaluation of all the account's images was already requested for this policy.
+    pub(crate) fn is_applied(&self, account: &AccountName, policy: &AppliedPolicy) -> bool {
+        self.applied.lock().get(account) == Some(policy)
     }
 
-    /// Records that evaluation of all the account's images was requested for this policy document.
-    pub(crate) fn note_applied(&self, account: &AccountName, document: Digest) {
-        self.applied.lock().insert(account.clone(), document);
+    /// Records that evaluation of all the account's images was requested for this policy.
+    pub(crate) fn note_applied(&self, account: &AccountName, policy: AppliedPolicy) {
+        self.applied.lock().insert(account.clone(), policy);
     }
 
     /// Returns the reasons for a failing verdict, given the digest of its details blob.

@@ -1,6 +1,6 @@
 //! Evaluates images against policies, and stores each verdict with the inputs that produced it.
 
-use crate::checks::alerts::Reasons;
+use crate::checks::alerts::{AppliedPolicy, Reasons};
 use crate::checks::cached_facts::CachedFacts;
 use crate::checks::matcher::Matcher;
 use crate::checks::memory::MemoryBudget;
@@ -133,9 +133,8 @@ pub struct Evaluator {
     pub(super) previews: Previews,
     /// Failure reasons, keyed by the digest of the verdict's details blob.
     pub(super) reasons: RecentCache<Digest, Reasons>,
-    /// For each account, the active policy document for which evaluation of all images was
-    /// requested.
-    pub(super) applied: Mutex<BTreeMap<AccountName, Digest>>,
+    /// For each account, the active policy for which evaluation of all images was requested.
+    pub(super) applied: Mutex<BTreeMap<AccountName, AppliedPolicy>>,
     pub(super) evaluated_sources: EvaluatedSources,
 }
 
@@ -218,7 +217,7 @@ impl Evaluator {
     }
 
     /// Returns the policy in a document. It is validated and compiled once, then cached.
-    async fn compiled(&self, blob: Digest) -> Result<Arc<Policy>, Fault> {
+    pub(crate) async fn compiled(&self, blob: Digest) -> Result<Arc<Policy>, Fault> {
         if let Some(known) = self.policies.get(&blob) {
             return Ok(known);
         }

@@ -7,9 +7,10 @@ use crate::runtime::periodic::{RunsOn, Task};
 use crate::runtime::shared::{Shared, blocking};
 use crate::services::Services;
 use kedge_artifact::digest::Digest;
+use kedge_artifact::time::Timestamp;
 use kedge_model::alert::{Alert, Change, LEVEL};
 use kedge_model::command::{Command, entities};
-use kedge_model::limits::ALERTS_SETTLED_MAX;
+use kedge_model::limits::{ALERTS_SETTLED_MAX, IMAGE_TAGS_MAX};
 use kedge_model::policy::Policy;
 use kedge_model::tokens::AccountName;
 use kedge_state::alert::{TagStatus, standing, tag_status};
@@ -100,29 +101,37 @@ async fn raise(
     Ok(ids.len() as u64)
 }
 
-/// Queues evaluation of images whose verdicts are not from the active policy document.
+/// Queues evaluation of images whose verdicts are not from the active policy document, or are older
+/// than the end of a rule's warning period.
 async fn reevaluate(services: &Services, account: &AccountName) -> Result<u64, Fault> {
     let shared = &services.shared;
     let policy = shared.handle.read(|view| policy::active(view, account))?;
     let Some(policy) = policy else { return Ok(0) };
-    if services.evaluator.is_applied(account, &policy.document) {
+    let since = services.evaluator.compiled(policy.document).await?.last_rule_change(shared.now());
+    let applied = (policy.document, since);
+    if services.evaluator.is_applied(account, &applied) {
         return Ok(0);
     }
-    let (state, document) = (Arc::clone(shared), policy.document);
-    let images = blocking(move || Ok(outdated(&state, &policy))).await??;
+    let state = Arc::clone(shared);
+    let images = blocking(move || Ok(outdated(&state, &policy, since))).await??;
     for images in images.chunks(ALERTS_SETTLED_MAX) {
         let (account, tags, images) = (account.clone(), Vec::new(), images.to_vec());
         propose(shared, Change::Settle { account, tags, images }).await?;
     }
-    // Do this once per document, so that an image that cannot be evaluated is not retried forever.
+    // Do this once per change, so that an image that cannot be evaluated is not retried forever.
     if images.len() < REEVALUATED_AT_A_TIME {
-        services.evaluator.note_applied(account, document);
+        services.evaluator.note_applied(account, applied);
     }
     Ok(images.len() as u64)
 }
 
-/// Returns the tagged images that were not last evaluated with the policy's current document.
-fn outdated(shared: &Shared, policy: &Policy) -> Result<Vec<Digest>, StateError> {
+/// Returns the tagged images that were not last evaluated with the policy's current document, or
+/// were last evaluated before `since`.
+fn outdated(
+    shared: &Shared,
+    policy: &Policy,
+    since: Option<Timestamp>,
+) -> Result<Vec<Digest>, StateError> {
     let account = &policy.account;
     let (mut found, mut after) = (Vec::new(), Some((account.clone(), Digest::from_bytes([0; 32]))));
     loop {
@@ -132,11 +141,8 @@ fn outdated(shared: &Shared, policy: &Policy) -> Result<Vec<Digest>, StateError>
             let own = images.into_iter().filter(|it| it.account == *account && it.result.is_some());
             let mut outdated = Vec::new();
             for listed in listing::with_current_tags(view, own.collect())? {
-                let Some(tag) = listed.tags.first() else { continue };
-                let (digest, tag) = (listed.image.digest, tag.full_tag());
-                let last = evaluation::latest(view, account, &digest, &tag, &policy.id)?;
-                if last.is_none_or(|verdict| verdict.document != policy.document) {
-                    outdated.push(digest);
+                if is_outdated(view, &listed, policy, since)? {
+                    outdated.push(listed.image.digest);
                 }
             }
             Ok::<_, StateError>((last, outdated))
@@ -149,4 +155,24 @@ fn outdated(shared: &Shared, policy: &Policy) -> Result<Vec<Digest>, StateError>
             return Ok(found);
         }
     }
+}
+
+fn is_outdated(
+    view: &dyn View,
+    listed: &listing::ListedImage,
+    policy: &Policy,
+    since: Option<Timestamp>,
+) -> Result<bool, StateError> {
+    // Admission may have renewed the verdict of only one tag. An evaluation job renews all tags,
+    // unless the image has too many.
+    let checks_all =
+        since.is_some() && listed.more_tags == 0 && listed.image.tags.len() < IMAGE_TAGS_MAX;
+    for tag in listed.tags.iter().take(if checks_all { IMAGE_TAGS_MAX } else { 1 }) {
+        let (digest, tag) = (listed.image.digest, tag.full_tag());
+        let last = evaluation::latest(view, &policy.account, &digest, &tag, &policy.id)?;
+        if last.is_none_or(|it| it.document != policy.document || Some(it.at) < since) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }

@@ -159,6 +159,7 @@ pub(crate) async fn run(session: &Session, command: PolicyCommand) -> Result<Exi
         PolicyCommand::Update(args) => {
             let active = get(session, &args.id).await?.active;
             let document = raw(&args.file)?;
+            print_warnings(session, &document);
             let record = replace(session, &args.id, active, Some(document)).await?;
             show(session, &args.output, &record)?;
         }
@@ -238,11 +239,7 @@ async fn add(session: &Session, args: AddArgs) -> Result<(), Failure> {
         (None, Some(file)) => raw(file)?,
         (None, None) => return Err(Failure::usage("pass a policy file or --pack")),
     };
-    // The node reports errors; warnings about reinterpreted settings are printed here.
-    for warning in kedge_policy::parse(document.get().as_bytes()).map(|it| it.1).unwrap_or_default()
-    {
-        session.ui.warn(&warning.to_string());
-    }
+    print_warnings(session, &document);
     let request = Request::new(AddPolicy {}).with_json(&document)?;
     let client = session.client()?;
     let mut record: PolicyRecord = client.json(&client.fetch(request).await?.bytes)?;
@@ -250,6 +247,14 @@ async fn add(session: &Session, args: AddArgs) -> Result<(), Failure> {
         record = replace(session, &record.policy_id, true, None).await?;
     }
     show(session, &args.output, &record)
+}
+
+/// Prints the warnings of a document. The node reports only its errors.
+fn print_warnings(session: &Session, document: &RawValue) {
+    for warning in kedge_policy::parse(document.get().as_bytes()).map(|it| it.1).unwrap_or_default()
+    {
+        session.ui.warn(&warning.to_string());
+    }
 }
 
 async fn replace(

@@ -355,3 +355,22 @@ async fn a_new_account_gets_no_answer_that_a_deleted_one_with_its_name_got() {
         assert!(node.admin.delete("/v2/accounts/team").await.status.is_success());
     }
 }
+
+#[tokio::test]
+async fn a_stored_verdict_changes_when_the_warning_period_ends() {
+    let node = TestNode::start().await;
+    let registry = FakeRegistry::open().await;
+    node.admin.post("/v2/registries", &json!({"registry": registry.host()})).await;
+    let reference = registry.push("a", "1", &debian());
+    let image = node.analyze(&reference).await;
+    let digest = image["image_digest"].as_str().unwrap();
+    let check = format!("/v2/images/{digest}/check?tag={reference}&policy_id=p");
+    let date = jiff::Timestamp::now() + jiff::SignedDuration::from_secs(3);
+    let mut document = policy("p", "STOP");
+    document["rule_sets"][0]["rules"][0]["warn_until"] = json!(date.to_string());
+    assert_eq!(node.admin.post("/v2/policies", &document).await.status, StatusCode::OK);
+    let action = |check: &Value| check["evaluations"][0]["final_action"].clone();
+    let first = action(&node.admin.get(&check).await.json());
+    assert!(first == "warn" || jiff::Timestamp::now() >= date, "{first}");
+    node.admin.until(&check, |check| action(check) == "stop").await;
+}

@@ -213,6 +213,7 @@ pub(crate) fn stop_rule(gate: &str, trigger: &str, params: &[(&str, &str)]) -> P
         description: None,
         params: params.iter().map(param).collect(),
         recommendation: None,
+        warn_until: None,
     }
 }
 

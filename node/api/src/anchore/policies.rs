@@ -231,6 +231,10 @@ pub struct PolicyRule {
     /// Remediation advice for the rule's findings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recommendation: Option<String>,
+    /// Time in RFC 3339 format before which a `STOP` rule only warns. A kedge extension that
+    /// requires cluster version 14.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warn_until: Option<String>,
 }
 
 /// A parameter of a rule.

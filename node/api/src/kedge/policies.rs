@@ -44,6 +44,32 @@ operations! {
         InAccount(Permission::UpdatePolicy),
         path(policy_id: String, version: u64) => PolicyRecord,
         .repeat(Repeat::Idempotent);
+
+    /// Check a policy document for errors and warnings, without storing it
+    LintPolicy: POST "/kedge/v1/policies/lint", InAccount(Permission::GetPolicy),
+        raw_body(Body::Json, Policy) => PolicyProblemList,
+        .repeat(Repeat::Idempotent).unaudited();
+}
+
+/// The problems of a policy document.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct PolicyProblemList {
+    /// The document is valid if all problems are warnings.
+    pub problems: Vec<PolicyProblem>,
+}
+
+/// An error or warning in a policy document.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct PolicyProblem {
+    /// Problem class, such as `GateNotFoundError`.
+    pub class: String,
+    /// Whether the document can be used despite the problem.
+    pub warning: bool,
+    /// Location in the document, such as `rule_sets[0].rules[2].params.severity`.
+    pub place: String,
+    pub message: String,
 }
 
 /// The version history of a policy.

@@ -1,4 +1,4 @@
-//! Policy operations of the kedge API: packs, previews and version history.
+//! Policy operations of the kedge API: packs, lint, previews and version history.
 
 use crate::Context;
 use crate::error::AppError;
@@ -6,10 +6,14 @@ use crate::findings::policies::preview::preview_policy;
 use crate::findings::policies::versions::{
     compare_policy_versions, get_policy_version, list_policy_versions, restore_policy_version,
 };
-use crate::handler::{Handlers, Response};
+use crate::handler::{Handlers, Request, Response};
 use crate::identity::Identity;
-use kedge_api::kedge::policies::{ListPolicyPacks, Operations};
+use kedge_api::kedge::policies::{
+    LintPolicy, ListPolicyPacks, Operations, PolicyProblem, PolicyProblemList,
+};
+use kedge_model::permission::Permission;
 use kedge_policy::packs::{self, PACKS};
+use kedge_policy::validate::ValidationProblem;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -21,7 +25,28 @@ pub(crate) fn handlers() -> Handlers<Operations> {
         .add(get_policy_version)
         .add(compare_policy_versions)
         .add(restore_policy_version)
+        .add_http(lint_policy)
 }
+
+async fn lint_policy(
+    cx: &Context,
+    mut request: Request,
+    _: LintPolicy,
+) -> Result<PolicyProblemList, AppError> {
+    let caller = &request.take_caller()?;
+    let body = request.read_policy_body().await?;
+    cx.allow(caller, Permission::GetPolicy)?;
+    let lint = move || kedge_policy::parse(&body).map_or_else(|all| all, |(_, warnings)| warnings);
+    let to_api = |ValidationProblem { class, warning, place, message }| PolicyProblem {
+        class,
+        warning,
+        place,
+        message,
+    };
+    let problems = crate::blocking(lint).await?;
+    Ok(PolicyProblemList { problems: problems.into_iter().map(to_api).collect() })
+}
+
 /// A built-in policy, with its document in the form in which it would be stored.
 #[derive(Serialize)]
 struct Pack {
