@@ -1,4 +1,4 @@
-//! Static assets: the stylesheet, script and icon.
+//! Static assets: the stylesheet, scripts and icon.
 
 use crate::response::{compressed, set, with_headers};
 use crate::templates::load_source;
@@ -24,6 +24,7 @@ const ASSETS: &[(&str, &str, &[File])] = &[
         files!["console.css", "assets.css", "policies.css", "reports.css", "settings.css"],
     ),
     ("console.js", "text/javascript; charset=utf-8", files!["console.js"]),
+    ("policies.js", "text/javascript; charset=utf-8", files!["policies.js"]),
     ("icon.svg", "image/svg+xml", files!["icon.svg"]),
 ];
 

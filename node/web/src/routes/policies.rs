@@ -4,7 +4,13 @@ use crate::page::{Page, Template};
 use crate::pages::{corrections, policies};
 use futures::FutureExt as _;
 
-pub(super) const PARTIALS: &[Template] = &[template!("policy_preview.html")];
+pub(super) const PARTIALS: &[Template] = &[
+    template!("policy_parts.html"),
+    template!("policy_preview.html"),
+    template!("policy_rules.html"),
+    template!("policy_scope.html"),
+    template!("policy_allowlists.html"),
+];
 
 pub(super) const PAGES: &[Page] = &[
     Page {

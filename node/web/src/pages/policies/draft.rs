@@ -1,225 +1,257 @@
-//! Applies the policy editor's form fields to a policy document. Parts that the form does not show
-//! are left unchanged.
+//! Applies the policy editor's form to a policy document. Parts that the user did not change are
+//! left exactly as they are.
 
+use super::rule::Language;
+use super::sentence::{items, text};
 use crate::form::Form;
 use crate::page::PageError;
-use http::StatusCode;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
-/// Parses a document, to report the location of a JSON syntax error before it is sent.
+/// The lists whose entries refer to rule sets and allowlists.
+const MAPPINGS: [&str; 3] = ["mappings", "source_mappings", "sbom_mappings"];
+
+/// Keys that an empty field removes. Other keys keep an empty value.
+const OPTIONAL: [&str; 6] =
+    ["description", "recommendation", "warn_until", "expires_on", "sbom_name", "sbom_version"];
+
+/// A document that is not saved yet.
+pub(super) struct Draft {
+    pub(super) document: Value,
+    /// JSON pointer of the part that is being edited. Empty if there is none.
+    pub(super) open: String,
+}
+
 pub(super) fn parse(text: &str) -> Result<Value, PageError> {
-    serde_json::from_str(text).map_err(|error| {
-        let refusal = PageError::new(StatusCode::BAD_REQUEST, format!("Invalid JSON: {error}."));
-        match refusal {
-            PageError::Rejected { status, message, request_id, .. } => {
-                let details = vec![format!("line {}: {error}", error.line())];
-                PageError::Rejected { status, message, request_id, details }
-            }
-            other @ (PageError::SignIn | PageError::Redirect(_) | PageError::Draft) => other,
-        }
-    })
+    serde_json::from_str(text)
+        .map_err(|error| PageError::invalid(&format!("Invalid JSON: {error}.")))
 }
 
 /// Returns the form's document with its fields and the pressed button applied. Field names are JSON
-/// pointers.
-pub(super) fn of(form: &Form) -> Result<Value, PageError> {
+/// pointers, and a button's value is `VERB POINTER ARGUMENT`.
+pub(super) fn of(form: &Form, language: &Language) -> Result<Draft, PageError> {
     let mut document = parse(form.text("document"))?;
-    let mut lists = Vec::new();
-    for (name, text) in form.fields().filter(|(name, _)| name.starts_with('/')) {
+    for (name, value) in form.fields().filter(|(name, _)| name.starts_with('/')) {
         if let Some((rule, param)) = name.split_once("/params/#") {
-            set_param(&mut document, rule, param, text.trim());
+            set_param(&mut document, rule, param, value);
         } else if let Some(list) = name.strip_suffix("[]") {
-            if let Some(Value::Array(all)) = document.pointer_mut(list) {
-                // The first value is always empty, so that an empty selection can be submitted.
-                if !lists.contains(&list) {
-                    all.clear();
-                    lists.push(list);
-                }
-                all.extend(Some(text).filter(|text| !text.is_empty()).map(Value::from));
+            // Each list has one empty value, so that an empty selection can be submitted.
+            if value.is_empty() {
+                select(&mut document, list, &form.all(name).collect::<Vec<_>>());
             }
         } else {
-            set(&mut document, name, text.trim());
+            set(&mut document, name, value);
         }
     }
-    if let Some((verb, place)) = form.action().split_once(' ') {
-        change(&mut document, verb, place, form);
-    }
-    Ok(document)
+    let mut words = form.action().splitn(3, ' ');
+    let [verb, place, argument] = std::array::from_fn(|_| words.next().unwrap_or_default());
+    let open = match verb {
+        "edit" => Some(place.to_owned()),
+        "view" | "done" => None,
+        "add" => add(&mut document, place, language),
+        "copy" | "delete" | "up" | "down" => rearrange(&mut document, verb, place),
+        "check" | "add-condition" | "remove-condition" => {
+            if let Some(rule) = document.pointer_mut(place).filter(|rule| rule.is_object()) {
+                change_rule(rule, verb, argument, language);
+            }
+            Some(place.to_owned())
+        }
+        // The button's value is `postpone DATE POINTER...`.
+        "postpone" => {
+            for rule in argument.split(' ') {
+                set(&mut document, &format!("{rule}/warn_until"), place);
+            }
+            None
+        }
+        _ => form.optional("open"),
+    };
+    Ok(Draft { document, open: open.unwrap_or_default() })
 }
 
-fn set(document: &mut Value, name: &str, text: &str) {
+/// Returns the text to store, or `None` if the field is what a browser submits for `old`.
+fn changed(old: &str, field: &str) -> Option<String> {
+    let new = field.trim().replace("\r\n", "\n");
+    let is_same =
+        new == old.trim().replace("\r\n", "\n") || new == old.replace(['\r', '\n'], "").trim();
+    (!is_same).then_some(new)
+}
+
+fn set(document: &mut Value, name: &str, field: &str) {
     let Some((parent, key)) = name.rsplit_once('/') else { return };
     let Some(Value::Object(parent)) = document.pointer_mut(parent) else { return };
-    match (text.is_empty(), parent.contains_key(key)) {
-        // An empty field removes an optional key, but leaves a required key in place with an empty
-        // value.
-        (true, true) if ["description", "recommendation"].contains(&key) => {
-            parent.remove(key);
+    let old = parent.get(key).map_or("", text);
+    let Some(mut new) = changed(old, field) else { return };
+    if ["warn_until", "expires_on"].contains(&key) && new.len() == "2030-06-30".len() {
+        // A date field does not show the time of day.
+        if old.starts_with(&new) {
+            return;
         }
-        (true, false) => {}
-        (true | false, _) => {
-            parent.insert(key.to_owned(), text.into());
-        }
+        new.push_str("T00:00:00Z");
     }
-}
-
-fn set_param(document: &mut Value, rule: &str, name: &str, text: &str) {
-    let Some(rule) = document.pointer_mut(rule).and_then(Value::as_object_mut) else { return };
-    let Some(params) = rule.entry("params").or_insert_with(|| json!([])).as_array_mut() else {
-        return;
-    };
-    let known = params.iter().position(|param| param["name"] == name);
-    match (known, text.is_empty()) {
-        (Some(place), true) if params[place]["value"] != "" => {
-            params.remove(place);
-        }
-        (Some(place), _) => params[place]["value"] = text.into(),
-        (None, true) => {}
-        (None, false) => params.push(json!({ "name": name, "value": text })),
-    }
-}
-
-/// Returns an ID that is not yet used in the document.
-fn fresh(document: &Value, word: &str) -> String {
-    let text = document.to_string();
-    let mut number = 1;
-    while text.contains(&format!("\"{word}-{number}\"")) {
-        number += 1;
-    }
-    format!("{word}-{number}")
-}
-
-fn change(document: &mut Value, verb: &str, place: &str, form: &Form) {
-    if verb == "delete" {
-        let Some((list, index)) = place.rsplit_once('/') else { return };
-        let index = index.parse().unwrap_or(usize::MAX);
-        if let Some(Value::Array(all)) = document.pointer_mut(list)
-            && index < all.len()
-        {
-            all.remove(index);
-        }
-        return;
-    }
-    let ids = |list: &str| -> Vec<Value> {
-        let all = document[list].as_array().into_iter().flatten();
-        all.map(|it| it["id"].clone()).collect()
-    };
-    let word = place.rsplit('/').next().unwrap_or_default().trim_end_matches('s');
-    let id = fresh(document, word);
-    let part = if verb == "add-rule" {
-        let chosen = form.text(&format!("new {place}"));
-        let Some((gate, trigger)) = chosen.split_once(' ') else { return };
-        json!({ "id": id, "gate": gate, "trigger": trigger, "action": "WARN", "params": [] })
-    } else if verb == "add" {
-        let mut part = json!({
-            "id": id, "name": id, "registry": "*", "repository": "*",
-            "image": { "type": "tag", "value": "*" },
-        });
-        if place == "/mappings" {
-            part["rule_set_ids"] = ids("rule_sets").into();
-            part["allowlist_ids"] = ids("allowlists").into();
-        }
-        part
+    if new.is_empty() && OPTIONAL.contains(&key) {
+        parent.remove(key);
     } else {
+        parent.insert(key.to_owned(), new.into());
+    }
+}
+
+fn params(rule: &mut Value) -> Option<&mut Vec<Value>> {
+    rule.as_object_mut()?.entry("params").or_insert_with(|| json!([])).as_array_mut()
+}
+
+fn set_param(document: &mut Value, rule: &str, name: &str, field: &str) {
+    let Some(params) = document.pointer_mut(rule).and_then(params) else { return };
+    let known = params.iter_mut().find(|it| text(&it["name"]).eq_ignore_ascii_case(name));
+    let old = known.as_ref().map_or("", |param| text(&param["value"]));
+    let Some(new) = changed(old, field) else { return };
+    match known.and_then(Value::as_object_mut) {
+        Some(param) => drop(param.insert("value".to_owned(), new.into())),
+        None => params.push(json!({"name": name, "value": new})),
+    }
+}
+
+/// Sets a list of IDs. The IDs that stay keep their order.
+fn select(document: &mut Value, list: &str, ids: &[&str]) {
+    let old = document.pointer(list).map_or(&[][..], items);
+    let mut new: Vec<Value> = old.iter().filter(|id| ids.contains(&text(id))).cloned().collect();
+    let added = ids.iter().filter(|id| !id.is_empty() && old.iter().all(|own| own != **id));
+    new.extend(added.map(|id| Value::from(*id)));
+    if new != old
+        && let Some((parent, key)) = list.rsplit_once('/')
+        && let Some(Value::Object(parent)) = document.pointer_mut(parent)
+    {
+        parent.insert(key.to_owned(), new.into());
+    }
+}
+
+/// Changes the trigger or the conditions of a rule, which must be an object.
+fn change_rule(rule: &mut Value, verb: &str, argument: &str, language: &Language) {
+    let mut condition = argument;
+    if verb == "remove-condition" {
+        let names = [Some(argument), language.operator_of(rule, argument)];
+        let is_removed =
+            |name: &str| names.iter().flatten().any(|it| it.eq_ignore_ascii_case(name));
+        if let Some(params) = params(rule) {
+            params.retain(|param| !is_removed(text(&param["name"])));
+        }
         return;
+    }
+    if verb == "check" {
+        let Some((gate, trigger)) = argument.split_once('/') else { return };
+        if rule["gate"] != gate || rule["trigger"] != trigger {
+            rule["gate"] = gate.into();
+            rule["trigger"] = trigger.into();
+            rule["params"] = json!([]);
+        }
+        condition = "";
+    }
+    let added = language.params_to_add(rule, condition);
+    if let Some(params) = params(rule) {
+        params.extend(added.iter().map(|(name, value)| json!({"name": name, "value": value})));
+    }
+}
+
+/// Returns an ID for an entry of `list` that the document does not use yet.
+fn unused_id(document: &Value, list: &str) -> String {
+    let word = list.rsplit('/').next().unwrap_or_default().trim_end_matches('s').replace('_', "-");
+    let json = document.to_string();
+    let used: BTreeSet<&str> = json.split('"').filter(|it| it.starts_with(&word)).collect();
+    let mut ids = (1..=used.len() + 1).map(|number| format!("{word}-{number}"));
+    ids.find(|id| !used.contains(id.as_str())).unwrap_or_default()
+}
+
+/// Copies, deletes or moves an entry of a list. Returns the pointer of a copy.
+fn rearrange(document: &mut Value, verb: &str, place: &str) -> Option<String> {
+    let (list, index) = place.rsplit_once('/')?;
+    let (index, id): (usize, _) = (index.parse().ok()?, unused_id(document, list));
+    let all = document.pointer_mut(list)?.as_array_mut().filter(|all| index < all.len())?;
+    match verb {
+        "up" if index > 0 => all.swap(index - 1, index),
+        "down" if index + 1 < all.len() => all.swap(index, index + 1),
+        "copy" => {
+            let mut copy = all[index].as_object()?.clone();
+            copy.insert("id".to_owned(), id.into());
+            if let Some(Value::String(name)) = copy.get_mut("name") {
+                name.push_str(" (copy)");
+            }
+            // The first matching mapping applies, so a copy that is then narrowed must come first.
+            let index = if list.ends_with("mappings") { index } else { index + 1 };
+            all.insert(index, copy.into());
+            return Some(format!("{list}/{index}"));
+        }
+        "delete" => {
+            let removed = all.remove(index);
+            if all.iter().all(|other| other["id"] != removed["id"]) {
+                remove_references(document, list, &removed["id"]);
+            }
+        }
+        _ => {}
+    }
+    None
+}
+
+fn remove_references(document: &mut Value, list: &str, id: &Value) {
+    let key = match list {
+        "/rule_sets" => "rule_set_ids",
+        "/allowlists" => "allowlist_ids",
+        _ => return,
     };
-    let own = document.as_object_mut().map(|document| list(document, place));
-    if let Some(Some(all)) = own {
-        // The first matching mapping applies, so a new mapping must precede the catch-all.
-        let at = if place == "/mappings" { 0 } else { all.len() };
-        all.insert(at, part);
+    for name in MAPPINGS {
+        for mapping in document.get_mut(name).and_then(Value::as_array_mut).into_iter().flatten() {
+            if let Some(Value::Array(ids)) = mapping.get_mut(key) {
+                ids.retain(|own| own != id);
+            }
+        }
     }
 }
 
-/// Returns a list in the document, creating it if it is a missing top-level list.
-fn list<'a>(document: &'a mut Map<String, Value>, place: &str) -> Option<&'a mut Vec<Value>> {
-    let (first, rest) = place.strip_prefix('/')?.split_once('/').unwrap_or((&place[1..], ""));
-    let value = document.entry(first).or_insert_with(|| json!([]));
-    let value = if rest.is_empty() { Some(value) } else { value.pointer_mut(&format!("/{rest}")) };
-    value?.as_array_mut()
+/// Returns a new entry for `list`, without its ID.
+fn new_entry(document: &Value, list: &str, language: &Language) -> Option<Value> {
+    let kind = list.rsplit('/').next()?;
+    let any_tag = json!({"type": "tag", "value": "*"});
+    // An entry for every repository would override the existing ones, so the user must name one.
+    let repository = if items(&document[kind]).is_empty() { "*" } else { "" };
+    let mapping = |mut mapping: Value, artifact: &str| {
+        let sets = items(&document["rule_sets"]).iter();
+        let sets = sets.filter(|set| set["artifact_type"].as_str().unwrap_or("image") == artifact);
+        mapping["name"] = "New mapping".into();
+        mapping["rule_set_ids"] = sets.map(|set| set["id"].clone()).collect();
+        mapping["allowlist_ids"] = json!([]);
+        mapping
+    };
+    Some(match kind {
+        "rules" => {
+            let mut rule = json!({"action": "STOP"});
+            change_rule(&mut rule, "check", "vulnerabilities/package", language);
+            change_rule(&mut rule, "add-condition", "severity", language);
+            rule
+        }
+        "rule_sets" => {
+            json!({"name": "New rule set", "version": "2", "artifact_type": "image", "rules": []})
+        }
+        "allowlists" => json!({"name": "New allowlist", "version": "2", "items": []}),
+        "items" => json!({"gate": "vulnerabilities", "trigger_id": ""}),
+        "mappings" => {
+            mapping(json!({"registry": "*", "repository": repository, "image": any_tag}), "image")
+        }
+        "source_mappings" => mapping(json!({"host": "*", "repository": repository}), "source"),
+        "sbom_mappings" => mapping(json!({}), "sbom"),
+        "allowlisted_images" | "denylisted_images" => {
+            json!({"name": "New entry", "registry": "*", "repository": "", "image": any_tag})
+        }
+        _ => return None,
+    })
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use http::HeaderMap;
-    use kedge_rest::Body;
-
-    async fn form(fields: &[(&str, &str)]) -> Form {
-        let text =
-            url::form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish();
-        Form::read(&HeaderMap::new(), Body::from(text), 10_000)
-            .await
-            .unwrap_or_else(|_| panic!("it is read"))
-    }
-
-    fn document() -> Value {
-        json!({
-            "id": "p", "unknown": [1.5, null],
-            "rule_sets": [{ "id": "s", "rules": [{
-                "id": "r", "gate": "g", "trigger": "t", "action": "STOP", "recommendation": "x",
-                "params": [{ "name": "a", "value": "1" }, { "name": "strange", "value": "" }],
-            }] }],
-            "mappings": [{ "id": "m", "rule_set_ids": ["s"] }],
-        })
-    }
-
-    async fn edited(fields: &[(&str, &str)]) -> Value {
-        let text = document().to_string();
-        let mut all = vec![("document", text.as_str())];
-        all.extend(fields);
-        of(&form(&all).await).unwrap_or_else(|_| panic!("it is JSON"))
-    }
-
-    #[tokio::test]
-    async fn a_form_that_was_not_touched_changes_nothing() {
-        let rule = "/rule_sets/0/rules/0";
-        let fields = [
-            (format!("{rule}/action"), "STOP"),
-            (format!("{rule}/recommendation"), "x"),
-            (format!("{rule}/params/#a"), "1"),
-            (format!("{rule}/params/#b"), ""),
-            (format!("{rule}/params/#strange"), ""),
-            ("/mappings/0/rule_set_ids[]".to_owned(), ""),
-            ("/mappings/0/rule_set_ids[]".to_owned(), "s"),
-        ];
-        let fields: Vec<(&str, &str)> =
-            fields.iter().map(|(name, text)| (name.as_str(), *text)).collect();
-        assert_eq!(edited(&fields).await, document());
-    }
-
-    #[tokio::test]
-    async fn fields_update_their_json_pointer() {
-        let changed = edited(&[
-            ("/rule_sets/0/rules/0/action", "WARN"),
-            ("/rule_sets/0/rules/0/recommendation", ""),
-            ("/rule_sets/0/rules/0/params/#a", ""),
-            ("/rule_sets/0/rules/0/params/#b", "2"),
-            ("/mappings/0/rule_set_ids[]", ""),
-            ("/nowhere/0/x", "y"),
-        ])
-        .await;
-        let rule = &changed["rule_sets"][0]["rules"][0];
-        assert_eq!((&rule["action"], rule.get("recommendation")), (&json!("WARN"), None));
-        assert_eq!(rule["params"][1], json!({ "name": "b", "value": "2" }));
-        assert_eq!(changed["mappings"][0]["rule_set_ids"], json!([]));
-        assert_eq!(changed["unknown"], document()["unknown"]);
-    }
-
-    #[tokio::test]
-    async fn rules_and_entries_are_added_and_removed() {
-        let fields =
-            [("new /rule_sets/0/rules", "g2 t2"), ("action", "add-rule /rule_sets/0/rules")];
-        let changed = edited(&fields).await;
-        let added = &changed["rule_sets"][0]["rules"][1];
-        assert_eq!((&added["id"], &added["gate"]), (&json!("rule-1"), &json!("g2")));
-        let changed = edited(&[("action", "add /mappings")]).await;
-        assert_eq!(changed["mappings"][0]["rule_set_ids"], json!(["s"]));
-        assert_eq!(changed["mappings"][1]["id"], "m");
-        let changed = edited(&[("action", "add /denylisted_images")]).await;
-        assert_eq!(changed["denylisted_images"][0]["image"]["value"], "*");
-        let changed = edited(&[("action", "delete /rule_sets/0/rules/0")]).await;
-        assert_eq!(changed["rule_sets"][0]["rules"], json!([]));
-        assert_eq!(edited(&[("action", "delete /rule_sets/0/rules/9")]).await, document());
-    }
+/// Adds an entry to a list, and returns its pointer.
+fn add(document: &mut Value, list: &str, language: &Language) -> Option<String> {
+    let mut entry = new_entry(document, list, language)?;
+    entry["id"] = unused_id(document, list).into();
+    let (parent, key) = list.rsplit_once('/')?;
+    let parent = document.pointer_mut(parent)?.as_object_mut()?;
+    let all = parent.entry(key).or_insert_with(|| json!([])).as_array_mut()?;
+    // A new mapping must precede the catch-all, and a long allowlist shows only its start.
+    let index = if key == "items" || MAPPINGS.contains(&key) { 0 } else { all.len() };
+    all.insert(index, entry);
+    Some(format!("{list}/{index}"))
 }

@@ -1,184 +1,137 @@
-//! The policy editor, with form and JSON views and a preview of verdict changes.
+//! The policy editor. The unsaved document travels in the form, so the server keeps no draft.
 
-use super::{draft, json as document};
+use super::draft::{self, Draft};
+
+use super::rule::Language;
+use super::sentence::{self, items, text};
+use super::{json as document, preview, problems};
 use crate::form::Form;
+use crate::limits::ALLOWLIST_ROWS_MAX;
 use crate::page::{Content, PageError, Visit};
 use futures::join;
 use kedge_api::anchore::policies::{
     DeletePolicy, GetPolicy, PolicyDetailQuery, UpdatePolicy, UpdatePolicyQuery,
 };
 use kedge_api::anchore::system::DescribePolicy;
-use kedge_api::kedge::policies::{PreviewPolicy, PreviewRequest};
+use kedge_api::kedge::policies::ListPolicyVersions;
+use minijinja::context;
 use minijinja::value::Serde;
-use minijinja::{Value as Shown, context};
-use serde_json::value::to_raw_value;
 use serde_json::{Value, json};
 
-/// Maximum number of images listed in a preview. The counts include all images.
-const CHANGES: usize = 50;
+const VIEWS: [&str; 4] = ["rules", "scope", "allowlists", "json"];
 
-/// A validation error and its location.
-struct ValidationError {
-    place: String,
-    text: String,
-    line: usize,
+/// Returns a policy's record as JSON, so that fields unknown to the console are kept.
+pub(super) async fn record(visit: &Visit, id: &str) -> Result<Value, PageError> {
+    let query = PolicyDetailQuery { detail: Some(true) };
+    visit.client.call_as(GetPolicy { policy_id: id.to_owned(), query }).await
 }
 
-/// Parses validation errors of the form `Class: place: text` or `line 3: text`.
-fn mistakes(visit: &Visit, document: &str) -> Vec<ValidationError> {
-    let read = |all: &String| {
-        if let Some((line, text)) = all.strip_prefix("line ").and_then(|it| it.split_once(": ")) {
-            let line = line.parse().unwrap_or(1);
-            return ValidationError { place: String::new(), text: text.to_owned(), line };
-        }
-        let mut parts = all.splitn(3, ": ").skip(1);
-        let place = parts.next().unwrap_or_default().to_owned();
-        let text = parts.next().unwrap_or(all).to_owned();
-        let line = document::line_of(document, &place);
-        ValidationError { place, text, line }
+async fn language(visit: &Visit) -> Result<Language, PageError> {
+    visit.client.call_as::<Value>(DescribePolicy {}).await.map(Language::new)
+}
+
+/// Returns the tab that has the open entry, or else the requested tab.
+fn view(visit: &Visit, open: &str) -> &'static str {
+    let requested = match visit.form() {
+        Some(form) => form.action().strip_prefix("view ").unwrap_or(form.text("view")),
+        None => visit.query("view").unwrap_or_default(),
     };
-    visit.validation_errors().iter().map(read).collect()
-}
-
-/// Looks up a rule's gate and trigger in the policy specification.
-fn describe<'a>(gates: &'a Value, rule: &Value) -> (&'a Value, &'a Value) {
-    let named = |all: &'a Value, name: &Value| {
-        let all = all.as_array().into_iter().flatten();
-        all.into_iter().find(|it| it["name"] == *name).unwrap_or(&Value::Null)
+    let name = match open.split('/').nth(1) {
+        None | Some("name") => requested,
+        Some("rule_sets") => "rules",
+        Some("allowlists") => "allowlists",
+        Some(_) => "scope",
     };
-    let gate = named(gates, &rule["gate"]);
-    (gate, named(&gate["triggers"], &rule["trigger"]))
+    VIEWS.into_iter().find(|view| *view == name).unwrap_or("rules")
 }
 
-/// Returns a rule's parameters: its trigger's parameters with their help text, followed by any
-/// unknown parameters.
-fn params(trigger: &Value, rule: &Value) -> Vec<Value> {
-    let own: Vec<&Value> = rule["params"].as_array().into_iter().flatten().collect();
-    let known = trigger["parameters"].as_array().into_iter().flatten();
-    let mut all: Vec<Value> = known
-        .map(|param| {
-            let value = own.iter().find(|it| it["name"] == param["name"]).map(|it| &it["value"]);
-            let mut shown = param.clone();
-            shown["value"] = value.cloned().unwrap_or_else(|| json!(""));
-            shown["options"] = match param["validator"]["type"].as_str() {
-                Some("boolean") => json!(["true", "false"]),
-                _ => param["validator"]["enum"].clone(),
-            };
-            shown
-        })
-        .collect();
-    let is_known = |param: &&&Value| all.iter().any(|known| known["name"] == param["name"]);
-    let others: Vec<Value> =
-        own.iter().filter(|it| !is_known(it)).map(|it| (*it).clone()).collect();
-    all.extend(others);
-    all
-}
-
-fn rule(gates: &Value, rule: &Value, place: &str, mistakes: &[ValidationError]) -> Shown {
-    let (gate, trigger) = describe(gates, rule);
-    let wrong = mistakes.iter().filter(|it| it.place.starts_with(place));
-    context! {
-        gate => Serde(&rule["gate"]),
-        trigger => Serde(&rule["trigger"]),
-        action => rule["action"].as_str().unwrap_or_default().to_uppercase(),
-        recommendation => rule["recommendation"].as_str(),
-        about => trigger["description"].as_str().or(gate["description"].as_str()),
-        params => Serde(params(trigger, rule)),
-        mistakes => wrong.map(|it| it.text.clone()).collect::<Vec<String>>(),
-    }
-}
-
-/// Returns a document's rule sets for display in the form.
-fn rule_sets(gates: &Value, document: &Value, mistakes: &[ValidationError]) -> Vec<Shown> {
-    let sets = document["rule_sets"].as_array().into_iter().flatten();
-    let shown = sets.enumerate().map(|(set_index, set)| {
-        let rules = set["rules"].as_array().into_iter().flatten().enumerate();
-        let rules = rules.map(|(index, own)| {
-            let place = format!("rule_sets[{set_index}].rules[{index}]");
-            rule(gates, own, &place, mistakes)
-        });
-        let name = set["name"].as_str().or(set["id"].as_str());
-        context! { id => Serde(&set["id"]), name, rules => rules.collect::<Vec<Shown>>() }
-    });
-    shown.collect()
-}
-
-/// Returns the requested policy's record as JSON, so that fields unknown to the console are kept.
-async fn record(visit: &Visit, detail: Option<bool>) -> Result<Value, PageError> {
-    let policy_id = visit.param("id").to_owned();
-    visit.client.call_as(GetPolicy { policy_id, query: PolicyDetailQuery { detail } }).await
+/// Returns the sentence of each rule of each rule set.
+fn sentences(language: &Language, document: &Value) -> Vec<Vec<Value>> {
+    let now = jiff::Timestamp::now().to_string();
+    let rule = |rule: &Value| {
+        let check = sentence::check_of(&language.checks, rule);
+        let until = text(&rule["warn_until"]);
+        let until = until.parse::<jiff::Timestamp>().map_or(until.to_owned(), |it| it.to_string());
+        json!({"spans": sentence::describe(check, rule), "is_postponed": until > now})
+    };
+    let sets = items(&document["rule_sets"]).iter();
+    sets.map(|set| items(&set["rules"]).iter().map(rule).collect()).collect()
 }
 
 pub(crate) async fn show(visit: Visit) -> Content {
-    let (record, gates) =
-        join!(record(&visit, Some(true)), visit.client.call_as::<Value>(DescribePolicy {}));
-    let (record, gates) = (record?, gates?);
-    let stored = document::write(&record["policy"]);
-    let typed = visit.form().filter(|form| form.is_checked("document"));
-    let draft = typed.map(draft::of);
-    let is_json = |form: &Form| match form.action() {
-        "json" => true,
-        "form" => false,
-        _ => form.text("view") == "json",
+    let id = visit.param("id");
+    let (record, language, versions) = join!(
+        record(&visit, id),
+        language(&visit),
+        visit.client.call(ListPolicyVersions { policy_id: id.to_owned() }),
+    );
+    let (record, language, versions) = (record?, language?, versions?.versions);
+    let form = visit.form().filter(|form| form.is_checked("document"));
+    let draft = form.map(|form| draft::of(form, &language));
+    let is_json =
+        |form: &&Form| form.text("view") == "json" && !form.action().starts_with("postpone");
+    let typed = form.filter(|form| is_json(form) || matches!(draft, Some(Err(_))));
+    let Draft { document: shown, mut open } = match draft {
+        Some(Ok(draft)) => draft,
+        Some(Err(_)) => Draft { document: Value::Null, open: String::new() },
+        None => Draft { document: record["policy"].clone(), open: String::new() },
     };
-    // Invalid JSON can only be displayed as text.
-    let (view, text, shown) = match (typed, draft) {
-        (Some(form), Some(Ok(draft))) => {
-            let is_text = is_json(form);
-            let own = form.text("view") == "json" && form.action() != "form";
-            let text = if own { form.text("document").to_owned() } else { document::write(&draft) };
-            (if is_text { "json" } else { "form" }, text, draft)
+    let text = typed.map_or_else(|| document::write(&shown), |it| it.text("document").to_owned());
+    let mut problems = problems::find(&visit, &text).await?;
+    let error = problems.iter().find(|problem| !problem.is_warning);
+    let action = form.map_or("", Form::action);
+    if let Some(error) = error.filter(|_| action == "save" && typed.is_none()) {
+        open.clone_from(&error.owner);
+    }
+    // The forms need the structure of a version 2 document.
+    let has_forms = shown["rule_sets"].is_array() && !problems.iter().any(|it| it.is_structural);
+    let view = if has_forms { view(&visit, &open) } else { "json" };
+    let has_errors = error.is_some();
+    if view == "json" {
+        for problem in &mut problems {
+            problem.find_line(&text);
         }
-        (Some(form), _) => ("json", form.text("document").to_owned(), record["policy"].clone()),
-        (None, _) => {
-            let view = if visit.query("view") == Some("json") { "json" } else { "form" };
-            (view, stored.clone(), record["policy"].clone())
-        }
+    }
+    let preview = match action == "preview" && !has_errors {
+        true => Some(preview::load(&visit, &shown).await),
+        false => None,
     };
-    let mistakes = mistakes(&visit, &text);
-    let is_changed = shown != record["policy"];
-    let preview = match typed.filter(|form| form.action() == "preview" && visit.is_draft()) {
-        Some(_) => Some(Serde(preview(&visit, &shown).await?)),
-        None => None,
-    };
+    let rule = shown.pointer(&open).filter(|_| open.contains("/rules/"));
     Ok(context! {
+        is_changed => shown != record["policy"],
         policy => Serde(&record),
+        latest => versions.first().map(Serde),
+        version_count => versions.len(),
         view,
         text,
-        is_changed,
-        preview,
-        gates => Serde(&gates),
-        rule_sets => rule_sets(&gates, &shown, &mistakes),
-        document => Serde(shown),
-        mistakes => mistakes
-            .into_iter()
-            .map(|ValidationError { place, text, line }| context! { line, place, text })
-            .collect::<Vec<Shown>>(),
+        has_forms,
+        has_errors,
+        problems => Serde(problems),
+        preview_error => preview.as_ref().and_then(|it| it.as_ref().err()).map(PageError::value),
+        preview => preview.and_then(Result::ok).map(Serde),
+        editor => rule.map(|rule| Serde(language.editor(rule))),
+        open,
+        checks => Serde(&language.checks),
+        sentences => Serde(sentences(&language, &shown)),
+        rows_max => ALLOWLIST_ROWS_MAX,
+        document => Serde(&shown),
     })
 }
 
-/// Previews the document's effect. The API caches the result for repeated requests.
-async fn preview(visit: &Visit, document: &Value) -> Result<Value, PageError> {
-    let policy = Some(to_raw_value(document).expect("a JSON value can be serialized"));
-    let body = PreviewRequest { policy, limit: Some(CHANGES), ..Default::default() };
-    visit.client.call_with_json(PreviewPolicy {}, &body).await
-}
-
 pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
-    let id = visit.segment("id");
     let policy_id = visit.param("id").to_owned();
     match form.action() {
         "save" => {
-            let document = draft::of(&form)?;
-            let mut record = record(&visit, None).await?;
+            let document = draft::of(&form, &language(&visit).await?)?.document;
+            let mut record = record(&visit, &policy_id).await?;
             record["policy"] = document;
             let query = UpdatePolicyQuery::default();
             visit.client.call_with_json(UpdatePolicy { policy_id, query }, &record).await?;
-            let view = if form.text("view") == "json" { "&view=json" } else { "" };
-            Ok(format!("/policies/{id}?done=saved{view}"))
+            let view = VIEWS.into_iter().find(|view| *view == form.text("view")).unwrap_or("rules");
+            Ok(format!("/policies/{}?done=saved&view={view}", visit.segment("id")))
         }
         "activate" => {
-            let mut record = record(&visit, Some(true)).await?;
+            let mut record = record(&visit, &policy_id).await?;
             record["active"] = json!(true);
             let query = UpdatePolicyQuery { active: Some(true) };
             visit.client.call_with_json(UpdatePolicy { policy_id, query }, &record).await?;
@@ -188,8 +141,7 @@ pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
             visit.client.send(DeletePolicy { policy_id }).await?;
             Ok("/policies?done=deleted".to_owned())
         }
-        "preview" => preview(&visit, &draft::of(&form)?).await.and(Err(PageError::Draft)),
-        _ if form.is_checked("document") => draft::of(&form).and(Err(PageError::Draft)),
+        _ if form.is_checked("document") => Err(PageError::Draft),
         _ => Err(PageError::method_not_allowed()),
     }
 }

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 /// Keys that come first, in this order. The other keys follow alphabetically.
-const FIRST: [&str; 22] = [
+const FIRST: [&str; 23] = [
     "id",
     "name",
     "description",
@@ -12,6 +12,7 @@ const FIRST: [&str; 22] = [
     "trigger",
     "trigger_id",
     "action",
+    "warn_until",
     "value",
     "params",
     "recommendation",
