@@ -99,7 +99,7 @@ class Release:
         folder = options.programs or programs.build(ROOT, options.target)
         self.programs = [programs.Program.read(folder, name, crates) for name in programs.NAMES]
         self.machine, self.debian = programs.MACHINES[self.programs[0].machine]
-        self.licences = crates.licences().encode()
+        self.licences = crates.licences().encode() + b"\n" + (ROOT / "actors/report/fonts/LICENSE").read_bytes()
         self.pages = self.man_pages()
         self.made = {}
 
@@ -199,7 +199,7 @@ def debian_package(release, entries):
         "Format: https://www.debian.org/doc/packaging-manuals/copyright-format/1.0/\n"
         f"Upstream-Name: kedge\n{source}\nFiles: *\nCopyright: 2026 the kedge authors\nLicense: Apache-2.0\n"
         " /usr/share/common-licenses/Apache-2.0 has its text; THIRD-PARTY-LICENSES beside this file has those\n"
-        " of the crates that the programs are linked from.\n"
+        " of the crates and fonts that the programs contain.\n"
     )
     changes = f"kedge ({release.version}) stable; urgency=medium\n\n  * Release {release.version}.\n\n"
     date = programs.run("date", "-u", "-R", "-d", f"@{release.time}", text=True, env={"LC_ALL": "C"}).strip()

@@ -3,6 +3,7 @@
 
 use crate::format::Encoder;
 use crate::table::{Cell, Head};
+use crate::totals::Totals;
 
 pub(crate) struct Csv;
 
@@ -19,7 +20,7 @@ impl Encoder for Csv {
     }
 
     /// Omits the notes, which would break CSV parsers. The rows themselves mark unknown values.
-    fn end(&mut self, _: &[String], _: &mut Vec<u8>) {}
+    fn end(&mut self, _: &[String], _: &Totals, _: &mut Vec<u8>) {}
 }
 
 fn line(fields: impl Iterator<Item = String>, out: &mut Vec<u8>) {

@@ -1,6 +1,7 @@
 //! The output formats and their common writer.
 
 use crate::table::{Cell, Head};
+use crate::totals::{MORE_ROWS, Totals};
 use crate::{csv, html, json, pdf};
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -57,11 +58,12 @@ pub(crate) trait Encoder: Send {
     fn row(&mut self, cells: &[Cell], out: &mut Vec<u8>);
 
     /// Writes the notes and ends the document.
-    fn end(&mut self, notes: &[String], out: &mut Vec<u8>);
+    fn end(&mut self, notes: &[String], totals: &Totals, out: &mut Vec<u8>);
 }
 
 pub struct Writer {
     form: Box<dyn Encoder>,
+    totals: Totals,
     bytes: Vec<u8>,
 }
 
@@ -77,12 +79,18 @@ impl Writer {
             Format::Html => Box::new(html::Html::begin(head, &mut bytes)),
             Format::Pdf => Box::new(pdf::Pdf::begin(head, &mut bytes)),
         };
-        Self { form, bytes }
+        Self { form, totals: Totals::new(head), bytes }
     }
 
     /// Adds a row with one cell per column.
     pub fn row(&mut self, cells: &[Cell]) {
+        self.totals.add(cells);
         self.form.row(cells, &mut self.bytes);
+    }
+
+    /// Counts a row in the totals without writing it.
+    pub fn skip(&mut self, cells: &[Cell]) {
+        self.totals.add(cells);
     }
 
     /// Returns the number of buffered bytes.
@@ -99,7 +107,8 @@ impl Writer {
     /// Ends the document with `notes` and returns the remaining bytes.
     #[must_use]
     pub fn end(mut self, notes: &[String]) -> Vec<u8> {
-        self.form.end(notes, &mut self.bytes);
+        self.totals.complete = notes.iter().all(|note| note != MORE_ROWS);
+        self.form.end(notes, &self.totals, &mut self.bytes);
         self.bytes
     }
 }
@@ -224,6 +233,22 @@ mod tests {
             let begin = format!("{number} 0 obj");
             assert!(bytes[at..].starts_with(begin.as_bytes()), "{number}");
         }
+    }
+
+    #[test]
+    fn totals_include_skipped_rows() {
+        let mut head = head();
+        head.columns[0].name = "severity".to_owned();
+        let written = |format, notes: &[String]| {
+            let mut writer = Writer::new(format, &head);
+            writer.row(&[Cell::text("low")]);
+            writer.skip(&[Cell::text("High")]);
+            writer.skip(&[Cell::Absent]);
+            String::from_utf8(writer.end(notes)).unwrap()
+        };
+        assert!(written(Format::Html, &[]).contains("Total rows: 3 (1 high, 1 low)."));
+        let json = written(Format::Json, &[MORE_ROWS.to_owned()]);
+        assert!(json.contains(r#"{"rows":3,"complete":false,"values":{"high":1,"low":1}}"#));
     }
 
     #[test]

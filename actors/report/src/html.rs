@@ -2,6 +2,7 @@
 
 use crate::format::Encoder;
 use crate::table::{Cell, Head};
+use crate::totals::Totals;
 
 const STYLE: &str = "\
 :root{color-scheme:light dark}
@@ -99,7 +100,8 @@ impl Encoder for Html {
         out.extend_from_slice(b"</tr>\n");
     }
 
-    fn end(&mut self, notes: &[String], out: &mut Vec<u8>) {
+    fn end(&mut self, notes: &[String], totals: &Totals, out: &mut Vec<u8>) {
+        let notes = &totals.before(notes);
         let mut text = "</tbody>\n</table>\n".to_owned();
         if self.is_empty {
             text.push_str("<p><strong>No rows match this report.</strong></p>\n");

@@ -2,6 +2,7 @@
 
 use crate::format::Encoder;
 use crate::table::{Cell, Column, Head};
+use crate::totals::Totals;
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
 /// Serializes a row as an object.
@@ -55,9 +56,11 @@ impl Encoder for Json {
         write(&Row(&self.columns, cells), out);
     }
 
-    fn end(&mut self, notes: &[String], out: &mut Vec<u8>) {
+    fn end(&mut self, notes: &[String], totals: &Totals, out: &mut Vec<u8>) {
         out.extend_from_slice(b"],\"notes\":");
         write(&notes, out);
+        out.extend_from_slice(b",\"totals\":");
+        write(totals, out);
         out.extend_from_slice(b"}\n");
     }
 }
@@ -77,5 +80,5 @@ impl Encoder for Lines {
     }
 
     /// Omits the notes, because every line must be a row. The rows themselves mark unknown values.
-    fn end(&mut self, _: &[String], _: &mut Vec<u8>) {}
+    fn end(&mut self, _: &[String], _: &Totals, _: &mut Vec<u8>) {}
 }

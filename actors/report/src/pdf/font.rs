@@ -1,7 +1,9 @@
 //! Text encoding and line breaking for Helvetica, using Adobe's metrics for the standard fonts.
 
+use super::glyphs;
+
 /// A standard font that every PDF reader provides.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Font {
     Plain,
     Bold,
@@ -37,32 +39,53 @@ impl Font {
         }
     }
 
-    fn width(self, letter: char, size: f32) -> f32 {
+    pub(super) fn width(self, letter: char, size: f32) -> f32 {
         let place = (letter as usize).checked_sub(' ' as usize);
-        let width = place.and_then(|place| WIDTHS.get(place)).copied().unwrap_or(OTHER_WIDTH);
+        let width = place.and_then(|place| WIDTHS.get(place)).copied();
+        let width = width.unwrap_or_else(|| match (letter, standard_code(letter)) {
+            ('…' | '—', _) => 1_000,
+            ('·', _) => 278,
+            (_, Some(_)) => OTHER_WIDTH,
+            (_, None) => glyphs::find(letter).advance,
+        });
         let width = f32::from(width) * size / 1_000.0;
         if self == Self::Bold { width * BOLD } else { width }
     }
 }
 
-/// Encodes text as a PDF string, and returns whether any character is unsupported.
-pub(super) fn encode(text: &str) -> (String, bool) {
-    let (mut encoded, mut has_missing) = (String::with_capacity(text.len()), false);
-    for letter in text.chars() {
-        match letter {
-            '(' | ')' | '\\' => encoded.extend(['\\', letter]),
-            ' '..='~' => encoded.push(letter),
-            '\u{a0}'..='\u{ff}' => encoded.push_str(&format!("\\{:03o}", letter as u32)),
-            _ => match extra(letter) {
-                Some(code) => encoded.push_str(&format!("\\{code:03o}")),
-                None => {
-                    has_missing = true;
-                    encoded.push('?');
-                }
-            },
+/// Returns the code of a character that the standard fonts have.
+pub(super) fn standard_code(letter: char) -> Option<u8> {
+    match letter {
+        ' '..='~' | '\u{a0}'..='\u{ff}' => u8::try_from(letter).ok(),
+        _ => extra(letter),
+    }
+}
+
+/// Encodes characters that have a [`standard_code`] as a PDF string.
+pub(super) fn encode(letters: &[char]) -> String {
+    let mut encoded = String::with_capacity(letters.len());
+    for code in letters.iter().copied().filter_map(standard_code) {
+        match code {
+            b'(' | b')' | b'\\' => encoded.extend(['\\', char::from(code)]),
+            b' '..=b'~' => encoded.push(char::from(code)),
+            _ => encoded.push_str(&format!("\\{code:03o}")),
         }
     }
-    (encoded, has_missing)
+    encoded
+}
+
+/// Returns the characters of a line from left to right, which reverses Hebrew and Arabic phrases.
+pub(super) fn in_visual_order(text: &str) -> Vec<char> {
+    let is_right_to_left = |it: &char| ('\u{590}'..='\u{8ff}').contains(it) && !it.is_numeric();
+    let mut letters: Vec<char> = text.chars().collect();
+    for phrase in letters.split_mut(|it| it.is_alphanumeric() && !is_right_to_left(it)) {
+        let first = phrase.iter().position(is_right_to_left);
+        let ends = first.zip(phrase.iter().rposition(is_right_to_left));
+        if let Some(run) = ends.and_then(|(first, last)| phrase.get_mut(first..=last)) {
+            run.reverse();
+        }
+    }
+    letters
 }
 
 /// Maps characters whose code in the font encoding differs from Unicode (ISO 32000-1, annex D.2).
@@ -99,14 +122,14 @@ pub(super) fn fitting_size(text: &str, font: Font, size: f32, width: f32) -> f32
     size * scales.fold(1.0, f32::min)
 }
 
-/// Wraps text to `width` after spaces and punctuation. Breaks only words that are wider than a
+/// Wraps text to `width` after spaces, or else after punctuation. Breaks only words that are wider than a
 /// line. Returns at least one line.
 pub(super) fn lines(text: &str, font: Font, size: f32, width: f32) -> Vec<String> {
     let (mut lines, mut line, mut used) = (Vec::new(), String::new(), 0.0);
     for letter in text.chars().map(|c| if c.is_control() { ' ' } else { c }) {
         let own = font.width(letter, size);
         while used + own > width && !line.is_empty() {
-            let at = line.rfind(BREAKS).filter(|_| letter != ' ');
+            let at = line.rfind(' ').or_else(|| line.rfind(BREAKS)).filter(|_| letter != ' ');
             let rest = at.map_or_else(String::new, |at| line.split_off(at + 1));
             lines.push(std::mem::replace(&mut line, rest));
             used = line.chars().map(|c| font.width(c, size)).sum();
@@ -139,6 +162,7 @@ mod tests {
     #[test]
     fn words_are_not_broken() {
         assert_eq!(lines("no vulnerability", Font::Plain, 7.5, 45.0), ["no ", "vulnerability"]);
+        assert_eq!(lines("in CVE-2021-3156", Font::Plain, 7.5, 58.0), ["in ", "CVE-2021-3156"]);
         let size = fitting_size("no vulnerability", Font::Plain, 7.5, 35.0);
         assert_eq!(lines("no vulnerability", Font::Plain, size, 35.0), ["no ", "vulnerability"]);
         assert!(fitting_size(&"0".repeat(64), Font::Plain, 7.5, 35.0) > 7.4);
@@ -146,7 +170,14 @@ mod tests {
 
     #[test]
     fn text_cannot_terminate_a_pdf_string() {
-        assert_eq!(encode("a) Tj (b\\"), ("a\\) Tj \\(b\\\\".to_owned(), false));
-        assert_eq!(encode("é–日"), ("\\351\\226?".to_owned(), true));
+        let encoded = |text: &str| encode(&in_visual_order(text));
+        assert_eq!(encoded("a) Tj (b\\"), "a\\) Tj \\(b\\\\");
+        assert_eq!(encoded("é–"), "\\351\\226");
+    }
+
+    #[test]
+    fn right_to_left_phrases_are_reversed() {
+        let expected = ['a', '/', '\u{5d2}', ' ', '\u{5d1}', '\u{5d0}', ':', '1', '2'];
+        assert_eq!(in_visual_order("a/\u{5d0}\u{5d1} \u{5d2}:12"), expected);
     }
 }
