@@ -26,6 +26,7 @@ mod syslog;
 mod title;
 
 pub use address::{check_hook, check_url, redact_url};
+pub use mail::{Attachment, Email};
 pub use signature::{new_secret, read_secret};
 
 use serde::{Deserialize, Serialize};
@@ -55,6 +56,9 @@ impl std::fmt::Debug for Secrets {
         f.write_str("Secrets(…)")
     }
 }
+
+/// Follows each address that the mail server rejected in [`DeliveryOutcome::text`].
+pub const RECIPIENT_REJECTED: &str = "was rejected";
 
 /// The result of one delivery attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -18,6 +18,26 @@ const LINE_CHARS: usize = 76;
 /// Maximum number of recipients per endpoint.
 const RECEIVERS_MAX: usize = 50;
 
+/// An email that is sent directly, and not as the notification of an event.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Email {
+    /// The local part of the `Message-ID`, without dashes.
+    pub key: String,
+    /// Comma-separated addresses, which replace those of the endpoint.
+    pub recipients: String,
+    pub subject: String,
+    /// Plain text. Lines that start with a dash become list items in the HTML part.
+    pub text: String,
+    pub attachment: Attachment,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Attachment {
+    pub file_name: String,
+    pub media_type: &'static str,
+    pub bytes: Vec<u8>,
+}
+
 /// A sender or recipient.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Mailbox {
@@ -77,17 +97,24 @@ fn listed(text: &str) -> impl Iterator<Item = &str> {
     parts.filter(|part| !part.trim().is_empty())
 }
 
+fn read_field(field: &str, text: &str) -> Result<Mailbox, String> {
+    Mailbox::read(text)
+        .ok_or_else(|| format!("{field}: '{}' is not a valid email address", line(text, 80)))
+}
+
+/// Parses an address list. Errors name `field`.
+pub(crate) fn recipients(field: &str, text: &str) -> Result<Vec<Mailbox>, String> {
+    let to = listed(text).map(|one| read_field(field, one)).collect::<Result<Vec<_>, _>>()?;
+    if to.is_empty() || to.len() > RECEIVERS_MAX {
+        return Err(format!("{field}: expected 1 to {RECEIVERS_MAX} email addresses"));
+    }
+    Ok(to)
+}
+
 /// Parses the sender and recipients of an email endpoint.
 pub(crate) fn check(mail: &Mail) -> Result<(Mailbox, Vec<Mailbox>), String> {
-    let read = |field: &str, text: &str| {
-        Mailbox::read(text)
-            .ok_or_else(|| format!("{field}: '{}' is not a valid email address", line(text, 80)))
-    };
-    let to = listed(&mail.to).map(|one| read("to", one)).collect::<Result<Vec<_>, _>>()?;
-    if to.is_empty() || to.len() > RECEIVERS_MAX {
-        return Err(format!("to: expected 1 to {RECEIVERS_MAX} email addresses"));
-    }
-    Ok((read("from", &mail.from)?, to))
+    let to = recipients("to", &mail.to)?;
+    Ok((read_field("from", &mail.from)?, to))
 }
 
 /// Encodes header text as RFC 2047 encoded words, unless it is short and plain.
@@ -116,12 +143,24 @@ fn date(at: Timestamp) -> String {
     format!("{} {} {} {} +0000", part(8..10), month.unwrap_or(&"Jan"), part(0..4), part(11..19))
 }
 
-fn part(boundary: &str, kind: &str, text: &str) -> String {
-    let encoded = STANDARD.encode(text.replace("\r\n", "\n").replace('\n', "\r\n"));
-    let mut body = format!(
-        "--{boundary}\r\nContent-Type: {kind}; charset=utf-8\r\n\
-         Content-Transfer-Encoding: base64\r\n\r\n"
+fn text_part(boundary: &str, kind: &str, text: &str) -> String {
+    let text = text.replace("\r\n", "\n").replace('\n', "\r\n");
+    part(boundary, &format!("Content-Type: {kind}; charset=utf-8"), text.as_bytes())
+}
+
+fn attachment_part(boundary: &str, attachment: &Attachment) -> String {
+    let Attachment { file_name, media_type, bytes } = attachment;
+    let name = file_name.replace(|c: char| !c.is_ascii_alphanumeric() && c != '.', "-");
+    let headers = format!(
+        "Content-Type: {media_type}\r\nContent-Disposition: attachment;\r\n filename=\"{name}\""
     );
+    part(boundary, &headers, bytes)
+}
+
+fn part(boundary: &str, headers: &str, bytes: &[u8]) -> String {
+    let encoded = STANDARD.encode(bytes);
+    let mut body =
+        format!("--{boundary}\r\n{headers}\r\nContent-Transfer-Encoding: base64\r\n\r\n");
     for line in encoded.as_bytes().chunks(LINE_CHARS) {
         body.extend(line.iter().map(|byte| char::from(*byte)));
         body.push_str("\r\n");
@@ -167,6 +206,7 @@ pub(crate) fn compose(
     at: Timestamp,
     words: &MessageText,
     html: &str,
+    attachment: Option<&Attachment>,
 ) -> String {
     let to: Vec<String> = to.iter().map(Mailbox::shown).collect();
     let headers = [
@@ -177,17 +217,24 @@ pub(crate) fn compose(
         ("Message-ID", format!("<{key}@{}>", from.domain())),
         ("Auto-Submitted", "auto-generated".to_owned()),
         ("MIME-Version", "1.0".to_owned()),
-        // Base64 contains no dashes, so the boundary cannot occur in a part.
-        ("Content-Type", format!("multipart/alternative; boundary=\"--{key}\"")),
     ];
     let mut mail = String::new();
     for (name, value) in headers {
         mail += &format!("{name}: {value}\r\n");
     }
-    let boundary = format!("--{key}");
-    let parts =
-        part(&boundary, "text/plain", &words.text) + &part(&boundary, "text/html", &page(html));
-    mail + "\r\n" + &parts + &format!("--{boundary}--\r\n")
+    // Base64 contains no dashes, so a boundary cannot occur in a part.
+    let (inner, outer) = (format!("--{key}"), format!("--mixed-{key}"));
+    let plain = text_part(&inner, "text/plain", &words.text);
+    let html = text_part(&inner, "text/html", &page(html));
+    let texts = format!(
+        "Content-Type: multipart/alternative; boundary=\"{inner}\"\r\n\r\n{plain}{html}--{inner}--\r\n"
+    );
+    let Some(attachment) = attachment else { return mail + &texts };
+    let file = attachment_part(&outer, attachment);
+    format!(
+        "{mail}Content-Type: multipart/mixed; boundary=\"{outer}\"\r\n\r\n--{outer}\r\n{texts}\r\n\
+         {file}--{outer}--\r\n"
+    )
 }
 
 #[cfg(test)]
@@ -212,7 +259,7 @@ mod tests {
         let title = "neu: größer\r\nBcc: eve@evil.example".to_owned();
         let words = MessageText { title, text: "a line\n.\nanother".into() };
         let at = Timestamp(1_798_006_911_000);
-        let mail = compose(&from, &to, "msg_1", at, &words, "a\n- b");
+        let mail = compose(&from, &to, "msg_1", at, &words, "a\n- b", None);
         assert!(mail.starts_with("Date: 23 Dec 2026 06:21:51 +0000\r\n"), "{mail}");
         assert!(mail.contains("Message-ID: <msg_1@shop.example>\r\n"), "{mail}");
         assert!(mail.contains("From: kedge <kedge@shop.example>\r\n"), "{mail}");

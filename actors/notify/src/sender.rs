@@ -1,15 +1,16 @@
 //! Sends a message to an endpoint.
 
 use crate::address::{check_hook, check_url};
-use crate::kinds::{Hook, github, jira, slack, teams, webhook};
+use crate::kinds::{Hook, MessageText, github, jira, slack, teams, webhook};
 use crate::limits::{CONNECT_TIMEOUT, RESPONSE_TIMEOUT};
 use crate::message::Message;
 use crate::request::{Request, send};
+use crate::template::Markup;
 use crate::texts::Texts;
-use crate::{DeliveryOutcome, Secrets, mail, smtp, syslog};
+use crate::{DeliveryOutcome, Email, Secrets, mail, smtp, syslog};
 use kedge_artifact::time::Timestamp;
 use kedge_egress::{Client, Options, Reach, Rules, Trust};
-use kedge_model::notification::{Endpoint, Preset, SendResult, Target};
+use kedge_model::notification::{Endpoint, Mail, Preset, SendResult, Target};
 
 /// A rendered message for display.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -74,6 +75,11 @@ pub fn check(endpoint: &Endpoint, secrets: &Secrets) -> Result<(), String> {
     Ok(())
 }
 
+/// Validates comma-separated email addresses and returns them without display names.
+pub fn read_recipients(text: &str) -> Result<Vec<String>, String> {
+    Ok(mail::recipients("recipients", text)?.into_iter().map(|it| it.address).collect())
+}
+
 impl Sender {
     /// Creates a sender that connects only to addresses that `rules` allow.
     pub fn new(rules: Rules) -> Result<Self, String> {
@@ -117,6 +123,31 @@ impl Sender {
         };
         let client = if endpoint.verify_tls { &self.strict } else { &self.trusting };
         send(client, &request, now).await
+    }
+
+    /// Makes one attempt to send an email through the server of an email endpoint.
+    pub async fn send_email(
+        &self,
+        endpoint: &Endpoint,
+        secrets: &Secrets,
+        email: &Email,
+        now: Timestamp,
+    ) -> DeliveryOutcome {
+        let refused = |text: String| DeliveryOutcome { result: SendResult::Refused, text };
+        let Target::Smtp(server) = &endpoint.target else {
+            return refused("not an email endpoint".to_owned());
+        };
+        let target = Mail { to: email.recipients.clone(), ..server.clone() };
+        let (from, to) = match mail::check(&target) {
+            Ok(people) => people,
+            Err(text) => return refused(text),
+        };
+        let words = MessageText { title: email.subject.clone(), text: email.text.clone() };
+        let html: Vec<String> = email.text.lines().map(|it| Markup::Html.escape(it)).collect();
+        let attachment = Some(&email.attachment);
+        let text = mail::compose(&from, &to, &email.key, now, &words, &html.join("\n"), attachment);
+        let content = (&from, &to[..], text.as_str());
+        smtp::send(&self.rules, (&target, secrets), endpoint.verify_tls, content).await
     }
 
     /// Builds the HTTP request, or returns `None` for an email endpoint.
@@ -165,7 +196,7 @@ impl Sender {
             Ok(people) => people,
             Err(text) => return refused(text),
         };
-        let text = mail::compose(&from, &to, &message.id, now, &texts.words(), &texts.html);
+        let text = mail::compose(&from, &to, &message.id, now, &texts.words(), &texts.html, None);
         let content = (&from, &to[..], text.as_str());
         smtp::send(&self.rules, (target, secrets), endpoint.verify_tls, content).await
     }

@@ -4,7 +4,7 @@ use crate::limits::{CLOSE_TIMEOUT, CONNECT_TIMEOUT, MAIL_TIMEOUT, RESPONSE_CHARS
 use crate::mail::Mailbox;
 use crate::message::line;
 use crate::reach::resolve;
-use crate::{DeliveryOutcome, Secrets};
+use crate::{DeliveryOutcome, RECIPIENT_REJECTED, Secrets};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kedge_egress::{Fault, Rules, Trust, tls_config};
@@ -191,7 +191,7 @@ async fn exchange(
             Ok(_) => {}
             // One rejected recipient must not block the others.
             Err(Failure { text, code: 500.. }) => {
-                refused.push(format!("{} was rejected: {text}", one.address));
+                refused.push(format!("{} {RECIPIENT_REJECTED}: {text}", one.address));
             }
             Err(failure) => return Err(failure),
         }

@@ -32,7 +32,7 @@ pub enum Markup {
 
 impl Markup {
     /// Escapes text so that it is displayed literally.
-    fn escape(self, text: &str) -> String {
+    pub(crate) fn escape(self, text: &str) -> String {
         let line = text.chars().map(|c| if c.is_control() { ' ' } else { c });
         let mut escaped = String::with_capacity(text.len());
         for c in line {

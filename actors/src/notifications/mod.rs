@@ -13,13 +13,13 @@ use crate::runtime::shared::Shared;
 use futures::future::BoxFuture;
 use kedge_egress::{Network, Rules};
 use kedge_model::image::Image;
-use kedge_model::notification::Endpoint;
+use kedge_model::notification::{Endpoint, SendResult};
 use kedge_model::tokens::AccountName;
 use kedge_notify::asset::Fix;
 use kedge_notify::message::Message;
 use kedge_notify::sender::Sender;
 use kedge_notify::texts::Templates;
-use kedge_notify::{DeliveryOutcome, Secrets};
+use kedge_notify::{DeliveryOutcome, Email, Secrets};
 use kedge_state::account;
 use std::sync::{Arc, OnceLock};
 
@@ -101,6 +101,19 @@ impl Notifications {
     /// Renders a message for an endpoint. Fails if the process for custom templates cannot run.
     pub async fn render(&self, endpoint: &Endpoint, message: &Message) -> Result<Rendered, Fault> {
         self.renderer.render(endpoint, message).await
+    }
+
+    /// Makes one attempt to send an email through the server of a stored email endpoint.
+    pub async fn send_email(
+        &self,
+        endpoint: &Endpoint,
+        email: &Email,
+    ) -> Result<DeliveryOutcome, Fault> {
+        let (sender, secrets) = (self.sender(&endpoint.account)?, self.open(endpoint)?);
+        let outcome = sender.send_email(endpoint, &secrets, email, self.shared.now()).await;
+        let is_delivered = outcome.result == SendResult::Delivered;
+        self.shared.metrics.notified(endpoint.target.kind(), is_delivered);
+        Ok(outcome)
     }
 
     /// Makes one attempt to send a message to an endpoint, which need not be stored. If its
