@@ -119,6 +119,26 @@ def mail(places):
         print("not tried: mail with TLS from the start, because port 465 is not ours")
 
 
+def weekly_report():
+    def weekly(*arguments):
+        command = [os.environ["KEDGECTL"], "report", "weekly", *arguments]
+        return subprocess.run(command, capture_output=True, text=True, stdin=subprocess.DEVNULL)
+
+    for path in FOLDER.glob("mail-*.json"):
+        path.unlink()
+    saved = weekly("schedule", "Every Monday at 08:00", "--to", "lead@shop.example", "--endpoint", "mail")
+    assert saved.returncode == 0, saved
+    assert (sent := weekly("send")).returncode == 0, sent
+    message = got("mail")
+    assert message["to"] == ["lead@shop.example"] and not message["defects"], message
+    assert set(message["parts"]) == {"text/plain", "text/html", "application/pdf"}, message
+    pdf = message["parts"]["application/pdf"]
+    assert pdf.startswith("%PDF-") and pdf.endswith("%%EOF\n"), pdf
+    weekly("schedule", "never", "--to", "gone@shop.example")
+    assert (sent := weekly("send")).returncode != 0 and "550" in sent.stderr, sent
+    print("ok: the weekly report has its PDF, and a failed delivery is reported")
+
+
 def main():
     until = time.monotonic() + 20
     while not (text := PLACES.read_text()).endswith("\n"):
@@ -127,6 +147,7 @@ def main():
     places = json.loads(text)
     services(places)
     mail(places)
+    weekly_report()
 
 
 main()

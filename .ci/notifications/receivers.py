@@ -187,7 +187,8 @@ class Mail:
 
     async def handle_DATA(self, server, session, envelope):
         message = email.message_from_bytes(envelope.original_content, policy=email.policy.default)
-        parts = {part.get_content_type(): part.get_content() for part in message.iter_parts()}
+        parts = {part.get_content_type(): part.get_content() for part in message.walk() if not part.is_multipart()}
+        parts = {kind: it.decode("latin-1") if isinstance(it, bytes) else it for kind, it in parts.items()}
         lines = envelope.original_content.split(b"\r\n")
         keep("mail", {
             "from": envelope.mail_from, "to": envelope.rcpt_tos, "encrypted": server.transport.get_extra_info("ssl_object") is not None,

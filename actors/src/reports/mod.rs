@@ -18,11 +18,13 @@ mod subject;
 mod template;
 mod verdicts;
 mod view;
+mod words;
 
-pub use kedge_report::{Cell, Column, Format, Head, Writer};
+pub use kedge_report::{Cell, Color, Column, Format, Head, Sheet, TextStyle, Writer};
 pub use subject::NotAdded;
 pub use template::{Source, TEMPLATES, Template};
 pub use view::ResolvedView;
+pub use words::schedule_in_words;
 
 use crate::checks::evaluator::Evaluator;
 use crate::checks::matcher::Matcher;
@@ -147,6 +149,19 @@ pub enum ReportPart {
 }
 
 impl Table {
+    /// Returns a table whose rows are already known.
+    #[must_use]
+    pub fn of_rows(head: Head, rows: Vec<Vec<Cell>>, notes: Vec<String>) -> Self {
+        let (sender, pieces) = channel(1);
+        let maker = kedge_task::spawn(async move {
+            for piece in [Piece::Rows(rows), Piece::End(Ok(notes))] {
+                // The reader may be gone.
+                let _ = sender.send(piece).await;
+            }
+        });
+        Self { head, pieces, _maker: AbortOnDrop(maker) }
+    }
+
     /// Returns the next part. An error means that the rows so far are incomplete.
     pub async fn next(&mut self) -> Result<ReportPart, Fault> {
         match self.pieces.recv().await {
@@ -212,12 +227,13 @@ pub fn result_view_filter(head: &Head) -> Option<&str> {
     head.facts.iter().find(|(name, _)| name == VIEW_FACT).map(|(_, filter)| filter.as_str())
 }
 
-/// Parses a report's schedule. Returns `None` for empty text.
+/// Parses a report's schedule: words, a cron pattern or an interval. Returns `None` for empty text.
 pub fn schedule(text: &str) -> Result<Option<Schedule>, Fault> {
     if text.trim().is_empty() {
         return Ok(None);
     }
-    text.parse().map(Some).map_err(|error| invalid(format!("invalid schedule: {error}")))
+    let text = words::translate(text).map_err(invalid)?;
+    text.parse::<Schedule>().map(Some).map_err(|error| invalid(error.to_string()))
 }
 
 /// Returns when a saved report runs next, or `None` if it only runs on request.

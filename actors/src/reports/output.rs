@@ -2,7 +2,7 @@
 
 use crate::limits::{REPORT_READER_TIMEOUT, REPORT_ROWS_AT_A_TIME};
 use crate::runtime::fault::Fault;
-use kedge_report::{Cell, Column};
+use kedge_report::{Cell, Column, MORE_ROWS};
 use kedge_state::row::StateError;
 use tokio::sync::mpsc::Sender;
 
@@ -141,7 +141,7 @@ impl<T> Output<T> {
     pub(super) async fn end(mut self, ended: Result<Vec<String>, Stop>) {
         let last = match ended {
             Ok(notes) => Ok(notes),
-            Err(Stop::Full) => Ok(vec!["There are more rows.".to_owned()]),
+            Err(Stop::Full) => Ok(vec![MORE_ROWS.to_owned()]),
             Err(Stop::Gone) => return,
             Err(Stop::Fault(fault)) => Err(fault),
         };

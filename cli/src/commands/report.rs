@@ -2,10 +2,11 @@
 //!
 //! A *template* is a built-in report. A *saved report* is a template with filters and an optional
 //! schedule. The node renders both kinds. `run` streams the result, and `saved` manages saved
-//! reports.
+//! reports. `weekly` is the one-page summary.
 
 mod run;
 mod saved;
+mod weekly;
 
 pub(crate) use run::{ExportArgs, RunArgs, export};
 
@@ -24,6 +25,9 @@ A report reflects the images at the time it runs. Missing data appears as 'unkno
 #[derive(Debug, Subcommand)]
 #[command(after_help = NOTES)]
 pub(crate) enum ReportCommand {
+    /// Show, schedule and send the one-page weekly report
+    #[command(subcommand)]
+    Weekly(weekly::WeeklyCommand),
     /// List report templates with their filters and columns
     Templates(ListOutput),
     /// Run a template or a saved report
@@ -105,6 +109,7 @@ impl Filters {
             format: None,
             columns: self.columns,
             limit: None,
+            offset: None,
             registry: self.registry,
             repository: self.repository,
             text: self.text,
@@ -140,6 +145,7 @@ impl Filters {
 
 pub(crate) async fn run(session: &Session, command: ReportCommand) -> Result<Exit, Failure> {
     match command {
+        ReportCommand::Weekly(command) => weekly::run(session, command).await?,
         ReportCommand::Templates(output) => {
             let list = session.client()?.call(ListReportTemplates {}).await?;
             output.list(session.out, "ReportTemplateList", &list.templates, &columns())?;

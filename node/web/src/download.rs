@@ -15,6 +15,7 @@ use kedge_api::kedge::applications::{GetVersionSbom, GetVersionVex};
 use kedge_api::kedge::reports::{GetReportResult, RunReport};
 use kedge_api::kedge::support::GetSupportBundle;
 use kedge_api::kedge::vex::GetVexDocument;
+use kedge_api::kedge::weekly_report::GetWeeklyReportPdf;
 use kedge_api::operation::{Operation, Request};
 use kedge_api::routes::Route;
 use kedge_rest::{Body, Response};
@@ -43,6 +44,7 @@ const REPORTS: &[&Route] = &[
     GetSupportBundle::ROUTE,
     GetReportResult::ROUTE,
     RunReport::ROUTE,
+    GetWeeklyReportPdf::ROUTE,
 ];
 
 /// Returns the console link that downloads an operation's response.

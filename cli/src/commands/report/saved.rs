@@ -24,7 +24,8 @@ pub(crate) struct SaveArgs {
     template: String,
     #[command(flatten)]
     filters: Filters,
-    /// Cron expression in UTC ('0 7 * * 1') or interval (6h) (default: on demand only)
+    /// Words ('Every Monday at 08:00'), cron expression or interval (6h), in UTC (default: on
+    /// demand only)
     #[arg(long, value_name = "SCHEDULE")]
     schedule: Option<String>,
     /// Number of days to keep results
@@ -36,8 +37,8 @@ pub(crate) struct SaveArgs {
 pub(crate) struct ScheduleArgs {
     /// Report name
     name: String,
-    /// Cron expression in UTC ('0 7 * * 1'), interval (6h), 'never', or 'now' to run the report
-    /// once and store the result
+    /// Words ('Every Monday at 08:00'), cron expression or interval (6h), in UTC; 'never'; or 'now'
+    /// to run the report once and store the result
     when: String,
 }
 
@@ -76,7 +77,9 @@ pub(super) async fn list(session: &Session, output: &ListOutput) -> Result<(), F
     let columns: [Column<Report>; 7] = [
         column("NAME", |row| row.name.as_str().into()),
         column("TEMPLATE", |row| row.template.as_str().into()),
-        column("SCHEDULE", |row| row.schedule.as_deref().unwrap_or("never").into()),
+        column("SCHEDULE", |row| {
+            row.schedule_text.as_deref().or(row.schedule.as_deref()).unwrap_or("never").into()
+        }),
         column("NEXT", |row| text::time_or(row.next_at, "").into()),
         wraps("LAST RUN", |row| row.runs.first().map_or_else(|| "".into(), run_summary)),
         wide("FILTERS", |row| {
@@ -88,7 +91,7 @@ pub(super) async fn list(session: &Session, output: &ListOutput) -> Result<(), F
     output.list(session.out, "ReportList", &reports, &columns)
 }
 
-fn run_summary(run: &ReportRun) -> Cell {
+pub(super) fn run_summary(run: &ReportRun) -> Cell {
     let when = text::age(run.started_at);
     match (run.row_count, &run.problem) {
         (Some(count), _) => {

@@ -96,6 +96,10 @@ pub struct RunReportQuery {
     /// Maximum number of rows.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub limit: Option<u64>,
+    /// Number of rows to skip. If set, the totals also count the skipped rows and up to 20,000 rows
+    /// after the last returned row.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub offset: Option<u64>,
     /// Filter by registry.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub registry: Option<String>,
@@ -170,8 +174,8 @@ pub struct ReportRequest {
     /// Columns, in order. Empty for the template's default columns.
     #[serde(default)]
     pub columns: Vec<String>,
-    /// Cron expression in UTC (`0 7 * * 1`) or interval (`6h`). If omitted, the report runs only on
-    /// request.
+    /// Words (`Every Monday at 08:00`), a cron expression (`0 8 * * 1`) or an interval (`6h`), in
+    /// UTC. If omitted, the report runs only on request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule: Option<String>,
     /// Retention of results, in days (default: 30).
@@ -201,6 +205,9 @@ pub struct Report {
     /// Cron expression or interval. Omitted if the report runs only on request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule: Option<String>,
+    /// The schedule in words, or the cron expression if it is too complex.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schedule_text: Option<String>,
     /// Time of the next run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_at: Option<Timestamp>,

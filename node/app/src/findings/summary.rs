@@ -79,10 +79,15 @@ async fn count_team_images(
 }
 
 async fn list_days(cx: &Context, caller: &Identity, _: ListDays) -> Result<DayList, AppError> {
-    let mut days = cx.handle().read(|view| kedge_state::day::list(view, &caller.account))?;
+    Ok(DayList { days: days(cx, &caller.account)? })
+}
+
+/// Returns the daily counts, newest first.
+pub(crate) fn days(cx: &Context, account: &AccountName) -> Result<Vec<DaySummary>, AppError> {
+    let mut days = cx.handle().read(|view| kedge_state::day::list(view, account))?;
     // Days in the future were recorded by a clock that was ahead.
     days.retain(|day| i64::from(day.day) <= cx.now().0 / DAY_MS);
-    Ok(DayList { days: days.iter().map(to_day_summary).collect() })
+    Ok(days.iter().map(to_day_summary).collect())
 }
 
 fn count_of<K: PartialEq>(counts: &[(K, u64)], key: &K) -> u64 {

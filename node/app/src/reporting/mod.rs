@@ -1,8 +1,9 @@
 //! Results that span many images: `reports` covers an account, and `applications` covers one
-//! version of a product.
+//! version of a product. `weekly` summarizes an account on one page.
 
 mod applications;
 mod reports;
+mod weekly;
 
 use crate::Context;
 use crate::handler::Handler;
@@ -10,6 +11,7 @@ use crate::handler::Handler;
 #[derive(Default)]
 pub(crate) struct State {
     active_runs: reports::ActiveRuns,
+    fix_times: weekly::FixTimeCache,
 }
 
 pub(crate) fn start(cx: &Context) {
@@ -22,6 +24,7 @@ pub(crate) fn handlers() -> Vec<Handler> {
         applications::kedge::handlers().into_vec(),
         reports::anchore::handlers().into_vec(),
         reports::kedge::handlers().into_vec(),
+        weekly::handlers().into_vec(),
     ];
     modules.into_iter().flatten().collect()
 }

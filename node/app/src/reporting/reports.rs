@@ -8,7 +8,7 @@
 pub(super) mod anchore;
 mod download;
 pub(super) mod kedge;
-mod schedule;
+pub(super) mod schedule;
 mod view;
 
 pub(super) use schedule::{ActiveRuns, start};
@@ -29,7 +29,7 @@ fn not_found() -> AppError {
 }
 
 /// Starts generating a report. The caller must check permissions.
-async fn open_report(
+pub(super) async fn open_report(
     cx: &Context,
     reader: Reader,
     definition: Definition,

@@ -1,5 +1,7 @@
 //! Previewing, downloading, saving and scheduling reports.
 
+pub(crate) mod weekly;
+
 use crate::form::Form;
 use crate::page::{Content, PageError, Visit};
 use crate::words::shell;
@@ -13,18 +15,28 @@ use kedge_api::kedge::triage::ListViews;
 use kedge_api::query::parse_flag;
 use minijinja::value::Serde;
 use minijinja::{Value, context};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Number of rows in a preview. Downloads contain all rows.
+/// Number of rows on a page. Downloads contain all rows.
 const ROWS: u64 = 50;
 
-/// The first rows of a report.
+/// A page of a report.
 #[derive(Debug, Default, Deserialize)]
 struct Preview {
     columns: Vec<PreviewColumn>,
     rows: Vec<BTreeMap<String, serde_json::Value>>,
     notes: Vec<String>,
+    totals: Totals,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Totals {
+    rows: u64,
+    /// False if there are more rows than were counted.
+    complete: bool,
+    /// Rows by severity or verdict.
+    values: BTreeMap<String, u64>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -62,6 +74,7 @@ fn query(chosen: &BTreeMap<String, String>) -> Result<RunReportQuery, PageError>
         format: None,
         columns: Vec::new(),
         limit: None,
+        offset: None,
         registry: text("registry"),
         repository: text("repository"),
         text: text("text"),
@@ -112,10 +125,17 @@ pub(crate) async fn show(visit: Visit) -> Content {
     };
     let chosen = chosen(&visit, template);
     let (query, flags) = (query(&chosen)?, flags(&chosen));
-    let report = |format: &str, limit: Option<u64>| RunReport {
+    let report = |format: &str, offset: Option<u64>| RunReport {
         template: name.to_owned(),
-        query: RunReportQuery { format: Some(format.to_owned()), limit, ..query.clone() },
+        query: RunReportQuery {
+            format: Some(format.to_owned()),
+            limit: offset.map(|_| ROWS),
+            offset,
+            ..query.clone()
+        },
     };
+    let page = u64::from(visit.page());
+    let offset = page.saturating_sub(1) * ROWS;
     let has_view = template.filters.iter().any(|name| name == "view");
     let views = match has_view {
         true => visit.client.call(ListViews {}).await?.views,
@@ -125,7 +145,7 @@ pub(crate) async fn show(visit: Visit) -> Content {
     let needs_view = has_view && query.view.is_none();
     let preview = match needs_view {
         true => Preview::default(),
-        false => visit.client.call_as::<Preview>(report("json", Some(ROWS))).await?,
+        false => visit.client.call_as::<Preview>(report("json", Some(offset))).await?,
     };
     let download = |format: &String| {
         let path = download::link(report(format, None));
@@ -138,6 +158,11 @@ pub(crate) async fn show(visit: Visit) -> Content {
         titles,
         rows => preview.cells(),
         notes => preview.notes,
+        offset,
+        previous => (page > 1).then(|| visit.link("page", &(page - 1).to_string())),
+        next => (offset + ROWS < preview.totals.rows)
+            .then(|| visit.link("page", &(page + 1).to_string())),
+        totals => Serde(&preview.totals),
         flags,
         views,
         needs_view,

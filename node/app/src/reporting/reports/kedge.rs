@@ -1,11 +1,13 @@
 //! kedge API handlers for report templates, on-demand reports and saved reports.
 
-use super::{download, not_found, open_report, open_result, schedule, view};
+use super::download::{self, Window};
+use super::{not_found, open_report, open_result, schedule, view};
 use crate::Context;
 use crate::error::AppError;
 use crate::findings::list::Reader;
 use crate::handler::{Handlers, Response};
 use crate::identity::Identity;
+use crate::reporting::weekly;
 use kedge_actors::reports::{self, Format, Source, TEMPLATES, Template};
 use kedge_api::kedge::reports as api;
 use kedge_api::kedge::reports::{
@@ -49,7 +51,7 @@ async fn stream_report(
     caller: &Identity,
     definition: Definition,
     format: Format,
-    limit: Option<u64>,
+    window: Window,
 ) -> Result<Response, AppError> {
     cx.allow(caller, Permission::ViewReports)?;
     let include_runtime_data = cx.allow(caller, Permission::ListRuntimeInventories).is_ok();
@@ -57,8 +59,9 @@ async fn stream_report(
         cx.allow(caller, Permission::ListImages)?;
     }
     let reader = Reader::of_caller(cx, caller).await?;
+    let limit = window.rows_needed();
     let table = open_report(cx, reader, definition, include_runtime_data, limit).await?;
-    download::stream(table, format).await
+    download::stream(table, format, window).await
 }
 
 fn template_to_api(template: &Template) -> api::ReportTemplate {
@@ -94,6 +97,7 @@ async fn run_report(
         format: format_name,
         columns,
         limit,
+        offset,
         registry,
         repository,
         text,
@@ -135,10 +139,10 @@ async fn run_report(
     let filters = filters.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
     let filters = filters.filter(|(_, value)| !value.is_empty()).collect();
     let definition = Definition { template, filters, columns };
-    stream_report(cx, caller, definition, format, limit).await
+    stream_report(cx, caller, definition, format, Window { offset, limit }).await
 }
 
-fn run_to_api(run: Run) -> api::ReportRun {
+pub(crate) fn run_to_api(run: Run) -> api::ReportRun {
     let (state, problem, row_count) = match run.outcome {
         Outcome::Running => (api::RunState::Running, None, None),
         Outcome::Done { row_count, .. } => (api::RunState::Done, None, Some(row_count)),
@@ -165,6 +169,7 @@ fn report_to_api(report: Report, runs: Vec<Run>) -> api::Report {
         template: definition.template,
         filters: definition.filters.into_iter().collect(),
         columns: definition.columns,
+        schedule_text: (!schedule.is_empty()).then(|| reports::schedule_in_words(&schedule)),
         schedule: Some(schedule).filter(|schedule| !schedule.is_empty()),
         next_at,
         keep_days,
@@ -187,7 +192,8 @@ async fn list_reports(
             })
         })
         .await?;
-    let reports = reports.into_iter().map(|report| {
+    let reports = reports.into_iter().filter(|report| report.name != weekly::email::NAME);
+    let reports = reports.map(|report| {
         let runs = runs.iter().filter(|run| run.report == report.name).cloned().collect();
         report_to_api(report, runs)
     });
@@ -259,7 +265,7 @@ async fn run_saved_report(
     let format = parse_format(format_name)?;
     let report = cx.handle().read(|view| state::get(view, &caller.account, &name))?;
     let report = report.ok_or_else(not_found)?;
-    stream_report(cx, caller, report.definition, format, None).await
+    stream_report(cx, caller, report.definition, format, Window::default()).await
 }
 
 async fn keep_report(
@@ -281,7 +287,7 @@ async fn get_report_result(
     let run = cx.handle().read(|view| state::run(view, &caller.account, &id))?;
     let run = run.filter(|run| run.report == name).ok_or_else(not_found)?;
     let table = open_result(cx, caller, &run).await?;
-    download::stream(table, format).await
+    download::stream(table, format, Window::default()).await
 }
 
 #[cfg(test)]

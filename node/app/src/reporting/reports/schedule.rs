@@ -5,6 +5,7 @@ use crate::Context;
 use crate::error::AppError;
 use crate::findings::list::Reader;
 use crate::limits::{REPORT_RUN_TIMEOUT, REPORT_SCHEDULE_POLL_INTERVAL};
+use crate::reporting::weekly;
 use kedge_actors::reports;
 use kedge_model::account::AccountState;
 use kedge_model::report::{Answer, Change, Outcome, Run};
@@ -90,7 +91,7 @@ async fn end_run(cx: &Context, run: &Run, outcome: Outcome) -> Result<(), AppErr
 }
 
 /// Records the start of a run and generates its report in the background.
-pub(super) async fn begin_run(
+pub(crate) async fn begin_run(
     cx: &Context,
     caller: Caller,
     begin: Change,
@@ -121,6 +122,9 @@ async fn execute_run(cx: &Context, run: Run) {
 }
 
 async fn generate_result(cx: &Context, run: &Run) -> Result<Outcome, AppError> {
+    if run.report == weekly::email::NAME {
+        return weekly::email::deliver(cx, run).await;
+    }
     let report = cx.handle().read(|view| state::get(view, &run.account, &run.report))?;
     let report = report.ok_or_else(not_found)?;
     let reader = Reader::of_account(cx, &run.account).await?;

@@ -1,0 +1,307 @@
+//! Computes the weekly report. Each count comes with the filter of the list that has its findings.
+
+use super::fix_time;
+use super::wording::{self, counted, number};
+use crate::Context;
+use crate::error::AppError;
+use crate::findings::list::{self, Reader};
+use crate::findings::summary;
+use kedge_api::kedge::finding_list::{
+    BaseImageRow, FINDING_PAGE_MAX, FindingPage, FindingRow, ListFindingsQuery,
+};
+use kedge_api::kedge::summary::{DaySummary, FindingCounts};
+use kedge_api::kedge::weekly_report::{
+    LinkedCount, WeeklyFigure, WeeklyItem, WeeklyReport, WeeklyTeam,
+};
+use kedge_model::triage::DAY_MS;
+use kedge_state::triage;
+use std::cmp::Reverse;
+
+/// The numbers of rows that fit on the page.
+const TEAM_ROWS: usize = 6;
+const ITEM_ROWS: usize = 3;
+const TREND_DAYS: i64 = 12 * 7;
+
+type Filter<'a> = [(&'a str, &'a str)];
+
+const SEVERE: &Filter<'static> = &[("severity", "critical,high")];
+const NEW: &Filter<'static> = &[("severity", "critical,high"), ("max_age_days", "7")];
+const OVERDUE: &Filter<'static> = &[("overdue", "true")];
+const FIXABLE: &Filter<'static> = &[("fixable", "true")];
+const EXPLOITED: &Filter<'static> = &[("exploited", "true")];
+const EXPLOITED_RUNNING: &Filter<'static> = &[("exploited", "true"), ("running", "true")];
+
+fn encode(filter: &Filter<'_>) -> String {
+    serde_urlencoded::to_string(filter).expect("pairs of strings can be encoded")
+}
+
+fn linked(count: u64, filter: &Filter<'_>) -> LinkedCount {
+    LinkedCount { count: Some(count), filter: encode(filter) }
+}
+
+async fn page(
+    cx: &Context,
+    reader: &Reader,
+    filter: &Filter<'_>,
+    group: &str,
+    limit: usize,
+) -> Result<FindingPage, AppError> {
+    let query = ListFindingsQuery::from_filter(&format!("{}&group={group}", encode(filter)));
+    let query = ListFindingsQuery { limit: Some(limit), ..query.map_err(AppError::internal)? };
+    list::page(cx, reader, query).await
+}
+
+/// The pages that the report is made of. The first three are grouped by team.
+struct Pages {
+    all: FindingPage,
+    severe: FindingPage,
+    new: FindingPage,
+    overdue: FindingPage,
+    risks: FindingPage,
+    upgrades: FindingPage,
+    /// `None` without KEV data.
+    exploited: Option<FindingPage>,
+    has_workloads: bool,
+}
+
+impl Pages {
+    async fn load(cx: &Context, reader: &Reader) -> Result<Self, AppError> {
+        let mut all = page(cx, reader, &[], "team", FINDING_PAGE_MAX).await?;
+        let severe_count = |row: &FindingRow| row.findings.critical + row.findings.high;
+        all.rows.sort_by_key(|row| Reverse((row.overdue_count, severe_count(row))));
+        let has_workloads = !reader.assets.containers.is_empty();
+        let filter = if has_workloads { EXPLOITED_RUNNING } else { EXPLOITED };
+        let exploited = match all.findings.known_exploited {
+            Some(_) => Some(page(cx, reader, filter, "vulnerability", 1).await?),
+            None => None,
+        };
+        Ok(Self {
+            all,
+            severe: page(cx, reader, SEVERE, "team", FINDING_PAGE_MAX).await?,
+            new: page(cx, reader, NEW, "team", FINDING_PAGE_MAX).await?,
+            overdue: page(cx, reader, OVERDUE, "team", 0).await?,
+            risks: page(cx, reader, &[], "vulnerability", ITEM_ROWS).await?,
+            upgrades: page(cx, reader, FIXABLE, "upgrade", ITEM_ROWS).await?,
+            exploited,
+            has_workloads,
+        })
+    }
+
+    /// If false, a count of zero would mean nothing.
+    const fn is_checked(&self) -> bool {
+        self.all.coverage.checked > 0
+    }
+
+    fn figures(&self, change: Option<i64>) -> Vec<WeeklyFigure> {
+        let figure = |name: &str, label: &str, findings, detail: String| {
+            let (findings, detail) = match self.is_checked() {
+                true => (findings, detail),
+                false => (LinkedCount { count: None, ..findings }, "No asset was checked".into()),
+            };
+            let (name, label) = (name.to_owned(), label.to_owned());
+            WeeklyFigure { name, label, findings, detail, change: None }
+        };
+        let (label, filter) = match self.has_workloads {
+            true => ("Exploited and running", EXPLOITED_RUNNING),
+            false => ("Known exploited", EXPLOITED),
+        };
+        let count = self.exploited.as_ref().map(|page| page.finding_count);
+        let exploited = match &self.exploited {
+            Some(page) => format!("from {}", counted(page.row_count, "CVE")),
+            None => "CISA KEV data is missing".to_owned(),
+        };
+        let open = format!("of {}", counted(self.all.finding_count, "open finding"));
+        let FindingCounts { critical, high, .. } = self.severe.findings;
+        let detail = format!("{} critical, {} high", number(critical), number(high));
+        let severe = linked(self.severe.finding_count, SEVERE);
+        let new = linked(self.new.finding_count, NEW);
+        vec![
+            figure("exploited", label, LinkedCount { count, filter: encode(filter) }, exploited),
+            figure("overdue", "Overdue", linked(self.overdue.finding_count, OVERDUE), open),
+            WeeklyFigure { change, ..figure("severe", "Critical and high", severe, detail) },
+            figure("new", "New this week", new, "critical and high".to_owned()),
+        ]
+    }
+
+    fn team(&self, row: &FindingRow) -> WeeklyTeam {
+        let own = [("team", row.key.as_str())];
+        let of_team = |count, filter: &Filter<'_>| linked(count, &[filter, &own[..]].concat());
+        let severe = self.severe.rows.iter().find(|it| it.key == row.key);
+        let new = self.new.rows.iter().find(|it| it.key == row.key);
+        WeeklyTeam {
+            name: row.key.clone(),
+            overdue: of_team(row.overdue_count, OVERDUE),
+            severe: of_team(row.findings.critical + row.findings.high, SEVERE),
+            new: of_team(new.map_or(0, |it| it.finding_count), NEW),
+            within_target_percent: severe.filter(|it| it.due_at.is_some()).and_then(|it| {
+                let on_time = it.finding_count.saturating_sub(it.overdue_count);
+                (on_time * 100).checked_div(it.finding_count)
+            }),
+        }
+    }
+
+    /// Ranks the rebuilds of base images together with the upgrades of packages.
+    fn upgrades(&self) -> Vec<WeeklyItem> {
+        let bases = self.upgrades.base_images.iter().filter_map(rebuild);
+        let packages = self.upgrades.rows.iter().map(|row| (row.risk_removed, upgrade(row)));
+        let mut all: Vec<(f64, WeeklyItem)> = bases.chain(packages).collect();
+        all.sort_by(|a, b| b.0.total_cmp(&a.0));
+        all.into_iter().take(ITEM_ROWS).map(|(_, item)| item).collect()
+    }
+
+    fn headline(&self, change: Option<i64>) -> (String, String) {
+        let coverage = &self.all.coverage;
+        if coverage.assets == 0 {
+            let advice = "Add an image or upload an SBOM to get a report.";
+            return ("This account has no assets yet".to_owned(), advice.to_owned());
+        }
+        if !self.is_checked() {
+            return ("No asset was checked".to_owned(), self.all.warnings.join(" "));
+        }
+        let exploited = self.exploited.as_ref().and_then(|page| page.rows.first());
+        let new = counted(self.new.finding_count, "new critical or high finding");
+        let mut summary = format!("This week has {new}. {}", wording::overdue(&self.all.rows));
+        if coverage.checked < coverage.assets || coverage.incomplete > 0 {
+            summary = format!("{summary} {}", wording::coverage(coverage));
+        }
+        (wording::headline(self.severe.finding_count, change, exploited), summary)
+    }
+}
+
+fn reach(findings: &FindingCounts, asset_count: u64) -> String {
+    let assets = counted(asset_count, "asset");
+    match findings.known_exploited {
+        Some(count @ 1..) => format!("({} exploited) in {assets}", number(count)),
+        Some(0) | None => format!("in {assets}"),
+    }
+}
+
+fn upgrade(row: &FindingRow) -> WeeklyItem {
+    let package = &row.package;
+    let filter = [
+        ("fixable", "true"),
+        ("package", package.name.as_str()),
+        ("package_version", package.version.as_str()),
+        ("package_type", package.kind.as_str()),
+    ];
+    WeeklyItem {
+        title: format!("Upgrade {} {} to {}", artifact(row), package.version, package.fixed_in),
+        findings: linked(row.finding_count, &filter),
+        detail: reach(&row.findings, row.asset_count),
+        teams: wording::teams(&row.teams),
+    }
+}
+
+/// Returns the package name without a Maven group.
+fn artifact(row: &FindingRow) -> &str {
+    row.package.name.rsplit(':').next().unwrap_or_default()
+}
+
+fn rebuild(base: &BaseImageRow) -> Option<(f64, WeeklyItem)> {
+    let newer = base.newer.as_ref()?;
+    let filter = [
+        ("fixable", "true"),
+        ("base", base.digest.as_str()),
+        ("origin", "base"),
+        ("absent_from", newer.digest.as_str()),
+    ];
+    let name = newer.name.split_once('/').map_or(newer.name.as_str(), |(_, path)| path);
+    let item = WeeklyItem {
+        title: format!("Rebuild on {name}"),
+        findings: linked(newer.removed_count, &filter),
+        detail: reach(&newer.removed, base.image_count),
+        teams: wording::teams(&base.teams),
+    };
+    Some((newer.risk_removed, item))
+}
+
+fn risk(row: &FindingRow) -> WeeklyItem {
+    let it = &row.vulnerability;
+    let rating = match (it.malicious, it.exploited) {
+        (true, _) => "malware",
+        (false, true) => "known exploited",
+        (false, false) => it.severity.as_str(),
+    };
+    let running = match row.running_asset_count {
+        0 => String::new(),
+        count => format!(" ({} running)", number(count)),
+    };
+    WeeklyItem {
+        title: format!("{} in {}", it.id, artifact(row)),
+        findings: linked(row.finding_count, &[("vulnerability", it.id.as_str())]),
+        detail: format!("in {}{running}, {rating}", counted(row.asset_count, "asset")),
+        teams: wording::teams(&row.teams),
+    }
+}
+
+/// Returns the daily counts and the change of critical and high findings in seven days.
+fn trend(
+    cx: &Context,
+    reader: &Reader,
+    all: &FindingPage,
+) -> Result<(Vec<DaySummary>, Option<i64>), AppError> {
+    let ago = |days: i64| wording::date(cx.now().plus_ms(-days * DAY_MS));
+    let (today, last_week, first) = (ago(0), ago(7), ago(TREND_DAYS));
+    let mut days = summary::days(cx, &reader.account)?;
+    days.retain(|day| day.date >= first);
+    // The daily counts cover all assets, so a partial count would look like an improvement.
+    let coverage = &all.coverage;
+    if reader.assets.images_only || coverage.checked == 0 || coverage.pending + coverage.failed > 0
+    {
+        return Ok((days, None));
+    }
+    let FindingCounts { critical, high, .. } = all.findings;
+    if let Some(day) = days.first_mut().filter(|day| day.date == today) {
+        (day.critical, day.high) = (critical, high);
+    }
+    let before = days.iter().find(|day| day.date == last_week).map(|day| day.critical + day.high);
+    let change = before.and_then(|before| (critical + high).checked_signed_diff(before));
+    Ok((days, change))
+}
+
+pub(super) async fn compute(cx: &Context, reader: &Reader) -> Result<WeeklyReport, AppError> {
+    let pages = Pages::load(cx, reader).await?;
+    let (all, now) = (&pages.all, cx.now());
+    let (trend, change) = trend(cx, reader, all)?;
+    let mut notes = vec![wording::coverage(&all.coverage)];
+    if reader.assets.images_only {
+        notes.push("Sources and SBOMs require the listSources permission.".to_owned());
+    }
+    if all.coverage.assets > 0 {
+        notes.extend(all.warnings.iter().cloned());
+    }
+    let times = match pages.is_checked() {
+        true => fix_time::get(cx, reader, all.coverage.assets).await,
+        false => Ok(fix_time::FixTimes::default()),
+    };
+    let times = times.unwrap_or_else(|error| {
+        error.log_cause();
+        notes.push(format!("The time to fix is unknown: {error}."));
+        fix_time::FixTimes::default()
+    });
+    if times.incomplete_count > 0 {
+        let tags = counted(times.incomplete_count, "tag");
+        notes.push(format!("The time to fix omits unchecked or deleted images of {tags}."));
+    }
+    let settings = cx.handle().read(|view| triage::settings(view, &reader.account))?;
+    let (headline, summary) = pages.headline(change);
+    let accepted = pages.is_checked().then_some(all.states.accepted);
+    Ok(WeeklyReport {
+        account: reader.account.to_string(),
+        generated_at: now,
+        period: wording::period(now),
+        headline,
+        summary,
+        figures: pages.figures(change),
+        trend,
+        teams: all.rows.iter().take(TEAM_ROWS).map(|row| pages.team(row)).collect(),
+        team_count: all.row_count,
+        risks: pages.risks.rows.iter().map(risk).collect(),
+        upgrades: pages.upgrades(),
+        time_to_fix: times.means,
+        accepted: LinkedCount { count: accepted, filter: encode(&[("state", "accepted")]) },
+        coverage: all.coverage,
+        coverage_notes: notes,
+        targets: wording::targets(&settings.targets),
+    })
+}

@@ -1,0 +1,166 @@
+//! The sentences of the weekly report, shared by the console, the CLI, the PDF and the email.
+
+use kedge_api::kedge::finding_list::{AssetCoverage, FindingRow};
+use kedge_api::kedge::weekly_report::{FixTime, LinkedCount, WeeklyFigure, WeeklyItem};
+use kedge_artifact::time::Timestamp;
+use kedge_model::team::NO_TEAM;
+use kedge_model::triage::{DAY_MS, Targets};
+
+const MONTHS: [&str; 12] =
+    ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
+/// Maximum number of teams named for one risk or upgrade.
+const TEAMS_NAMED_MAX: usize = 3;
+
+/// Formats a number with thousands separators.
+pub(super) fn number(count: u64) -> String {
+    match count {
+        0..1_000 => count.to_string(),
+        _ => format!("{},{:03}", number(count / 1_000), count % 1_000),
+    }
+}
+
+pub(super) fn counted(count: u64, noun: &str) -> String {
+    format!("{} {noun}{}", number(count), if count == 1 { "" } else { "s" })
+}
+
+pub(super) fn known(findings: &LinkedCount) -> String {
+    findings.count.map_or_else(|| "Unknown".to_owned(), number)
+}
+
+/// Returns the date in UTC, such as `2030-01-31`.
+pub(super) fn date(at: Timestamp) -> String {
+    at.to_string().chars().take(10).collect()
+}
+
+/// Formats a [`date`] as `Jan 31`.
+pub(super) fn month_and_day(date: &str) -> String {
+    let part = |range: std::ops::Range<usize>| date.get(range)?.parse::<usize>().ok();
+    let month = part(5..7).and_then(|month| MONTHS.get(month.wrapping_sub(1)));
+    format!("{} {}", month.unwrap_or(&""), part(8..10).unwrap_or_default())
+}
+
+pub(super) fn period(now: Timestamp) -> String {
+    let (first, last) = (date(now.plus_ms(-7 * DAY_MS)), date(now));
+    let year = last.get(..4).unwrap_or_default();
+    format!("{} – {}, {year}", month_and_day(&first), month_and_day(&last))
+}
+
+pub(super) fn team(name: &str) -> &str {
+    if name == NO_TEAM { "No team" } else { name }
+}
+
+pub(super) fn teams(names: &[String]) -> String {
+    let names: Vec<&str> = names.iter().map(String::as_str).filter(|it| *it != NO_TEAM).collect();
+    match names.split_at_checked(TEAMS_NAMED_MAX) {
+        Some((first, rest @ [_, ..])) => format!("{} and {} more", first.join(", "), rest.len()),
+        Some(_) | None => names.join(", "),
+    }
+}
+
+/// `exploited` is the most urgent known exploited vulnerability.
+pub(super) fn headline(severe: u64, change: Option<i64>, exploited: Option<&FindingRow>) -> String {
+    let state = match change {
+        None if severe == 1 => "1 critical or high finding is open".to_owned(),
+        None => format!("{} critical and high findings are open", number(severe)),
+        Some(0) => format!("Critical and high findings are unchanged at {}", number(severe)),
+        Some(change) => {
+            let before = severe.saturating_add_signed(-change);
+            let percent = (change.unsigned_abs() * 100).checked_div(before).filter(|it| *it > 0);
+            let amount =
+                percent.map_or_else(|| format!("to {}", number(severe)), |it| format!("{it}%"));
+            let verb = if change < 0 { "fell" } else { "rose" };
+            format!("Critical and high findings {verb} {amount}")
+        }
+    };
+    let Some(row) = exploited else { return state };
+    let link = if change.is_some_and(|change| change < 0) { "but" } else { "and" };
+    let (id, assets) = (&row.vulnerability.id, assets(row));
+    format!("{state}, {link} known exploited {id} is open in {assets}")
+}
+
+fn assets(row: &FindingRow) -> String {
+    let is_running = row.running_asset_count == row.asset_count;
+    counted(row.asset_count, if is_running { "running asset" } else { "asset" })
+}
+
+/// `teams` has all teams, those with the most overdue findings first.
+pub(super) fn overdue(teams: &[FindingRow]) -> String {
+    if teams.iter().all(|row| row.due_at.is_none()) {
+        return "No open finding has a due date.".to_owned();
+    }
+    let total: u64 = teams.iter().map(|row| row.overdue_count).sum();
+    let late = teams.iter().filter(|row| row.overdue_count > 0 && row.key != NO_TEAM);
+    let late: Vec<&FindingRow> = late.take(2).collect();
+    let owned = number(late.iter().map(|row| row.overdue_count).sum());
+    let all = counted(total, "overdue finding");
+    match late.as_slice() {
+        [] if total == 0 => "No finding is overdue.".to_owned(),
+        [] => format!("No team owns the {all}."),
+        [one] => format!("Team {} owns {owned} of the {all}.", one.key),
+        [one, two, ..] => format!("Teams {} and {} own {owned} of the {all}.", one.key, two.key),
+    }
+}
+
+pub(super) fn coverage(coverage: &AssetCoverage) -> String {
+    let complete = number(coverage.checked.saturating_sub(coverage.incomplete));
+    let verb = if coverage.assets == 1 { "is" } else { "are" };
+    format!("{complete} of {} {verb} fully checked.", counted(coverage.assets, "asset"))
+}
+
+pub(super) fn targets(targets: &Targets) -> String {
+    let named = [
+        ("known exploited", targets.exploited),
+        ("critical", targets.critical),
+        ("high", targets.high),
+        ("medium", targets.medium),
+        ("low", targets.low),
+    ];
+    let set = named
+        .into_iter()
+        .filter_map(|(name, days)| Some(format!("{name} {}", counted(days?.into(), "day"))));
+    match set.collect::<Vec<_>>().join(", ") {
+        list if list.is_empty() => "No remediation targets are set.".to_owned(),
+        list => format!("Remediation targets: {list}."),
+    }
+}
+
+pub(super) fn figure_detail(figure: &WeeklyFigure) -> String {
+    match figure.change {
+        None => figure.detail.clone(),
+        Some(0) => "No change since last week".to_owned(),
+        Some(change) => {
+            let word = if change < 0 { "fewer" } else { "more" };
+            format!("{} {word} than last week", number(change.unsigned_abs()))
+        }
+    }
+}
+
+pub(super) fn item_detail(item: &WeeklyItem) -> String {
+    format!("{} {}", counted(item.findings.count.unwrap_or_default(), "finding"), item.detail)
+}
+
+pub(super) fn fix_time(time: &FixTime) -> String {
+    match time.mean_days {
+        Some(days) => format!("{days:.1} days on average, {} fixed", number(time.fixed_count)),
+        None => "none fixed yet".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_headline_describes_the_change() {
+        for (severe, change, expected) in [
+            (1_200, None, "1,200 critical and high findings are open"),
+            (88, Some(-12), "Critical and high findings fell 12%"),
+            (5, Some(5), "Critical and high findings rose to 5"),
+            (1_001, Some(1), "Critical and high findings rose to 1,001"),
+            (7, Some(0), "Critical and high findings are unchanged at 7"),
+        ] {
+            assert_eq!(headline(severe, change, None), expected);
+        }
+        assert_eq!(period(Timestamp(1_798_006_911_000)), "Dec 16 – Dec 23, 2026");
+    }
+}
