@@ -138,7 +138,7 @@ impl Estate {
         let name = match scope {
             Scope::Account => return Ok(None),
             Scope::Image(digest) => {
-                let filter = AssetFilter { id: Some(digest.to_string()), ..visible };
+                let filter = AssetFilter { ids: vec![digest.to_string()], ..visible };
                 let is_unknown = self.select_assets(account, filter).await?.is_empty();
                 let text = format!(
                     "the exception matches nothing, because the account has no image {digest}"

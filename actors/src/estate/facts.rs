@@ -4,6 +4,7 @@ use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
 use kedge_model::evaluation::Action;
 use kedge_model::image::{AnalysisState, Image, ImageTag};
+use kedge_model::limits::IMAGE_TAGS_MAX;
 use kedge_state::row::StateError;
 use kedge_state::{evaluation, listing, tag};
 use kedge_storage::kv::View;
@@ -14,7 +15,7 @@ pub(super) struct Facts {
     pub(super) digest: Digest,
     pub(super) created_at: Timestamp,
     pub(super) analysis: AnalysisState,
-    /// The latest verdict of the account's active policy.
+    /// The latest verdict of the account's active policy, for the newest tag that has one.
     pub(super) verdict: Option<Action>,
     /// For example `debian:12`; empty if no distribution was detected.
     pub(super) distro: String,
@@ -64,10 +65,11 @@ impl Facts {
         let (tags, old_tags): (Vec<ImageTag>, Vec<ImageTag>) = all.into_iter().partition(points);
         let [tags, old_tags] = [tags, old_tags]
             .map(|tags| tags.iter().map(ImageTag::full_tag).collect::<Vec<String>>());
-        let verdict = match tags.first() {
-            Some(tag) => evaluation::latest(view, &image.account, &image.digest, tag, policy)?,
-            None => None,
+        // A tag that is added to an analyzed image has no verdict until the next evaluation.
+        let latest = |tag: &String| {
+            evaluation::latest(view, &image.account, &image.digest, tag, policy).transpose()
         };
+        let verdict = tags.iter().take(IMAGE_TAGS_MAX).find_map(latest).transpose()?;
         let distro = image.result.as_ref().map(|result| {
             let version = Some(result.distro_version.as_str()).filter(|text| !text.is_empty());
             version.map_or_else(|| result.distro.clone(), |v| format!("{}:{v}", result.distro))

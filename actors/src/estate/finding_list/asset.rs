@@ -3,13 +3,14 @@
 use crate::checks::vex::EXTENDED_SUPPORT;
 use crate::estate::facts::Facts;
 use crate::images::results::gap_count;
+use crate::images::version::is_outdated;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::image::Platform;
 use kedge_artifact::text::wildcard;
 use kedge_artifact::time::Timestamp;
 use kedge_model::evaluation::Action;
 use kedge_model::exception::Scope;
-use kedge_model::image::Image;
+use kedge_model::image::{AnalysisState, Image};
 use kedge_model::source::{Build, Source};
 use kedge_version::Scheme;
 use std::borrow::Cow;
@@ -17,6 +18,9 @@ use std::cmp::Ordering;
 use std::collections::{BTreeSet, HashMap};
 
 const MAIN_BRANCHES: [&str; 2] = ["main", "master"];
+
+/// A shorter text would match the IDs of unrelated assets.
+const ID_PREFIX_CHARS_MIN: usize = 8;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AssetKind {
@@ -36,10 +40,18 @@ pub struct Asset {
     /// The distinct names without their tag or version, sorted.
     pub(super) repositories: Vec<String>,
     pub(super) annotations: Vec<(String, String)>,
-    pub(super) added_at: Timestamp,
+    pub added_at: Timestamp,
     pub(super) platform: Platform,
     /// Number of tags that point to the image now.
     tag_count: usize,
+    /// The position of [`Self::name`] among the names.
+    name_index: usize,
+    /// For example `debian:12`; empty if no distribution was detected.
+    pub distro: String,
+    /// Whether a newer analyzer may find more packages.
+    pub is_outdated: bool,
+    /// The error of a failed analysis.
+    pub(super) failure: Option<String>,
     /// Whether a tag points to the image, or this is a current version of the source or SBOM.
     pub is_latest: bool,
     pub verdict: Option<Action>,
@@ -76,6 +88,9 @@ impl Asset {
             is_latest: facts.is_current(),
             verdict: facts.verdict,
             tag_count: facts.tags.len(),
+            name_index: stable_name(if facts.is_current() { &facts.tags } else { &facts.old_tags }),
+            distro: facts.distro.clone(),
+            is_outdated: image.result.as_ref().is_some_and(is_outdated),
             ..Self::new(image, names)
         }
     }
@@ -106,6 +121,12 @@ impl Asset {
             added_at: image.created_at,
             platform: image.platform.clone(),
             tag_count: 0,
+            name_index: 0,
+            distro: String::new(),
+            is_outdated: false,
+            failure: (image.analysis == AnalysisState::Failed).then(|| {
+                image.failure.as_ref().map_or("the analysis failed", |it| &it.message).to_owned()
+            }),
             is_latest: false,
             verdict: None,
             has_unread_files: image.result.as_ref().is_some_and(|result| gap_count(result) > 0),
@@ -124,19 +145,20 @@ impl Asset {
         self.source_id.clone().unwrap_or_else(|| self.digest.to_string())
     }
 
+    /// Returns the name under which every list shows the asset.
     #[must_use]
     pub fn name(&self) -> &str {
-        self.inputs.names.first().map_or("", String::as_str)
+        self.inputs.names.get(self.name_index).map_or("", String::as_str)
     }
 
     /// Returns the longest name, which has the most exact tag, such as 11.0.12 beside 11.
-    #[must_use]
-    pub fn exact_name(&self) -> &str {
+    pub(super) fn exact_name(&self) -> &str {
         self.inputs.names.iter().max_by_key(|name| name.len()).map_or("", String::as_str)
     }
 
     /// Returns the names whose tags point to the image now.
-    pub(super) fn tags(&self) -> &[String] {
+    #[must_use]
+    pub fn tags(&self) -> &[String] {
         &self.inputs.names[..self.tag_count]
     }
 
@@ -147,6 +169,16 @@ impl Asset {
     /// Returns true if any name contains `text`, which must be lowercase.
     pub(super) fn has_name_with(&self, text: &str) -> bool {
         self.inputs.names.iter().any(|name| name.to_lowercase().contains(text))
+    }
+
+    /// Returns true if any name contains the lowercase `text`, or if the ID starts with it.
+    #[must_use]
+    pub fn matches_text(&self, text: &str) -> bool {
+        let prefix = text.strip_prefix("sha256:").unwrap_or(text);
+        let is_id = prefix.len() >= ID_PREFIX_CHARS_MIN
+            && prefix.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-');
+        self.has_name_with(text)
+            || (is_id && self.id().trim_start_matches("sha256:").starts_with(prefix))
     }
 
     /// Returns true if a repository, with or without its host, matches the lowercase pattern.
@@ -181,6 +213,24 @@ impl Asset {
     }
 }
 
+/// Returns the position of an image's name among its tags, which are sorted newest first. The oldest
+/// tag is the name, so that another tag does not rename the image. `latest` and the placeholders of
+/// untagged images come last, and a version such as `11` yields to `11.0.12`.
+fn stable_name(tags: &[String]) -> usize {
+    let is_specific = |name: &String| {
+        let tag = name.rsplit(':').next().unwrap_or_default();
+        tag != "latest" && !tag.starts_with("sha256-")
+    };
+    let mut index = tags.iter().rposition(is_specific).unwrap_or(tags.len().saturating_sub(1));
+    let extends = |name: &str, shorter: &str| {
+        name.strip_prefix(shorter).is_some_and(|rest| rest.starts_with(['.', '-']))
+    };
+    while let Some(longer) = tags.iter().rposition(|name| extends(name, &tags[index])) {
+        index = longer;
+    }
+    index
+}
+
 /// Returns the IDs of the current versions of one source or SBOM: the last upload, and the highest
 /// version of an SBOM or the last upload from a source's main branch. A later upload of an old
 /// release or of a feature branch must not hide the findings of the version in use.
@@ -206,5 +256,24 @@ fn repository_of(source: &Source) -> String {
     match name.is_repository() {
         true => format!("{}/{}", name.host, name.repository),
         false => name.repository.clone(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_image_keeps_the_name_of_its_first_specific_tag() {
+        for (newest_first, expected) in [
+            (&["prod", "2.1", "latest"][..], "2.1"),
+            (&["latest", "sha256-0123456789ab"], "sha256-0123456789ab"),
+            (&["stable", "11.0.12", "11.0", "11"], "11.0.12"),
+            (&["110", "11"], "11"),
+        ] {
+            let tags: Vec<String> = newest_first.iter().map(|it| format!("r:5/a:{it}")).collect();
+            assert_eq!(tags[stable_name(&tags)], format!("r:5/a:{expected}"));
+        }
+        assert_eq!(stable_name(&[]), 0);
     }
 }

@@ -27,6 +27,15 @@ impl Tally {
         }
     }
 
+    pub fn absorb(&mut self, other: &Self) {
+        let severities = self.by_severity.iter_mut().zip(other.by_severity);
+        let states = self.by_state.iter_mut().zip(other.by_state);
+        severities.chain(states).for_each(|(own, count)| *own += count);
+        self.fixable += other.fixable;
+        self.exploited += other.exploited;
+        self.removable_risk += other.removable_risk;
+    }
+
     /// Returns the number of findings in the selected states.
     #[must_use]
     pub fn total(&self) -> u64 {

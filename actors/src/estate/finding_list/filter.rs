@@ -41,8 +41,8 @@ pub struct AssetFilter {
     pub among: Option<HashSet<Digest>>,
     /// A name with or without its host, in which `*` matches any text.
     pub repository: Option<String>,
-    /// See [`super::Asset::id`]. The asset need not be current.
-    pub id: Option<String>,
+    /// See [`super::Asset::id`]. The assets need not be current. Empty matches all.
+    pub ids: Vec<String>,
     /// Restricts the result to the images that are built on this image.
     pub base: Option<Digest>,
     /// Excludes the findings that this image also has, in any version of the package.
@@ -138,15 +138,16 @@ impl AssetFilter {
 
     fn select_without_teams(&self, table: &Table) -> Numbers {
         let (sets, running) = (&table.sets, self.running_assets(table));
-        let mut assets = match &self.id {
-            Some(id) => match id.parse::<Digest>() {
-                Ok(digest) => table.number(&digest).into_iter().collect::<Numbers>() & &sets.images,
-                Err(_) => {
-                    table.subset(&(&sets.all - &sets.images), |it| it.id().eq_ignore_ascii_case(id))
-                }
-            },
-            None if self.include_older => table.all(),
-            None => &sets.latest | &running,
+        let with_id = |id: &String| match id.parse::<Digest>() {
+            Ok(digest) => table.number(&digest).into_iter().collect::<Numbers>() & &sets.images,
+            Err(_) => table.subset(&(&sets.all - &sets.images), |it| {
+                it.source_id.as_ref().is_some_and(|own| own.eq_ignore_ascii_case(id))
+            }),
+        };
+        let mut assets = match self.ids.is_empty() {
+            false => self.ids.iter().map(with_id).fold(Numbers::new(), |all, set| all | set),
+            true if self.include_older => table.all(),
+            true => &sets.latest | &running,
         };
         if self.images_only {
             assets &= &sets.images;

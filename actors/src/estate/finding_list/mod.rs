@@ -8,7 +8,7 @@
 //!
 //! Triage adds to the table without matching: `overlay` has the decisions, `teams` the team of each
 //! asset, `dates` the first-seen times, and `details` the labels and base images. `candidates`
-//! combines them for a `query`, and `bases` sums them by base image. See
+//! combines them for a `query`, `bases` sums them by base image, and `reader` by asset. See
 //! `docs/decisions/033-triage.md`.
 
 mod asset;
@@ -25,6 +25,7 @@ mod filter;
 mod inputs;
 mod overlay;
 mod query;
+mod reader;
 mod record;
 mod row;
 mod selection;
@@ -45,6 +46,7 @@ pub use dates::FirstSeen;
 pub use details::Origin;
 pub use filter::{AssetFilter, FindingFilter};
 pub use query::{FindingQuery, FindingRows, Grouping, RowOrder};
+pub use reader::{AssetReader, AssetRisk, AssetState, Progress};
 pub use record::{Record, State};
 pub use row::{FindingRow, RowDates};
 pub use selection::{FindingTotals, Proposal};

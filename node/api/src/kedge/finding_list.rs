@@ -97,7 +97,7 @@ pub struct ListFindingsQuery {
     pub namespace: Option<String>,
     /// A repository with or without its host, or the name of an uploaded SBOM. `*` matches any text.
     pub repository: Option<String>,
-    /// The ID of one asset, current or not: an image digest, or the UUID of a source or SBOM.
+    /// Comma-separated IDs of assets, current or not: image digests, or UUIDs of sources and SBOMs.
     pub asset: Option<String>,
     /// Return only images that are built on the image with this digest.
     pub base: Option<String>,

@@ -139,7 +139,7 @@ async fn selected_steps(
 ) -> Result<Vec<FixStep>, AppError> {
     let rows = |grouping| {
         let mut query = FindingQuery { limit: FINDING_PAGE_MAX, ..query.regrouped(grouping) };
-        query.assets.id = Some(asset.id());
+        query.assets.ids = vec![asset.id()];
         cx.system().estate().findings(&caller.account, query)
     };
     let vulnerabilities = rows(Grouping::Vulnerability).await?.page.rows;

@@ -34,12 +34,20 @@ async fn list_findings(
     caller: &Identity,
     ListFindings { query }: ListFindings,
 ) -> Result<api::FindingPage, AppError> {
-    let mut query = Reader::of_caller(cx, caller).await?.query(cx, query).await?;
+    page(cx, &Reader::of_caller(cx, caller).await?, query).await
+}
+
+pub(crate) async fn page(
+    cx: &Context,
+    reader: &Reader,
+    query: api::ListFindingsQuery,
+) -> Result<api::FindingPage, AppError> {
+    let mut query = reader.query(cx, query).await?;
     if lists_bases(&query) {
         query.is_newer_tag = Some(kedge_plan::is_newer_tag);
         query.assets.needs_details = true;
     }
-    let list = cx.system().estate().findings(&caller.account, query.clone()).await?;
+    let list = cx.system().estate().findings(&reader.account, query.clone()).await?;
     let (page, coverage) = (&list.page, &list.coverage);
     let end = query.offset.saturating_add(page.rows.len() as u64);
     let rows = cx.handle().read(|view| {
@@ -47,7 +55,7 @@ async fn list_findings(
             let mut converted = to_row(row, &query.assets, list.has_kev_data);
             let asset = &mut converted.asset;
             if !asset.current && asset.kind != api::AssetKind::Image {
-                let last = source::verdicts(view, &caller.account, &asset.id, 1)?.pop();
+                let last = source::verdicts(view, &reader.account, &asset.id, 1)?.pop();
                 let last = last.filter(|it| it.outcome.is_mapped);
                 asset.last_verdict = last.map(|it| verdict(it.outcome.action));
             }
@@ -91,7 +99,7 @@ fn to_base(row: &BaseRow, has_kev_data: bool) -> api::BaseImageRow {
     };
     api::BaseImageRow {
         digest: row.base.id(),
-        name: row.base.exact_name().to_owned(),
+        name: row.base.name().to_owned(),
         finding_count: row.tally.total(),
         findings: to_finding_counts(&row.tally, has_kev_data),
         image_count: row.image_count,
@@ -227,7 +235,7 @@ fn to_vulnerability(record: &Record, title: &str) -> api::RowVulnerability {
     }
 }
 
-pub(super) fn to_finding_counts(tally: &Tally, has_kev_data: bool) -> FindingCounts {
+pub(crate) fn to_finding_counts(tally: &Tally, has_kev_data: bool) -> FindingCounts {
     let count = |severity: SeverityRank| tally.of_severity(severity);
     FindingCounts {
         critical: count(SeverityRank::Critical),
@@ -260,7 +268,7 @@ const fn to_state(state: State) -> api::FindingState {
     }
 }
 
-const fn to_kind(kind: AssetKind) -> api::AssetKind {
+pub(crate) const fn to_kind(kind: AssetKind) -> api::AssetKind {
     match kind {
         AssetKind::Image => api::AssetKind::Image,
         AssetKind::Source => api::AssetKind::Source,

@@ -2,13 +2,14 @@
 //!
 //! A *context* is a Kubernetes namespace or an ECS cluster. Each has one row and one `document`.
 //! Agents report every few minutes, and an unchanged report updates only the row's timestamp.
-//! `ended` keeps the history of images across reports, and `running` aggregates the documents by
-//! image.
+//! `ended` keeps the history of images across reports, `running` aggregates the documents by
+//! image, and `owners` by workload.
 
 pub(super) mod anchore;
 mod document;
 mod ended;
 pub(super) mod kedge;
+pub(super) mod owners;
 pub(crate) mod running;
 
 use crate::Context;
@@ -34,12 +35,17 @@ pub(super) struct Caches {
     documents: Cache<Digest, Arc<Document>>,
     /// Each account's running images, and the time when they were determined.
     counts: Cache<AccountKey, (Instant, running::Placement)>,
+    /// Each account's workloads, which are valid as long as these entries of `counts`.
+    workloads: Cache<AccountKey, (Arc<running::ContainerCounts>, Arc<owners::Fleet>)>,
 }
 
 impl Default for Caches {
     fn default() -> Self {
-        let counts = Cache::new(ACCOUNTS_COUNTED_MAX);
-        Self { documents: Cache::new(INVENTORY_DOCUMENTS_CACHED), counts }
+        Self {
+            documents: Cache::new(INVENTORY_DOCUMENTS_CACHED),
+            counts: Cache::new(ACCOUNTS_COUNTED_MAX),
+            workloads: Cache::new(ACCOUNTS_COUNTED_MAX),
+        }
     }
 }
 

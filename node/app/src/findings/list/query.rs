@@ -134,7 +134,7 @@ impl Reader {
             });
             (assets.among, assets.include_older) = (Some(own), true);
         }
-        let include_older = assets.include_older || assets.id.is_some();
+        let include_older = assets.include_older || !assets.ids.is_empty();
         teams::check_names(cx, self, &assets.teams, include_older).await?;
         Ok(query)
     }
@@ -220,7 +220,7 @@ fn parse(
     let ago = |days: u32| now.plus_ms(-i64::from(days) * DAY_MS);
     let findings = FindingFilter {
         text: trimmed(text),
-        vulnerabilities: parse_ids(vulnerability)?,
+        vulnerabilities: parse_ids("vulnerability", vulnerability)?,
         package,
         package_version,
         package_kinds: trimmed(package_type).map_or(Ok(Vec::new()), |it| parse_kinds(&it))?,
@@ -243,7 +243,7 @@ fn parse(
         kind: kind.map(from_kind),
         running,
         repository: trimmed(repository),
-        id: trimmed(asset),
+        ids: parse_ids("asset", asset)?,
         teams: team.iter().map(|team| team.to_lowercase()).collect(),
         label: trimmed(label),
         base: parse_digest("base", base)?,
@@ -277,9 +277,9 @@ fn parse_digest(name: &str, text: Option<String>) -> Result<Option<Digest>, AppE
     digest.map_err(|error| AppError::invalid(format!("{name}: {error}")))
 }
 
-fn parse_ids(text: Option<String>) -> Result<Vec<String>, AppError> {
+fn parse_ids(name: &str, text: Option<String>) -> Result<Vec<String>, AppError> {
     parse_list(&text.unwrap_or_default())
-        .map_err(|error| AppError::invalid(format!("vulnerability: {error}")))
+        .map_err(|error| AppError::invalid(format!("{name}: {error}")))
 }
 
 fn parse_severities(words: &[String]) -> Result<Vec<SeverityRank>, AppError> {

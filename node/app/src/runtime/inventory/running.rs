@@ -103,7 +103,7 @@ pub(super) async fn list_running(
 }
 
 /// Returns the node platforms of each Kubernetes cluster in `contexts`.
-async fn load_node_platforms(
+pub(super) async fn load_node_platforms(
     cx: &Context,
     account: &AccountName,
     contexts: &[ContextReport],

@@ -1,0 +1,206 @@
+//! Reads the state of each selected asset, including the assets without findings.
+
+use super::asset::Asset;
+use super::cache::Cache;
+use super::candidates::{Candidate, Selector};
+use super::counts::Tally;
+use super::coverage::AssetCoverage;
+use super::filter::{AssetFilter, FindingFilter};
+use super::query::FindingQuery;
+use super::record::Record;
+use crate::estate::{Estate, off_thread};
+use crate::limits::INDEX_WAIT_TIMEOUT;
+use crate::runtime::fault::Fault;
+use kedge_artifact::advisory::AdvisorySource as _;
+use kedge_artifact::time::Timestamp;
+use kedge_estate::Numbers;
+use kedge_model::tokens::AccountName;
+use std::collections::HashSet;
+use std::sync::Arc;
+use tokio::time::Instant;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Progress<'a> {
+    /// The analysis has not finished.
+    Analyzing,
+    /// Analyzed, but not matched against the feeds yet.
+    Matching,
+    /// The analysis or the matching failed with this error.
+    Failed(&'a str),
+    Checked,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct AssetState<'a> {
+    number: u32,
+    pub asset: &'a Asset,
+    pub team: &'a str,
+    pub progress: Progress<'a>,
+    /// Whether some files or packages of a checked asset were not checked.
+    pub has_gaps: bool,
+    /// `None` if the base image is unknown, or if the caller may not see it.
+    pub base: Option<&'a Asset>,
+}
+
+/// The open findings of one or more assets.
+#[derive(Debug, Clone, Default)]
+pub struct AssetRisk {
+    pub tally: Tally,
+    /// Set only by [`AssetReader::risks`].
+    pub overdue_count: u64,
+    /// The finding with the highest priority. Set only by [`AssetReader::risks`].
+    pub top: Option<Arc<Record>>,
+}
+
+impl AssetRisk {
+    pub fn absorb(&mut self, other: &Self) {
+        self.tally.absorb(&other.tally);
+        self.overdue_count += other.overdue_count;
+        if let Some(record) = &other.top {
+            self.offer(record);
+        }
+    }
+
+    fn offer(&mut self, record: &Arc<Record>) {
+        let is_higher = |top: &Arc<Record>| {
+            record.priority(false).cmp(&top.priority(false)).then_with(|| top.cmp(record)).is_gt()
+        };
+        if self.top.as_ref().is_none_or(is_higher) {
+            self.top = Some(Arc::clone(record));
+        }
+    }
+}
+
+/// A consistent view of the assets that a filter selects.
+pub struct AssetReader<'a> {
+    cache: &'a Cache,
+    filter: &'a AssetFilter,
+    scope: Numbers,
+    /// Without feed data, no asset is checked.
+    pub has_data: bool,
+    pub has_kev_data: bool,
+}
+
+impl Estate {
+    /// Calls `read` on a blocking thread. Waits briefly for assets that are not matched yet.
+    pub async fn read_assets<R: Send + 'static>(
+        &self,
+        account: &AccountName,
+        filter: AssetFilter,
+        read: impl FnOnce(&AssetReader<'_>) -> R + Send + 'static,
+    ) -> Result<R, Fault> {
+        let until = Instant::now() + INDEX_WAIT_TIMEOUT;
+        self.indexer.catch_up(Some(account), until).await?;
+        let (cache, data) = self.updated(account, &filter, until).await?;
+        let has_data = data.is_some();
+        let has_kev_data = data.is_some_and(|data| data.enrichment().kev);
+        off_thread(move || {
+            filter.check_images(&cache)?;
+            let scope = filter.select(&cache);
+            Ok(read(&AssetReader { cache: &cache, filter: &filter, scope, has_data, has_kev_data }))
+        })
+        .await
+    }
+}
+
+impl<'a> AssetReader<'a> {
+    #[must_use]
+    pub fn assets(&self) -> Vec<AssetState<'a>> {
+        let cache: &'a Cache = self.cache;
+        let (table, visible) = (&cache.table, self.filter.visible(cache));
+        let unread = table.sets.with_unread_files.clone();
+        let with_gaps = table.gaps.values().fold(unread, |all, set| all | set) & &table.checked;
+        let state = |number: u32| {
+            let asset: &'a Asset = table.asset(number);
+            let progress = match (table.failed.get(&number), &asset.failure) {
+                _ if table.checked.contains(number) => Progress::Checked,
+                (Some(error), _) => Progress::Failed(error),
+                _ if asset.inputs.content.is_some() => Progress::Matching,
+                (None, Some(error)) => Progress::Failed(error),
+                (None, None) => Progress::Analyzing,
+            };
+            let base = cache.details.bases.get(&number).filter(|base| visible.contains(**base));
+            AssetState {
+                number,
+                asset,
+                team: cache.teams.of(number),
+                progress,
+                has_gaps: with_gaps.contains(number),
+                base: base.map(|base| &**table.asset(*base)),
+            }
+        };
+        self.scope.iter().map(state).collect()
+    }
+
+    /// Returns the assets that the filter omits only because they are not current.
+    #[must_use]
+    pub fn older(&self) -> Vec<&'a Asset> {
+        let cache: &'a Cache = self.cache;
+        let all = AssetFilter { include_older: true, ..self.filter.clone() }.select(cache);
+        (all - &self.scope).iter().map(|number| &**cache.table.asset(number)).collect()
+    }
+
+    #[must_use]
+    pub fn coverage(&self) -> AssetCoverage {
+        AssetCoverage::new(self.cache, self.filter, &self.scope)
+    }
+
+    /// Describes the parts of a checked asset that were not checked.
+    #[must_use]
+    pub fn gaps(&self, state: &AssetState<'_>) -> Vec<String> {
+        if !state.has_gaps {
+            return Vec::new();
+        }
+        let own = self.cache.table.gaps.iter().filter(|(_, set)| set.contains(state.number));
+        let unread = state.asset.has_unread_files.then(|| "incomplete analysis".to_owned());
+        own.map(|(gap, _)| gap.clone()).chain(unread).collect()
+    }
+
+    /// Counts the matching findings of each asset. The result has the order of `assets`.
+    #[must_use]
+    pub fn tallies(&self, assets: &[AssetState<'_>], findings: FindingFilter) -> Vec<Tally> {
+        self.sum(assets, findings, false).into_iter().map(|risk| risk.tally).collect()
+    }
+
+    /// Describes all open findings of each asset. This costs more than [`Self::tallies`], so use it
+    /// for one page of assets.
+    #[must_use]
+    pub fn risks(&self, assets: &[AssetState<'_>]) -> Vec<AssetRisk> {
+        self.sum(assets, FindingFilter::default(), true)
+    }
+
+    fn sum(
+        &self,
+        assets: &[AssetState<'_>],
+        findings: FindingFilter,
+        is_detailed: bool,
+    ) -> Vec<AssetRisk> {
+        let cache: &'a Cache = self.cache;
+        let scope: Numbers = assets.iter().map(|state| state.number).collect();
+        let Some(highest) = scope.max() else { return Vec::new() };
+        let mut risks: Vec<AssetRisk> = vec![AssetRisk::default(); highest as usize + 1];
+        let query = FindingQuery { findings, ..FindingQuery::default() };
+        let mut selector = Selector::new(cache, &query, HashSet::new());
+        selector.scope = scope;
+        for candidate in selector.candidates().iter().filter(|it| it.is_selected) {
+            let Candidate { entry, within, state, .. } = candidate;
+            let target = selector.target_ms(entry, *state).filter(|_| is_detailed);
+            for set in &entry.copies {
+                let own = set & &**within;
+                own.iter().for_each(|number| {
+                    risks[number as usize].tally.add(&entry.record, *state, 1, true);
+                });
+                let Some(target) = target else { continue };
+                for (number, first) in entry.dates.of(&own) {
+                    let is_overdue = Timestamp::from(first.at).plus_ms(target) < cache.now;
+                    risks[number as usize].overdue_count += u64::from(is_overdue);
+                }
+            }
+            if is_detailed {
+                let record = &entry.record;
+                candidate.assets().iter().for_each(|number| risks[number as usize].offer(record));
+            }
+        }
+        assets.iter().map(|state| risks[state.number as usize].clone()).collect()
+    }
+}

@@ -1,0 +1,370 @@
+//! The list of images, sources and uploaded SBOMs. It counts with the table of findings, so each
+//! count equals the length of a list of findings.
+
+use crate::Context;
+use crate::error::AppError;
+use crate::findings::list::{Reader, to_finding_counts, to_kind};
+use crate::handler::Handlers;
+use crate::identity::Identity;
+use kedge_actors::estate::finding_list::{
+    Asset, AssetFilter, AssetKind, AssetReader, AssetRisk, AssetState, FindingFilter, Progress,
+    Tally,
+};
+use kedge_api::kedge::assets::{
+    AssetOrder, AssetPage, AssetRow, AssetStatus, AssetVerdict, BaseImageName, ListAssets,
+    ListAssetsQuery, Operations,
+};
+use kedge_api::kedge::finding_list::ListFindingsQuery;
+use kedge_artifact::advisory::SeverityRank;
+use kedge_artifact::digest::Digest;
+use kedge_model::evaluation::Action;
+use std::cmp::{Ordering, Reverse};
+use std::collections::HashMap;
+
+/// Maximum number of base images that a page offers as filters.
+const BASES_LISTED_MAX: usize = 50;
+
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new().add(list_assets)
+}
+
+/// The parts of a query that the findings table does not apply.
+struct Listing {
+    /// The filter without `kind`, because the totals include all kinds.
+    assets: AssetFilter,
+    kind: Option<AssetKind>,
+    /// In lowercase.
+    text: Option<String>,
+    distro: Option<String>,
+    verdict: Option<AssetVerdict>,
+    status: Option<AssetStatus>,
+    exploited: Option<bool>,
+    order: AssetOrder,
+    window: Window,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Window {
+    pub(crate) offset: u64,
+    pub(crate) limit: usize,
+}
+
+impl Window {
+    /// Returns the rows of the page, and the offset of the next page. Sorts only as many rows as
+    /// necessary.
+    pub(crate) fn page<T>(
+        self,
+        mut rows: Vec<T>,
+        compare: impl Fn(&T, &T) -> Ordering,
+    ) -> (Vec<T>, Option<u64>) {
+        let offset = usize::try_from(self.offset).unwrap_or(usize::MAX);
+        let end = offset.saturating_add(self.limit);
+        let has_more = end < rows.len();
+        if has_more {
+            rows.select_nth_unstable_by(end, &compare);
+            rows.truncate(end);
+        }
+        rows.sort_unstable_by(&compare);
+        (rows.into_iter().skip(offset).collect(), has_more.then_some(end as u64))
+    }
+}
+
+/// Treats a blank parameter as absent.
+pub(crate) fn lowercase(text: Option<String>) -> Option<String> {
+    text.map(|text| text.trim().to_lowercase()).filter(|text| !text.is_empty())
+}
+
+async fn list_assets(
+    cx: &Context,
+    caller: &Identity,
+    ListAssets { query }: ListAssets,
+) -> Result<AssetPage, AppError> {
+    let ListAssetsQuery {
+        text,
+        kind,
+        assets,
+        verdict,
+        status,
+        exploited,
+        running,
+        team,
+        base,
+        distro,
+        cluster,
+        namespace,
+        repository,
+        label,
+        application,
+        asset,
+        sort,
+        offset,
+        limit,
+    } = query;
+    let shared = ListFindingsQuery {
+        kind,
+        assets,
+        exploited,
+        running,
+        team,
+        base,
+        cluster,
+        namespace,
+        repository,
+        label,
+        application,
+        asset,
+        offset,
+        limit,
+        ..ListFindingsQuery::default()
+    };
+    let query = Reader::of_caller(cx, caller).await?.query(cx, shared).await?;
+    let listing = Listing {
+        kind: query.assets.kind,
+        assets: AssetFilter { kind: None, ..query.assets },
+        text: lowercase(text),
+        distro: lowercase(distro),
+        verdict,
+        status,
+        exploited,
+        order: sort.unwrap_or(AssetOrder::Verdict),
+        window: Window { offset: query.offset, limit: query.limit },
+    };
+    let (estate, filter) = (cx.system().estate(), listing.assets.clone());
+    Ok(estate.read_assets(&caller.account, filter, move |reader| listing.answer(reader)).await?)
+}
+
+impl Listing {
+    fn matches(&self, asset: &Asset) -> bool {
+        let is_distro = |name: &String| {
+            let family = asset.distro.split(':').next().unwrap_or_default();
+            asset.distro.eq_ignore_ascii_case(name) || family.eq_ignore_ascii_case(name)
+        };
+        self.distro.as_ref().is_none_or(is_distro)
+            && self.text.as_ref().is_none_or(|text| asset.matches_text(text))
+    }
+
+    fn has_kind(&self, asset: &Asset) -> bool {
+        self.kind.is_none_or(|kind| kind == asset.kind)
+    }
+
+    fn answer(&self, reader: &AssetReader<'_>) -> AssetPage {
+        let mut states = reader.assets();
+        states.retain(|it| self.matches(it.asset) && self.status.is_none_or(|s| s == status(it)));
+        if let Some(exploited) = self.exploited {
+            states.retain(|it| it.progress == Progress::Checked);
+            let mut tallies = reader.tallies(&states, only_exploited()).into_iter();
+            states.retain(|_| tallies.next().is_some_and(|it| (it.total() > 0) == exploited));
+        }
+        let mut page = AssetPage { warnings: warnings(reader), ..AssetPage::default() };
+        states.retain(|state| {
+            let (own, has_kind) = (verdict(state), self.has_kind(state.asset));
+            let has_verdict = self.verdict.is_none_or(|verdict| verdict == own);
+            if has_kind {
+                page.verdicts.add(own);
+            }
+            *match state.asset.kind {
+                AssetKind::Image => &mut page.kinds.image,
+                AssetKind::Source => &mut page.kinds.source,
+                AssetKind::Sbom => &mut page.kinds.sbom,
+            } += u64::from(has_verdict);
+            has_kind && has_verdict
+        });
+        let older = reader.older().into_iter().filter(|it| self.has_kind(it) && self.matches(it));
+        page.older_count = older.count() as u64;
+        page.row_count = states.len() as u64;
+        page.base_images = base_images(&states);
+        if self.window.limit > 0 {
+            let (states, next_offset) = self.sorted(reader, states);
+            let rows = states.iter().zip(reader.risks(&states));
+            page.rows = rows.map(|(state, risk)| self.row(reader, state, &risk)).collect();
+            page.next_offset = next_offset;
+        }
+        page
+    }
+
+    fn containers(&self, asset: &Asset) -> u64 {
+        self.assets.containers.get(&asset.digest).copied().unwrap_or(0)
+    }
+
+    fn sorted<'a>(
+        &self,
+        reader: &AssetReader<'_>,
+        states: Vec<AssetState<'a>>,
+    ) -> (Vec<AssetState<'a>>, Option<u64>) {
+        let tallies = ranking_tallies(reader, &states, self.order);
+        let ranked = states.into_iter().zip(&tallies).map(|(state, tally)| {
+            (rank(self.order, verdict(&state), tally, self.containers(state.asset)), state)
+        });
+        let ranked: Vec<(Rank, AssetState<'a>)> = ranked.collect();
+        let (page, next_offset) = self.window.page(ranked, |(rank, a), (other, b)| {
+            let first = match self.order {
+                AssetOrder::Team => a.team.cmp(b.team),
+                AssetOrder::Added => b.asset.added_at.cmp(&a.asset.added_at),
+                AssetOrder::Verdict
+                | AssetOrder::Findings
+                | AssetOrder::Exploited
+                | AssetOrder::Overdue
+                | AssetOrder::Running
+                | AssetOrder::Name => other.cmp(rank),
+            };
+            first.then_with(|| name_key(a.asset).cmp(&name_key(b.asset)))
+        });
+        (page.into_iter().map(|(_, state)| state).collect(), next_offset)
+    }
+
+    fn row(&self, reader: &AssetReader<'_>, state: &AssetState<'_>, risk: &AssetRisk) -> AssetRow {
+        let (asset, containers) = (state.asset, self.containers(state.asset));
+        let risk = Some(risk).filter(|_| state.progress == Progress::Checked);
+        let namespaces = self.assets.namespaces.as_ref().filter(|_| containers > 0);
+        let places = namespaces.and_then(|all| all.get(&asset.digest)).into_iter().flatten();
+        let mut clusters: Vec<String> = places.map(|place| place.cluster.clone()).collect();
+        clusters.dedup();
+        AssetRow {
+            id: asset.id(),
+            kind: to_kind(asset.kind),
+            name: asset.name().to_owned(),
+            other_names: asset.tags().iter().filter(|it| *it != asset.name()).cloned().collect(),
+            current: asset.is_latest || containers > 0,
+            outdated: asset.is_outdated,
+            verdict: verdict(state),
+            status: status(state),
+            gaps: gaps(reader, state),
+            finding_count: risk.map(|it| it.tally.total()),
+            findings: risk.map(|it| to_finding_counts(&it.tally, reader.has_kev_data)),
+            overdue_count: risk.map(|it| it.overdue_count),
+            containers,
+            clusters,
+            team: state.team.to_owned(),
+            distro: asset.distro.clone(),
+            base: state.base.map(to_base),
+            added_at: asset.added_at,
+        }
+    }
+}
+
+/// Sorts by the name without its host, which the console shows first.
+fn name_key(asset: &Asset) -> (&str, &str, Digest) {
+    let name = asset.name();
+    let path = name.split_once('/').filter(|_| asset.kind != AssetKind::Sbom);
+    (path.map_or(name, |(_, path)| path), name, asset.digest)
+}
+
+fn to_base(base: &Asset) -> BaseImageName {
+    BaseImageName { digest: base.id(), name: base.name().to_owned() }
+}
+
+fn base_images(states: &[AssetState<'_>]) -> Vec<BaseImageName> {
+    let mut counts: HashMap<Digest, (u64, &Asset)> = HashMap::new();
+    for base in states.iter().filter_map(|state| state.base) {
+        counts.entry(base.digest).or_insert((0, base)).0 += 1;
+    }
+    let mut bases: Vec<(u64, &Asset)> = counts.into_values().collect();
+    bases.sort_unstable_by_key(|&(count, base)| (Reverse(count), name_key(base)));
+    bases.into_iter().take(BASES_LISTED_MAX).map(|(_, base)| to_base(base)).collect()
+}
+
+pub(crate) fn only_exploited() -> FindingFilter {
+    FindingFilter { exploited: Some(true), ..FindingFilter::default() }
+}
+
+/// Counts only the findings that the order compares, because counting all of them is slower.
+pub(crate) fn ranking_tallies(
+    reader: &AssetReader<'_>,
+    states: &[AssetState<'_>],
+    order: AssetOrder,
+) -> Vec<Tally> {
+    let all = FindingFilter::default();
+    let filter = match order {
+        AssetOrder::Verdict | AssetOrder::Exploited => {
+            FindingFilter { min_severity_unless_attacked: Some(SeverityRank::Critical), ..all }
+        }
+        AssetOrder::Findings => all,
+        AssetOrder::Overdue => FindingFilter { overdue: Some(true), ..all },
+        AssetOrder::Running | AssetOrder::Team | AssetOrder::Name | AssetOrder::Added => {
+            return vec![Tally::default(); states.len()];
+        }
+    };
+    reader.tallies(states, filter)
+}
+
+/// A greater rank is listed first.
+pub(crate) type Rank = [u64; 5];
+
+/// `tally` comes from [`ranking_tallies`], and `running` counts containers or pods.
+pub(crate) fn rank(order: AssetOrder, verdict: AssetVerdict, tally: &Tally, running: u64) -> Rank {
+    let count = |severity: SeverityRank| tally.of_severity(severity);
+    let critical = count(SeverityRank::Critical);
+    match order {
+        AssetOrder::Verdict => [urgency(verdict), tally.exploited, critical, running, 0],
+        AssetOrder::Findings => {
+            let (high, medium) = (count(SeverityRank::High), count(SeverityRank::Medium));
+            [critical, high, medium, count(SeverityRank::Low), tally.total()]
+        }
+        AssetOrder::Exploited => [tally.exploited, critical, 0, 0, 0],
+        AssetOrder::Overdue => [tally.total(), 0, 0, 0, 0],
+        AssetOrder::Running => [running, 0, 0, 0, 0],
+        AssetOrder::Team | AssetOrder::Name | AssetOrder::Added => Rank::default(),
+    }
+}
+
+/// An incomplete verdict may hide a `stop`, so it is worse than a warning.
+pub(crate) const fn urgency(verdict: AssetVerdict) -> u64 {
+    match verdict {
+        AssetVerdict::Stop => 3,
+        AssetVerdict::Incomplete => 2,
+        AssetVerdict::Warn => 1,
+        AssetVerdict::Go => 0,
+    }
+}
+
+pub(crate) fn verdict(state: &AssetState<'_>) -> AssetVerdict {
+    let is_complete = state.progress == Progress::Checked && !state.has_gaps;
+    match (state.asset.verdict, is_complete) {
+        (Some(Action::Stop), _) => AssetVerdict::Stop,
+        (None, _) | (Some(_), false) => AssetVerdict::Incomplete,
+        (Some(Action::Warn), true) => AssetVerdict::Warn,
+        (Some(Action::Go), true) => AssetVerdict::Go,
+    }
+}
+
+const fn status(state: &AssetState<'_>) -> AssetStatus {
+    match state.progress {
+        Progress::Analyzing | Progress::Matching => AssetStatus::Pending,
+        Progress::Failed(_) => AssetStatus::Failed,
+        Progress::Checked => AssetStatus::Checked,
+    }
+}
+
+/// Describes why the verdict or the findings of an asset may be incomplete.
+pub(crate) fn gaps(reader: &AssetReader<'_>, state: &AssetState<'_>) -> Vec<String> {
+    let mut gaps = match state.progress {
+        Progress::Analyzing => return vec!["analysis in progress".to_owned()],
+        Progress::Matching if reader.has_data => return vec!["matching in progress".to_owned()],
+        Progress::Matching => return vec!["no vulnerability data".to_owned()],
+        Progress::Failed(error) => return vec![format!("failed: {error}")],
+        Progress::Checked => reader.gaps(state),
+    };
+    if state.asset.verdict.is_none() {
+        let text = match (state.asset.is_latest, state.asset.kind) {
+            (true, _) => "not evaluated",
+            (false, AssetKind::Image) => "not evaluated, because its tag has moved",
+            (false, AssetKind::Source | AssetKind::Sbom) => {
+                "not evaluated, because it has a newer version"
+            }
+        };
+        gaps.push(text.to_owned());
+    }
+    gaps
+}
+
+/// Returns the problems that the rows do not report themselves.
+pub(crate) fn warnings(reader: &AssetReader<'_>) -> Vec<String> {
+    let coverage = reader.coverage();
+    let no_data = "No asset was checked, because there is no vulnerability data. Run 'kedgectl feed \
+                   status' for details.";
+    let no_labels = "Teams, labels and base images may be incomplete: the labels of some images \
+                     have not been read yet. Try again shortly.";
+    let all =
+        [(!reader.has_data && coverage.assets > 0, no_data), (coverage.lacks_details, no_labels)];
+    all.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text.to_owned()).collect()
+}
