@@ -6,6 +6,7 @@ use crate::commands::{image, source};
 use crate::exit::Failure;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{ArgAction, Args};
+use kedge_api::kedge::assets::ListAssetsQuery;
 use kedge_api::kedge::finding_list::{
     ALL_STATES, AssetKind, AssetScope, FindingGrouping, FindingOrder, FindingOrigin, FindingState,
     ListFindingsQuery,
@@ -45,15 +46,10 @@ impl Filters {
         session: &Session,
         client: &Client,
     ) -> Result<ListFindingsQuery, Failure> {
-        let Self { search, view, mut findings, mut asset_filters } = self;
+        let Self { search, view, mut findings, asset_filters } = self;
         findings.add_search(&search)?;
-        if let Some(name) = asset_filters.asset.as_mut().filter(|name| !is_uuid(name)) {
-            *name = match name.contains('@') && !name.contains("@sha256:") {
-                true => source::id(client, name).await?,
-                false => image::digest(session, client, name).await?,
-            };
-        }
-        for name in [&mut asset_filters.base, &mut findings.absent_from].into_iter().flatten() {
+        let asset_filters = asset_filters.resolve(session, client).await?;
+        if let Some(name) = &mut findings.absent_from {
             *name = image::digest(session, client, name).await?;
         }
         Ok(ListFindingsQuery { view, ..query(findings, asset_filters) })
@@ -142,7 +138,7 @@ struct FindingFilters {
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Asset filters")]
-struct AssetFilters {
+pub(crate) struct AssetFilters {
     /// Filter by team; none selects assets without a team
     #[arg(long, value_name = "TEAM,…", value_delimiter = ',', value_parser = not_blank)]
     team: Vec<String>,
@@ -164,8 +160,8 @@ struct AssetFilters {
     /// Filter by repository, with or without its host, or by SBOM name; * matches any text
     #[arg(long, value_name = "PATTERN")]
     repository: Option<String>,
-    /// Select only one asset: an image tag or digest, or NAME@VERSION or the UUID of a source or SBOM
-    #[arg(long, value_name = "ASSET")]
+    /// Select only these assets: image tags or digests, or NAME@VERSION or the UUID of a source or SBOM
+    #[arg(long, value_name = "ASSET,…")]
     asset: Option<String>,
     /// Select only images that are built on this image
     #[arg(long, value_name = "IMAGE", value_parser = not_blank)]
@@ -176,6 +172,52 @@ struct AssetFilters {
     /// Select current assets, or include older digests and versions (default: current)
     #[arg(long, value_name = "SCOPE", value_parser = choice::<AssetScope>(&["current", "all"]))]
     assets: Option<AssetScope>,
+}
+
+impl AssetFilters {
+    /// Replaces the names of assets with their IDs.
+    pub(crate) async fn resolve(
+        mut self,
+        session: &Session,
+        client: &Client,
+    ) -> Result<Self, Failure> {
+        if let Some(names) = &mut self.asset {
+            // The name of an uploaded SBOM may contain a comma.
+            let is_one = names.matches('@').count() == 1 && !names.contains(':');
+            let mut ids = Vec::new();
+            let all: Vec<&str> =
+                if is_one { vec![names.as_str()] } else { names.split(',').collect() };
+            for name in all {
+                ids.push(match name.contains('@') && !name.contains("@sha256:") {
+                    true => source::id(client, name).await?,
+                    false if is_uuid(name) => name.to_owned(),
+                    false => image::digest(session, client, name).await?,
+                });
+            }
+            *names = ids.join(",");
+        }
+        if let Some(name) = &mut self.base {
+            *name = image::digest(session, client, name).await?;
+        }
+        Ok(self)
+    }
+
+    pub(crate) fn into_query(self) -> ListAssetsQuery {
+        ListAssetsQuery {
+            team: self.team,
+            label: self.label,
+            application: self.application,
+            running: self.running,
+            cluster: self.cluster,
+            namespace: self.namespace,
+            repository: self.repository,
+            asset: self.asset,
+            base: self.base,
+            kind: self.kind,
+            assets: self.assets,
+            ..ListAssetsQuery::default()
+        }
+    }
 }
 
 /// Parses one of the JSON names of an API enum.
