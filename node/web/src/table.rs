@@ -7,7 +7,7 @@ use minijinja::{Value, context};
 /// The order of a table whose URL has no `sort`.
 const DEFAULT_ORDER: &str = "priority";
 /// All other orders are descending.
-const ASCENDING_ORDERS: [&str; 2] = ["name", "due"];
+const ASCENDING_ORDERS: [&str; 4] = ["name", "due", "team", "namespace"];
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Column {
@@ -61,7 +61,7 @@ pub(crate) struct Table {
 }
 
 /// The position of a page in the list of all rows.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Window {
     pub(crate) offset: u64,
     pub(crate) limit: u64,
@@ -80,13 +80,18 @@ impl Window {
 impl Table {
     /// Returns the first argument of the `table` macro.
     pub(crate) fn value(&self, visit: &Visit, window: Window) -> Value {
+        // The default order is the first order of the first column.
+        let default = self.columns.first().and_then(|column| column.orders.first());
+        self.value_in_order(visit, window, default.copied().unwrap_or(DEFAULT_ORDER))
+    }
+
+    /// Like [`Self::value`], for a list whose order without `sort` is `default`.
+    pub(crate) fn value_in_order(&self, visit: &Visit, window: Window, default: &str) -> Value {
         let link = |offset: u64| match offset {
             0 => visit.link("offset", ""),
             offset => visit.link("offset", &offset.to_string()),
         };
-        // The default order is the first order of the first column.
-        let default = self.columns.first().and_then(|column| column.orders.first());
-        let order = visit.query("sort").unwrap_or(default.copied().unwrap_or(DEFAULT_ORDER));
+        let order = visit.query("sort").unwrap_or(default);
         context! {
             columns => self.columns.iter().map(|column| column.header(visit, order)).collect::<Vec<_>>(),
             unit => self.unit[usize::from(window.row_count != 1)],

@@ -1,4 +1,4 @@
-//! The Sources page, and the page of an uploaded SBOM.
+//! Uploads on the Assets page, and the page of an uploaded SBOM.
 
 use super::{MARKUP, assert_is_page, links};
 use crate::imports::sbom;
@@ -98,4 +98,20 @@ async fn accepted_findings_are_counted_and_named_in_the_history() {
     let (_, list) = text.split_once("<h2>Vulnerabilities</h2>").unwrap();
     assert!(!list.contains("CVE-2030-0002</a>"), "{text}");
     assert!(page(&node, &history).await.contains("triage decisions or exceptions"));
+}
+
+#[tokio::test]
+async fn selected_assets_are_deleted_and_the_filter_is_kept() {
+    let node = TestNode::start().await;
+    let path = uploaded_path(&upload(&node.admin, "kiosk", "7", &sbom("widget").to_string()).await);
+    let id = path.strip_prefix("/console/sources/").unwrap();
+    let list = "/console/assets?kind=sbom";
+    let text = page(&node, &format!("{list}&add=sbom")).await;
+    assert!(text.contains(id) && text.contains("\"upload-title\" data-open"), "{text}");
+    assert!(text.contains("kedgectl asset list --kind sbom<"), "{text}");
+    let refused = node.admin.submit(list, &[("action", "analyze"), ("row", id)]).await;
+    assert_eq!(refused.status, StatusCode::BAD_REQUEST, "{}", refused.text);
+    let deleted = node.admin.submit(list, &[("action", "delete"), ("row", id)]).await;
+    assert_eq!(deleted.headers["location"], "/console/assets?done=deleted&kind=sbom");
+    assert!(!page(&node, list).await.contains(id));
 }

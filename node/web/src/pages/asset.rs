@@ -37,7 +37,7 @@ async fn source(visit: &Visit, name: &str) -> Result<Option<String>, PageError> 
 
 pub(crate) async fn show(visit: Visit) -> Content {
     let Some(name) = visit.query("name") else {
-        return Err(PageError::Redirect("/images".to_owned()));
+        return Err(PageError::Redirect("/assets".to_owned()));
     };
     let mut path = exact(name).filter(|path| path.starts_with("/images/"));
     if path.is_none() {

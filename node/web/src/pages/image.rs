@@ -263,7 +263,7 @@ pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
         "delete" => {
             let query = DeleteImageQuery { force: Some(true) };
             visit.client.send(DeleteImage { image_digest: digest(&visit), query }).await?;
-            Ok("/images?done=deleted".to_owned())
+            Ok("/assets?done=deleted".to_owned())
         }
         _ => Err(PageError::method_not_allowed()),
     }

@@ -1,6 +1,8 @@
 //! Package search: a package's versions and the images that contain it.
 
 use crate::page::{Content, Visit, if_allowed};
+use crate::pages::assets;
+use crate::table::{Column, Table, Window};
 use futures::join;
 use kedge_api::anchore::search::{QueryByPackageQuery, QueryImagesByPackage};
 use kedge_api::kedge::images::{SearchImages, SearchImagesQuery};
@@ -11,13 +13,32 @@ use minijinja::value::Serde;
 /// Rows per page.
 const ROWS: u32 = 50;
 
+const TABLE: Table = Table {
+    columns: &[
+        Column::new("package", "Package").flexible(),
+        Column::new("version", "Version"),
+        Column::new("type", "Type"),
+        Column::new("licenses", "Licenses").flexible(),
+        Column::new("images", "Images"),
+        Column::new("sources", "Sources and SBOMs").flexible(),
+    ],
+    unit: ["package", "packages"],
+};
+
 pub(crate) async fn show(visit: Visit) -> Content {
+    // The API pages with a cursor and has no total, so the page renders its own links to other pages.
+    let layout = TABLE.value(&visit, Window::default());
+    let results = search(&visit).await?;
+    Ok(context! { layout, ..results })
+}
+
+async fn search(visit: &Visit) -> Content {
     let typed = visit.query("q").unwrap_or_default().trim();
     let is_exact = visit.query("exact").is_some();
     let name = if is_exact { typed.to_owned() } else { containing(typed) };
     let range = visit.query("version").unwrap_or_default();
     let wanted = if range.is_empty() { name.clone() } else { format!("{name}@{range}") };
-    let (team, teams) = (super::teams::selected(&visit), super::teams::names(&visit).await?);
+    let (team, teams) = (super::teams::selected(visit), super::teams::names(visit).await?);
     let query = SearchPackagesQuery {
         package: (!name.is_empty()).then(|| wanted.clone()),
         team: team.clone(),
@@ -51,19 +72,25 @@ pub(crate) async fn show(visit: Visit) -> Content {
         let query =
             SearchImagesQuery { package, team, history, limit, after, ..Default::default() };
         let found = visit.client.call(SearchImages { query }).await?;
+        let ids: Vec<String> = found.images.iter().map(|it| it.image_digest.to_string()).collect();
+        let rows = assets::by_id(visit, ids.clone()).await?;
         return Ok(context! {
+            rows => Serde(rows),
             teams,
             more_versions => versions.next.map(|next| visit.link("after", &next)),
             versions => Serde(versions.packages),
             unsearched => versions.unsearched_source_count,
             images => (),
-            team_images => Serde(found.images),
+            team_images => ids,
             looked_at => Serde(versions.looked_at),
             more_images => found.next.map(|next| visit.link("after_image", &next)),
         });
     };
     let link = |page: u32| visit.link("page", &page.to_string());
+    let ids = images.images.iter().map(|it| it.image.image_digest.to_string()).collect();
+    let rows = assets::by_id(visit, ids).await?;
     Ok(context! {
+        rows => Serde(rows),
         teams,
         more_versions => versions.next.map(|next| visit.link("after", &next)),
         versions => Serde(versions.packages),

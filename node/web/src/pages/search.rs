@@ -1,4 +1,4 @@
-//! Global search across assets, packages, findings, policies, registries, users and pages.
+//! Global search across assets, workloads, packages, findings, settings and pages.
 
 use crate::client::encode;
 use crate::menu;
@@ -6,11 +6,12 @@ use crate::page::{Content, PageError, Visit, if_allowed};
 use futures::join;
 use kedge_api::anchore::policies::{ListPolicies, PolicyDetailQuery};
 use kedge_api::anchore::registries::ListRegistries;
-use kedge_api::anchore::sources::{ListSources, Source};
+use kedge_api::anchore::sources::Source;
 use kedge_api::anchore::users::{GetUser, ListUsers};
+use kedge_api::kedge::assets::{ListAssets, ListAssetsQuery};
 use kedge_api::kedge::finding_list::{ListFindings, ListFindingsQuery};
-use kedge_api::kedge::images::{SearchImages, SearchImagesQuery};
 use kedge_api::kedge::packages::{SearchPackages, SearchPackagesQuery, containing};
+use kedge_api::kedge::workloads::{ListWorkloads, ListWorkloadsQuery, WorkloadRow};
 use minijinja::value::Serde;
 use minijinja::{Value, context};
 
@@ -45,6 +46,11 @@ fn pages(is_wanted: &dyn Fn(&str) -> bool) -> Vec<Value> {
     pages.map(|(label, path)| link(path.to_owned(), label, "page")).collect()
 }
 
+fn workload(WorkloadRow { cluster, kind, name, .. }: &WorkloadRow) -> Value {
+    let path = format!("/workloads?cluster={}&text={}", encode(cluster), encode(name));
+    link(path, name, &format!("{kind} in {cluster}"))
+}
+
 /// Returns the name of a source or an uploaded SBOM, as in the list of findings.
 pub(super) fn source_name(Source { host, repository_name, revision, .. }: &Source) -> String {
     match host.as_str() {
@@ -53,20 +59,9 @@ pub(super) fn source_name(Source { host, repository_name, revision, .. }: &Sourc
     }
 }
 
-/// Returns the sources and uploaded SBOMs with a matching name, newest first.
-fn sources(mut all: Vec<Source>, is_wanted: &dyn Fn(&str) -> bool) -> Vec<Value> {
-    all.sort_by_key(|source| std::cmp::Reverse(source.created_at));
-    let links = all.iter().filter_map(|source| {
-        let name = source_name(source);
-        let kind = if source.host.is_empty() { "uploaded SBOM" } else { "source" };
-        is_wanted(&name).then(|| link(format!("/sources/{}", encode(&source.uuid)), &name, kind))
-    });
-    links.collect()
-}
-
 pub(crate) async fn show(visit: Visit) -> Content {
     let Some(text) = visit.query("q") else {
-        return Ok(context! { total => 0, images => (), packages => (), others => () });
+        return Ok(context! { packages => (), others => () });
     };
     if let Some(path) = exact(text) {
         return Err(PageError::Redirect(path));
@@ -75,29 +70,26 @@ pub(crate) async fn show(visit: Visit) -> Content {
     let own = client.call(GetUser {}).await?.account_name;
     let account_name = client.account().map_or(own, str::to_owned);
     let limit = Some(ROWS);
-    let images = SearchImagesQuery { text: Some(text.to_owned()), limit, ..Default::default() };
+    let assets = ListAssetsQuery { text: Some(text.to_owned()), limit, ..Default::default() };
     let packages =
         SearchPackagesQuery { package: Some(containing(text)), limit, ..Default::default() };
     let findings = ListFindingsQuery { text: Some(text.to_owned()), limit, ..Default::default() };
-    let (findings, all_sources, images, packages, policies, registries, users) = join!(
+    let workloads = ListWorkloadsQuery { text: Some(text.to_owned()), limit, ..Default::default() };
+    let (workloads, findings, assets, packages, policies, registries, users) = join!(
+        client.call(ListWorkloads { query: workloads }),
         client.call(ListFindings { query: findings }),
-        client.call(ListSources {}),
-        client.call(SearchImages { query: images }),
+        client.call(ListAssets { query: assets }),
         client.call(SearchPackages { query: packages }),
         client.call(ListPolicies { query: PolicyDetailQuery::default() }),
         client.call(ListRegistries {}),
         client.call(ListUsers { account_name }),
     );
-    let images = if_allowed(images)?.unwrap_or_default();
     // An invalid package name simply has no results.
     let packages = packages.unwrap_or_default().packages;
     let wanted = text.to_lowercase();
     let is_wanted = |name: &str| name.to_lowercase().contains(&wanted);
-    let all_sources = if_allowed(all_sources)?.map(|list| list.items).unwrap_or_default();
-    let mut sources = sources(all_sources, &is_wanted);
-    let source_count = sources.len();
-    sources.truncate(ROWS);
     let mut others = pages(&is_wanted);
+    others.extend(if_allowed(workloads)?.unwrap_or_default().rows.iter().map(workload));
     for policy in if_allowed(policies)?.unwrap_or_default() {
         if is_wanted(&policy.name) {
             others.push(link(
@@ -118,12 +110,9 @@ pub(crate) async fn show(visit: Visit) -> Content {
         }
     }
     Ok(context! {
-        total => images.total,
-        images => Serde(images.images),
+        named => if_allowed(assets)?.map(Serde),
         packages => Serde(packages),
         findings => if_allowed(findings)?.map(Serde),
-        sources,
-        source_count,
         others,
     })
 }

@@ -1,6 +1,6 @@
 //! Source repositories and uploaded SBOMs, with their findings and packages.
 
-use crate::client::encode;
+use crate::client::{Client, encode};
 use crate::form::Form;
 use crate::limits::ROWS_MAX;
 use crate::page::{Content, PageError, Pagination, Visit, if_allowed};
@@ -11,7 +11,7 @@ use futures::join;
 use kedge_api::anchore::imports::SourceImportMetadata;
 use kedge_api::anchore::sources::{
     CheckSourceQuery, DeleteSource, DeleteSourceQuery, GetSource, GetSourcePolicyCheck,
-    GetSourceSbomNativeJson, GetSourceVulnerabilities, ListSources, SourceVulnerabilitiesQuery,
+    GetSourceSbomNativeJson, GetSourceVulnerabilities, SourceVulnerabilitiesQuery,
 };
 use kedge_api::anchore::vulnerabilities::NOT_CHECKED;
 use kedge_api::kedge::fix_plan::{GetSourceFixPlan, SourceFixPlanQuery};
@@ -23,23 +23,8 @@ use minijinja::{Value, context};
 /// Maximum number of rows listed.
 const ROWS: usize = 200;
 
-pub(crate) async fn list(visit: Visit) -> Content {
-    let mut sources = visit.client.call(ListSources {}).await?.items;
-    if let Some(wanted) = visit.query("name") {
-        let has = |text: &str| text.to_lowercase().contains(&wanted.to_lowercase());
-        sources
-            .retain(|row| has(&format!("{}/{}@{}", row.host, row.repository_name, row.revision)));
-    }
-    let total = sources.len();
-    sources.truncate(ROWS);
-    Ok(context! { more => total - sources.len(), sources => Serde(sources) })
-}
-
 /// Uploads an SBOM as a source without a host.
-pub(crate) async fn upload(visit: Visit, form: Form) -> Result<String, PageError> {
-    if form.action() != "upload" {
-        return Err(PageError::method_not_allowed());
-    }
+pub(super) async fn upload(client: &Client, form: &Form) -> Result<String, PageError> {
     let metadata = SourceImportMetadata {
         repository_name: form.text("name").to_owned(),
         revision: form.text("version").to_owned(),
@@ -47,7 +32,7 @@ pub(crate) async fn upload(visit: Visit, form: Form) -> Result<String, PageError
     };
     let metadata = serde_json::json!(metadata).to_string();
     let parts = [("request", metadata.as_str()), ("sbom", form.text("document"))];
-    let added = visit.client.call_with_parts(ImportSource {}, &parts).await?;
+    let added = client.call_with_parts(ImportSource {}, &parts).await?;
     Ok(format!("/sources/{}?done=added", encode(&added.source.uuid)))
 }
 
@@ -116,7 +101,7 @@ pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
         "delete" => {
             let (source_id, query) = (visit.param("id").to_owned(), DeleteSourceQuery::default());
             visit.client.send(DeleteSource { source_id, query }).await?;
-            Ok("/sources?done=deleted".to_owned())
+            Ok("/assets?done=deleted".to_owned())
         }
         _ => Err(PageError::method_not_allowed()),
     }

@@ -1,11 +1,11 @@
 //! The pages of assets, workloads and packages.
 
 use crate::page::{Page, Template};
-use crate::pages::{applications, archive, asset, image, images, inventory, packages, sources};
+use crate::pages::{applications, archive, asset, assets, image, packages, sources, workloads};
 use futures::FutureExt as _;
 
 pub(super) const PARTIALS: &[Template] =
-    &[template!("image_frame.html"), template!("plan_parts.html")];
+    &[template!("asset_parts.html"), template!("image_frame.html"), template!("plan_parts.html")];
 
 pub(super) const PAGES: &[Page] = &[
     Page {
@@ -16,10 +16,16 @@ pub(super) const PAGES: &[Page] = &[
         act: None,
     },
     Page {
+        path: "/assets",
+        template: template!("assets.html"),
+        show: |visit| assets::show(visit).boxed(),
+        act: Some(|visit, form| assets::act(visit, form).boxed()),
+    },
+    Page {
         path: "/images",
-        template: template!("images.html"),
-        show: |visit| images::show(visit).boxed(),
-        act: Some(|visit, form| images::act(visit, form).boxed()),
+        template: template!("assets.html"),
+        show: |visit| assets::show_former(visit).boxed(),
+        act: Some(|visit, form| assets::act(visit, form).boxed()),
     },
     Page {
         path: "/images/{digest}",
@@ -125,9 +131,9 @@ pub(super) const PAGES: &[Page] = &[
     },
     Page {
         path: "/sources",
-        template: template!("sources.html"),
-        show: |visit| sources::list(visit).boxed(),
-        act: Some(|visit, form| sources::upload(visit, form).boxed()),
+        template: template!("assets.html"),
+        show: |visit| assets::show_former(visit).boxed(),
+        act: Some(|visit, form| assets::act(visit, form).boxed()),
     },
     Page {
         path: "/sources/{id}",
@@ -142,10 +148,16 @@ pub(super) const PAGES: &[Page] = &[
         act: None,
     },
     Page {
+        path: "/workloads",
+        template: template!("workloads.html"),
+        show: |visit| workloads::show(visit).boxed(),
+        act: Some(|visit, form| workloads::act(visit, form).boxed()),
+    },
+    Page {
         path: "/running",
-        template: template!("inventory.html"),
-        show: |visit| inventory::show(visit).boxed(),
-        act: Some(|visit, form| inventory::act(visit, form).boxed()),
+        template: template!("workloads.html"),
+        show: |visit| workloads::show_former(visit).boxed(),
+        act: Some(|visit, form| workloads::act(visit, form).boxed()),
     },
     Page {
         path: "/archive",

@@ -2,6 +2,7 @@
 
 use super::{check_query, digest, evaluated_tag, evaluation, image};
 use crate::page::{PageError, Visit, if_allowed};
+use crate::pages::assets;
 use crate::pages::findings::{self, Parameters, with};
 use futures::join;
 use kedge_api::anchore::checks::{CheckQuery, GetImagePolicyCheckByDigest};
@@ -31,10 +32,12 @@ pub(super) async fn head(visit: &Visit, tab: &str) -> Result<(AnchoreImage, Valu
         visit.client.call(ListRunningImages { query }),
     );
     // The evaluation may add a verdict to the history, so the counts come afterward.
-    let totals = totals(visit, &image).await;
+    let ids = vec![image.image_digest.to_string()];
+    let (totals, rows) = join!(totals(visit, &image), assets::by_id(visit, ids));
     let context = context! {
         tab,
         totals,
+        asset => rows.unwrap_or_default().into_values().next().map(Serde),
         feeds => feeds.map(Serde),
         here => format!("{}/images/{}", crate::BASE, visit.segment("digest")),
         image => Serde(image.clone()),
@@ -62,7 +65,7 @@ async fn totals(visit: &Visit, image: &AnchoreImage) -> Value {
         return context! {};
     }
     let asset = image.image_digest.to_string();
-    let filters = [("asset", asset.as_str()), ("group", "asset"), ("state", ALL_STATES)];
+    let filters = [("asset", asset.as_str()), ("limit", "0"), ("state", ALL_STATES)];
     let (page, sbom, verdicts) = join!(
         findings::list(visit, with(&Parameters::new(), &filters)),
         visit.client.call_as::<PackageList>(GetImageSbomNativeJson { image_digest: digest(visit) }),
@@ -70,7 +73,6 @@ async fn totals(visit: &Visit, image: &AnchoreImage) -> Value {
     );
     let page = page.ok().filter(|page| page.coverage.checked > 0);
     context! {
-        team => page.as_ref().and_then(|page| page.rows.first()).map(|row| row.asset.team.clone()),
         states => page.map(|page| Serde(page.states)),
         packages => sbom.ok().map(|sbom| sbom.packages.len()),
         verdicts,
