@@ -3,7 +3,8 @@
 # printed password to an image, accepts a risk, edits a policy, and goes on at another node when theirs is
 # killed. Every page is looked at by axe-core, in both themes, on a desk and on a phone; one of the images
 # has markup and formulas wherever it may. It prints the clicks and seconds from the first page to the images
-# that have a vulnerability.
+# that have a vulnerability. Before that, the samples of `kedge demo` are used to check that linked numbers and
+# printed commands agree with their pages, and to perform the five main tasks.
 #
 # env:   KEDGE, KEDGECTL, MKIMAGE
 #                         binaries to use; by default those of target/debug, built when they are missing
@@ -34,7 +35,7 @@ cleanup() {
   [ ! -e "$work/registry/pid" ] || benchmarks/images/registry.sh stop "$port" "$work/registry"
   if [ "$status" -ne 0 ] && [ "$status" -ne 75 ]; then
     echo "--- the node's log, last lines"
-    tail -n 20 "$work"/node*.log 2>/dev/null || true
+    tail -n 20 "$work"/{demo,node*}.log 2>/dev/null || true
   fi
   rm -rf "$work"
 }
@@ -54,15 +55,21 @@ fi
 
 typescript=(npm exec --yes --package typescript@5 -- tsc)
 if command -v npm >/dev/null && timeout 120 "${typescript[@]}" --version >"$work/log" 2>&1; then
-  # What JSDoc says of the console's own script.
+  # What JSDoc says of the console's own scripts.
   "${typescript[@]}" --allowJs --checkJs --strict --noEmit \
-    --target es2023 --lib es2023,dom,dom.iterable node/web/assets/console.js
+    --target es2023 --lib es2023,dom,dom.iterable node/web/assets/*.js
 else
-  echo "!!! TypeScript cannot be had: the types of console.js are not checked"
+  echo "!!! TypeScript cannot be had: the types of the console's scripts are not checked"
 fi
 
 export KEDGE_ADMIN_PASSWORD=Admin-$RANDOM$RANDOM-$RANDOM$RANDOM KEDGE_FEEDS_MIRROR=$work/feeds
 export XDG_CONFIG_HOME=$work/config XDG_CACHE_HOME=$work/cache
+
+await_node "$work/demo.log" "$KEDGE" demo --listen 127.0.0.1:0
+pids+=("$node_pid")
+"$VENV/bin/python" .ci/browser/consistency.py "$node_url" "$KEDGECTL"
+"$VENV/bin/python" .ci/browser/tasks.py "$node_url" ${PICTURES:+"$PICTURES"}
+stop_process "$node_pid" TERM
 
 # Whatever an image or a feed may say.
 markup='<img src=x onerror=alert(1)>' formula='=HYPERLINK("http://example.org/","x")'

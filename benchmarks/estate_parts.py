@@ -41,8 +41,10 @@ def links(client: Client, page: str, pattern: str) -> list[str]:
 
 def pages(client: Client, digests: list[str]) -> dict[str, list[str]]:
     """By the name of a page: its addresses, which are asked in turns. Menu and tabs tell which there are."""
-    found = {page: [page] for page in links(client, "/console/", r"/console/[a-z-]*")}
-    found |= {page: [page] for page in links(client, "/console/access", r"/console/access/[a-z-]+")}
+    sections = ("", "findings", "assets", "policies", "access")
+    found = {page: [page] for name in sections for page in links(client, f"/console/{name}", r"/console/[a-z/-]*")}
+    for group in ("upgrade", "asset", "team", "finding"):
+        found[f"/console/findings?group={group}"] = [f"/console/findings?group={group}"]
     image = f"/console/images/{digests[0]}"
     for tab in links(client, image, f"{image}(/[a-z]+)?"):
         found[tab.replace(digests[0], "DIGEST")] = [tab.replace(digests[0], digest) for digest in digests]
@@ -54,7 +56,7 @@ def pages(client: Client, digests: list[str]) -> dict[str, list[str]]:
     found["/console/vulnerabilities/ID"] = [f"/console/vulnerabilities/CVE-2030-{n * 10:04}" for n in range(90)]
     found["/console/vulnerabilities?exploited=yes"] = ["/console/vulnerabilities?exploited=yes"]
     found["/console/packages?q=NAME"] = [f"/console/packages?q=part-{n:04}" for n in range(900)]
-    found["/console/images?q=TEXT"] = [f"/console/images?q={n:03}" for n in range(1000)]
+    found["/console/assets?text=TEXT"] = [f"/console/assets?text={n:03}" for n in range(1000)]
     found["/console/search?q=TEXT"] = [f"/console/search?q=part-{n:03}" for n in range(500)]
     return {name: addresses for name, addresses in found.items() if addresses}
 

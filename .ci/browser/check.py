@@ -31,16 +31,16 @@ def first_steps(visitor: Visitor, password: str, registry: str) -> str:
     visitor.fill("Username", "admin")
     visitor.fill("Password", password)
     visitor.press("Sign in")
-    visitor.sees("Welcome", "Choose your own password")
-    visitor.inspect("first-steps")
-    visitor.press("Skip")
-    visitor.sees("First steps", "All in one place")
-    visitor.inspect("welcome")
-    visitor.press("All in one place")
+    visitor.sees("Set up kedge", "with the initial password")
+    visitor.inspect("setup")
+    visitor.press("Go to Overview")
+    visitor.sees("Needs attention", "Add your first asset")
+    visitor.inspect("empty-overview")
+    visitor.press("Set up kedge")
     visitor.fill("New password", f"{password}-own")
     visitor.press("Change password")
-    visitor.until("the step that is done", lambda: "Choose your own password" not in visitor.text())
-    visitor.press("Add one")
+    visitor.until("the step that is done", lambda: "with the initial password" not in visitor.text())
+    visitor.press("Private image? Add a registry")
     visitor.fill("Registry", registry)
     visitor.click("//label[contains(., 'Allow Self Signed')]")
     visitor.press("Add registry")
@@ -113,6 +113,7 @@ def triage(visitor: Visitor) -> None:
     visitor.click("//button[@value='confirm']")
     visitor.sees("is in effect.")
     visitor.reaches("/console/findings?state=accepted", VULNERABILITY)
+    visitor.press("More")
     visitor.press("Decisions")
     visitor.press("#1 Risk accepted")
     visitor.sees("Edit or renew", MARKUP)
@@ -142,11 +143,12 @@ def accept(visitor: Visitor, image: str) -> None:
     visitor.press("Accept the risk")
     visitor.sees("The risk is accepted.", "No finding fits this filter" if "?q=" in visitor.browser.current_url else "do not count")
     visitor.press("Findings")
+    visitor.press("More")
     visitor.press("Exceptions")
     visitor.sees(VULNERABILITY, "only reachable from within", MARKUP)
     visitor.inspect("exceptions")
-    visitor.press("Download CSV")
-    table = visitor.file("Exceptions.csv")
+    visitor.press("Export")
+    table = visitor.file("exceptions.csv")
     assert "\"'=HYPERLINK(" in table and MARKUP in table, table
 
 
@@ -177,21 +179,23 @@ def add_document(visitor: Visitor) -> None:
 
 
 def change_policy(visitor: Visitor) -> None:
-    """A rule is made stricter in the form, its effect is shown, and it is saved; JSON says the same."""
+    """A rule is added one condition at a time, previewed and saved. The JSON has the same rule."""
     visitor.press("Policies")
     visitor.inspect("policies")
     visitor.press("Default policy")
-    visitor.sees("Which rules for which images")
     visitor.inspect("policy")
-    for action in visitor.browser.find_elements("xpath", "//summary[contains(., 'package')]")[:1]:
-        action.click()
-    visitor.visible("//select[contains(@name, '/action')]/option[@value='GO']").click()
-    visitor.press("Preview the effect")
-    visitor.sees("Effect of this policy", "not saved")
+    visitor.press("Add rule")
+    visitor.press("Add condition")
+    visitor.click("//button[b='Fix']")
+    visitor.sees("Block if a finding is high or above and has a fix", "Preview of unsaved changes", "unchanged")
     visitor.inspect("policy-preview")
+    save = "//button[starts-with(normalize-space(), 'Save as version')]"
+    visitor.click(save)
+    visitor.sees("Saved.")
     visitor.press("JSON")
     field = visitor.visible("//textarea[@name='document']")
     document = json.loads(field.get_attribute("value") or "")
+    assert {"name": "fix_available", "value": "true"} in document["rule_sets"][0]["rules"][-1]["params"], document
     document["description"] = f"changed in the console {MARKUP}"
     right = json.dumps(document, indent=2)
     document["rule_sets"][0]["rules"][0]["gate"] = "no such gate"
@@ -199,17 +203,17 @@ def change_policy(visitor: Visitor) -> None:
     for text in (wrong, right):
         field = visitor.visible("//textarea[@name='document']")
         visitor.browser.execute_script("arguments[0].value = arguments[1]", field, text)
-        visitor.press("Save")
+        visitor.click(save)
         if text is wrong:
             visitor.until("the line", lambda: visitor.visible("//button[starts-with(normalize-space(), 'Line ')]"))
             visitor.log()
             visitor.inspect("policy-json")
     visitor.sees("Saved.", "changed in the console")
-    visitor.press("Versions")
-    visitor.sees("From version 1 to", "changed")
+    visitor.click("//nav[@aria-label='Policy']/*[starts-with(normalize-space(), 'Versions')]")
+    visitor.sees("From version", "changed")
     visitor.inspect("policy-versions")
     visitor.press("Preview a rollback to 1")
-    visitor.sees("Effect of this policy", "not saved")
+    visitor.sees("Preview of unsaved changes")
 
 
 def kind_of(page: str) -> tuple[str, int]:
@@ -218,12 +222,16 @@ def kind_of(page: str) -> tuple[str, int]:
     return "/".join(parts[1:2] + parts[3:]), len(parts)
 
 
+def is_page(link: str) -> bool:
+    return link.startswith("/console/") and "/download/" not in link and "/export/" not in link
+
+
 def menu_pages(visitor: Visitor) -> list[str]:
-    """Returns every page of the menu, which lists only the pages of the open section."""
-    pages: list[str] = []
-    for section in visitor.links(".side > ul > li > a"):
+    """Returns every section, and the pages that its heading or the settings menu links to."""
+    pages = visitor.links(".side > ul > li > a")
+    for section in list(pages):
         visitor.open(section)
-        pages += visitor.links(".side li a")
+        pages += [link for link in visitor.links(".settings-menu a, .head a") if is_page(link) and "?" not in link]
     return list(dict.fromkeys(pages))
 
 
@@ -254,11 +262,11 @@ def look_everywhere(visitor: Visitor, registry: str, image: str, password: str, 
     for page in pages:
         visitor.open(page)
         name = page.removeprefix("/console/")
-        visitor.inspect(name.split("?")[0].replace("/", "-")[:40] or "dashboard")
+        visitor.inspect(name.split("?")[0].replace("/", "-")[:40] or "overview")
         assert name not in SHOWN or MARKUP in visitor.text(), f"{name} does not show what there is"
         # Grows while it is gone through: tabs, and one of each kind of thing that a table leads to.
         for found in visitor.links(".tabs a, #main tbody a"):
-            if found.startswith("/console/") and "/download/" not in found and kind_of(found) not in kinds:
+            if is_page(found) and kind_of(found) not in kinds:
                 kinds.add(kind_of(found))
                 pages.append(found)
 
@@ -266,7 +274,7 @@ def look_everywhere(visitor: Visitor, registry: str, image: str, password: str, 
 def try_the_api(visitor: Visitor) -> None:
     """A question, and a change that is asked about first."""
     visitor.press("Settings")
-    visitor.press("API")
+    visitor.press("API browser")
     visitor.press("GET /kedge/v1/images")
     visitor.fill("text", "team/odd")
     visitor.press("Send")
@@ -287,7 +295,7 @@ def switch_account(visitor: Visitor) -> None:
     visitor.visible("//dialog//button[normalize-space()='Add account']").click()
     visitor.sees("second")
     visitor.visible("//tr[contains(., 'second')]//button[normalize-space()='Switch to account']").click()
-    visitor.sees("Back to admin")
+    visitor.visible("//summary[@class='account'][contains(., 'second')]")
     visitor.open("/console/access")
     visitor.press("Add user")
     visitor.fill("Username", "carol")
@@ -295,7 +303,8 @@ def switch_account(visitor: Visitor) -> None:
     visitor.inspect("add-user")
     visitor.visible("//dialog//button[normalize-space()='Add user']").click()
     visitor.sees("read-only in second")
-    visitor.press("Back to admin")
+    visitor.click("//summary[@class='account']")
+    visitor.press("Switch to admin")
     visitor.press("Assets")
     visitor.sees("team/app")
 
@@ -314,7 +323,7 @@ def main() -> None:
             with visitor.path(f"from the first page of an empty node to {question}"):
                 image = first_steps(visitor, os.environ["KEDGE_ADMIN_PASSWORD"], registry)
                 find(visitor)
-            with visitor.path(f"from the dashboard to {question}"):
+            with visitor.path(f"from the Overview page to {question}"):
                 visitor.open("/")
                 find(visitor)
             filter_findings(visitor)
@@ -327,7 +336,8 @@ def main() -> None:
             switch_account(visitor)
             os.kill(int(first), signal.SIGKILL)
             visitor.url = other
-            visitor.reaches("/console/images", "team/app")
+            visitor.reaches("/console/assets", "team/app")
+            visitor.click("//summary[@class='user']")
             visitor.press("Sign out")
             visitor.sees("Sign in to kedge")
             print(f"browser: {visitor.looked_at} pages, nothing to object")

@@ -15,7 +15,7 @@ LONG = "a" * 120
 
 ODD = f"{MARKUP}{FORMULA}"
 # Pages that list what is named here.
-SHOWN = ["applications", "corrections", "reports", "running", "access/roles", "registries", "notifications"]
+SHOWN = ["applications", "corrections", "reports", "workloads", "access/roles", "registries", "notifications"]
 Body = dict[str, Any] | bytes
 
 
@@ -27,9 +27,13 @@ class Api:
         login = base64.b64encode(f"admin:{password}".encode()).decode()
         self.headers = {"authorization": f"Basic {login}", "content-type": "application/json"}
 
-    def send(self, path: str, body: Body, kind: str = "application/json") -> Any:
+    def get(self, path: str) -> str:
+        with urllib.request.urlopen(urllib.request.Request(self.url + path, None, self.headers), timeout=60) as answer:
+            return str(answer.read().decode())
+
+    def send(self, path: str, body: Body, kind: str = "application/json", method: str = "POST") -> Any:
         data = body if isinstance(body, bytes) else json.dumps(body).encode()
-        request = urllib.request.Request(self.url + path, data, self.headers | {"content-type": kind})
+        request = urllib.request.Request(self.url + path, data, self.headers | {"content-type": kind}, method=method)
         try:
             with urllib.request.urlopen(request, timeout=60) as answer:
                 text = answer.read()

@@ -1,5 +1,7 @@
 //! Starts a node's components in order and stops them in reverse order.
 
+mod join;
+
 use crate::cluster_id;
 use crate::config::Config;
 use crate::discovery;
@@ -13,14 +15,11 @@ use kedge_actors::system::{Parts, System};
 use kedge_app::access::bootstrap;
 use kedge_app::access::passwords::check_password;
 use kedge_app::system::probes;
-use kedge_cluster::{
-    ClusterId, Engine, Handle, Identity, NodeId, PeerOptions, Peering, Report, StartError,
-};
+use kedge_cluster::{Engine, Handle, PeerOptions, Peering, Report, StartError};
 use kedge_rest::{Interface, Starting};
 use kedge_storage::secrets::{NodeKey, WAY_OUT};
 use prometheus_client::registry::Registry;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -28,6 +27,8 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+pub use join::{JoinOutcome, join};
+pub(crate) use join::{Token, admit, advertised};
 pub use kedge_app::access::bootstrap::ADMIN;
 
 /// Grace period for open connections at shutdown.
@@ -63,6 +64,7 @@ pub struct Node {
     handle: Handle,
     system: System,
     app: kedge_app::Context,
+    pub(crate) interface: Interface,
     stop: watch::Sender<bool>,
     server: JoinHandle<()>,
     remembering: JoinHandle<()>,
@@ -327,6 +329,9 @@ async fn finish_start(
     if handle.is_drill() {
         options.notice = crate::offline::DRILL_NOTICE.to_owned();
     }
+    if config.is_demo {
+        options.notice = crate::demo::NOTICE.to_owned();
+    }
     options.settings = config.to_toml()?;
     let options_url = options.base_url.clone();
     let app = kedge_app::start(system.clone(), options)?;
@@ -341,7 +346,8 @@ async fn finish_start(
         own.save(&handle.data_dir().keys())
             .context("failed to save the self-signed certificate")?;
     }
-    let server = kedge_task::spawn(serve::serve(listener, Frontends::new(interface), stopped));
+    let frontends = Frontends::new(interface.clone(), config.is_demo);
+    let server = kedge_task::spawn(serve::serve(listener, frontends, stopped));
     let remembering = cluster_id::remember_when_joined(config.clone(), handle.clone());
     let remembering = kedge_task::spawn(remembering);
     Ok(Node {
@@ -351,6 +357,7 @@ async fn finish_start(
         handle,
         system,
         app,
+        interface,
         stop,
         server,
         remembering,
@@ -376,109 +383,6 @@ fn open_vault(handle: &Handle) -> Result<Vault> {
              from the key alone");
     }
     Ok(vault)
-}
-
-/// Joins an existing cluster and prepares the data directory for [`Node::start`]. A directory that
-/// already belongs to that cluster is left unchanged, so an interrupted join can be repeated.
-///
-/// # Errors
-///
-/// Fails if the token is rejected, the directory belongs to another cluster, or the node would be
-/// unable to start. The token is then not consumed.
-pub async fn join(config: &Config, addresses: Vec<String>, token: String) -> Result<JoinOutcome> {
-    install_crypto();
-    let cluster = kedge_cluster::cluster_of(&token)?;
-    if let Some(given) = config.source.cluster_id
-        && config.cluster.id != cluster.to_string()
-    {
-        bail!(
-            "{given} specifies cluster {}, but the token is for cluster {cluster}",
-            config.cluster.id
-        );
-    }
-    if let Some(known) = kedge_cluster::identity_of(&config.data_dir)? {
-        if known.cluster != cluster {
-            let (folder, node, other) = (config.data_dir.display(), known.node, known.cluster);
-            bail!(
-                "{folder} belongs to {node} of cluster {other}; pass an empty directory with \
-                 --data-dir"
-            );
-        }
-        if kedge_cluster::removal_of(&config.data_dir).is_none() {
-            let remembered = cluster_id::remember(config, cluster).ok();
-            return Ok(JoinOutcome { cluster, node: known.node, remembered, is_new: false });
-        }
-    }
-    // Hold the port until the token is used. If the cluster admitted a node that then cannot start,
-    // it would have a dead member.
-    let _api = listen(config).await?;
-    admit(config, addresses, Token { text: token, is_new: false }).await
-}
-
-/// A join token.
-pub(crate) struct Token {
-    pub(crate) text: String,
-    /// Whether the token was issued for this attempt. If so, the node generates a new key, because
-    /// an earlier token may already have been used with the existing key.
-    pub(crate) is_new: bool,
-}
-
-/// Returns the address at which peers reach this node.
-pub(crate) fn advertised(config: &Config) -> Result<String> {
-    let Some(listen) = config.peer_listen_address()? else {
-        bail!("a node that joins needs a peer address: set cluster.listen (--peer-listen)");
-    };
-    match config.cluster.advertise.as_str() {
-        "" if listen.port() == 0 => {
-            bail!("a node that joins needs a fixed peer port: set cluster.listen (--peer-listen)")
-        }
-        "" => Ok(listen.to_string()),
-        advertise => Ok(advertise.to_owned()),
-    }
-}
-
-/// Checks the node's prerequisites, other than the API port, and requests admission to the cluster.
-pub(crate) async fn admit(
-    config: &Config,
-    addresses: Vec<String>,
-    token: Token,
-) -> Result<JoinOutcome> {
-    let advertise = advertised(config)?;
-    let options = kedge_cluster::JoinOptions {
-        data_dir: config.data_dir.clone(),
-        addresses,
-        token: token.text,
-        name: config.cluster.name.clone(),
-        advertise,
-        version: crate::VERSION.to_owned(),
-        disk_reserve_bytes: config.store.disk_reserve_mib << 20,
-        is_key_new: token.is_new,
-    };
-    // Hold the port until the token is used, like the API port.
-    let _peers = match config.peer_listen_address()? {
-        Some(listen) => {
-            let bound = TcpListener::bind(listen).await;
-            Some(bound.map_err(|source| peer_port_taken(listen.to_string(), source))?)
-        }
-        None => None,
-    };
-    let Identity { cluster, node } = kedge_cluster::join(options).await?;
-    let remembered = cluster_id::remember(config, cluster);
-    if let Err(error) = &remembered {
-        tracing::warn!(error = format!("{error:#}"), "failed to record the cluster ID");
-    }
-    Ok(JoinOutcome { cluster, node, remembered: remembered.ok(), is_new: true })
-}
-
-/// The result of [`join`].
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct JoinOutcome {
-    pub cluster: ClusterId,
-    pub node: NodeId,
-    /// File in which the cluster ID was recorded, outside the data directory.
-    pub remembered: Option<PathBuf>,
-    /// Whether this call admitted the node.
-    pub is_new: bool,
 }
 
 /// Resets a user's password in a stopped node's data directory and returns the new password.

@@ -28,6 +28,9 @@ const CONFIG_BYTES_MAX: u64 = 1 << 20;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
+    /// Whether the node was started by `kedge demo`.
+    #[serde(skip)]
+    pub is_demo: bool,
     /// Directory for all of the node's data.
     pub data_dir: PathBuf,
     /// `ADDR:PORT` of the REST API.
@@ -96,6 +99,7 @@ pub struct StoreConfig {
 impl Default for Config {
     fn default() -> Self {
         Self {
+            is_demo: false,
             data_dir: DEFAULT_DATA_DIR.into(),
             listen: DEFAULT_LISTEN.into(),
             tls: TlsConfig::default(),

@@ -3,13 +3,14 @@
 //! `config` and `environment` load the settings. `boot` starts the components in order and stops
 //! them again, and `serve` runs the HTTP listener. Before the first start, `cluster_id` determines
 //! which cluster the node belongs to, and `discovery` finds peers through a shared secret.
-//! `offline` has the commands that work on a stopped node's data directory. `main` is the command
-//! line. Tests start nodes through [`boot::Node`].
+//! `offline` has the commands that work on a stopped node's data directory, and `demo` fills a
+//! temporary node with samples. `main` is the command line. Tests start nodes through [`boot::Node`].
 
 pub mod boot;
 mod cluster_id;
 pub mod config;
 mod debug;
+pub mod demo;
 mod discovery;
 pub mod environment;
 mod log_filter;
@@ -22,6 +23,6 @@ pub mod service_manager;
 pub mod telemetry;
 pub mod tls;
 
-/// The release and, if known, the commit of this build, such as `0.13.0+1a2b3c4d5e6f`. The minor
+/// The release and, if known, the commit of this build, such as `0.14.0+1a2b3c4d5e6f`. The minor
 /// version is the highest cluster version that the binary supports.
 pub const VERSION: &str = env!("KEDGE_BUILD_VERSION");

@@ -4,11 +4,12 @@
 
 use anyhow::Result;
 use clap::{CommandFactory as _, Parser, Subcommand};
+use futures::future::OptionFuture;
 use kedge::boot::{self, Node, StartupSecrets};
 use kedge::config::{self, Config, Flags};
 use kedge::offline::{self, OfflineCommand};
 use kedge::service_manager::{self, READY, STOPPING, ServiceManager};
-use kedge::{environment, procfs, telemetry};
+use kedge::{demo, environment, procfs, telemetry};
 use kedge_actors::images::analyzer;
 use kedge_actors::runtime::sandboxed;
 use std::io::Write as _;
@@ -59,6 +60,7 @@ Flags take precedence over KEDGE_* variables, which take precedence over the --c
   NO_PROXY                    hosts, domains and networks that bypass the proxy
 
 Getting started:
+  kedge demo               to look at the console with sample data, or
   kedge up                 then, in another terminal:
   kedgectl login http://127.0.0.1:8228 --username admin --password-stdin
   kedgectl image add docker.io/library/alpine:latest --wait";
@@ -107,6 +109,12 @@ enum Command {
     Node(NodeCommand),
     #[command(flatten)]
     Offline(OfflineCommand),
+    /// Start a temporary node with sample data; needs no network
+    Demo {
+        /// Address and port of the console and the REST API [default: 127.0.0.1:8228]
+        #[arg(long, value_name = "ADDR:PORT")]
+        listen: Option<String>,
+    },
     /// Print the version, the commit and the highest supported cluster version
     Version,
     /// Write the man pages of all commands to a directory, for packaging
@@ -117,7 +125,7 @@ enum Command {
     },
 }
 
-#[derive(clap::Args)]
+#[derive(Default, clap::Args)]
 struct Settings {
     /// Configuration file (TOML)
     #[arg(long, value_name = "FILE")]
@@ -177,6 +185,7 @@ fn main() -> ExitCode {
     let verb = match arguments.command {
         Command::Node(verb) => verb,
         Command::Offline(verb) => return run_offline(verb, &mut environment),
+        Command::Demo { listen } => return run_demo(listen, password, &environment),
         Command::Version => return print_version(),
         Command::ManPages { folder } => return write_man_pages(&folder),
     };
@@ -198,11 +207,7 @@ fn main() -> ExitCode {
         cluster_id: settings.cluster_id.clone(),
     };
     let config = match config::load(&flags, &environment) {
-        Ok(mut config) => {
-            config.work.isolation.program = Some(procfs::program());
-            config.work.registries.addresses.public = true;
-            config
-        }
+        Ok(config) => for_this_process(config),
         Err(error) => {
             print_error(&format!("error: {error}"));
             return ExitCode::from(EXIT_USAGE);
@@ -213,7 +218,33 @@ fn main() -> ExitCode {
         procfs::warn_if_unmounted();
     }
     let manager = ServiceManager::of(&environment);
-    match run(verb, &config, StartupSecrets { password, join_token }, &manager) {
+    exit_code(run(verb, &config, StartupSecrets { password, join_token }, &manager))
+}
+
+/// Sets the options in which a real node differs from a node in a test.
+fn for_this_process(mut config: Config) -> Config {
+    config.work.isolation.program = Some(procfs::program());
+    config.work.registries.addresses.public = true;
+    config
+}
+
+fn run_demo(
+    listen: Option<String>,
+    password: Option<String>,
+    environment: &environment::Environment,
+) -> ExitCode {
+    let run_in = |directory: tempfile::TempDir| {
+        let config = for_this_process(demo::prepare(directory.path(), listen, environment)?);
+        telemetry::start(&config.log);
+        let (verb, manager) =
+            (NodeCommand::Up(Settings::default()), ServiceManager::of(environment));
+        run(verb, &config, password.into(), &manager)
+    };
+    exit_code(tempfile::TempDir::with_prefix("kedge-demo-").map_err(Into::into).and_then(run_in))
+}
+
+fn exit_code(outcome: Result<()>) -> ExitCode {
+    match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             print_error(&format!("error: {error:#}"));
@@ -332,9 +363,18 @@ fn run(
     outcome
 }
 
+/// Replaces an address of all interfaces, which a browser cannot open, with the loopback address.
+fn browsable(address: std::net::SocketAddr) -> String {
+    match address.ip().is_unspecified() {
+        true => format!("localhost:{}", address.port()),
+        false => address.to_string(),
+    }
+}
+
 async fn up(config: &Config, given: StartupSecrets, manager: &ServiceManager) -> Result<()> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
+    let given_password = given.password.clone().filter(|_| config.is_demo);
     // Startup may wait for peers, so signals must be able to interrupt it. All writes are on disk,
     // so exiting here is no worse than a crash.
     let mut node = tokio::select! {
@@ -342,16 +382,25 @@ async fn up(config: &Config, given: StartupSecrets, manager: &ServiceManager) ->
         _ = terminate.recv() => return Ok(()),
         _ = interrupt.recv() => return Ok(()),
     };
+    let address = node.address();
+    let samples = match node.first_password().or(given_password.as_deref()) {
+        Some(password) if config.is_demo => Some(demo::Loader::load(&node, password).await?),
+        Some(_) | None => None,
+    };
     if let Some(password) = node.first_password() {
         print_line(&format!("first administrator  user {}  password {password}", boot::ADMIN));
+    }
+    if config.is_demo {
+        print_line(&format!("warning              {}", demo::NOTICE));
+    } else if node.first_password().is_some() {
         print_line(
             "                     shown only once; run `kedge reset-password` to generate a new \
              one",
         );
     }
-    let address = node.address();
     print_line(&format!("data directory       {}", config.data_dir.display()));
     let scheme = config.tls.scheme();
+    print_line(&format!("console              {scheme}://{}/console", browsable(address)));
     print_line(&format!("REST API             {scheme}://{address}/v2"));
     if let Some(fingerprint) = node.fingerprint() {
         print_line(&format!("certificate          {fingerprint}"));
@@ -374,6 +423,7 @@ async fn up(config: &Config, given: StartupSecrets, manager: &ServiceManager) ->
         _ = interrupt.recv() => None,
         reason = node.fatal() => Some(reason),
         never = manager.keep_alive() => match never {},
+        Some(()) = OptionFuture::from(samples.map(demo::Loader::keep_workloads_running)) => None,
     };
     if let Some(reason) = reason {
         // Storage failed or an actor cannot recover. Continuing could acknowledge writes that are

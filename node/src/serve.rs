@@ -66,8 +66,8 @@ pub(crate) struct Frontends {
 }
 
 impl Frontends {
-    pub(crate) fn new(interface: Interface) -> Self {
-        Self { console: Console::new(interface.clone()), interface }
+    pub(crate) fn new(interface: Interface, is_demo: bool) -> Self {
+        Self { console: Console::new(interface.clone(), is_demo), interface }
     }
 }
 

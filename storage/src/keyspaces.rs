@@ -275,6 +275,8 @@ keyspaces! {
     TeamGrants = 0xc8, Account;
     /// Verdict history of sources, by (account, source, number), newest first.
     SourceVerdicts = 0xc9, Account;
+    /// Users of the account `admin` who are not administrators, by name.
+    LimitedUsers = 0xca, Cluster;
 }
 
 /// Builds a key component by component.

@@ -13,38 +13,43 @@ import itertools
 import struct
 import sys
 import zlib
+from collections.abc import Iterator
 from pathlib import Path
 
-from fontTools.pens.basePen import BasePen
-from fontTools.ttLib import TTFont
+from fontTools.pens.basePen import BasePen  # type: ignore[import-not-found]
+from fontTools.ttLib import TTFont  # type: ignore[import-not-found]
 
 MISSING, BITMAP, OUTLINE = range(3)
+Point = tuple[float, float]
+# Kind, advance and data.
+Glyph = tuple[int, int, bytes]
 
 
-class PdfPen(BasePen):
+class PdfPen(BasePen):  # type: ignore[misc]
     """Collects PDF path operators."""
 
-    def __init__(self, glyphs, scale):
+    def __init__(self, glyphs: object, scale: float) -> None:
         super().__init__(glyphs)
-        self.scale, self.words = scale, []
+        self.scale = scale
+        self.words: list[str] = []
 
-    def add(self, operator, *points):
+    def add(self, operator: str, *points: Point) -> None:
         self.words += [str(round(it * self.scale)) for point in points for it in point] + [operator]
 
-    def _moveTo(self, point):
+    def _moveTo(self, point: Point) -> None:
         self.add("m", point)
 
-    def _lineTo(self, point):
+    def _lineTo(self, point: Point) -> None:
         self.add("l", point)
 
-    def _curveToOne(self, *points):
+    def _curveToOne(self, *points: Point) -> None:
         self.add("c", *points)
 
-    def _closePath(self):
+    def _closePath(self) -> None:
         self.add("h")
 
 
-def bitmaps(folder):
+def bitmaps(folder: Path) -> Iterator[tuple[int, Glyph]]:
     marks = (folder / "plane00-combining.txt").read_text().splitlines()
     combining = {int(line[:4], 16) for line in marks}
     for line in (folder / "unifont.hex").read_text().splitlines():
@@ -52,7 +57,7 @@ def bitmaps(folder):
         yield code, (BITMAP, 0 if code in combining else len(rows) * 1000 // 32, rows)
 
 
-def outlines(path):
+def outlines(path: Path) -> Iterator[tuple[int, Glyph]]:
     font = TTFont(path)
     glyphs, scale = font.getGlyphSet(), 1000 / font["head"].unitsPerEm
     for code, name in font.getBestCmap().items():
@@ -62,7 +67,7 @@ def outlines(path):
             yield code, (OUTLINE, round(glyphs[name].width * scale), " ".join(pen.words).encode())
 
 
-def main():
+def main() -> None:
     share = Path(sys.argv[1]) / "usr/share"
     found = dict(bitmaps(share / "unifont"))
     found.update(outlines(share / "fonts/truetype/liberation2/LiberationSans-Regular.ttf"))

@@ -227,7 +227,7 @@ pub(crate) async fn whoami(session: &Session, output: &ListOutput) -> Result<Exi
     let account = session.overrides().account.as_ref().unwrap_or(&user.account_name);
     let has_role =
         user.unified_roles.iter().any(|it| it.domain_name == *account || it.domain_name == "*");
-    if !has_role && user.account_name != "admin" {
+    if !has_role && (user.account_name != "admin" || user.kedge_limited) {
         // Without a role in the account, the node lists only the user's own teams.
         let teams = client.call(ListTeams {}).await.unwrap_or_default().teams;
         roles.extend(teams.iter().map(|team| format!("a role in team {}", team.name)));

@@ -11,6 +11,7 @@ pub(crate) mod alert;
 pub(crate) mod annotation;
 pub(crate) mod application;
 pub(crate) mod archive;
+pub(crate) mod asset;
 pub(crate) mod audit;
 mod catalogers;
 mod classifiers;
@@ -57,6 +58,7 @@ pub(crate) mod user;
 pub(crate) mod vex;
 pub(crate) mod view;
 pub(crate) mod vuln;
+pub(crate) mod workload;
 
 use crate::exit::{Exit, Failure};
 use crate::help;
@@ -84,6 +86,8 @@ pub(crate) enum Command {
     Image(image::ImageCommand),
     #[command(subcommand, visible_alias = "packages")]
     Package(package::PackageCommand),
+    #[command(subcommand, visible_alias = "assets")]
+    Asset(asset::AssetCommand),
     #[command(subcommand, visible_alias = "registries")]
     Registry(registry::RegistryCommand),
     #[command(subcommand, visible_alias = "repos", alias = "repository")]
@@ -146,6 +150,8 @@ pub(crate) enum Command {
     Agent(agent::AgentCommand),
     #[command(subcommand)]
     Inventory(inventory::InventoryCommand),
+    #[command(subcommand, visible_alias = "workloads")]
+    Workload(workload::WorkloadCommand),
     #[command(subcommand)]
     Integration(integration::IntegrationCommand),
     #[command(subcommand, visible_alias = "jobs")]
@@ -194,6 +200,7 @@ pub(crate) async fn run(session: &Session, command: Command) -> Result<Exit, Fai
         Command::Whoami(output) => login::whoami(session, &output).await,
         Command::Context(command) => context::run(session, command),
         Command::Image(command) => image::run(session, command).await,
+        Command::Asset(command) => asset::run(session, command).await,
         Command::Package(command) => package::run(session, command).await,
         Command::Registry(command) => registry::run(session, command).await,
         Command::Repo(command) => repo::run(session, command).await,
@@ -225,6 +232,7 @@ pub(crate) async fn run(session: &Session, command: Command) -> Result<Exit, Fai
         Command::Key(command) => key::run(session, command).await,
         Command::Admission(command) => admission::run(session, command).await,
         Command::Agent(command) => agent::run(session, command).await,
+        Command::Workload(command) => workload::run(session, command).await,
         Command::Inventory(command) => inventory::run(session, command).await,
         Command::Integration(command) => integration::run(session, command).await,
         Command::Job(command) => job::run(session, command).await,

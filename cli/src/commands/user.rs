@@ -19,7 +19,7 @@ use kedge_client::Client;
 /// Variable for another user's new password, which is separate from the login password.
 const PASSWORDS: [&str; 1] = ["KEDGE_USER_PASSWORD"];
 
-/// The account whose users have full access to every account, whatever their roles.
+/// The account of the administrators.
 pub(crate) const ADMIN_ACCOUNT: &str = "admin";
 
 /// Manage users
@@ -144,8 +144,8 @@ async fn add(session: &Session, client: &Client, args: PasswordArgs) -> Result<(
 }
 
 fn granted(user: &User, was_chosen: bool) -> String {
-    let User { username, account_name, unified_roles, .. } = user;
-    if account_name == ADMIN_ACCOUNT {
+    let User { username, account_name, unified_roles, kedge_limited, .. } = user;
+    if account_name == ADMIN_ACCOUNT && !kedge_limited {
         return format!("granted {username} full access to every account, as a member of admin");
     }
     let Some(role) = unified_roles.first().map(|role| &role.role_name) else {

@@ -14,6 +14,7 @@ pub(crate) const GROUPS: [(&str, &[&str]); 8] = [
     (
         "Images and SBOMs",
         &[
+            "asset",
             "image",
             "package",
             "registry",
@@ -46,6 +47,7 @@ pub(crate) const GROUPS: [(&str, &[&str]); 8] = [
     (
         "Workloads and integrations",
         &[
+            "workload",
             "admission",
             "agent",
             "inventory",

@@ -22,6 +22,7 @@ mod on_demand;
 mod policy_preview;
 mod prefer_docker;
 mod proxy;
+mod repo;
 mod run;
 mod sboms;
 mod stub;

@@ -17,6 +17,7 @@ use std::sync::Arc;
 pub(crate) struct Login {
     pub(crate) user: User,
     pub(crate) is_enabled: bool,
+    pub(crate) is_administrator: bool,
     /// The user's identity provider, or `None` for a local user.
     pub(crate) external: Option<ExternalUser>,
 }
@@ -131,7 +132,8 @@ mod tests {
             last_updated: Timestamp(0),
             password_updated_at: Timestamp(0),
         };
-        let login = Arc::new(Login { user, is_enabled: true, external: None });
+        let login =
+            Arc::new(Login { user, is_enabled: true, is_administrator: false, external: None });
         callers.insert_login(1, &login);
         callers.insert_allowed(1, "ann", &account, Permission::GetImage, Timestamp(9));
         assert!(callers.login(1, "ann").is_some() && callers.login(1, "bob").is_none());

@@ -47,18 +47,13 @@ pub struct Identity {
     /// The account the request acts in.
     pub account: AccountName,
     pub scope: Scope,
+    /// Whether the user has every permission in every account. The scope still applies.
+    pub is_administrator: bool,
     /// The permission of the request's route, if a role that is limited to teams can give it.
     pub team_route: Option<Permission>,
 }
 
 impl Identity {
-    /// A user in their own account, with the full scope.
-    pub(crate) fn of_user(user: &User) -> Self {
-        let account = user.account.clone();
-        let (user, home) = (user.name.clone(), account.clone());
-        Self { user, home, account, scope: Scope::User, team_route: None }
-    }
-
     /// Returns true if the login's scope includes the permission in this account.
     pub(crate) fn is_in_scope(&self, account: &AccountName, permission: Permission) -> bool {
         self.scope.permits(permission) && !(self.is_account_only() && *account != self.home)
@@ -66,7 +61,7 @@ impl Identity {
 
     /// Returns true if the login is valid in every account.
     pub(crate) fn reaches_all_accounts(&self) -> bool {
-        self.home.is_admin() && !self.is_account_only()
+        self.is_administrator && !self.is_account_only()
     }
 
     pub(crate) fn is_account_only(&self) -> bool {
@@ -135,6 +130,19 @@ impl Login {
             .into());
         }
         Ok(&self.user)
+    }
+
+    /// Returns the enabled user in their own account, with the full scope.
+    pub(crate) fn identity(&self) -> Result<Identity, AppError> {
+        let user = self.enabled_user()?;
+        Ok(Identity {
+            user: user.name.clone(),
+            home: user.account.clone(),
+            account: user.account.clone(),
+            scope: Scope::User,
+            is_administrator: self.is_administrator,
+            team_route: None,
+        })
     }
 }
 
@@ -227,7 +235,7 @@ impl Context {
     fn check_enabled(&self, identity: &Identity) -> Result<(), AppError> {
         let accounts = [&identity.home, &identity.account];
         for account in accounts {
-            if identity.home.is_admin() && account != &identity.home {
+            if identity.is_administrator && account != &identity.home {
                 continue;
             }
             let row = self.handle().read(|view| account::get(view, account))?;

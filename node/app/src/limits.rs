@@ -74,6 +74,8 @@ pub const DEAD_LETTER_WARNING_DAYS: i64 = 7;
 pub const WARNINGS_CACHE_TTL: Duration = Duration::from_secs(60);
 pub const AUDIT_PAGE_DEFAULT: usize = 100;
 pub const AUDIT_PAGE_MAX: usize = 1_000;
+/// Audit records that one request searches. The log can hold a million, which take seconds to read.
+pub const AUDIT_SEARCH_MAX: u64 = 20_000;
 pub const ACCESS_TOKEN_TTL: Duration = Duration::from_secs(15 * 60);
 /// Longer than a working day.
 pub const REFRESH_TOKEN_TTL: Duration = Duration::from_secs(12 * 3_600);
@@ -272,6 +274,18 @@ pub const VERSION_MEMBER_CONCURRENCY: usize = 4;
 pub const REPORT_SCHEDULE_POLL_INTERVAL: Duration = Duration::from_secs(15);
 /// Timeout of a report whose result is stored. Ten million rows take minutes.
 pub const REPORT_RUN_TIMEOUT: Duration = Duration::from_secs(3_600);
+/// Number of rows after a page of a report that its totals count. Counting a million rows would
+/// take seconds.
+pub const REPORT_ROWS_COUNTED_AHEAD: u64 = 20_000;
+/// Delays between the attempts to send a scheduled weekly report, within [`REPORT_RUN_TIMEOUT`].
+pub const WEEKLY_EMAIL_RETRY_DELAYS: [Duration; 3] =
+    [Duration::from_secs(60), Duration::from_secs(300), Duration::from_secs(1_200)];
+/// Retention of the weekly report's delivery history.
+pub const WEEKLY_EMAIL_KEEP_DAYS: u32 = 90;
+/// The time to fix follows the history of every tag, so it is cached for accounts of this size.
+pub const FIX_TIME_CACHE_ASSETS_MIN: u64 = 200;
+/// A mean over the whole history changes little in this time.
+pub const FIX_TIME_CACHE_TTL: Duration = Duration::from_secs(3_600);
 
 /// Size of a STIG evaluation. One for a whole operating system has about 5 MiB.
 pub const STIG_FILE_BYTES_MAX: usize = 32 << 20;

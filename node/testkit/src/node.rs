@@ -157,7 +157,8 @@ pub struct Client {
 }
 
 impl Client {
-    fn new(node: &Node, user: &str, password: &str) -> Self {
+    #[must_use]
+    pub fn new(node: &Node, user: &str, password: &str) -> Self {
         let base = format!("http://{}", node.address());
         let login = Some((user.to_owned(), password.to_owned()));
         Self { http: reqwest::Client::new(), base, login, account: None, header: None }

@@ -2,6 +2,8 @@
 
 mod findings;
 mod fix_plan;
+mod policies;
+mod settings;
 mod sources;
 mod teams;
 mod triage;
@@ -43,7 +45,7 @@ fn links(page: &str) -> impl Iterator<Item = String> {
     let links = page.split("href=\"").skip(1).filter_map(|rest| rest.split('"').next());
     let links = links.map(|link| link.replace("&#x2f;", "/").replace("&amp;", "&"));
     let is_page = |link: &String| {
-        let others = ["/console/assets/", "/console/download/"];
+        let others = ["/console/assets/", "/console/download/", "/console/export/"];
         link.starts_with("/console/") && !others.iter().any(|other| link.starts_with(other))
     };
     links.filter(is_page)
@@ -196,20 +198,19 @@ async fn forms_do_what_the_api_does() {
 async fn a_new_user_is_read_only_unless_another_role_is_chosen() {
     let node = TestNode::start().await;
     let page = node.admin.get("/console/access").await.text;
-    assert!(
-        page.contains("full access to every account") && !page.contains("<select name=\"role\"")
-    );
-    assert!(page.contains("type=\"checkbox\" name=\"role\" value=\"full-control\" required>"));
-    let defaults = [
-        ("action", "add-user"),
-        ("account", "admin"),
-        ("username", "dan"),
-        ("password", "x7#Kq9!vTz2m"),
-    ];
-    assert_eq!(
-        node.admin.submit("/console/access", &defaults).await.status,
-        StatusCode::BAD_REQUEST
-    );
+    assert!(page.contains("<option value=\"read-only\" selected>"), "{page}");
+    for (name, role, tag, status) in [
+        ("dan", "read-only", ">Limited<", StatusCode::FORBIDDEN),
+        ("eve", "full-control", ">Administrator<", StatusCode::OK),
+    ] {
+        let user = [("username", name), ("password", "x7#Kq9!vTz2m"), ("role", role)];
+        let fields = [[("action", "add-user"), ("account", "admin")].as_slice(), &user].concat();
+        node.admin.submit("/console/access", &fields).await;
+        let page = node.admin.get("/console/access").await.text;
+        let row = page.split("<tr>").find(|row| row.contains(&format!("<strong>{name}<")));
+        assert!(row.unwrap().contains(tag), "{page}");
+        assert_eq!(node.client(name, "x7#Kq9!vTz2m").get("/v2/accounts").await.status, status);
+    }
     node.admin.post("/v2/accounts", &json!({"name": "team"})).await;
     let owner = json!({"username": "owner", "password": "owner's password"});
     node.admin.post("/v2/accounts/team/users", &owner).await;

@@ -1,10 +1,12 @@
 //! The findings of all assets in an account: order, filters, permissions and coverage.
 
+mod assets;
 mod fixture;
 mod oracle;
 mod random;
 mod reports;
 mod triage;
+mod weekly;
 
 use fixture::{Fixture, Upload, column, get, list, python_image, upload};
 use kedge_testkit::image::{ImageBuilder, debian};

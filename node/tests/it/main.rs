@@ -13,6 +13,7 @@ mod bad_input;
 mod claims;
 mod cluster;
 mod console;
+mod demo;
 mod estate;
 mod exceptions;
 mod extras;

@@ -1,4 +1,4 @@
-// What HTML alone cannot do. Every page can be read without it.
+// Optional behavior. Every page can be read without this script.
 
 /** @param {string} selector @param {(element: HTMLElement) => void} use @param {ParentNode} within */
 const each = (selector, use, within = document) => {
@@ -20,12 +20,12 @@ const read = async (address, request) => {
   return { answer, page };
 };
 
-/** Waits until nothing was asked for so many milliseconds. @param {number} patience @param {() => void} work */
-const later = (patience, work) => {
+/** Debounces a function. @param {number} delay @param {() => void} work */
+const later = (delay, work) => {
   let waiting = 0;
   return () => {
     clearTimeout(waiting);
-    waiting = setTimeout(work, patience);
+    waiting = setTimeout(work, delay);
   };
 };
 
@@ -84,8 +84,6 @@ addEventListener("click", async (event) => {
   const target = /** @type {HTMLElement} */ (event.target);
   if (!target.closest(".search")) document.querySelector(".found")?.remove();
   each("details.menu[open]", (menu) => menu.toggleAttribute("open", menu.contains(target)));
-  const list = document.querySelector("table.list");
-  if (target.closest("[data-download]") && list instanceof HTMLTableElement) download(list);
   const copy = /** @type {HTMLElement | null} */ (target.closest("[data-copy], [data-triage-command]"));
   if (copy) {
     await navigator.clipboard?.writeText(copy.dataset.copy ?? triageCommand(copy) ?? "");
@@ -131,7 +129,7 @@ each("form[data-auto]", (form) => {
   });
 });
 
-/** Shows the rows that a filter leaves, without loading the page anew. @param {HTMLElement} form */
+/** Shows the filtered rows without reloading the page. @param {HTMLElement} form */
 async function update(form) {
   const query = new URLSearchParams(/** @type {any} */ (new FormData(/** @type {HTMLFormElement} */ (form))));
   for (const [name, value] of [...query]) if (!value) query.delete(name);
@@ -142,7 +140,13 @@ async function update(form) {
   await refresh(address);
 }
 
-each("dialog[data-open]", (dialog) => /** @type {HTMLDialogElement} */ (dialog).showModal());
+// The error of a rejected form would be hidden behind its dialog.
+each("dialog[data-open]", (dialog) => {
+  const error = document.querySelector("#main > [role=alert]");
+  if (dialog.querySelector("[role=alert]:not([hidden])")) error?.remove();
+  else if (error) (dialog.querySelector(".body") ?? dialog).prepend(error);
+  /** @type {HTMLDialogElement} */ (dialog).showModal();
+});
 
 each("input[type=file][data-into]", (input) => {
   input.addEventListener("change", async () => {
@@ -382,7 +386,7 @@ function showColumns(place) {
 
 // --- Live parts ---
 
-/** Takes the cards of a page over from its newest version. @param {string} address */
+/** Replaces the page's cards with their current versions. @param {string} address */
 async function refresh(address) {
   const { answer, page } = await read(address);
   if (document.querySelector("#triage")) return;
@@ -390,7 +394,7 @@ async function refresh(address) {
   const [here, there] = [document, page].map((it) => /** @type {Element} */ (it.querySelector("#main")));
   if (here.children.length !== there.children.length) here.replaceWith(there);
   else {
-    // The rest stays, and with it what somebody is typing.
+    // Other elements stay, so that typed text is not lost.
     const parts = ":scope > .head, :scope > .note, :scope > .card, :scope > .grid, [data-part]";
     const cards = there.querySelectorAll(parts);
     here.querySelectorAll(parts).forEach((card, index) => {
@@ -404,7 +408,7 @@ const isBusy = () =>
   document.hidden || document.querySelector("dialog[open], td.select :checked, .bulk :checked, #main details[open] form") !== null || document.activeElement?.closest("#main input, #main select, #main textarea") != null;
 
 let seconds = 0;
-// Where nothing tells that something changed, as long as somebody looks and nobody types.
+// Polls pages that have no change events, while they are visible and no field has the focus.
 setInterval(() => {
   const live = /** @type {HTMLElement | null} */ (document.querySelector("[data-refresh]:not([data-refresh=''])"));
   if (!live || isBusy()) return;
@@ -414,7 +418,7 @@ setInterval(() => {
 
 let isPlanned = false;
 
-/** Shows the page anew in a moment, once for all that happens until then. */
+/** Refreshes the page after a short delay, once for all events until then. */
 function showNews() {
   if (isPlanned) return;
   isPlanned = true;
@@ -428,7 +432,7 @@ function showNews() {
 let stream = null;
 let heard = "";
 
-/** Listens as long as somebody looks: a browser has few connections for all its pages. */
+/** Subscribes only while the page is visible, because a browser limits its connections to a host. */
 function follow() {
   const address = document.body.dataset.stream;
   if (document.hidden || !address || !document.querySelector("[data-live]")) {
@@ -450,7 +454,7 @@ function changed(event) {
   if (event.type === "missed" || topics.includes(event.type) || topics.includes(digest)) showNews();
 }
 
-/** How far the newest analysis is. @type {{image_digest: string, layers: {size: number, read: number, done: boolean}[]} | null} */
+/** Progress of the latest analysis. @type {{image_digest: string, layers: {size: number, read: number, done: boolean}[]} | null} */
 let progress = null;
 
 /** @param {MessageEvent} event */
@@ -476,47 +480,7 @@ function drawProgress() {
 
 addEventListener("visibilitychange", follow);
 
-// --- Tables as files ---
-
-/** What a cell says, with exact times. @param {Element} cell */
-function textOf(cell) {
-  const copy = /** @type {Element} */ (cell.cloneNode(true));
-  each("button, form, svg, .skip", (it) => it.remove(), copy);
-  each("time", (it) => it.replaceWith(it.getAttribute("datetime") ?? ""), copy);
-  each(".sub", (it) => it.prepend(" "), copy);
-  return (copy.textContent ?? "").replace(/\s+/g, " ").trim();
-}
-
-/** A field of a CSV file. Programs for tables run what begins like a formula. @param {string} text */
-function field(text) {
-  const isFormula = /^[=+\-@]/.test(text) && !/^[+-]?[\d.,]+$/.test(text);
-  return `"${isFormula ? "'" : ""}${text.replaceAll('"', '""')}"`;
-}
-
-/** Downloads a table with all its pages. @param {HTMLTableElement} table */
-async function download(table) {
-  const place = [...document.querySelectorAll("#main table")].indexOf(table);
-  const columns = [...table.querySelectorAll("thead th")].map((head) => !head.querySelector(".skip"));
-  /** @param {Element | null | undefined} row */
-  const line = (row) => [...(row?.children ?? [])].filter((_, index) => columns[index]).map((cell) => field(textOf(cell))).join(",");
-  const lines = [line(table.querySelector("thead tr"))];
-  /** @type {Element | null} */
-  let part = table;
-  for (let pages = 0; part && pages < 200; pages += 1) {
-    lines.push(...[...part.querySelectorAll("tbody tr")].map(line));
-    /** @type {string | null | undefined} */
-    const next = part.closest(".card")?.querySelector("a[rel=next]")?.getAttribute("href");
-    part = next ? ((await read(next)).page.querySelectorAll("#main table")[place] ?? null) : null;
-  }
-  if (part) alert(`The file has only the first ${lines.length - 1} rows. Use the command below the table to get all rows.`);
-  const file = new Blob([`${lines.join("\r\n")}\r\n`], { type: "text/csv" });
-  const link = /** @type {HTMLAnchorElement} */ (make("a", { download: `${document.title.split(" · ")[0].replace(/[^\w.-]+/g, "-")}.csv` }));
-  link.href = URL.createObjectURL(file);
-  link.click();
-  URL.revokeObjectURL(link.href);
-}
-
-// --- Views that somebody keeps in this browser ---
+// --- Views that are saved in this browser ---
 
 /** @returns {Record<string, string>} */
 const views = () => JSON.parse(localStorage.getItem(`views ${location.pathname}`) ?? "{}");
@@ -537,25 +501,14 @@ function showViews(place) {
   place.replaceChildren(...links, ...(location.search ? [button] : []));
 }
 
-/** What a page gets that was shown anew. */
+/** Initializes a loaded or refreshed page. */
 function complete() {
-  // On a phone not all tabs fit.
-  const tab = document.querySelector(".tabs [aria-current]");
-  if (tab instanceof HTMLElement && tab.parentElement) tab.parentElement.scrollLeft = tab.offsetLeft - 40;
+  // On a phone, not all tabs fit.
+  each(":is(.tabs, .settings-menu) > [aria-current]", (tab) => tab.parentElement?.scrollTo({ left: tab.offsetLeft - 40 }));
   // On a phone there is no head above the numbers.
   each("#main table.cards", (table) => {
     const heads = [...table.querySelectorAll("thead th")].map((head) => head.textContent?.trim() ?? "");
     each("tbody td.number", (cell) => cell.setAttribute("data-label", heads[/** @type {HTMLTableCellElement} */ (cell).cellIndex] ?? ""), table);
-  });
-  each("#main table.cards:not(.plain-rows)", (table) => {
-    const card = table.closest(".card");
-    const place = card?.querySelector("[data-export]");
-    if (!table.querySelector("thead") || !card || place?.firstChild || table.nextElementSibling?.matches(".csv")) return;
-    if (table.matches(".list") && document.querySelector("[data-download]")) return;
-    const button = make("button", { class: "button small", type: "button" }, "Download CSV");
-    button.addEventListener("click", () => download(/** @type {HTMLTableElement} */ (table)));
-    if (place) place.append(button);
-    else table.after(make("div", { class: "csv" }, button));
   });
   drawProgress();
   showSelection();

@@ -1,72 +1,85 @@
-//! Trend charts, rendered as SVG with a text alternative for screen readers.
+//! The trend of open findings, rendered as SVG with a text alternative for screen readers.
 
 use crate::words::number;
+use jiff::civil::Date;
 use kedge_api::kedge::summary::DaySummary;
-use minijinja::{HtmlEscape, Value};
-use std::fmt::Write as _;
+use minijinja::Value;
 
-/// Number of days in a chart.
-pub(crate) const DAYS: usize = 30;
-/// Width of the SVG view box, which is stretched to fit its card.
-const WIDTH: f64 = 300.0;
-const HEIGHT: f64 = 56.0;
+/// Maximum number of days between the first and the last point.
+const DAYS: i32 = 12 * 7;
+/// The plot's edges in the view box, which is 420 by 260.
+const LEFT: f64 = 48.0;
+const RIGHT: f64 = 368.0;
+const TOP: f64 = 10.0;
+const BOTTOM: f64 = 238.0;
+/// Minimum vertical distance between the labels of the two lines.
+const LABEL_GAP: f64 = 14.0;
 
-/// A chart line: its CSS class, its label, and a function that returns a day's value, if known.
-type Line = (&'static str, &'static str, fn(&DaySummary) -> Option<u64>);
-
-/// Lines for critical and high findings.
-pub(crate) const FINDINGS: &[Line] =
-    &[("critical", "critical", |day| Some(day.critical)), ("high", "high", |day| Some(day.high))];
-/// Lines for blocked images and images with a known exploited vulnerability.
-pub(crate) const IMAGES: &[Line] = &[
-    ("critical", "blocked", |day| Some(day.stopped)),
-    ("high", "with an exploited vulnerability", |day| day.known_exploited_images),
-];
-
-/// Renders the most recent of `days`, which must be sorted newest first. Returns `None` for fewer
-/// than two days.
-pub(crate) fn trend(days: &[DaySummary], lines: &[Line]) -> Option<Value> {
-    let days: Vec<&DaySummary> = days.iter().take(DAYS).rev().collect();
-    let (first, last) = (days.first()?, days.last()?);
-    if days.len() < 2 {
-        return None;
-    }
-    let values = days.iter().flat_map(|day| lines.iter().filter_map(move |(.., value)| value(day)));
-    let most = values.max().unwrap_or_default();
-    let count = |value: Option<u64>| value.map_or_else(|| "unknown".to_owned(), number);
-    let description = lines.iter().map(|(_, name, value)| {
-        format!("{} {name}, {} on {}", count(value(last)), count(value(first)), first.date)
-    });
-    let description = description.collect::<Vec<String>>().join("; ");
-    let mut svg = format!(
-        "<svg class=\"trend\" viewBox=\"0 0 {WIDTH} {HEIGHT}\" preserveAspectRatio=\"none\" \
-         role=\"img\" aria-label=\"{}\">",
-        HtmlEscape(&description)
-    );
-    for (class, _, value) in lines {
-        let values: Vec<(usize, Option<u64>)> =
-            days.iter().map(|day| value(day)).enumerate().collect();
-        // A day without data leaves a gap in the line.
-        for known in values.split(|(_, value)| value.is_none()).filter(|known| !known.is_empty()) {
-            let points = points(known, days.len(), most);
-            // Writing to memory cannot fail.
-            let _ = write!(svg, "<polyline class=\"line-{class}\" points=\"{points}\"/>");
-        }
-    }
-    svg.push_str("</svg>");
-    Some(Value::from_safe_string(svg))
+struct Point {
+    /// Days before the newest point.
+    age: i32,
+    date: Date,
+    /// The numbers of high and critical findings.
+    counts: [u64; 2],
 }
 
-#[expect(clippy::cast_precision_loss, reason = "a chart needs only three significant digits")]
-fn points(values: &[(usize, Option<u64>)], count: usize, most: u64) -> String {
-    let step = WIDTH / (count - 1).max(1) as f64;
-    // Leave a margin so that the two-pixel lines are not clipped.
-    let place = |(index, value): &(usize, Option<u64>)| {
-        let y =
-            HEIGHT - 2.0 - value.unwrap_or_default() as f64 / most.max(1) as f64 * (HEIGHT - 4.0);
-        format!("{:.1},{y:.1}", *index as f64 * step)
+fn points(days: &[DaySummary]) -> Vec<Point> {
+    let dated = || days.iter().filter_map(|day| Some((day.date.parse::<Date>().ok()?, day)));
+    let Some((newest, _)) = dated().next() else { return Vec::new() };
+    let point = |(date, day): (Date, &DaySummary)| Point {
+        age: (newest - date).get_days(),
+        date,
+        counts: [day.high, day.critical],
     };
-    values.iter().map(place).collect::<Vec<String>>().join(" ")
+    dated().map(point).take_while(|point| point.age <= DAYS).collect()
+}
+
+/// Returns a round distance between grid lines, so that three of them reach `most`.
+fn grid_step(most: u64) -> u64 {
+    let needed = most.div_ceil(3).max(1);
+    let unit = 10_u64.pow(needed.ilog10());
+    needed.div_ceil(unit) * unit
+}
+
+/// Draws the open critical and high findings. `days` must be sorted newest first. Returns `None`
+/// for fewer than two days.
+#[expect(clippy::cast_precision_loss, reason = "a chart needs only three significant digits")]
+pub(crate) fn findings(days: &[DaySummary]) -> Option<Value> {
+    let points = points(days);
+    let [newest, .., oldest] = points.as_slice() else { return None };
+    let step = grid_step(points.iter().flat_map(|point| point.counts).max().unwrap_or_default());
+    let x = |age: i32| RIGHT - (RIGHT - LEFT) * f64::from(age) / f64::from(oldest.age.max(1));
+    let y = |count: u64| BOTTOM - (BOTTOM - TOP) * count as f64 / (3 * step) as f64;
+    let mut svg = String::new();
+    for count in [0, step, 2 * step, 3 * step] {
+        let (y, label) = (y(count), number(count));
+        svg += &format!(
+            r#"<path class="grid-line" d="M{LEFT} {y:.1}H{RIGHT}"/><text x="40" y="{y:.1}" dy="4" text-anchor="end">{label}</text>"#
+        );
+    }
+    let interval = oldest.age.unsigned_abs().div_ceil(4).max(1) as usize;
+    for age in (0..=oldest.age).step_by(interval) {
+        let date = newest.date.saturating_sub(jiff::Span::new().days(age));
+        let (x, label) = (x(age), date.strftime("%b %-d"));
+        svg += &format!(r#"<text x="{x:.0}" y="256" text-anchor="middle">{label}</text>"#);
+    }
+    let mut description = format!("Open findings since {}", oldest.date);
+    for (index, name) in ["high", "critical"].into_iter().enumerate() {
+        let place = |point: &Point| format!("{:.1} {:.1}", x(point.age), y(point.counts[index]));
+        let path = points.iter().map(place).collect::<Vec<_>>().join("L");
+        let (now, end) = (number(newest.counts[index]), y(newest.counts[index]));
+        let other = y(newest.counts[1 - index]);
+        let is_upper = end < other || (index == 0 && end <= other);
+        let shift = (LABEL_GAP - (end - other).abs()).max(0.0) / 2.0;
+        let label = if is_upper { end - shift } else { end + shift };
+        svg += &format!(
+            r#"<g class="{name}"><path class="area" d="M{path}V{BOTTOM}H{RIGHT}z"/><path class="line" d="M{path}"/><circle cx="{RIGHT}" cy="{end:.1}" r="3.5"/><text x="377" y="{label:.1}" dy="4">{now}</text></g>"#
+        );
+        description += &format!(", {name} from {} to {now}", number(oldest.counts[index]));
+    }
+    Some(Value::from_safe_string(format!(
+        r#"<svg class="chart" viewBox="0 0 420 260" role="img" aria-label="{description}">{svg}</svg>"#
+    )))
 }
 
 #[cfg(test)]
@@ -78,29 +91,21 @@ mod tests {
     }
 
     #[test]
-    fn lines_go_from_the_first_day_to_the_last() {
-        let days = [day("2030-01-02", 10), day("2030-01-01", 5)];
-        let chart = trend(&days, FINDINGS).unwrap().to_string();
-        assert!(chart.contains("10 critical, 5 on 2030-01-01; 0 high"), "{chart}");
-        assert!(chart.contains("points=\"0.0,28.0 300.0,2.0\""), "{chart}");
-        assert!(chart.contains("points=\"0.0,54.0 300.0,54.0\""), "{chart}");
-        assert!(trend(&days[..1], FINDINGS).is_none() && trend(&[], FINDINGS).is_none());
+    fn points_are_placed_by_date_within_twelve_weeks() {
+        let days = [
+            day("2030-05-05", 30),
+            day("2030-05-04", 0),
+            day("2030-05-01", 15),
+            day("2030-01-01", 9),
+        ];
+        let chart = findings(&days).unwrap().to_string();
+        assert!(chart.contains("since 2030-05-01, high from 0 to 0, critical from 15 to 30"));
+        assert!(chart.contains("d=\"M368.0 10.0L288.0 238.0L48.0 124.0\""), "{chart}");
+        assert!(findings(&days[..1]).is_none() && findings(&days[2..]).is_none());
     }
 
     #[test]
-    fn days_without_data_leave_a_gap() {
-        let known =
-            |date: &str, count| DaySummary { known_exploited_images: count, ..day(date, 0) };
-        let days =
-            [known("2030-01-03", None), known("2030-01-02", None), known("2030-01-01", Some(3))];
-        let chart = trend(&days, IMAGES).unwrap().to_string();
-        assert!(chart.contains("unknown with an exploited vulnerability, 3 on"), "{chart}");
-        assert!(chart.contains("line-high\" points=\"0.0,2.0\""), "{chart}");
-    }
-
-    #[test]
-    fn zero_counts_are_drawn_at_the_bottom() {
-        let days = [day("2030-01-02", 0), day("2030-01-01", 0)];
-        assert!(trend(&days, IMAGES).unwrap().to_string().contains("0.0,54.0 300.0,54.0"));
+    fn the_grid_has_round_numbers() {
+        assert_eq!([0, 3, 4, 130, 4_100].map(grid_step), [1, 1, 2, 50, 2_000]);
     }
 }

@@ -15,9 +15,12 @@ mod assets;
 mod chart;
 mod client;
 mod download;
+mod export;
 mod fields;
 mod form;
+mod frame;
 mod links;
+mod markdown;
 mod menu;
 mod page;
 mod pages;
@@ -63,6 +66,7 @@ pub struct Console {
 }
 
 struct Shared {
+    is_demo: bool,
     routes: matchit::Router<&'static Page>,
     templates: Templates,
     page_permits: Semaphore,
@@ -72,19 +76,20 @@ struct Shared {
 }
 
 impl Console {
-    /// Creates a console on top of the node's REST API.
+    /// Creates a console on top of the node's REST API. In demo mode, every page is marked.
     ///
     /// # Panics
     ///
     /// If two pages have the same path or a template is malformed. Tests create a console and
     /// render every page.
     #[must_use]
-    pub fn new(interface: Interface) -> Self {
+    pub fn new(interface: Interface, is_demo: bool) -> Self {
         let mut routes = matchit::Router::new();
         for page in routes::pages() {
             routes.insert(page.path, page).expect("page paths are unique");
         }
         let shared = Shared {
+            is_demo,
             routes,
             templates: Templates::new(),
             page_permits: Semaphore::new(PAGES_AT_ONCE),
@@ -190,11 +195,13 @@ impl Console {
         }
     }
 
-    /// Handles requests that are proxied to the API: downloads, uploads and the event stream.
+    /// Handles requests that are proxied to the API: downloads, exports, uploads and the event stream.
     async fn proxy(&self, place: &str, request: &Request<()>, body: &mut Body) -> Option<Response> {
         let client = Client::new(self.interface.clone(), request.headers());
         let answer = if let Some(path) = place.strip_prefix(download::PATH) {
             download::answer(&client, path, request.uri().query()).await
+        } else if let Some(path) = place.strip_prefix(export::PATH) {
+            export::answer(&client, path, request.uri().query()).await
         } else if let Some(path) = place.strip_prefix(upload::PATH) {
             upload::answer(&client, path, request, std::mem::take(body)).await
         } else if place == stream::PATH {
@@ -214,7 +221,7 @@ impl Console {
         problem: Option<(Form, PageError)>,
     ) -> Response {
         let visit = visit.with(problem.as_ref());
-        let frame = page::frame(page, visit.clone());
+        let frame = frame::load(page, visit.clone());
         let (frame, shown) = futures::future::join(frame, (page.show)(visit)).await;
         let (frame, content) = match (frame, shown) {
             (Ok(frame), Ok(content)) => (frame, content),
@@ -232,6 +239,7 @@ impl Console {
         let problem = problem.filter(|refusal| *refusal != PageError::Draft);
         let context = minijinja::context! {
             frame,
+            is_demo => self.shared.is_demo,
             form => form.unwrap_or_default().value(),
             problem => problem.map(|refusal| refusal.value()),
             ..content

@@ -27,6 +27,12 @@ pub const FORM_BYTES_MAX: usize = 12 << 20;
 /// Maximum rows per table page. Longer tables are slow to read and to render.
 pub const ROWS_MAX: usize = 100;
 
+/// Maximum rows in an export, which is built in memory. Reports have no such limit.
+pub const EXPORT_ROWS_MAX: u64 = 50_000;
+
+/// Rows that an export requests at once: the largest page of the API's lists.
+pub const EXPORT_PAGE_ROWS: u64 = 500;
+
 /// Maximum packages in a dependency tree. Nearly all of a distribution's packages depend on its C
 /// library.
 pub const TREE_PACKAGES_MAX: usize = 200;
@@ -51,3 +57,18 @@ pub const PENDING_SIGN_INS_MAX: usize = 128;
 /// Maximum forms of signed-in users that are still being received. Each form holds a page permit,
 /// so these forms may use only half of the permits.
 pub const PENDING_FORMS_MAX: usize = PAGES_AT_ONCE / 2;
+
+/// Maximum characters of a value in the sentence of a rule. The rule's editor shows all of it.
+pub const SENTENCE_VALUE_CHARS_MAX: usize = 200;
+
+/// Maximum assets listed in a policy preview. The counts include all assets.
+pub const PREVIEW_ROWS_MAX: usize = 50;
+
+/// Maximum items listed for each allowlist. The JSON view has all items.
+pub const ALLOWLIST_ROWS_MAX: usize = 500;
+
+/// Maximum length of a policy ID that is derived from a name, so that it is easy to type.
+pub const POLICY_ID_CHARS_MAX: usize = 40;
+
+/// The warning period that a preview offers for a new blocking rule: about two sprints.
+pub const WARNING_PERIOD: Duration = Duration::from_hours(30 * 24);

@@ -20,6 +20,9 @@ use std::collections::BTreeMap;
 
 pub(crate) fn add_functions(environment: &mut Environment<'_>) {
     environment.add_function("page_link", page_with_queries);
+    environment.add_function("export_link", |path: &str, queries: Rest<Value>| {
+        page_with_queries(&format!("{}{path}", crate::export::PATH), queries)
+    });
     environment.add_function("openapi_link", || target(&GetOpenapi {}.encode()));
     environment.add_function("feed_upload_link", upload::link);
     environment.add_function("support_bundle_link", || {

@@ -1,13 +1,12 @@
-//! Page definitions, request context, errors and the shared layout.
+//! Page definitions, request context and errors.
 
 use crate::client::{Client, encode};
 use crate::fields::Fields;
 use crate::form::Form;
-use crate::menu;
-use futures::future::{BoxFuture, join, join_all};
+use futures::future::BoxFuture;
 use http::StatusCode;
 use kedge_api::anchore::users::GetUser;
-use kedge_api::kedge::roles::{AccessQuery, ExplainAccess, ListOwnAccounts};
+use kedge_api::kedge::roles::ListOwnAccounts;
 use minijinja::{Value, context};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -137,6 +136,12 @@ impl Visit {
         Self { problem: problem.cloned(), ..self }
     }
 
+    /// Removes a query parameter that the page's links must not keep.
+    pub(crate) fn without(mut self, name: &str) -> Self {
+        self.query.remove(name);
+        self
+    }
+
     /// Returns the submitted form that is being redisplayed.
     pub(crate) fn form(&self) -> Option<&Form> {
         self.problem.as_ref().map(|(form, _)| form)
@@ -244,18 +249,6 @@ impl Pagination {
     }
 }
 
-/// Returns true if the visitor may list images without a role in the account, which requires a role
-/// in a team. The result only hides links: the API enforces the limit.
-async fn is_team_limited(visit: &Visit, home: &str) -> bool {
-    // Members of `admin` need no role.
-    if home == "admin" {
-        return false;
-    }
-    let query = AccessQuery { permission: "listImages".to_owned(), username: None, account: None };
-    let report = visit.client.call(ExplainAccess { query }).await;
-    report.is_ok_and(|report| report.allowed && report.held.is_empty())
-}
-
 /// Returns the accounts, other than the current one, in which the visitor has a role.
 pub(crate) async fn other_accounts(visit: &Visit) -> Result<Vec<String>, PageError> {
     let mut accounts = visit.client.call(ListOwnAccounts {}).await?.accounts;
@@ -265,61 +258,4 @@ pub(crate) async fn other_accounts(visit: &Visit) -> Result<Vec<String>, PageErr
     };
     accounts.retain(|account| *account != current);
     Ok(accounts)
-}
-
-/// The permissions that buttons need, by the path prefix of their pages.
-const BUTTON_PERMISSIONS: [(&str, &[&str]); 4] = [
-    ("/findings", &["createVulnAnnotation", "viewReports"]),
-    ("/vulnerabilities/", &["createVulnAnnotation"]),
-    (
-        "/images",
-        &["createImage", "deleteImage", "createArchivedImageAnalysis", "createVulnAnnotation"],
-    ),
-    ("/sources", &["importSource", "deleteSource"]),
-];
-
-/// Returns the permissions of the page's buttons that the visitor lacks. The result only hides
-/// buttons: the API enforces the permissions.
-async fn missing_permissions(visit: &Visit, home: &str, path: &str) -> Vec<&'static str> {
-    let row = BUTTON_PERMISSIONS.iter().find(|(prefix, _)| path.starts_with(prefix));
-    let Some(&(_, needed)) = row.filter(|_| home != "admin") else { return Vec::new() };
-    let mut calls = Vec::new();
-    for name in needed {
-        let query = AccessQuery { permission: (*name).to_owned(), username: None, account: None };
-        calls.push(visit.client.call(ExplainAccess { query }));
-    }
-    let reports = join_all(calls).await;
-    let reports = needed.iter().zip(reports);
-    let missing = reports.filter(|(_, report)| report.as_ref().is_ok_and(|it| !it.allowed));
-    missing.map(|(name, _)| *name).collect()
-}
-
-/// Loads the context for the shared layout: the menu and the current user.
-pub(crate) async fn frame(page: &'static Page, visit: Visit) -> Content {
-    let user = visit.client.call(GetUser {}).await?;
-    let account = visit.client.account().map_or(user.account_name.clone(), str::to_owned);
-    // A confirmation may end with a number, as in `decided-7`.
-    let done = visit.query("done").unwrap_or_default();
-    let (done, number) = done.split_once('-').unwrap_or((done, ""));
-    let (is_team_limited, missing) = join(
-        is_team_limited(&visit, &user.account_name),
-        missing_permissions(&visit, &user.account_name, page.path),
-    )
-    .await;
-    Ok(context! {
-        sections => menu::sections(page.path, is_team_limited),
-        is_team_limited,
-        cannot_triage => missing.contains(&"createVulnAnnotation"),
-        cannot_report => missing.contains(&"viewReports"),
-        cannot_add => missing.contains(&"createImage") || missing.contains(&"importSource"),
-        cannot_delete => missing.contains(&"deleteImage") || missing.contains(&"deleteSource"),
-        cannot_archive => missing.contains(&"createArchivedImageAnalysis"),
-        user => user.username,
-        home => user.account_name,
-        account,
-        place => visit.place.as_str(),
-        query => visit.queries(),
-        done,
-        done_number => number.parse::<u64>().ok(),
-    })
 }

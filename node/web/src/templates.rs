@@ -2,7 +2,7 @@
 
 use crate::page::Template;
 use crate::severity::Counts;
-use crate::{BASE, assets, links, routes, sign_in, sign_on, words};
+use crate::{BASE, assets, links, markdown, routes, sign_in, sign_on, words};
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::Serde;
 use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior, Value};
@@ -85,9 +85,12 @@ impl Templates {
         environment.add_function("bar", |counts: Serde<Counts>| counts.bar());
         links::add_functions(&mut environment);
         environment.add_filter("ago", |text: &str| words::ago(text));
+        environment.add_filter("age", |text: &str| words::age(text, jiff::Timestamp::now()));
         environment.add_filter("day", |text: &str| words::day(text, jiff::Timestamp::now()));
         environment.add_filter("due", |text: &str| words::due(text, jiff::Timestamp::now()));
         environment.add_filter("length_of_time", words::length);
+        environment.add_filter("markdown", |text: &str| markdown::html(text));
+        environment.add_filter("first_paragraph", |text: &str| markdown::summary(text));
         environment.add_filter("size", words::size);
         environment.add_filter("number", words::number);
         environment.add_filter("percent", words::percent);

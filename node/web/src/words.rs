@@ -22,6 +22,12 @@ fn since(text: &str, now: Timestamp) -> Value {
     Value::from_safe_string(format!("<time datetime=\"{text}\" title=\"{exact}\">{words}</time>"))
 }
 
+/// Formats the duration since a time.
+pub(crate) fn age(text: &str, now: Timestamp) -> String {
+    let seconds = |time: Timestamp| (now.as_second() - time.as_second()).max(0);
+    text.parse().map_or_else(|_| text.to_owned(), |time| length(seconds(time)))
+}
+
 /// Formats the UTC date of a time, with the year if it is not the current year.
 pub(crate) fn day(text: &str, now: Timestamp) -> Value {
     let Ok(time) = text.parse::<Timestamp>() else {

@@ -42,6 +42,7 @@ pub mod inventory;
 pub mod job;
 pub mod key;
 pub mod lifecycle;
+pub mod limited_user;
 pub mod limits;
 pub mod message;
 pub mod notification;

@@ -97,6 +97,7 @@ pub struct Profile {
     /// All roles, in one account or in all.
     pub held: Vec<HeldRole>,
     pub provider: Option<String>,
+    pub is_administrator: bool,
 }
 
 /// The commands of this module.

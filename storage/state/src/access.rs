@@ -3,7 +3,7 @@
 
 use crate::apply::{self, Work};
 use crate::row::{self, StateError, at};
-use crate::{provider, role};
+use crate::{limited_user, provider, role};
 use kedge_artifact::time::Timestamp;
 use kedge_model::account::{Account, AccountState, User};
 use kedge_model::message;
@@ -42,6 +42,7 @@ pub fn is_of_callers(key: &[u8]) -> bool {
         Keyspace::ExternalUsers,
         Keyspace::OwnRoles,
         Keyspace::OwnGrants,
+        Keyspace::LimitedUsers,
     ];
     let keyspaces = keyspaces.map(|keyspace| keyspace as u8);
     key.first().is_some_and(|first| keyspaces.contains(first))
@@ -160,10 +161,10 @@ pub fn check(
         Ok(user) => user,
         Err(rejection) => return Ok(Err(rejection)),
     };
-    if user.account.is_admin() {
+    if limited_user::is_administrator(view, &user)? {
         return Ok(Ok(FOREVER));
     }
-    // Members of the `admin` account have every permission, so only they may manage its users.
+    // Users of the `admin` account can be administrators, so only administrators may manage them.
     let is_for_members =
         permission.is_system_wide() || (account.is_admin() && permission.is_user_management());
     let held = if is_for_members { Vec::new() } else { role::held(view, &user, account)? };

@@ -4,7 +4,8 @@ use crate::apply::{Result, Work, reject};
 use crate::job::{self, queue};
 use crate::row::{self, StateError, at};
 use crate::{
-    annotation, event, group, key, notification, own_role, provider, role, session, team_role, user,
+    annotation, event, group, key, limited_user, notification, own_role, provider, role, session,
+    team_role, user,
 };
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
@@ -258,6 +259,7 @@ pub(crate) fn remove_user(work: &mut Work<'_, '_>, user: &User) -> Result<()> {
     own_role::forget_user(work, &user.name)?;
     group::forget_user(work, &user.name)?;
     provider::forget_user(work, &user.name)?;
+    limited_user::forget_user(work, &user.name)?;
     team_role::forget_holder(work, &Holder::User(user.name.clone()))?;
     role::forget_user(work, &user.name)
 }

@@ -50,6 +50,7 @@ pub mod inventory;
 pub mod job;
 pub mod key;
 pub mod lifecycle;
+pub mod limited_user;
 pub mod listing;
 pub mod node;
 pub mod notification;

@@ -250,7 +250,7 @@ fn invite(
     if row::get::<User>(&work.txn, at::user(user))?.is_some() {
         return reject(RejectionCode::UserExists, message::user_exists());
     }
-    user::write_external(work, account, user)?;
+    user::write_bare(work, account, user)?;
     let external = ExternalUser {
         user: user.to_owned(),
         provider: provider.to_owned(),

@@ -5,7 +5,7 @@
 
 use crate::apply::{Result, Work, reject};
 use crate::row::{self, StateError, at, rows};
-use crate::{access, group, own_role, provider, team_role, user};
+use crate::{access, group, limited_user, own_role, provider, team_role, user};
 use kedge_artifact::time::Timestamp;
 use kedge_model::account::{Account, Grant, Role, User};
 use kedge_model::limits::ROLE_MEMBERS_MAX;
@@ -83,7 +83,8 @@ pub fn show(
     let profile = |user: User| {
         let held = of_user(view, &user, account, now)?;
         let provider = provider::of_user(view, &user.name)?.map(|external| external.provider);
-        Ok(Profile { user, held, provider })
+        let is_administrator = limited_user::is_administrator(view, &user)?;
+        Ok(Profile { user, held, provider, is_administrator })
     };
     users.into_iter().map(profile).collect()
 }

@@ -52,8 +52,8 @@ fn put_new(work: &mut Work<'_, '_>, user: User) -> Result<User> {
     Ok(user)
 }
 
-/// Writes a user from an identity provider, with no password and no direct roles.
-pub(crate) fn write_external(
+/// Writes a user with no password and no direct roles.
+pub(crate) fn write_bare(
     work: &mut Work<'_, '_>,
     account: &AccountName,
     name: &str,

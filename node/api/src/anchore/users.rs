@@ -131,6 +131,9 @@ pub struct User {
     pub password_last_updated: Option<Timestamp>,
     #[serde(default)]
     pub unified_roles: Vec<UnifiedRole>,
+    /// True for a user of the account `admin` who is not an administrator. Otherwise omitted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub kedge_limited: bool,
 }
 
 /// A role that a user holds.

@@ -6,6 +6,7 @@ pub mod alerts;
 pub mod analyzers;
 pub mod applications;
 pub mod archives;
+pub mod assets;
 pub mod audit;
 pub mod backup;
 pub mod changes;
@@ -42,6 +43,8 @@ pub mod teams;
 pub mod triage;
 pub mod users;
 pub mod vex;
+pub mod weekly_report;
+pub mod workloads;
 
 join_operations!(
     analyzers,
@@ -53,6 +56,8 @@ join_operations!(
     packages,
     summary,
     finding_list,
+    assets,
+    workloads,
     fix_plan,
     decisions,
     teams,
@@ -82,6 +87,7 @@ join_operations!(
     running,
     archives,
     reports,
+    weekly_report,
     imports,
     sources,
     applications,

@@ -26,6 +26,9 @@ operations! {
     /// List the enabled accounts in which the caller has a role, also one limited to a team
     ListOwnAccounts: GET "/kedge/v1/access/accounts", AnyUser => OwnAccounts;
 
+    /// List the caller's permissions in the current account
+    GetOwnPermissions: GET "/kedge/v1/access/permissions", AnyUser => OwnPermissions;
+
     /// Create or update a custom role
     PutRole: PUT "/kedge/v1/roles/{role_name}", InSystem(Permission::ManageRoles),
         path(role_name: String), body: RoleRequest => RoleReport;
@@ -42,6 +45,18 @@ operations! {
 pub struct OwnAccounts {
     /// Account names, sorted.
     pub accounts: Vec<String>,
+}
+
+/// Response of `GET /kedge/v1/access/permissions`. The scope of an API key is applied.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct OwnPermissions {
+    /// Whether the caller can act in every account.
+    pub administrator: bool,
+    /// Permission names, such as `getImage`.
+    pub permissions: Vec<String>,
+    /// Further permissions that apply only to the assets of the caller's teams.
+    pub team_permissions: Vec<String>,
 }
 
 /// Body of `PUT /kedge/v1/roles/{role_name}`.

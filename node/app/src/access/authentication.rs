@@ -11,7 +11,7 @@ use crate::limits::NAME_BYTES_MAX;
 use kedge_model::account::AccountState;
 use kedge_model::permission::Permission;
 use kedge_model::tokens::AccountName;
-use kedge_state::{account, provider, role, team_role, user};
+use kedge_state::{account, limited_user, provider, role, team_role, user};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -44,7 +44,7 @@ pub(crate) async fn authenticate(
     let stored = found.as_ref().map(|login| login.user.password_hash.as_str());
     cx.access.passwords.check(&name, password, stored, source.map(network)).await?;
     let login = found.ok_or(AppError::Unauthenticated)?;
-    Ok(Identity::of_user(login.enabled_user()?))
+    login.identity()
 }
 
 /// Returns the guest identity for a request without credentials, on a route that allows guests.
@@ -77,7 +77,7 @@ pub fn guest_with_key(
 fn guest_user(cx: &Context) -> Result<Identity, AppError> {
     let name = &cx.options().harbor.guest;
     let login = if name.is_empty() { None } else { login(cx, name)? };
-    Ok(Identity::of_user(login.ok_or(AppError::Unauthenticated)?.enabled_user()?))
+    login.ok_or(AppError::Unauthenticated)?.identity()
 }
 
 /// Looks up a user's login record, through the cache. Verifies no credentials.
@@ -92,16 +92,17 @@ pub(crate) fn login(cx: &Context, name: &str) -> Result<Option<Arc<Login>>, AppE
     let account = cx.handle().read(|view| account::get(view, &user.account))?;
     let is_enabled = account.is_some_and(|account| account.state == AccountState::Enabled);
     let external = cx.handle().read(|view| provider::of_user(view, name))?;
-    let login = Arc::new(Login { user, is_enabled, external });
+    let is_administrator = cx.handle().read(|view| limited_user::is_administrator(view, &user))?;
+    let login = Arc::new(Login { user, is_enabled, is_administrator, external });
     callers.insert_login(changes, &login);
     Ok(Some(login))
 }
 
-/// Returns the same user acting in another account (`x-anchore-account`). Users of the account
-/// `admin` may act in any account, and other users only in accounts where they have a role.
+/// Returns the same user acting in another account (`x-anchore-account`). Administrators
+/// may act in any account, and other users only in accounts where they have a role.
 ///
 /// # Errors
-/// Only users of `admin` get a 404 error for an unknown account. Other users get a 403 error, which
+/// Only administrators get a 404 error for an unknown account. Other users get a 403 error, which
 /// does not reveal whether the account exists.
 pub fn switch_account(
     cx: &Context,
@@ -116,7 +117,7 @@ pub fn switch_account(
         let truncated: String = account.0.chars().take(NAME_BYTES_MAX).collect();
         return Err(out_of_scope(identity.scope, &truncated, Permission::GetAccount));
     }
-    if identity.home.is_admin() {
+    if identity.is_administrator {
         let exists = cx.handle().read(|view| account::get(view, &account))?;
         if exists.is_none() {
             return Err(AppError::not_found("account_not_found", "User account not found"));

@@ -86,9 +86,9 @@ pub(super) fn authenticate_key_hash(cx: &Context, hash: &[u8; 32]) -> Result<Ide
     if status_at(&found.key, now) != ApiKeyStatus::Active {
         return Err(AppError::Unauthenticated);
     }
-    let user = found.login.enabled_user()?;
+    let identity = found.login.identity()?;
     cx.access.key_usage.record(&found.key, now);
-    Ok(Identity { scope: found.scope, ..Identity::of_user(user) })
+    Ok(Identity { scope: found.scope, ..identity })
 }
 
 fn key_login(cx: &Context, hash: &[u8; 32]) -> Result<Option<Arc<KeyLogin>>, AppError> {

@@ -347,7 +347,7 @@ fn authenticate_origin(cx: &Context, origin: &Origin) -> Result<Identity, AppErr
                 return Err(AppError::Unauthenticated);
             }
             // A leaked token must not be able to lock the user out.
-            Ok(Identity { scope: Scope::Key, ..Identity::of_user(login.enabled_user()?) })
+            Ok(Identity { scope: Scope::Key, ..login.identity()? })
         }
     }
 }

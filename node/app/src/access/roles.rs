@@ -116,7 +116,7 @@ fn permitted_accounts(
 ) -> Result<Vec<AccountName>, AppError> {
     let now = cx.now();
     let known = cx.handle().read(|view| {
-        if caller.home.is_admin() {
+        if caller.is_administrator {
             let all = account::list(view)?;
             return Ok::<_, StateError>(all.into_iter().map(|account| account.name).collect());
         }

@@ -153,7 +153,7 @@ pub(super) fn authenticate_session(cx: &Context, cookie: &str) -> Result<Identit
     if session.used_at.plus_ms(interval_ms) < now {
         cx.access.session_usage.0.lock().insert(session.hash, now);
     }
-    Ok(Identity::of_user(login.enabled_user()?))
+    login.identity()
 }
 
 /// Returns the cookie's session, if it is still active.

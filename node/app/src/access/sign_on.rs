@@ -191,7 +191,7 @@ async fn admit(
     // This node may apply the change later than the leader.
     cx.confirm().await?;
     let login = authentication::login(cx, &name)?.ok_or(AppError::Unauthenticated)?;
-    Ok(Identity::of_user(login.enabled_user()?))
+    login.identity()
 }
 
 /// Returns the LDAP directory of the named provider, or all directories if there is no name.
@@ -242,5 +242,5 @@ pub(super) async fn authenticate_ldap(
     }
     // The login was cached.
     let login = authentication::login(cx, name)?.ok_or(AppError::Unauthenticated)?;
-    Ok(Identity::of_user(login.enabled_user()?))
+    login.identity()
 }

@@ -17,6 +17,7 @@ use kedge_state::team_role;
 use std::collections::HashSet;
 
 const READS: &[&str] = &[
+    "/kedge/v1/assets",
     "/kedge/v1/decisions",
     "/kedge/v1/decisions/{id}",
     "/kedge/v1/findings",
@@ -26,6 +27,7 @@ const READS: &[&str] = &[
     "/kedge/v1/teams",
     "/kedge/v1/triage-settings",
     "/kedge/v1/views",
+    "/kedge/v1/workloads",
     "/v2/sources",
     // These find their image with `existing_image`.
     "/kedge/v1/images/{image_digest}/analyzers",
@@ -130,7 +132,7 @@ impl Context {
         }
         let Some(teams) = limit else { return Ok(true) };
         let own = self.team_assets(&caller.account, teams).await?;
-        let filter = AssetFilter { id: Some(id.to_string()), ..own };
+        let filter = AssetFilter { ids: vec![id.to_string()], ..own };
         Ok(!self.system().estate().select_assets(&caller.account, filter).await?.is_empty())
     }
 

@@ -1,6 +1,7 @@
 //! Grants and revokes roles that are limited to a team's assets.
 
 use crate::Context;
+use crate::access::authentication::login;
 use crate::access::roles::find_role;
 use crate::error::AppError;
 use crate::handler::{Handlers, time};
@@ -16,7 +17,7 @@ use kedge_model::team::is_team_name;
 use kedge_model::team_role::{Answer, Change, Holder, TeamGrant, TeamRole};
 use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
-use kedge_state::{group, team, team_role as state, user};
+use kedge_state::{group, team, team_role as state};
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new().add(list_team_members).add(grant_team_role).add(revoke_team_role)
@@ -49,11 +50,11 @@ async fn grant_team_role(
     check_team(cx, &caller.account, &team).await?;
     let holder = find_holder(cx, username, group)?;
     if let Holder::User(name) = &holder
-        && cx.handle().read(|view| user::user(view, name))?.is_some_and(|it| it.account.is_admin())
+        && login(cx, name)?.is_some_and(|login| login.is_administrator)
     {
         return Err(AppError::invalid(format!(
-            "{name} belongs to the account 'admin', whose users always have full access, so a team \
-             role cannot limit them; create the user in another account and grant the role again"
+            "{name} is an administrator, so a team role cannot limit this user; create a user \
+             without the role full-control, and grant the role to that user"
         )));
     }
     find_role(cx, &role)?;

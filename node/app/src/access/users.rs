@@ -66,7 +66,8 @@ fn role_to_api(held: HeldRole) -> UnifiedRole {
     }
 }
 
-fn to_api(Profile { user: row, held, provider }: Profile) -> User {
+fn to_api(Profile { user: row, held, provider, is_administrator }: Profile) -> User {
+    let kedge_limited = row.account.is_admin() && !is_administrator;
     let with_password = has_password(&row);
     User {
         username: row.name,
@@ -78,5 +79,6 @@ fn to_api(Profile { user: row, held, provider }: Profile) -> User {
         idp_name: provider,
         password_last_updated: with_password.then_some(row.password_updated_at),
         unified_roles: held.into_iter().map(role_to_api).collect(),
+        kedge_limited,
     }
 }

@@ -6,6 +6,7 @@ pub(crate) mod content;
 pub(crate) mod images;
 mod imports;
 mod lifecycle;
+pub(crate) mod list;
 mod packages;
 mod pushes;
 mod registries;
@@ -33,6 +34,7 @@ pub(crate) fn handlers() -> Vec<Handler> {
         imports::kedge::handlers().into_vec(),
         imports::scans::handlers().into_vec(),
         lifecycle::handlers().into_vec(),
+        list::handlers().into_vec(),
         packages::handlers().into_vec(),
         registries::anchore::handlers().into_vec(),
         registries::kedge::handlers().into_vec(),

@@ -22,7 +22,7 @@ pub(crate) mod list;
 mod notices;
 pub(crate) mod policies;
 pub(crate) mod search;
-mod summary;
+pub(crate) mod summary;
 pub(crate) mod teams;
 mod triage;
 mod upkeep;

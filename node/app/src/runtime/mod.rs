@@ -4,6 +4,7 @@ pub mod admission;
 pub mod harbor;
 mod integrations;
 pub(crate) mod inventory;
+mod workloads;
 
 use crate::Context;
 use crate::handler::Handler;
@@ -33,6 +34,7 @@ pub(crate) fn handlers() -> Vec<Handler> {
         integrations::handlers().into_vec(),
         inventory::anchore::handlers().into_vec(),
         inventory::kedge::handlers().into_vec(),
+        workloads::handlers().into_vec(),
     ];
     modules.into_iter().flatten().collect()
 }

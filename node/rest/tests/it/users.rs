@@ -61,7 +61,7 @@ async fn a_refused_request_leaves_no_user() {
         );
     }
     world.send("POST", USERS, ALICE, &json!({"username": "carol"})).await.expect(400);
-    let body = json!({"username": "carol", "password": PASSWORD, "role": "read-only"});
+    let body = json!({"username": "carol", "idp_name": "sso", "role": "read-only"});
     let refused = world.send("POST", "/kedge/v1/accounts/admin/users", ADMIN, &body).await;
     assert!(refused.expect(400).text.contains("full access"));
 
@@ -69,6 +69,22 @@ async fn a_refused_request_leaves_no_user() {
     let body = json!({"username": "carol", "password": "123456"});
     let created = world.send("POST", "/v2/accounts/team-a/users", ALICE, &body).await;
     assert_eq!(roles(&created.expect(200).json()), ["full-control"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_role_limits_a_new_user_of_the_admin_account() {
+    let world = World::start().await;
+    let body = json!({"username": "carol", "password": PASSWORD, "role": "read-only"});
+    let created = world.send("POST", "/kedge/v1/accounts/admin/users", ADMIN, &body).await;
+    assert_eq!(created.expect(201).json()["kedge_limited"], true);
+    let carol = User("carol");
+    world.get("/v2/images", carol).await.expect(200);
+    for path in ["/v2/accounts", "/v2/accounts/team-a/users", "/kedge/v1/cluster/status"] {
+        world.get(path, carol).await.expect(403);
+    }
+    let own = world.get("/kedge/v1/access/permissions", carol).await.expect(200).json();
+    let has = |name: &str| own["permissions"].as_array().unwrap().contains(&json!(name));
+    assert!(own["administrator"] == false && has("listImages") && !has("createImage"), "{own}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -101,9 +101,9 @@ async fn buttons_that_a_role_cannot_use_are_hidden() {
         let grant = json!({"username": "ann", "role": role, "account": "admin"});
         node.admin.post("/kedge/v1/role-members", &grant).await;
         for (path, label) in [
-            ("/console/images", "Analyze again</button>"),
-            ("/console/images", "Delete</button>"),
-            ("/console/sources", "Upload an SBOM</button>"),
+            ("/console/assets", "Analyze again</button>"),
+            ("/console/assets", "Delete</button>"),
+            ("/console/assets", "<b>Upload SBOM</b>"),
         ] {
             let answer = ann.get(path).await;
             assert_is_page(path, &answer);

@@ -147,6 +147,11 @@ pub(super) fn window(visit: &Visit, page: &FindingPage) -> Result<Window, PageEr
 
 /// Returns the `kedgectl` command that lists the same rows.
 pub(super) fn command(parameters: &Parameters) -> String {
+    list_command("finding", parameters)
+}
+
+/// Returns `kedgectl NOUN list` with a flag for each parameter.
+pub(super) fn list_command(noun: &str, parameters: &Parameters) -> String {
     let option = |(name, value): (&String, &String)| {
         let flag = format!("--{}", name.replace('_', "-"));
         let (flag, is_boolean) = (shell(&flag), FLAGS.contains(&name.as_str()));
@@ -158,11 +163,11 @@ pub(super) fn command(parameters: &Parameters) -> String {
     };
     // `kedgectl` lists from the first row.
     let flags = parameters.iter().filter(|(name, _)| *name != "offset");
-    format!("kedgectl finding list{}", flags.map(option).collect::<String>())
+    format!("kedgectl {noun} list{}", flags.map(option).collect::<String>())
 }
 
 /// Returns the URL's parameters, with each boolean spelled `true` or `false`.
-fn parameters(visit: &Visit) -> Result<Parameters, PageError> {
+pub(super) fn parameters(visit: &Visit) -> Result<Parameters, PageError> {
     let mut parameters = visit.parameters().clone();
     parameters.remove("done");
     for name in FLAGS {

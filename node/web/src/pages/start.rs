@@ -1,19 +1,18 @@
-//! The setup page. Every sign-in leads here until the account has an image.
+//! The setup page. Every sign-in leads here until the account has an asset.
 
 use crate::form::Form;
+use crate::frame::Permissions;
 use crate::page::{Content, PageError, Visit, if_allowed, other_accounts};
-use crate::pages::images;
+use crate::pages::assets;
 use futures::join;
 use kedge_api::anchore::registries::{
     CreateRegistry, ListRegistries, RegistryConfigurationRequest, ValidateQuery,
 };
 use kedge_api::anchore::users::{GetUser, Secret, User};
+use kedge_api::kedge::assets::{ListAssets, ListAssetsQuery};
 use kedge_api::kedge::feeds::{
     ListFeedDrivers, PutFeedDriver, SetFeedDriverRequest, SyncDriversQuery, SyncFeedDrivers,
 };
-use kedge_api::kedge::generations::GetFeedStatus;
-use kedge_api::kedge::images::{SearchImages, SearchImagesQuery};
-use kedge_api::kedge::roles::{AccessQuery, ExplainAccess};
 use minijinja::context;
 use minijinja::value::Serde;
 use std::collections::BTreeSet;
@@ -29,35 +28,26 @@ fn has_initial_password(user: &User) -> bool {
 
 pub(crate) async fn show(visit: Visit) -> Content {
     let client = &visit.client;
-    let query = SearchImagesQuery { limit: Some(1), history: Some(true), ..Default::default() };
-    let access = |permission: &str| ExplainAccess {
-        query: AccessQuery { permission: permission.to_owned(), username: None, account: None },
-    };
-    let (user, images, registries, status, drivers, may_add, may_sync) = join!(
+    let query = ListAssetsQuery { limit: Some(0), ..Default::default() };
+    let (user, permissions, assets, registries, drivers) = join!(
         client.call(GetUser {}),
-        client.call(SearchImages { query }),
+        Permissions::load(&visit),
+        client.call(ListAssets { query }),
         client.call(ListRegistries {}),
-        client.call(GetFeedStatus {}),
         client.call(ListFeedDrivers {}),
-        client.call(access("createImage")),
-        client.call(access("updateFeeds")),
     );
     let user = user?;
-    let has_images = if_allowed(images)?.is_none_or(|images| images.total > 0);
+    let is_empty = if_allowed(assets)?.is_some_and(|it| it.row_count + it.older_count == 0);
     // Read-only users have nothing to set up.
-    let may_add = may_add.is_ok_and(|report| report.allowed);
-    if has_images || !may_add {
+    if !is_empty || !permissions?.has("createImage") {
         return Err(PageError::Redirect("/".to_owned()));
     }
     let other_accounts = other_accounts(&visit).await?;
     Ok(context! {
         other_accounts,
-        username => user.username.as_str(),
         is_given => has_initial_password(&user),
         registries => if_allowed(registries)?.map(Serde),
-        status => Serde(status?),
         drivers => Serde(drivers?.drivers),
-        may_sync => may_sync.is_ok_and(|report| report.allowed),
     })
 }
 
@@ -87,7 +77,7 @@ pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
             }
             Ok("/start".to_owned())
         }
-        "image" => images::add(&visit.client, form.text("reference")).await,
+        "image" => assets::add_image(&visit.client, form.text("reference")).await,
         _ => Err(PageError::method_not_allowed()),
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::page::{Page, Template};
 use crate::pages::{
-    START, dashboard, decisions, exceptions, findings, search, start, vulnerabilities,
+    START, decisions, exceptions, findings, overview, search, start, vulnerabilities,
 };
 use futures::FutureExt as _;
 
@@ -18,8 +18,8 @@ pub(super) const PARTIALS: &[Template] = &[
 pub(super) const PAGES: &[Page] = &[
     Page {
         path: "/",
-        template: template!("dashboard.html"),
-        show: |visit| dashboard::show(visit).boxed(),
+        template: template!("overview.html"),
+        show: |visit| overview::show(visit).boxed(),
         act: None,
     },
     Page {

@@ -74,6 +74,7 @@ macro_rules! entities {
             Team = team;
             FirstSeen = first_seen;
             TeamRole = team_role;
+            LimitedUser = limited_user;
         }
     };
 }

@@ -25,6 +25,14 @@ use std::collections::BTreeSet;
 /// Builds a cluster with a row of every kind. Rows that can belong to an account belong to `acme`,
 /// and each document has distinct bytes. Add new kinds last, so that earlier rows keep their bytes.
 fn full() -> World {
+    let mut world = full_13();
+    world.raise_to(14);
+    world.ok(crate::decisions::admin(), crate::limited_users::create("lim"));
+    world
+}
+
+/// Like `full`, for cluster version 13.
+fn full_13() -> World {
     let mut world = full_12();
     world.raise_to(13);
     let source = kedge_state::source::list(&world.kv, &"acme".into()).unwrap().remove(0);
@@ -199,6 +207,11 @@ fn rows_of_version_12_keep_their_bytes() {
     assert_golden(&full_12(), "rows-v12.txt");
 }
 
+#[test]
+fn rows_of_version_13_keep_their_bytes() {
+    assert_golden(&full_13(), "rows-v13.txt");
+}
+
 /// A difference here is a change to the on-disk format, which needs a new version with a migration.
 /// `UPDATE_GOLDEN=1` adds new rows to the file.
 #[test]
@@ -213,10 +226,10 @@ fn every_kind_keeps_its_bytes() {
         assert!(found.is_empty(), "{keyspace:?} is in use: who owns its rows?");
     }
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/rows-v13.txt");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/rows-v14.txt");
         std::fs::write(path, rows(&world, Keyspace::ALL)).unwrap();
     }
-    assert_golden(&world, "rows-v13.txt");
+    assert_golden(&world, "rows-v14.txt");
 }
 
 /// The second store receives the log as bytes, in batches.

@@ -19,6 +19,7 @@ mod imports;
 mod jobs;
 mod keys;
 mod kinds;
+mod limited_users;
 mod notifications;
 mod parameters;
 mod policies;

@@ -25,6 +25,9 @@ pub(crate) fn check_integration_keys(cx: &Context) -> Result<Finding, AppError> 
     let mut names = Vec::new();
     cx.handle().read(|view| {
         for user in user::users(view, AccountName::admin())? {
+            if !kedge_state::limited_user::is_administrator(view, &user)? {
+                continue;
+            }
             for (key, _) in key::of_user(view, &user.name)? {
                 let is_active = keys::key_status(cx, &key) == ApiKeyStatus::Active;
                 if is_active && is_integration_key(&key) && !key::is_account_only(view, &key)? {

@@ -9,16 +9,17 @@ use crate::handler::{Handlers, time};
 use crate::identity::{Identity, Need};
 use crate::text::check_user_name;
 use kedge_api::kedge::roles::{
-    AccessQuery, AccessReport, DeleteRole, ExplainAccess, GrantRequest, GrantRole,
-    ListAccountsMembers, ListOwnAccounts, Member, MemberList, MembersQuery, Operations,
-    OwnAccounts, PutRole, RoleReport, RoleRequest,
+    AccessQuery, AccessReport, DeleteRole, ExplainAccess, GetOwnPermissions, GrantRequest,
+    GrantRole, ListAccountsMembers, ListOwnAccounts, Member, MemberList, MembersQuery, Operations,
+    OwnAccounts, OwnPermissions, PutRole, RoleReport, RoleRequest,
 };
 use kedge_model::account::AccountState;
 use kedge_model::own_role::{self, AnyRole};
 use kedge_model::permission::Permission;
 use kedge_model::role::{HeldRole, RoleOrigin};
-use kedge_model::tokens::AccountName;
-use kedge_state::{access, account, role as state, team_role, user};
+use kedge_model::team_role::TEAM_PERMISSIONS;
+use kedge_model::tokens::{AccountName, Caller};
+use kedge_state::{access, account, limited_user, role as state, team_role, user};
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new()
@@ -26,6 +27,7 @@ pub(crate) fn handlers() -> Handlers<Operations> {
         .add(grant_role)
         .add(explain_access)
         .add(list_own_accounts)
+        .add(get_own_permissions)
         .add(put_role)
         .add(delete_role)
 }
@@ -105,7 +107,7 @@ async fn explain_access(
     let mut roles = roles::all_roles(cx)?;
     roles.retain(|role| role.permits(permission));
     cx.handle().read(|view| {
-        let subject = Identity::of_user(&row).caller();
+        let subject = Caller::User { user: row.name.clone(), account: row.account.clone() };
         let decision = access::check(view, &subject, &account, permission, now)?;
         let held = state::of_user(view, &row, Some(&account), now)?;
         let teams = team_role::teams(view, &user, &account, permission, now)?;
@@ -121,7 +123,7 @@ async fn explain_access(
         let reason = match &decision {
             Err(rejection) if teams.is_empty() => rejection.message.clone(),
             Err(_) => format!("allowed only for the assets of the team {}", teams.join(" and ")),
-            Ok(_) if row.account.is_admin() => {
+            Ok(_) if limited_user::is_administrator(view, &row)? => {
                 "members of the admin account have all permissions".to_owned()
             }
             Ok(_) => {
@@ -162,6 +164,32 @@ async fn list_own_accounts(
         }
         Ok(OwnAccounts { accounts })
     })
+}
+
+async fn get_own_permissions(
+    cx: &Context,
+    caller: &Identity,
+    _: GetOwnPermissions,
+) -> Result<OwnPermissions, AppError> {
+    let (user, account, now) = (&caller.user, &caller.account, cx.now());
+    let mut own =
+        OwnPermissions { administrator: caller.reaches_all_accounts(), ..Default::default() };
+    cx.handle().read(|view| {
+        for &permission in Permission::ALL.iter().filter(|it| caller.is_in_scope(account, **it)) {
+            let name = permission.as_str().to_owned();
+            if caller.is_administrator
+                || access::check(view, &caller.caller(), account, permission, now)?.is_ok()
+            {
+                own.permissions.push(name);
+            } else if TEAM_PERMISSIONS.contains(&permission)
+                && !team_role::teams(view, user, account, permission, now)?.is_empty()
+            {
+                own.team_permissions.push(name);
+            }
+        }
+        Ok::<_, AppError>(())
+    })?;
+    Ok(own)
 }
 
 async fn put_role(

@@ -1,7 +1,7 @@
 //! Creates a user with a strong password or an identity provider, and with at most one role.
 //!
-//! This takes several commands, all of which released nodes can apply. The password is set last, so
-//! an interrupted request never leaves a usable login with more permissions than were requested.
+//! This takes several commands. The password is set last, so an
+//! interrupted request never leaves a usable login with more permissions than were requested.
 
 use crate::Context;
 use crate::access::roles::{self, NewMember};
@@ -15,6 +15,7 @@ use kedge_api::anchore::users::{Secret, User};
 use kedge_api::kedge::users::{CreateUserWithRole, NewUserRequest, Operations};
 use kedge_model::account::{NO_PASSWORD, Role};
 use kedge_model::command::Command;
+use kedge_model::limited_user;
 use kedge_model::password::weakness;
 use kedge_model::permission::Permission;
 use kedge_model::tokens::AccountName;
@@ -47,15 +48,10 @@ async fn create_user_with_role(
         cx.authorize(caller, &Need::In(account.clone(), Permission::CreateRoleMember))?;
         roles::find_role(cx, role)?;
     }
-    if account.is_admin() && role.as_deref() != Some(FULL_CONTROL) {
-        return Err(AppError::invalid(
-            "users of the account admin have full access to every account, whatever their role; \
-             choose the role full-control, or create the user in another account",
-        ));
-    }
-    let password = password.map(Secret::into_text);
+    let is_limited = account.is_admin() && role.as_deref() != Some(FULL_CONTROL);
+    let login = (password.map(Secret::into_text), idp_name);
     let pending =
-        create_pending_user(cx, caller, account.clone(), username, password, idp_name).await?;
+        create_pending_user(cx, caller, account.clone(), username, login, is_limited).await?;
     let name = pending.name.clone();
     if let Err(error) = complete_user(cx, caller, pending, role).await {
         let delete = Command::DeleteUser { account, name: name.clone() };
@@ -72,8 +68,8 @@ async fn create_pending_user(
     caller: &Identity,
     account: AccountName,
     name: String,
-    password: Option<String>,
-    provider: Option<String>,
+    (password, provider): (Option<String>, Option<String>),
+    is_limited: bool,
 ) -> Result<PendingUser, AppError> {
     match (password, provider) {
         (Some(password), None) => {
@@ -82,6 +78,11 @@ async fn create_pending_user(
                 return Err(AppError::invalid(reason));
             }
             let password_hash = Some(cx.access.passwords.hash(password).await?);
+            if is_limited {
+                let create = limited_user::Change::Create { name: name.clone() };
+                cx.change(caller.caller(), create).await?;
+                return Ok(PendingUser { name, account, has_full_control: false, password_hash });
+            }
             let create = Command::CreateUser {
                 account: account.clone(),
                 name: name.clone(),
@@ -91,6 +92,10 @@ async fn create_pending_user(
             let has_full_control = !created.roles.is_empty();
             Ok(PendingUser { name, account, has_full_control, password_hash })
         }
+        (None, Some(_)) if is_limited => Err(AppError::invalid(
+            "a single sign-on user of the account admin has full access to every account; choose \
+             the role full-control, or create the user in another account and grant a role in admin",
+        )),
         (None, Some(provider)) => {
             providers::invite(cx, caller, account.clone(), name.clone(), provider).await?;
             Ok(PendingUser { name, account, has_full_control: false, password_hash: None })

@@ -133,6 +133,8 @@ async fn counts_and_search_cover_only_the_own_team() {
         ("findings?assets=all&state=all", "/finding_count", 2, 1),
         ("summary", "/analysis/analyzed", 2, 1),
         ("summary", "/findings/high", 2, 1),
+        ("assets", "/row_count", 2, 1),
+        ("assets?text=team/app", "/kinds/image", 1, 0),
         ("images", "/total", 2, 1),
         ("images?package=zlib1g&history=true", "/total", 2, 1),
         ("images?text=team/app", "/total", 1, 0),
@@ -145,7 +147,7 @@ async fn counts_and_search_cover_only_the_own_team() {
             assert_eq!(found.pointer(field), Some(&json!(count)), "{}, {path}: {found}", user.0);
         }
     }
-    for list in ["findings", "images", "packages"] {
+    for list in ["assets", "findings", "images", "packages", "workloads"] {
         world.get(&format!("/kedge/v1/{list}?team=red-team"), ALICE).await.expect(200);
         world.get(&format!("/kedge/v1/{list}?team=red-team"), TESS).await.expect(404);
         world.get(&format!("/kedge/v1/{list}?team=absent"), ALICE).await.expect(404);

@@ -10,7 +10,7 @@ use kedge_api::kedge::triage::{DeleteView, ListViews, PutView, SavedView, ViewRe
 use minijinja::value::Serde;
 use minijinja::{Value, context};
 
-/// Labels and filters. The first filter gives the number on the dashboard.
+/// Labels and filters. The first filter gives the number on the overview.
 const BUILT_IN: [(&str, &[(&str, &str)]); 5] = [
     ("Critical and high", &[("severity", "critical,high")]),
     ("New this week", &[("max_age_days", "7")]),

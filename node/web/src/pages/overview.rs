@@ -1,0 +1,120 @@
+//! The overview: what needs attention, who is behind, and which upgrades remove the most risk.
+
+use crate::chart;
+use crate::page::{Content, PageError, Visit, if_allowed, other_accounts};
+use crate::pages::findings::{self, Parameters, with};
+use futures::join;
+use http::StatusCode;
+use jiff::ToSpan as _;
+use kedge_api::kedge::assets::{ListAssets, ListAssetsQuery};
+use kedge_api::kedge::cluster::GetClusterStatus;
+use kedge_api::kedge::decisions::{DecisionStatus, ListDecisions, ListDecisionsQuery};
+use kedge_api::kedge::finding_list::FindingPage;
+use kedge_api::kedge::jobs::{JobState, ListJobs, ListJobsQuery};
+use kedge_api::kedge::summary::{DaySummary, ListDays};
+use kedge_api::kedge::teams::ListTeams;
+use kedge_api::kedge::workloads::{ListWorkloads, ListWorkloadsQuery};
+use minijinja::value::Serde;
+use minijinja::{Value, context};
+
+const EXPLOITED_ROWS: &str = "3";
+const TEAM_ROWS: &str = "6";
+const UPGRADE_ROWS: usize = 5;
+
+/// Returns `None` if a filter needs missing KEV data or a missing permission.
+async fn list(
+    visit: &Visit,
+    filters: &Parameters,
+    more: &[(&str, &str)],
+) -> Result<Option<FindingPage>, PageError> {
+    match findings::list(visit, with(filters, more)).await {
+        Err(error) if error.status() == StatusCode::CONFLICT => Ok(None),
+        page => if_allowed(page),
+    }
+}
+
+/// Ranks the rebuilds of base images together with the upgrades of packages.
+fn top_upgrades(page: &FindingPage) -> Vec<Value> {
+    let bases = page.base_images.iter().filter_map(|base| {
+        Some((base.newer.as_ref()?.risk_removed, context! { base => Serde(base) }))
+    });
+    let packages = page.rows.iter().map(|row| (row.risk_removed, context! { row => Serde(row) }));
+    let mut all: Vec<(f64, Value)> = bases.chain(packages).collect();
+    all.sort_by(|a, b| b.0.total_cmp(&a.0));
+    all.into_iter().take(UPGRADE_ROWS).map(|(_, value)| value).collect()
+}
+
+/// Returns the number of critical and high findings a week ago, if it was recorded.
+fn last_week(days: &[DaySummary]) -> Option<u64> {
+    let today = jiff::Timestamp::now().to_zoned(jiff::tz::TimeZone::UTC).date();
+    let date = today.saturating_sub(7.days()).to_string();
+    days.iter().find(|day| day.date == date).map(|day| day.critical + day.high)
+}
+
+/// Loads the state of the deployment and the requests for approval.
+async fn operations(visit: &Visit) -> Content {
+    let client = &visit.client;
+    let parked = ListJobsQuery { state: Some(JobState::Parked), ..Default::default() };
+    let status = Some(DecisionStatus::Pending);
+    let pending = ListDecisionsQuery { status, limit: Some(1), ..Default::default() };
+    let (parked, cluster, pending, teams) = join!(
+        client.call(ListJobs { query: parked }),
+        client.call(GetClusterStatus {}),
+        client.call(ListDecisions { query: pending }),
+        client.call(ListTeams {}),
+    );
+    let teams = if_allowed(teams)?.unwrap_or_default().teams;
+    Ok(context! {
+        parked => if_allowed(parked)?.map(|parked| parked.jobs.len()),
+        cluster => if_allowed(cluster)?.map(Serde),
+        pending => if_allowed(pending)?.map(Serde),
+        teams => teams.into_iter().map(|team| team.name).collect::<Vec<_>>(),
+    })
+}
+
+pub(crate) async fn show(visit: Visit) -> Content {
+    let client = &visit.client;
+    let team: Vec<String> = visit.query_text("team").into_iter().collect();
+    let filters: Parameters = team.iter().map(|team| ("team".to_owned(), team.clone())).collect();
+    let (limit, rows) = (Some(0), UPGRADE_ROWS.to_string());
+    let workloads = ListWorkloadsQuery { team: team.clone(), limit, ..Default::default() };
+    let workloads = if_allowed(client.call(ListWorkloads { query: workloads }).await)?;
+    // Without a connected cluster, the page is about all assets.
+    let workloads = workloads.filter(|workloads| workloads.row_count > 0);
+    let running = if workloads.is_some() { &[("running", "true")][..] } else { &[] };
+    let exploited_filters = with(&with(&filters, running), &[("exploited", "true")]);
+    let by_team =
+        [("overdue", "true"), ("group", "team"), ("sort", "findings"), ("limit", TEAM_ROWS)];
+    let by_upgrade = [("fixable", "true"), ("group", "upgrade"), ("limit", rows.as_str())];
+    let (all, exploited, overdue, upgrades, assets, days, operations) = join!(
+        list(&visit, &filters, &[("group", "team"), ("limit", TEAM_ROWS)]),
+        list(&visit, &exploited_filters, &[("limit", EXPLOITED_ROWS)]),
+        list(&visit, &filters, &by_team),
+        list(&visit, &filters, &by_upgrade),
+        client.call(ListAssets { query: ListAssetsQuery { team, limit, ..Default::default() } }),
+        client.call(ListDays {}),
+        operations(&visit),
+    );
+    let assets = if_allowed(assets)?;
+    let is_empty = filters.is_empty() && assets.as_ref().is_none_or(|it| it.row_count == 0);
+    let other_accounts = if is_empty { other_accounts(&visit).await? } else { Vec::new() };
+    // The daily counts are those of the whole account.
+    let days = if_allowed(days)?.filter(|_| filters.is_empty()).map(|list| list.days);
+    Ok(context! {
+        other_accounts,
+        is_empty,
+        all => all?.map(Serde),
+        exploited => exploited?.map(Serde),
+        overdue => overdue?.map(Serde),
+        upgrades => upgrades?.as_ref().map(top_upgrades),
+        asset_totals => assets.map(Serde),
+        workloads => workloads.map(Serde),
+        has_days => days.is_some(),
+        trend => days.as_deref().and_then(chart::findings),
+        last_week => days.as_deref().and_then(last_week),
+        filters => Serde(&filters),
+        same_as => findings::command(&exploited_filters),
+        exploited_filters => Serde(exploited_filters),
+        ..operations?
+    })
+}
