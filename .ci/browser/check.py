@@ -239,6 +239,7 @@ def look_everywhere(visitor: Visitor, registry: str, image: str, password: str, 
     """An image whose texts are markup and formulas, whatever else can be named so, and every page with all
     of them."""
     visitor.press("Assets")
+    visitor.press("Add")
     visitor.press("Add image")
     visitor.fill("Image", f"{registry}/team/odd:1")
     visitor.visible("//dialog//button[normalize-space()='Add image']").click()

@@ -122,7 +122,10 @@ class Visitor:
         return element
 
     def click(self, path: str) -> None:
-        self.visible(path).click()
+        element = self.visible(path)
+        # The driver does not scroll to an element that only the top bar covers.
+        self.browser.execute_script("arguments[0].scrollIntoView({block: 'nearest'})", element)
+        element.click()
         self.clicks += 1
 
     def search(self, text: str) -> None:

@@ -87,9 +87,8 @@ async fn the_age_of_the_data_is_that_of_the_oldest_needed_feed() {
     add_debian(&node, &registry).await;
     let age = oldest().await;
     assert_eq!((&age["scope"], &age["is_stale"]), (&json!("debian:12"), &json!(false)));
-    for path in ["/", "/feeds"] {
-        assert!(page(&node, path).await.contains("oldest feed: debian, debian:12"), "{path}");
-    }
+    assert!(page(&node, "/").await.contains("Oldest feed: debian,"));
+    assert!(page(&node, "/feeds").await.contains("oldest feed: debian, debian:12"));
 }
 
 #[tokio::test]

@@ -480,27 +480,6 @@ function drawProgress() {
 
 addEventListener("visibilitychange", follow);
 
-// --- Views that are saved in this browser ---
-
-/** @returns {Record<string, string>} */
-const views = () => JSON.parse(localStorage.getItem(`views ${location.pathname}`) ?? "{}");
-
-/** @param {HTMLElement} place */
-function showViews(place) {
-  const own = views();
-  const links = Object.entries(own).map(([name, query]) => make("a", { class: "tag info", href: query }, name));
-  const isKept = Object.values(own).includes(location.search);
-  const button = make("button", { class: "button small", type: "button" }, isKept ? "Delete saved view" : "Save this view");
-  button.addEventListener("click", () => {
-    const name = isKept ? "" : prompt("Name of this view:")?.trim();
-    const kept = Object.entries(own).filter(([known, query]) => known !== name && query !== location.search);
-    if (name) kept.push([name, location.search]);
-    localStorage.setItem(`views ${location.pathname}`, JSON.stringify(Object.fromEntries(kept)));
-    showViews(place);
-  });
-  place.replaceChildren(...links, ...(location.search ? [button] : []));
-}
-
 /** Initializes a loaded or refreshed page. */
 function complete() {
   // On a phone, not all tabs fit.
@@ -512,7 +491,6 @@ function complete() {
   });
   drawProgress();
   showSelection();
-  each("[data-views]", showViews);
   each("[data-columns]", showColumns);
   each("[data-triage-command]", checkTriageCommand);
   follow();

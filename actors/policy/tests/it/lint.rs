@@ -19,7 +19,7 @@ fn with_mappings(all: &[&str]) -> Value {
 }
 
 fn places(document: &Value) -> Vec<String> {
-    let (_, warnings) = parse(document.to_string().as_bytes()).unwrap();
+    let (_, warnings) = parse(document.to_string().as_bytes()).expect("the policy is valid");
     warnings.into_iter().map(|warning| warning.place).collect()
 }
 

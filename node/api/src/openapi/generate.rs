@@ -32,6 +32,23 @@ const NULLABLE: &[(&str, &str)] = &[
     ("FindingPage", "next_offset"),
     ("FindingPage", "vulnerability_known"),
     ("RowVulnerability", "epss"),
+    ("AssetPage", "next_offset"),
+    ("AssetRow", "finding_count"),
+    ("AssetRow", "findings"),
+    ("AssetRow", "overdue_count"),
+    ("AssetRow", "base"),
+    ("WorkloadPage", "next_offset"),
+    ("WorkloadRow", "finding_count"),
+    ("WorkloadRow", "findings"),
+    ("WorkloadRow", "overdue_count"),
+    ("WorkloadRow", "top_finding"),
+    ("WorkloadImage", "id"),
+    ("LinkedCount", "count"),
+    ("WeeklyTeam", "within_target_percent"),
+    ("FixTime", "mean_days"),
+    ("WeeklyEmail", "schedule"),
+    ("WeeklyEmail", "next_at"),
+    ("WeeklyEmail", "endpoint"),
 ];
 
 /// Generates the document.

@@ -81,7 +81,8 @@ async fn an_empty_account_offers_the_accounts_of_other_roles() {
     for path in ["/console/", "/console/findings"] {
         let text = at_home.get(path).await.text;
         assert!(text.contains("Switch to admin") && !text.contains("Switch to dev"), "{text}");
-        assert!(!ann.get(path).await.text.contains("Switch to"), "{path}");
+        let text = ann.get(path).await.text;
+        assert!(text.contains("Switch to dev") && !text.contains("You have a role in"), "{text}");
     }
     let members = "/v2/rbac-manager/roles/full-control/members?username=ann&for_account=dev";
     assert!(node.admin.delete(members).await.status.is_success());
