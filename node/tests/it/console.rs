@@ -2,6 +2,7 @@
 
 mod findings;
 mod fix_plan;
+mod permissions;
 mod policies;
 mod settings;
 mod sources;

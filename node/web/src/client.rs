@@ -1,7 +1,7 @@
 //! Calls the REST API with the visitor's credentials.
 
 use crate::limits::{ANSWER_BYTES_MAX, SHOWN_BYTES_MAX};
-use crate::page::PageError;
+use crate::page::{PageError, explain_missing_permission};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use http::header::{AUTHORIZATION, CONTENT_TYPE, COOKIE, HOST, SET_COOKIE, USER_AGENT};
@@ -385,6 +385,7 @@ fn refusal(status: StatusCode, bytes: &[u8]) -> PageError {
     let detail = body.detail.as_str().unwrap_or_default().to_owned();
     let texts = [body.message, detail, body.title, status.to_string()];
     let message = texts.into_iter().find(|text| !text.is_empty()).unwrap_or_default();
+    let message = explain_missing_permission(&message).unwrap_or(message);
     let ids = [body.anchore_request_id, body.request_id];
     let request_id = ids.into_iter().find(|id| !id.is_empty()).unwrap_or_default();
     let details = body.detail["validation_details"].as_array().into_iter().flatten();

@@ -88,6 +88,22 @@ impl PageError {
     }
 }
 
+/// Rewords the API's message about a missing permission, whose text the API contract fixes.
+/// Returns `None` for any other message.
+pub(crate) fn explain_missing_permission(message: &str) -> Option<String> {
+    let rest = message.strip_prefix("Not authorized. Requires permissions: domain=")?;
+    let (domain, rest) = rest.split_once(" action=")?;
+    let (permission, limit) = rest.split_once(" target=*")?;
+    let needed = match domain {
+        "system" => format!("the system permission {permission}"),
+        account => format!("the permission {permission} in the account {account}"),
+    };
+    Some(match limit.strip_prefix("; ") {
+        Some(limit) => format!("You need {needed}, but {limit}."),
+        None => format!("You need {needed}. Ask an administrator for a role that includes it."),
+    })
+}
+
 /// Maps a 403 error to `None`, so that a page can omit sections that the visitor may not see.
 pub(crate) fn if_allowed<T>(answer: Result<T, PageError>) -> Result<Option<T>, PageError> {
     match answer {
@@ -258,4 +274,26 @@ pub(crate) async fn other_accounts(visit: &Visit) -> Result<Vec<String>, PageErr
     };
     accounts.retain(|account| *account != current);
     Ok(accounts)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_missing_permissions_are_reworded() {
+        let explain = |rest: &str| {
+            explain_missing_permission(&format!("Not authorized. Requires permissions: {rest}"))
+        };
+        assert_eq!(
+            explain("domain=system action=updateFeeds target=*").unwrap(),
+            "You need the system permission updateFeeds. Ask an administrator for a role that \
+             includes it."
+        );
+        assert_eq!(
+            explain("domain=shop action=createImage target=*; this API key is limited").unwrap(),
+            "You need the permission createImage in the account shop, but this API key is limited."
+        );
+        assert_eq!(explain_missing_permission("Not authorized. Account shop not enabled."), None);
+    }
 }

@@ -118,6 +118,19 @@ fn test_failure(error: &PageError) -> Option<String> {
     Some(cause.to_owned())
 }
 
+/// Rewords the error for a duplicate registry, whose text the API contract fixes.
+fn explain_duplicate(mut error: PageError, registry: &str) -> PageError {
+    if let PageError::Rejected { message, .. } = &mut error
+        && message.as_str() == "registry already exists in DB"
+    {
+        *message = format!(
+            "The registry {registry} already exists. To change it, close this dialog and choose \
+             Edit in its row."
+        );
+    }
+    error
+}
+
 pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     let query = ValidateQuery { validate: Some(form.is_checked("validate")) };
     let registry = form.text("registry").to_owned();
@@ -125,13 +138,15 @@ pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     match form.action() {
         "add" => {
             let added = visit.client.send(CreateRegistry { query, body: request(&form) }).await;
+            let added = added.map_err(|error| explain_duplicate(error, &registry));
             // The draft shows which step of the test fails.
             added.map_err(|error| test_failure(&error).map_or(error, |_| PageError::Draft))?;
             Ok("/registries?done=added".to_owned())
         }
         "add-untested" => {
             let query = ValidateQuery { validate: Some(false) };
-            visit.client.send(CreateRegistry { query, body: request(&form) }).await?;
+            let added = visit.client.send(CreateRegistry { query, body: request(&form) }).await;
+            added.map_err(|error| explain_duplicate(error, &registry))?;
             Ok("/registries?done=added".to_owned())
         }
         "edit" => {
