@@ -38,6 +38,17 @@ pub struct Change {
     pub causes: Vec<Cause>,
 }
 
+/// The verdicts of an asset for which at least one policy's result is incomplete: it has a gap and
+/// does not stop.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GapChange {
+    pub before: Action,
+    pub after: Action,
+    pub was_incomplete: bool,
+    /// The first gap of the second policy. `None` if its result is complete or stops.
+    pub gap: Option<String>,
+}
+
 /// A part of a policy that determines a verdict.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Cause {
@@ -61,6 +72,9 @@ pub struct ComparisonResult {
     pub change: Option<Change>,
     /// True if the evaluation of the second policy has gaps.
     pub is_incomplete: bool,
+    /// `None` if both results are complete, or if the same verdict remains incomplete although a
+    /// mapping matches.
+    pub gap_change: Option<GapChange>,
 }
 
 impl<'a> Comparison<'a> {
@@ -123,7 +137,26 @@ fn compare(
         after: after.final_action,
         causes: causes(),
     });
-    ComparisonResult { change, is_incomplete }
+    ComparisonResult { change, is_incomplete, gap_change: gap_change(before, after) }
+}
+
+fn gap_change(before: &Evaluation, after: &Evaluation) -> Option<GapChange> {
+    let gaps = |evaluation: &Evaluation| match evaluation.final_action {
+        Action::Stop => Vec::new(),
+        Action::Warn | Action::Go => evaluation.not_checked(),
+    };
+    let (was_incomplete, gaps) = (!gaps(before).is_empty(), gaps(after));
+    let (before, after) = (before.final_action, after.final_action);
+    let is_unmapped = gaps.iter().any(|gap| gap.code == "policy_mapping_missing");
+    let gap = match is_unmapped {
+        true => Some("no mapping matches, so no rules are evaluated".to_owned()),
+        false => gaps.into_iter().next().map(|gap| gap.message),
+    };
+    let is_listed = match (was_incomplete, gap.is_some()) {
+        (true, true) => is_unmapped || before != after,
+        (was, is) => was || is,
+    };
+    is_listed.then_some(GapChange { before, after, was_incomplete, gap })
 }
 
 /// Returns the selected rule sets and allowlists in order, or `None` if no mapping matches.

@@ -404,7 +404,8 @@ pub(super) fn has_aged(policy: &Policy, then: Timestamp, now: Timestamp) -> bool
     policy.has_expiry_between(then, now) || (day(then) != day(now) && policy.reads_date())
 }
 
-pub(crate) const fn action(action: kedge_policy::Action) -> Action {
+#[must_use]
+pub const fn action(action: kedge_policy::Action) -> Action {
     match action {
         kedge_policy::Action::Go => Action::Go,
         kedge_policy::Action::Warn => Action::Warn,

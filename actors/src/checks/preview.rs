@@ -32,7 +32,7 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 use totals::PreviewTotals;
 
-pub use kedge_policy::compare::Cause;
+pub use kedge_policy::compare::{Cause, GapChange};
 pub use sources::{SourceChange, SourcePreview};
 
 /// The changes that a policy would cause.
@@ -56,6 +56,8 @@ pub struct Preview {
     pub rules: Vec<(Rule, u64)>,
     /// Images whose verdict would change, strictest first; at most `PREVIEW_CHANGES_MAX`.
     pub changes: Vec<ImageChange>,
+    /// Images that are incomplete with either policy, by tag; at most `PREVIEW_CHANGES_MAX`.
+    pub gaps: Vec<(String, Digest, GapChange)>,
 }
 
 /// Why an image was skipped.
@@ -92,8 +94,7 @@ pub struct ImageChange {
     pub causes: Vec<Cause>,
 }
 
-/// Recent previews, cached for pagination. Also holds a lock that allows one preview at a time,
-/// because a preview uses all CPUs.
+/// Recent previews for pagination, and a lock for one preview at a time, as each uses all CPUs.
 pub(super) struct Previews {
     recent: RecentCache<Key, Preview>,
     turn: Mutex<()>,
@@ -189,7 +190,11 @@ impl Evaluator {
         let mut preview = self.run(&run).await?;
         preview.compared_with = before.id;
         let preview = Arc::new(preview);
-        free(self.previews.recent.insert(key, preview.changes.len(), &preview));
+        free(self.previews.recent.insert(
+            key,
+            preview.changes.len().max(preview.gaps.len()),
+            &preview,
+        ));
         Ok(preview)
     }
 
@@ -477,8 +482,10 @@ impl Run {
                 None => facts(seen),
             };
             let compared = comparison.evaluate(&facts, self.now);
-            let new =
-                |compared: &ComparisonResult| compared.change.as_ref().map(|change| change.after);
+            let new = |it: &ComparisonResult| {
+                let is_incomplete = it.gap_change.as_ref().is_some_and(|it| it.gap.is_some());
+                (it.change.as_ref().map(|change| change.after), is_incomplete)
+            };
             if worst.as_ref().is_none_or(|(known, _)| new(&compared) > new(known)) {
                 worst = Some((compared, seen));
             }

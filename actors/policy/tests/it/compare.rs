@@ -86,3 +86,21 @@ fn only_rules_that_apply_to_an_image_make_it_different() {
     let other = Policy::new(read(&policy(&[severity("s", "low")])));
     assert!(Comparison::new(&before, &other).differs(&name).is_some());
 }
+
+#[test]
+fn losing_or_gaining_a_mapping_is_reported_although_the_verdict_stays_go() {
+    let mapped = policy(&[]);
+    let mut unmapped = mapped.clone();
+    unmapped["mappings"][0]["repository"] = json!("other/*");
+    let [mapped, unmapped] = [mapped, unmapped].map(|document| Policy::new(read(&document)));
+    let image = image();
+    let gaps = |before: &Policy, after: &Policy| {
+        let result = Comparison::new(before, after).evaluate(&image.facts(), at(NOW));
+        assert_eq!(result.change, None);
+        result.gap_change.map(|change| (change.was_incomplete, change.gap.is_some()))
+    };
+    assert_eq!(gaps(&mapped, &mapped), None);
+    assert_eq!(gaps(&mapped, &unmapped), Some((false, true)));
+    assert_eq!(gaps(&unmapped, &mapped), Some((true, false)));
+    assert_eq!(gaps(&unmapped, &unmapped), Some((true, true)));
+}

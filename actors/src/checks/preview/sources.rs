@@ -1,6 +1,6 @@
 //! Previews the effect of a policy on sources and uploaded SBOMs.
 
-use super::Cause;
+use super::{Cause, GapChange};
 use crate::checks::evaluator::{Evaluator, action};
 use crate::limits::PREVIEW_TIMEOUT;
 use crate::runtime::fault::Fault;
@@ -23,6 +23,8 @@ pub struct SourcePreview {
     pub late_count: u64,
     /// Strictest first.
     pub changes: Vec<SourceChange>,
+    /// The name and ID of each source that is incomplete with either policy.
+    pub gaps: Vec<(String, String, GapChange)>,
 }
 
 /// A source whose verdict would change.
@@ -70,6 +72,8 @@ impl Evaluator {
             };
             preview.evaluated_count += 1;
             preview.incomplete_count += u64::from(compared.is_incomplete);
+            let named = |change| (source.name.to_string(), source.id.clone(), change);
+            preview.gaps.extend(compared.gap_change.map(named));
             if let Some(Change { before, after, causes }) = compared.change {
                 let (id, name) = (source.id.clone(), source.name.to_string());
                 let (before, after) = (action(before), action(after));

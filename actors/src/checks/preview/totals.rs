@@ -32,6 +32,9 @@ impl PreviewTotals {
                 preview.looked_at_count += 1;
                 preview.incomplete_count += u64::from(compared.is_incomplete);
                 preview.older_data_count += u64::from(is_older);
+                if preview.gaps.len() < PREVIEW_CHANGES_MAX {
+                    preview.gaps.extend(compared.gap_change.map(|it| (tag.clone(), digest, it)));
+                }
                 if let Some(Change { before, after, causes }) = compared.change {
                     let (before, after) = (action(before), action(after));
                     self.change(ImageChange { digest, tag, before, after, causes });
@@ -67,6 +70,8 @@ impl PreviewTotals {
         }
         own.changes.extend(more.changes);
         own.changes.truncate(PREVIEW_CHANGES_MAX);
+        own.gaps.extend(more.gaps);
+        own.gaps.truncate(PREVIEW_CHANGES_MAX);
         other.rules.into_iter().for_each(|(rule, n)| *self.rules.entry(rule).or_default() += n);
         self.unknown.extend(other.unknown);
     }
@@ -77,6 +82,7 @@ impl PreviewTotals {
             let key = |it: &ImageChange| (Reverse(it.after), Reverse(it.before));
             key(a).cmp(&key(b)).then_with(|| (&a.tag, a.digest).cmp(&(&b.tag, b.digest)))
         });
+        preview.gaps.sort_by(|a, b| (&a.0, a.1).cmp(&(&b.0, b.1)));
         preview.rules = self.rules.into_iter().collect();
         preview.rules.sort_by(|a, b| (Reverse(a.1), &a.0).cmp(&(Reverse(b.1), &b.0)));
         preview

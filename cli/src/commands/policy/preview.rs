@@ -204,6 +204,11 @@ fn print_summary(session: &Session, preview: &PolicyPreview) {
             crate::text::count_u64(seen.incomplete, "image")
         ));
     }
+    for asset in preview.gaps.iter().flat_map(|gaps| &gaps.assets) {
+        if let Some(gap) = &asset.gap {
+            session.ui.warn(&format!("{} would be incomplete: {gap}", asset.name));
+        }
+    }
     let is_cut = |sources: &PreviewedSources| sources.total > sources.changes.len() as u64;
     if preview.next.is_some() || preview.sources.as_ref().is_some_and(is_cut) {
         session.ui.note("more changes are available; raise --limit");

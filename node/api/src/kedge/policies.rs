@@ -218,6 +218,46 @@ pub struct PolicyPreview {
     /// Only on the first page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sources: Option<PreviewedSources>,
+    /// The assets whose `go` or `warn` verdict is incomplete with either policy, for example
+    /// because no mapping matches. Only on the first page, and omitted if there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gaps: Option<PreviewedGaps>,
+}
+
+/// The result of a preview when an incomplete verdict does not count as `go` or `warn`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct PreviewedGaps {
+    /// Number of images, sources and SBOMs that become incomplete or that no mapping matches.
+    pub incomplete: u64,
+    /// Counts of all other images, sources and SBOMs.
+    pub newly: NewVerdicts,
+    /// At most `limit` assets, starting with those that the previewed policy leaves incomplete.
+    pub assets: Vec<PreviewedGap>,
+}
+
+/// An asset whose verdict is incomplete with at least one of the two policies.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct PreviewedGap {
+    /// The image's tag, or the name of the source or SBOM.
+    pub name: String,
+    /// Set for an image.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schema(value_type = Option<String>))]
+    pub image_digest: Option<Digest>,
+    /// Set for a source or an SBOM.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_id: Option<String>,
+    /// Verdict of the policy used for comparison.
+    pub before: VerdictAction,
+    /// Verdict of the previewed policy.
+    pub after: VerdictAction,
+    /// True if `before` is incomplete.
+    pub was_incomplete: bool,
+    /// Why `after` is incomplete. Omitted if it is complete.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gap: Option<String>,
 }
 
 /// The verdict changes of sources and uploaded SBOMs.

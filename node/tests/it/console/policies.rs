@@ -248,6 +248,63 @@ async fn the_preview_marks_running_images_and_offers_a_warning_period() {
 }
 
 #[tokio::test]
+async fn a_policy_from_a_template_also_evaluates_uploaded_sboms() {
+    let (node, _registry) = super::findings::node_with_assets().await;
+    for pack in kedge_policy::packs::PACKS {
+        let fields = [("action", "add"), ("ready", pack.id), ("name", pack.id)];
+        node.admin.submit("/console/policies", &fields).await;
+        let editor = Editor::open(&node.admin, pack.id).await;
+        editor.assert_shows(&format!("Created from the template “{}”", pack.name));
+        editor.assert_shows("Applies to sources and uploaded SBOMs");
+        assert!(!editor.page.text.contains("has no mapping for"), "{}", pack.id);
+        let request = json!({"policy_id": pack.id});
+        let preview = node.admin.post("/kedge/v1/policies/preview", &request).await.json();
+        assert_eq!(preview["warnings"], json!([]), "{}", pack.id);
+        assert_eq!(preview["sources"]["looked_at"], 1, "{preview}");
+        assert!(!preview.to_string().contains("no mapping matches"), "{preview}");
+    }
+    let editor = Editor::open(&node.admin, "known-exploited").await;
+    assert!(editor.page.text.contains("value=\"activate\" data-confirm="));
+    node.admin.submit(&editor.path, &[("action", "activate")]).await;
+    let sources = node.admin.get("/v2/sources").await.json();
+    let id = sources["items"][0]["uuid"].as_str().unwrap();
+    let check = node.admin.get(&format!("/v2/sources/{id}/check")).await;
+    assert!(check.text.contains("kev_list"), "{}", check.text);
+}
+
+#[tokio::test]
+async fn the_preview_names_assets_that_no_rule_evaluates() {
+    let (node, _registry) = super::findings::node_with_assets().await;
+    let mut editor = create(&node.admin, "p", "p").await;
+    editor.assert_shows("has no mapping for sources and uploaded SBOMs");
+    editor.press("add /rule_sets/0/rules", &[]).await;
+    editor.press("preview", &[]).await;
+    for text in ["1 incomplete", "supplier-app", "no mapping matches", "Incomplete was Blocked"] {
+        editor.assert_shows(text);
+    }
+    assert!(!editor.page.text.contains("newly passed"), "{}", editor.page.text);
+    editor.press("save", &[]).await;
+    node.admin.submit(&editor.path, &[("action", "activate")]).await;
+
+    // Either kind of mapping evaluates an uploaded SBOM, and starts with the rules for images.
+    for list in ["source_mappings", "sbom_mappings"] {
+        let mut editor = Editor::open(&node.admin, "p").await;
+        editor.press("view scope", &[]).await;
+        editor.press(&format!("add /{list}"), &[]).await;
+        editor.press("preview", &[]).await;
+        editor.assert_shows("Blocked was Incomplete");
+    }
+
+    let mut editor = Editor::open(&node.admin, "p").await;
+    editor.press("view scope", &[]).await;
+    editor.press("edit /mappings/0", &[]).await;
+    editor.press("preview", &[("/mappings/0/repository", "other/*")]).await;
+    for text in ["2 incomplete", "0 unchanged", "Incomplete was Blocked"] {
+        editor.assert_shows(text);
+    }
+}
+
+#[tokio::test]
 async fn a_reader_sees_sentences_and_no_buttons() {
     let node = TestNode::start().await;
     let password = "x7#Kq9!vTz2m";
@@ -257,6 +314,11 @@ async fn a_reader_sees_sentences_and_no_buttons() {
     let list = reader.get("/console/policies").await;
     assert_is_page("policies", &list);
     assert!(!list.text.contains("value=\"add\""), "{}", list.text);
+    for (client, can_add) in [(&reader, false), (&node.admin, true)] {
+        let corrections = client.get("/console/corrections").await;
+        assert_is_page("corrections", &corrections);
+        assert_eq!(corrections.text.contains("Add correction"), can_add);
+    }
     let policies = reader.get("/v2/policies").await.json();
     let editor = Editor::open(&reader, policies[0]["policy_id"].as_str().unwrap()).await;
     editor.assert_shows("if a finding is");

@@ -61,7 +61,12 @@ async fn template(visit: &Visit, source: &str) -> Result<Value, PageError> {
     }
     let packs = visit.client.call_as::<Value>(ListPolicyPacks {}).await?;
     let pack = items(&packs["packs"]).iter().find(|pack| pack["id"] == source);
-    Ok(pack.ok_or_else(PageError::not_found)?["policy"].clone())
+    let pack = pack.ok_or_else(PageError::not_found)?;
+    let mut document = pack["policy"].clone();
+    // The pack's description would become wrong when the rules change.
+    document["description"] = format!("Created from the template “{}”", text(&pack["name"])).into();
+    draft::cover_sources(&mut document);
+    Ok(document)
 }
 
 /// Derives an ID that needs no quoting in a command.

@@ -8,11 +8,15 @@ use crate::error::AppError;
 use crate::findings::list::Reader;
 use crate::handler::{Request, parse_json};
 use crate::identity::Identity;
-use kedge_actors::checks::preview::{Cause, ImageChange, LeftOut, Preview, Reason, SourceChange};
+use kedge_actors::checks::evaluator;
+use kedge_actors::checks::preview::{
+    Cause, GapChange, ImageChange, LeftOut, Preview, Reason, SourceChange,
+};
+use kedge_api::anchore::images::VerdictAction;
 use kedge_api::kedge::policies::{
     NewVerdicts, NotLookedAt, PREVIEW_PAGE, PREVIEW_PAGE_MAX, PolicyPreview, PreviewPolicy,
-    PreviewRequest, PreviewRule, PreviewedImages, PreviewedSources, SourceVerdictChange,
-    VerdictCause, VerdictChange,
+    PreviewRequest, PreviewRule, PreviewedGap, PreviewedGaps, PreviewedImages, PreviewedSources,
+    SourceVerdictChange, VerdictCause, VerdictChange,
 };
 use kedge_artifact::digest::Digest;
 use kedge_model::evaluation::Action;
@@ -74,7 +78,7 @@ pub(super) async fn preview_policy(
         }
     };
     let (preview, sources) = futures::future::join(images, Box::pin(sources)).await;
-    let (preview, sources) = (preview?, sources?);
+    let (preview, (sources, source_gaps)) = (preview?, sources?.unzip());
 
     let matching =
         || preview.changes.iter().filter(|change| verdict.is_none_or(|it| it == change.after));
@@ -85,25 +89,81 @@ pub(super) async fn preview_policy(
     let next = (end < total && !changes.is_empty()).then(|| cursor::write(&end));
     let [go, warn, stop] = preview.newly;
     let unchanged = preview.looked_at_count.saturating_sub(go + warn + stop);
-    let rules = preview.rules.iter().map(|([rule_set, rule, gate, trigger], images)| PreviewRule {
-        rule_set_id: rule_set.clone(),
-        rule_id: rule.clone(),
-        gate: gate.clone(),
-        trigger: trigger.clone(),
-        images: *images,
+    let newly = NewVerdicts { stop, warn, go, unchanged };
+    let gaps = sources.as_ref().zip(source_gaps).and_then(|(sources, source_gaps)| {
+        let images = preview.gaps.iter().cloned();
+        let images = images.map(|(tag, digest, change)| to_gap(tag, Some(digest), None, change));
+        count_gaps(images.chain(source_gaps).collect(), [newly, sources.newly], limit)
     });
     Ok(PolicyPreview {
         policy_id: policy.document().id.clone(),
         compared_with: preview.compared_with.clone(),
         warnings,
         looked_at: to_coverage(&preview),
-        newly: NewVerdicts { stop, warn, go, unchanged },
-        rules: rules.collect(),
+        newly,
+        rules: preview.rules.iter().map(to_rule).collect(),
         changes,
         total: total as u64,
         next,
         sources,
+        gaps,
     })
+}
+
+/// Adds up the counts of images and sources, and moves each of `assets` to the count that its gaps
+/// call for.
+fn count_gaps(
+    mut assets: Vec<PreviewedGap>,
+    [images, sources]: [NewVerdicts; 2],
+    limit: usize,
+) -> Option<PreviewedGaps> {
+    let mut newly = NewVerdicts {
+        stop: images.stop + sources.stop,
+        warn: images.warn + sources.warn,
+        go: images.go + sources.go,
+        unchanged: images.unchanged + sources.unchanged,
+    };
+    let mut incomplete = 0;
+    for asset in &assets {
+        let changed = match asset.after {
+            VerdictAction::Stop => &mut newly.stop,
+            VerdictAction::Warn => &mut newly.warn,
+            VerdictAction::Go => &mut newly.go,
+        };
+        if asset.before == asset.after {
+            newly.unchanged = newly.unchanged.saturating_sub(1);
+        } else {
+            *changed = changed.saturating_sub(1);
+        }
+        if asset.gap.is_some() {
+            incomplete += 1;
+        } else {
+            *changed += 1;
+        }
+    }
+    assets.sort_by_key(|asset| (asset.gap.is_none(), asset.was_incomplete));
+    assets.truncate(limit);
+    (!assets.is_empty()).then_some(PreviewedGaps { incomplete, newly, assets })
+}
+
+fn to_gap(
+    name: String,
+    image_digest: Option<Digest>,
+    source_id: Option<String>,
+    GapChange { before, after, was_incomplete, gap }: GapChange,
+) -> PreviewedGap {
+    let [before, after] = [before, after].map(|action| verdict(evaluator::action(action)));
+    PreviewedGap { name, image_digest, source_id, before, after, was_incomplete, gap }
+}
+
+fn to_rule(([rule_set, rule, gate, trigger], images): &([String; 4], u64)) -> PreviewRule {
+    PreviewRule {
+        rule_set_id: rule_set.clone(),
+        rule_id: rule.clone(),
+        gate: gate.clone(),
+        trigger: trigger.clone(),
+        images: *images,
+    }
 }
 
 /// Lists at most `limit` changes, and only those to the verdict `only` if it is set.
@@ -114,13 +174,14 @@ async fn preview_sources(
     with: Option<&str>,
     only: Option<Action>,
     limit: usize,
-) -> Result<PreviewedSources, AppError> {
+) -> Result<(PreviewedSources, Vec<PreviewedGap>), AppError> {
     let needed = [Permission::ListSources, Permission::GetSourceEvaluation];
     if let Some(missing) = needed.into_iter().find(|it| cx.allow(caller, *it).is_err()) {
         let name = missing.as_str();
         let text =
             format!("sources and SBOMs were not previewed: the {name} permission is required");
-        return Ok(PreviewedSources { warnings: vec![text], ..PreviewedSources::default() });
+        let sources = PreviewedSources { warnings: vec![text], ..PreviewedSources::default() };
+        return Ok((sources, Vec::new()));
     }
     let (system, account) = (cx.system(), &caller.account);
     let assets = Reader::of_caller(cx, caller).await?.assets;
@@ -145,14 +206,16 @@ async fn preview_sources(
         after: verdict(after),
         causes: causes.into_iter().map(to_cause).collect(),
     };
-    Ok(PreviewedSources {
+    let sources = PreviewedSources {
         count: sources.len() as u64,
         looked_at: preview.evaluated_count,
         newly: NewVerdicts { stop, warn, go, unchanged },
         total: changes.len() as u64,
         changes: changes.into_iter().take(limit).map(to_api).collect(),
         warnings: warnings.collect(),
-    })
+    };
+    let gaps = preview.gaps.into_iter().map(|(name, id, it)| to_gap(name, None, Some(id), it));
+    Ok((sources, gaps.collect()))
 }
 
 const fn reason_code(reason: Reason) -> &'static str {

@@ -11,6 +11,9 @@ use std::collections::BTreeSet;
 /// The lists whose entries refer to rule sets and allowlists.
 const MAPPINGS: [&str; 3] = ["mappings", "source_mappings", "sbom_mappings"];
 
+/// Name of the rule set that the console adds for source mappings.
+const SOURCE_RULES: &str = "Rules for sources and SBOMs";
+
 /// Keys that an empty field removes. Other keys keep an empty value.
 const OPTIONAL: [&str; 6] =
     ["description", "recommendation", "warn_until", "expires_on", "sbom_name", "sbom_version"];
@@ -212,8 +215,7 @@ fn new_entry(document: &Value, list: &str, language: &Language) -> Option<Value>
     // An entry for every repository would override the existing ones, so the user must name one.
     let repository = if items(&document[kind]).is_empty() { "*" } else { "" };
     let mapping = |mut mapping: Value, artifact: &str| {
-        let sets = items(&document["rule_sets"]).iter();
-        let sets = sets.filter(|set| set["artifact_type"].as_str().unwrap_or("image") == artifact);
+        let sets = rule_sets(document, artifact);
         mapping["name"] = "New mapping".into();
         mapping["rule_set_ids"] = sets.map(|set| set["id"].clone()).collect();
         mapping["allowlist_ids"] = json!([]);
@@ -243,8 +245,63 @@ fn new_entry(document: &Value, list: &str, language: &Language) -> Option<Value>
     })
 }
 
+/// Returns true if a rule needs only packages and their vulnerabilities, which every asset has.
+fn needs_no_image(rule: &Value) -> bool {
+    let [gate, trigger] = ["gate", "trigger"].map(|key| text(&rule[key]).to_ascii_lowercase());
+    let is_about_base = |it: &Value| text(&it["name"]).eq_ignore_ascii_case("inherited_from_base");
+    ["vulnerabilities", "licenses", "packages"].contains(&gate.as_str())
+        && !["verify", "vulnerability_data_unavailable"].contains(&trigger.as_str())
+        && !items(&rule["params"]).iter().any(is_about_base)
+}
+
+fn rule_sets<'a>(document: &'a Value, artifact: &'a str) -> impl Iterator<Item = &'a Value> {
+    let sets = items(&document["rule_sets"]).iter();
+    sets.filter(move |set| set["artifact_type"].as_str().unwrap_or("image") == artifact)
+}
+
+/// Adds a rule set for `artifact` unless there is one, because a mapping without a rule set passes
+/// everything. It starts with the rules for sources, or else with those for images that apply.
+fn ensure_rule_set(document: &mut Value, artifact: &str, name: &str) {
+    if rule_sets(document, artifact).next().is_some() {
+        return;
+    }
+    let rules_for =
+        |artifact: &'static str| rule_sets(document, artifact).flat_map(|set| items(&set["rules"]));
+    let mut rules: Vec<Value> = rules_for("source").filter(|it| it.is_object()).cloned().collect();
+    if rules.is_empty() {
+        rules.extend(rules_for("image").filter(|rule| needs_no_image(rule)).cloned());
+    }
+    let id = unused_id(document, "/rule_sets");
+    for (index, rule) in rules.iter_mut().enumerate() {
+        rule["id"] = format!("{id}-rule-{}", index + 1).into();
+    }
+    let set =
+        json!({"id": id, "name": name, "version": "2", "artifact_type": artifact, "rules": rules});
+    if let Some(sets) = document.get_mut("rule_sets").and_then(Value::as_array_mut) {
+        sets.push(set);
+    }
+}
+
+/// Extends a pack that has only image mappings to all sources and uploaded SBOMs.
+pub(super) fn cover_sources(document: &mut Value) {
+    if !items(&document["source_mappings"]).is_empty() {
+        return;
+    }
+    ensure_rule_set(document, "source", SOURCE_RULES);
+    let ids: Value = rule_sets(document, "source").map(|set| set["id"].clone()).collect();
+    document["source_mappings"] = json!([{
+        "id": "all-sources", "name": "all sources and SBOMs", "host": "*", "repository": "*",
+        "rule_set_ids": ids, "allowlist_ids": items(&document["mappings"][0]["allowlist_ids"]),
+    }]);
+}
+
 /// Adds an entry to a list, and returns its pointer.
 fn add(document: &mut Value, list: &str, language: &Language) -> Option<String> {
+    match list {
+        "/source_mappings" => ensure_rule_set(document, "source", SOURCE_RULES),
+        "/sbom_mappings" => ensure_rule_set(document, "sbom", "Rules for specific SBOMs"),
+        _ => {}
+    }
     let mut entry = new_entry(document, list, language)?;
     entry["id"] = unused_id(document, list).into();
     let (parent, key) = list.rsplit_once('/')?;

@@ -37,6 +37,24 @@ fn causing_rules(document: &Value, changes: &[&Value]) -> Vec<String> {
     pointers
 }
 
+/// Shows incomplete verdicts as such, and adds the assets for which only the completeness changes.
+fn mark_gaps(rows: &mut Vec<Value>, assets: &[Value]) {
+    for asset in assets {
+        let is_same =
+            |row: &Value| ["image_digest", "source_id"].iter().all(|id| row[id] == asset[id]);
+        let known = rows.iter().position(is_same).map(|index| rows.remove(index));
+        let mut row = known.unwrap_or_else(|| asset.clone());
+        if asset["was_incomplete"] == true {
+            row["before"] = "incomplete".into();
+        }
+        if asset["gap"].is_string() {
+            row["after"] = "incomplete".into();
+            row["causes"] = json!([{"message": asset["gap"]}]);
+        }
+        rows.push(row);
+    }
+}
+
 pub(super) async fn load(visit: &Visit, document: &Value) -> Result<Value, PageError> {
     let policy = Some(to_raw_value(document).expect("a JSON value can be serialized"));
     let body = PreviewRequest { policy, limit: Some(PREVIEW_PAGE_MAX), ..Default::default() };
@@ -48,13 +66,16 @@ pub(super) async fn load(visit: &Visit, document: &Value) -> Result<Value, PageE
     let usage = running.as_ref().map(|list| usage(&list.images));
     let changes = [&preview["changes"], &preview["sources"]["changes"]];
     let mut rows: Vec<Value> = changes.into_iter().flat_map(items).cloned().collect();
+    mark_gaps(&mut rows, items(&preview["gaps"]["assets"]));
     for row in &mut rows {
         let own = usage.as_ref().and_then(|usage| usage.get(text(&row["image_digest"])));
         if let Some((count, clusters)) = own {
             row["running"] = json!({"container_count": count, "clusters": clusters});
         }
     }
-    rows.sort_by_key(|row| (row["after"] != "stop", row["running"].is_null()));
+    rows.sort_by_key(|row| {
+        (row["after"] != "stop", row["after"] != "incomplete", row["running"].is_null())
+    });
     let blocked: Vec<&Value> = rows.iter().filter(|row| row["after"] == "stop").collect();
     let running_count = blocked.iter().filter(|row| !row["running"].is_null()).count();
     let until = jiff::Timestamp::now().saturating_add(WARNING_PERIOD).unwrap_or_default();
