@@ -210,9 +210,9 @@ def change_policy(visitor: Visitor) -> None:
             visitor.inspect("policy-json")
     visitor.sees("Saved.", "changed in the console")
     visitor.click("//nav[@aria-label='Policy']/*[starts-with(normalize-space(), 'Versions')]")
-    visitor.sees("From version", "changed")
+    visitor.sees("From version 2 to 3")
     visitor.inspect("policy-versions")
-    visitor.press("Preview a rollback to 1")
+    visitor.press("Preview a rollback to 2")
     visitor.sees("Preview of unsaved changes")
 
 
@@ -240,7 +240,7 @@ def look_everywhere(visitor: Visitor, registry: str, image: str, password: str, 
     of them."""
     visitor.press("Assets")
     visitor.press("Add")
-    visitor.press("Add image")
+    visitor.click("//button[.//b='Add image']")
     visitor.fill("Image", f"{registry}/team/odd:1")
     visitor.visible("//dialog//button[normalize-space()='Add image']").click()
     visitor.sees("Findings by origin")
@@ -272,16 +272,21 @@ def look_everywhere(visitor: Visitor, registry: str, image: str, password: str, 
                 pages.append(found)
 
 
+def open_operation(visitor: Visitor, name: str) -> None:
+    visitor.click(f"//details[.//a[normalize-space()='{name}']]/summary")
+    visitor.press(name)
+
+
 def try_the_api(visitor: Visitor) -> None:
     """A question, and a change that is asked about first."""
     visitor.press("Settings")
     visitor.press("API browser")
-    visitor.press("GET /kedge/v1/images")
+    open_operation(visitor, "GET /kedge/v1/images")
     visitor.fill("text", "team/odd")
     visitor.press("Send")
     visitor.sees("200 OK", "team/odd:1", "?text=team%2Fodd")
     visitor.inspect("api-answer")
-    visitor.press("POST /v2/applications")
+    open_operation(visitor, "POST /v2/applications")
     visitor.fill("Body", json.dumps({"name": "tried", "description": MARKUP}))
     visitor.press("Send")
     visitor.until("the question", lambda: visitor.browser.switch_to.alert).accept()

@@ -231,6 +231,30 @@ pub struct FindingPage {
     pub base_image_count: u64,
 }
 
+/// A change that removes findings.
+#[derive(Debug, Clone, Copy)]
+pub enum Upgrade<'a> {
+    Rebuild(&'a BaseImageRow, &'a NewerBaseImage),
+    Package(&'a FindingRow),
+}
+
+impl FindingPage {
+    /// Ranks the rebuilds of base images together with the rows of a page that is grouped by
+    /// upgrade. As in that list, changes that remove a known exploited finding come first.
+    #[must_use]
+    pub fn ranked_upgrades(&self) -> Vec<Upgrade<'_>> {
+        let rebuilds = self.base_images.iter();
+        let rebuilds = rebuilds.filter_map(|it| Some(Upgrade::Rebuild(it, it.newer.as_ref()?)));
+        let mut all: Vec<_> = rebuilds.chain(self.rows.iter().map(Upgrade::Package)).collect();
+        let rank = |upgrade: &Upgrade<'_>| match upgrade {
+            Upgrade::Rebuild(_, it) => (it.removed.known_exploited > Some(0), it.risk_removed),
+            Upgrade::Package(it) => (it.findings.known_exploited > Some(0), it.risk_removed),
+        };
+        all.sort_by(|a, b| rank(b).partial_cmp(&rank(a)).unwrap_or(std::cmp::Ordering::Equal));
+        all
+    }
+}
+
 /// The matching findings that images inherit from one base image. To list them, add
 /// `base=DIGEST&origin=base` to the query.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -417,4 +441,31 @@ pub struct RowAsset {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(inline))]
     pub last_verdict: Option<VerdictAction>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn removing_an_exploited_finding_outranks_removing_more_risk() {
+        let counts = |count| FindingCounts { known_exploited: Some(count), ..Default::default() };
+        let base = |name: &str, risk_removed, exploited| BaseImageRow {
+            name: name.to_owned(),
+            newer: Some(NewerBaseImage {
+                risk_removed,
+                removed: counts(exploited),
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+        let base_images =
+            vec![base("debian", 13.0, 0), base("python", 3.0, 8), base("java", 9.0, 4)];
+        let page = FindingPage { base_images, ..Default::default() };
+        let names = page.ranked_upgrades().into_iter().map(|upgrade| match upgrade {
+            Upgrade::Rebuild(base, _) => &base.name,
+            Upgrade::Package(row) => &row.key,
+        });
+        assert_eq!(names.collect::<Vec<_>>(), ["java", "python", "debian"]);
+    }
 }

@@ -9,7 +9,7 @@ use jiff::ToSpan as _;
 use kedge_api::kedge::assets::{ListAssets, ListAssetsQuery};
 use kedge_api::kedge::cluster::GetClusterStatus;
 use kedge_api::kedge::decisions::{DecisionStatus, ListDecisions, ListDecisionsQuery};
-use kedge_api::kedge::finding_list::FindingPage;
+use kedge_api::kedge::finding_list::{FindingPage, Upgrade};
 use kedge_api::kedge::jobs::{JobState, ListJobs, ListJobsQuery};
 use kedge_api::kedge::summary::{DaySummary, ListDays};
 use kedge_api::kedge::teams::ListTeams;
@@ -33,15 +33,12 @@ async fn list(
     }
 }
 
-/// Ranks the rebuilds of base images together with the upgrades of packages.
 fn top_upgrades(page: &FindingPage) -> Vec<Value> {
-    let bases = page.base_images.iter().filter_map(|base| {
-        Some((base.newer.as_ref()?.risk_removed, context! { base => Serde(base) }))
-    });
-    let packages = page.rows.iter().map(|row| (row.risk_removed, context! { row => Serde(row) }));
-    let mut all: Vec<(f64, Value)> = bases.chain(packages).collect();
-    all.sort_by(|a, b| b.0.total_cmp(&a.0));
-    all.into_iter().take(UPGRADE_ROWS).map(|(_, value)| value).collect()
+    let value = |upgrade| match upgrade {
+        Upgrade::Rebuild(base, _) => context! { base => Serde(base) },
+        Upgrade::Package(row) => context! { row => Serde(row) },
+    };
+    page.ranked_upgrades().into_iter().take(UPGRADE_ROWS).map(value).collect()
 }
 
 /// Returns the number of critical and high findings a week ago, if it was recorded.

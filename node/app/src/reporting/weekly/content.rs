@@ -7,7 +7,8 @@ use crate::error::AppError;
 use crate::findings::list::{self, Reader};
 use crate::findings::summary;
 use kedge_api::kedge::finding_list::{
-    BaseImageRow, FINDING_PAGE_MAX, FindingPage, FindingRow, ListFindingsQuery,
+    BaseImageRow, FINDING_PAGE_MAX, FindingPage, FindingRow, ListFindingsQuery, NewerBaseImage,
+    Upgrade,
 };
 use kedge_api::kedge::summary::{DaySummary, FindingCounts};
 use kedge_api::kedge::weekly_report::{
@@ -119,7 +120,7 @@ impl Pages {
             figure("exploited", label, LinkedCount { count, filter: encode(filter) }, exploited),
             figure("overdue", "Overdue", linked(self.overdue.finding_count, OVERDUE), open),
             WeeklyFigure { change, ..figure("severe", "Critical and high", severe, detail) },
-            figure("new", "New this week", new, "critical and high".to_owned()),
+            figure("new", "New critical and high", new, "in the last 7 days".to_owned()),
         ]
     }
 
@@ -140,13 +141,12 @@ impl Pages {
         }
     }
 
-    /// Ranks the rebuilds of base images together with the upgrades of packages.
     fn upgrades(&self) -> Vec<WeeklyItem> {
-        let bases = self.upgrades.base_images.iter().filter_map(rebuild);
-        let packages = self.upgrades.rows.iter().map(|row| (row.risk_removed, upgrade(row)));
-        let mut all: Vec<(f64, WeeklyItem)> = bases.chain(packages).collect();
-        all.sort_by(|a, b| b.0.total_cmp(&a.0));
-        all.into_iter().take(ITEM_ROWS).map(|(_, item)| item).collect()
+        let item = |change| match change {
+            Upgrade::Rebuild(base, newer) => rebuild(base, newer),
+            Upgrade::Package(row) => upgrade(row),
+        };
+        self.upgrades.ranked_upgrades().into_iter().take(ITEM_ROWS).map(item).collect()
     }
 
     fn headline(&self, change: Option<i64>) -> (String, String) {
@@ -197,8 +197,7 @@ fn artifact(row: &FindingRow) -> &str {
     row.package.name.rsplit(':').next().unwrap_or_default()
 }
 
-fn rebuild(base: &BaseImageRow) -> Option<(f64, WeeklyItem)> {
-    let newer = base.newer.as_ref()?;
+fn rebuild(base: &BaseImageRow, newer: &NewerBaseImage) -> WeeklyItem {
     let filter = [
         ("fixable", "true"),
         ("base", base.digest.as_str()),
@@ -206,13 +205,12 @@ fn rebuild(base: &BaseImageRow) -> Option<(f64, WeeklyItem)> {
         ("absent_from", newer.digest.as_str()),
     ];
     let name = newer.name.split_once('/').map_or(newer.name.as_str(), |(_, path)| path);
-    let item = WeeklyItem {
+    WeeklyItem {
         title: format!("Rebuild on {name}"),
         findings: linked(newer.removed_count, &filter),
         detail: reach(&newer.removed, base.image_count),
         teams: wording::teams(&base.teams),
-    };
-    Some((newer.risk_removed, item))
+    }
 }
 
 fn risk(row: &FindingRow) -> WeeklyItem {
