@@ -153,8 +153,11 @@ async fn the_index_agrees_with_each_image() {
     // A deleted image immediately disappears from all results.
     let gone = fleet.digests.remove(0);
     fleet.node.admin.delete(&format!("/v2/images/{gone}")).await;
-    fleet.check().await;
     assert!(!fleet.with_package("name=openssl").await.contains_key(&gone));
+    // Page numbers shift when the index drops the image, which happens a moment later.
+    let is_dropped = |answer: &Value| answer["kedge_looked_at"]["images"] == 11;
+    fleet.node.admin.until("/v2/query/images/by-package?name=openssl", is_dropped).await;
+    fleet.check().await;
 
     // The index may be deleted at any time.
     fleet.node.stop().await;

@@ -29,7 +29,7 @@ async fn a_partial_generation_is_shown_as_a_running_first_sync() {
     for (page, text) in [
         ("/console/", "The first feed sync is running: "),
         (&image_page, "The first feed sync is running: "),
-        ("/console/feeds", ">downloading<"),
+        ("/console/feeds", ">Downloading<"),
     ] {
         let answer = node.admin.get(page).await;
         assert!(answer.text.contains(text), "{page}: {}", answer.text);

@@ -59,6 +59,17 @@ async fn every_count_links_to_a_list_of_that_length() {
 }
 
 #[tokio::test]
+async fn the_export_of_a_grouped_list_has_every_finding() {
+    let (node, _registry) = node_with_assets().await;
+    let list = node.admin.get("/kedge/v1/findings").await.json();
+    assert_ne!(list["row_count"], list["finding_count"]);
+    let html = page(&node, "/console/findings").await;
+    let link = html.split('"').find(|text| text.starts_with("/console/export/")).unwrap();
+    let csv = node.admin.get(link).await.text;
+    assert_eq!(list["finding_count"], csv.lines().count() - 1, "{csv}");
+}
+
+#[tokio::test]
 async fn accepted_findings_are_counted_as_hidden() {
     let (node, _registry) = node_with_assets().await;
     let request = json!({"subject": {"vulnerability": "CVE-2030-0001"}, "reason": "unused"});

@@ -299,7 +299,7 @@ async fn the_preview_names_assets_that_no_rule_evaluates() {
     editor.press("view scope", &[]).await;
     editor.press("edit /mappings/0", &[]).await;
     editor.press("preview", &[("/mappings/0/repository", "other/*")]).await;
-    for text in ["2 incomplete", "0 unchanged", "Incomplete was Blocked"] {
+    for text in ["no longer blocked", "2 incomplete", "0 unchanged", "Incomplete was Blocked"] {
         editor.assert_shows(text);
     }
 }

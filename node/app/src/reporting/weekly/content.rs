@@ -204,9 +204,10 @@ fn rebuild(base: &BaseImageRow, newer: &NewerBaseImage) -> WeeklyItem {
         ("origin", "base"),
         ("absent_from", newer.digest.as_str()),
     ];
-    let name = newer.name.split_once('/').map_or(newer.name.as_str(), |(_, path)| path);
+    let old = base.name.split_once('/').map_or(base.name.as_str(), |(_, path)| path);
+    let tag = newer.name.rsplit(':').next().unwrap_or_default();
     WeeklyItem {
-        title: format!("Rebuild on {name}"),
+        title: format!("Upgrade base image {old} to {tag}"),
         findings: linked(newer.removed_count, &filter),
         detail: reach(&newer.removed, base.image_count),
         teams: wording::teams(&base.teams),

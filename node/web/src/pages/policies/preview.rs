@@ -81,6 +81,7 @@ pub(super) async fn load(visit: &Visit, document: &Value) -> Result<Value, PageE
     let until = jiff::Timestamp::now().saturating_add(WARNING_PERIOD).unwrap_or_default();
     preview["blocked"] = json!({
         "listed_count": blocked.len(),
+        "released_count": rows.iter().filter(|row| row["before"] == "stop").count(),
         "running_count": usage.is_some().then_some(running_count),
         "rules": causing_rules(document, &blocked),
         "warn_until": until.strftime("%Y-%m-%dT00:00:00Z").to_string(),
