@@ -8,7 +8,7 @@ use kedge_cluster::{ClusterId, Identity, NodeId};
 use std::path::PathBuf;
 use tokio::net::TcpListener;
 
-/// Joins an existing cluster and prepares the data directory for [`Node::start`]. A directory that
+/// Joins an existing cluster and prepares the data directory for `Node::start`. A directory that
 /// already belongs to that cluster is left unchanged, so an interrupted join can be repeated.
 ///
 /// # Errors
