@@ -15,6 +15,10 @@ use std::time::SystemTime;
 
 const CHECKSUM_BYTES: usize = 32;
 
+/// The usual allocation unit of a file system. Most entries are smaller, so the size limit counts
+/// whole blocks. This also limits the number of files.
+const BLOCK_BYTES: u64 = 4_096;
+
 /// The cache directory. Each entry is one file: a SHA-256 checksum followed by the zstd-compressed
 /// content, or by a delta against another entry. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -198,7 +202,7 @@ impl Cache {
                 if unfinished && age > crate::limits::COLLECT_AGE_MIN {
                     removed += u64::from(fs::remove_file(file.path()).is_ok());
                 } else if !unfinished {
-                    files.push((used, metadata.len(), file.path()));
+                    files.push((used, metadata.len().next_multiple_of(BLOCK_BYTES), file.path()));
                 }
             }
         }
@@ -317,7 +321,7 @@ mod tests {
                 touch(&cache.path(key)).unwrap().set_modified(used).unwrap();
             }
             assert!(is_hit(&cache));
-            cache.shrink_to(size(&cache, "base") + size(&cache, "delta")).unwrap();
+            cache.shrink_to(2 * BLOCK_BYTES).unwrap();
             assert!(is_hit(&cache) && !cache.has("other"));
             fs::remove_file(cache.path("base")).unwrap();
             assert!(!is_hit(&cache));
@@ -373,6 +377,16 @@ mod tests {
     }
 
     #[test]
+    fn a_small_entry_counts_as_a_whole_block() {
+        let dir = tempfile::tempdir().unwrap();
+        let cache = Cache::open(dir.path()).unwrap();
+        for key in 0..10 {
+            cache.put(&key.to_string(), b"content");
+        }
+        assert_eq!(cache.shrink_to(3 * BLOCK_BYTES).unwrap(), 7);
+    }
+
+    #[test]
     fn the_least_recently_used_go_first() {
         let dir = tempfile::tempdir().unwrap();
         let cache = Cache::open(dir.path()).unwrap();
@@ -382,7 +396,7 @@ mod tests {
             let file = fs::File::options().write(true).open(cache.path(key)).unwrap();
             file.set_modified(SystemTime::now() - std::time::Duration::from_secs(age)).unwrap();
         }
-        let one = fs::metadata(cache.path("new")).unwrap().len();
+        let one = size(&cache, "new").next_multiple_of(BLOCK_BYTES);
         std::fs::create_dir(dir.path().join("feeds")).unwrap();
         std::fs::write(dir.path().join("feeds/raw"), &noise).unwrap();
         assert!(!cache.touch("never"));
