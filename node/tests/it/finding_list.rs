@@ -4,6 +4,7 @@ mod assets;
 mod fixture;
 mod oracle;
 mod random;
+mod rebuild;
 mod refresh;
 mod reports;
 mod retention;

@@ -286,3 +286,18 @@ async fn an_interrupted_restore_is_not_a_data_directory() {
     let error = restore_to(&[at("full")], &at("new")).unwrap_err();
     assert!(matches!(error, OfflineError::NotEmpty { .. }), "{error}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_lists_the_worker_keys_for_review() {
+    let dir = tempfile::tempdir().unwrap();
+    let (old, file) = (node(&dir.path().join("old"), 0).await, dir.path().join("backup"));
+    let key = kedge_model::worker::Change::CreateKey { name: "pool".into(), hash: [7; 32] };
+    let create_key = Command::from(key);
+    for level in old.read(kedge_state::version::level).unwrap() + 1..=create_key.level() {
+        propose(&old, Command::SetClusterLevel { level }).await.unwrap();
+    }
+    propose(&old, create_key).await.unwrap();
+    back_up(&old, None, &file).await;
+    stop(old).await;
+    assert_eq!(restore_to(&[file], &dir.path().join("new")).unwrap().worker_keys, ["pool"]);
+}
