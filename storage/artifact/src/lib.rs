@@ -12,6 +12,8 @@
 //! none may use serde's `skip_serializing_if`, `untagged` or `flatten`.
 
 pub mod advisory;
+pub mod attachment;
+pub mod attestation;
 pub mod digest;
 pub mod distro;
 pub mod enrichment;
