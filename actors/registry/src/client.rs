@@ -294,7 +294,11 @@ impl Client {
     }
 
     /// Returns the mirrors that have not failed recently, each with its name for the repository.
-    fn mirrors<'a>(&self, endpoint: &'a Endpoint, repository: &str) -> Vec<(&'a Endpoint, String)> {
+    pub(crate) fn mirrors<'a>(
+        &self,
+        endpoint: &'a Endpoint,
+        repository: &str,
+    ) -> Vec<(&'a Endpoint, String)> {
         let is_up = |mirror: &&crate::Mirror| {
             let until = self.shared.failed_mirrors.get(&mirror.endpoint.host);
             until.is_none_or(|until| until <= Instant::now())
@@ -345,7 +349,7 @@ impl Client {
         Instant::now() + self.shared.options.operation_deadline
     }
 
-    async fn fetch_manifest(
+    pub(crate) async fn fetch_manifest(
         &self,
         endpoint: &Endpoint,
         repository: &str,

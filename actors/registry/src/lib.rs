@@ -13,6 +13,8 @@
 //! - how much data is read (`limits`)
 //! - that content matches the requested digest (`blob`, `manifest`)
 //!
+//! `discovery` downloads the signatures and attestations of an image, and `attach` uploads them.
+//!
 //! This crate must not write to disk, read the environment, follow URLs from an image (foreign
 //! layers) or interpret layer contents.
 
@@ -27,10 +29,14 @@ pub mod manifest;
 pub mod options;
 pub mod reader;
 
+mod attach;
 mod auth;
 mod catalog;
 mod challenge;
+mod discovery;
+mod oci;
 mod push;
+mod referrers;
 mod request;
 mod retry;
 mod session;

@@ -91,3 +91,39 @@ pub const SCHEME_CACHE_TTL: Duration = Duration::from_secs(600);
 
 /// Maximum registries with a cached URL scheme.
 pub const SCHEMES_MAX: usize = 1024;
+
+/// Maximum signatures and documents of an image and its index. Three attestations a day reach this
+/// after more than four years.
+pub const ATTACHMENTS_MAX: usize = 5000;
+
+/// Maximum size of one attachment. An SBOM with a file list can have tens of megabytes, and the
+/// envelope's base64 adds a third.
+pub const ATTACHMENT_BYTES_MAX: u64 = 64 * 1024 * 1024;
+
+/// Maximum total size of an image's attachments, which are held in memory. It allows more than a
+/// year of daily 1 MiB scan results.
+pub const DISCOVERY_BYTES_MAX: u64 = 512 * 1024 * 1024;
+
+/// Maximum time for reading an image's attachments: two requests of 200 ms for each.
+pub const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// Concurrent requests for the attachments of one image.
+pub const ATTACHMENT_REQUESTS_MAX: usize = 8;
+
+/// Maximum pages in a referrers list. This also ends a list that links to itself.
+pub const REFERRER_PAGES_MAX: usize = 500;
+
+/// Maximum nested indexes that are searched for an image. Nearly all images need one.
+pub const INDEXES_MAX: usize = 16;
+
+/// Maximum cached proofs that an index lists an image. Each takes about 250 bytes and saves a pull.
+pub const INDEX_PROOFS_MAX: usize = 200_000;
+
+/// Maximum attestation manifests in a cached proof. BuildKit writes one per image.
+pub const PROOF_ATTESTATIONS_MAX: usize = 8;
+
+/// Maximum layers that are written to a cosign tag. cosign rejects a tag with more layers.
+pub const COSIGN_LAYERS_MAX: usize = 1000;
+
+/// Maximum writes to an attachment tag that other clients update at the same time.
+pub const TAG_UPDATES_MAX: usize = 5;

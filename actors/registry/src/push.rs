@@ -1,4 +1,4 @@
-//! Uploads blobs and manifests (OCI distribution-spec, "Push"), for publishing feeds.
+//! Uploads blobs and manifests (OCI distribution-spec, "Push").
 
 use crate::challenge;
 use crate::client::{Client, check_repository, name_of};
@@ -53,7 +53,7 @@ impl Client {
         }
     }
 
-    /// Uploads a manifest under the reference's tag.
+    /// Uploads a manifest under the reference's digest or tag.
     ///
     /// # Errors
     /// As [`Client::push_blob`].

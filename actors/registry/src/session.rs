@@ -4,10 +4,12 @@
 use crate::auth::TokenCache;
 use crate::budget::{Budget, quota_key};
 use crate::challenge;
+use crate::discovery::IndexProof;
 use crate::endpoint::{EgressRule, Endpoint, PlainHttp};
 use crate::error::Error;
 use crate::limits::{
-    ERROR_BODY_BYTES_MAX, MIRRORS_MAX, REDIRECTS_MAX, SCHEME_CACHE_TTL, SCHEMES_MAX,
+    ERROR_BODY_BYTES_MAX, INDEX_PROOFS_MAX, MIRRORS_MAX, REDIRECTS_MAX, SCHEME_CACHE_TTL,
+    SCHEMES_MAX,
 };
 use crate::login::ProviderClient;
 use crate::manifest::ACCEPT_MANIFESTS;
@@ -19,6 +21,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, LOCATION, RANGE, RETRY_AFTER};
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
+use kedge_artifact::digest::Digest;
 use kedge_egress::{Fault, FaultKind, label};
 use quick_cache::sync::Cache;
 use std::sync::Arc;
@@ -38,6 +41,8 @@ pub(crate) struct Shared {
     pub(crate) web: ProviderClient,
     /// The last reported pull quota, by host and credentials. `None` means no limit.
     pub(crate) budgets: Cache<(String, [u8; 32]), Option<Budget>>,
+    /// By a hash of the repository, the index and the image.
+    pub(crate) index_proofs: Cache<Digest, IndexProof>,
 }
 
 impl Shared {
@@ -45,8 +50,8 @@ impl Shared {
         let transport = Transport::new(&options)?;
         let (tokens, schemes) = (TokenCache::default(), Cache::new(SCHEMES_MAX));
         let (failed_mirrors, web) = (Cache::new(MIRRORS_MAX), ProviderClient::new(&options)?);
-        let budgets = Cache::new(SCHEMES_MAX);
-        Ok(Self { options, transport, tokens, schemes, failed_mirrors, web, budgets })
+        let (budgets, index_proofs) = (Cache::new(SCHEMES_MAX), Cache::new(INDEX_PROOFS_MAX));
+        Ok(Self { options, transport, tokens, schemes, failed_mirrors, web, budgets, index_proofs })
     }
 }
 

@@ -5,6 +5,7 @@
 mod auth;
 mod blob;
 mod credential_scope;
+mod discovery;
 mod egress;
 mod fake;
 mod login;
