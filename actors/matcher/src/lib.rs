@@ -75,6 +75,7 @@ pub use names::{is_in_range, names};
 pub use needs::needed_scopes;
 pub use run::GO_BY_VERSION;
 pub use vendor::has_vendor_builds;
+pub use vex::attached::AttachedVex;
 
 /// Version of the matching rules, and part of the cache key for results. Increment it whenever the
 /// same inputs would produce a different result.
@@ -101,6 +102,8 @@ pub struct MatchOptions {
     pub nvd_after_end_of_life: bool,
     /// VEX statements from documents and annotations.
     pub vex: Vec<Arc<dyn StatementSource>>,
+    /// Verified documents of the target. Any statement in `vex` takes precedence.
+    pub attached_vex: Vec<AttachedVex>,
     /// Additional product identifiers that VEX statements may use for the target, besides the
     /// SBOM's digests: package URLs (`pkg:oci/app?repository_url=…`) and image index digests.
     pub products: Vec<String>,

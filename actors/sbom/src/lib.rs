@@ -14,6 +14,7 @@
 //! This crate is an engine: it does no I/O, reads no clock, starts no threads and does not log. All
 //! input is untrusted; the limits are in [`limits`].
 
+pub mod attached;
 mod census;
 pub mod convert;
 pub mod correct;
@@ -46,6 +47,7 @@ mod xml;
 
 pub use cyclonedx::{FindingDetails, findings_to_json, findings_to_xml};
 pub use document::{Document, DocumentInfo, Issue, Level, Loss};
+pub use envelope::{Predicate, predicates};
 pub use foreign::python_name;
 pub use format::{CycloneDx, Format, FormatError};
 pub use sieve::Sieve;

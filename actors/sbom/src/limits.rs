@@ -58,3 +58,6 @@ pub const SBOM_LEFT_NAMES_MAX: usize = 200;
 
 /// Maximum nesting of components in a CycloneDX input.
 pub const SBOM_NESTING_MAX: usize = 32;
+
+/// Maximum attestations in one file. An image that is attested daily collects hundreds.
+pub const ATTESTATIONS_MAX: usize = 1000;

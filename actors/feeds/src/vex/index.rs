@@ -13,9 +13,10 @@
 //! Numbers are little-endian. The index is derived data and may be deleted. The code that stores it
 //! is responsible for checking its integrity.
 
-use super::summary::{NameKind, Summary, UnusableReason, UnusableStatementGroup};
+use super::summary::{NameKind, Summary, UnusableReason, UnusableStatementGroup, short_name};
 use super::{Error, Links, Statement, Status, read_each};
 use crate::limits::{VEX_STATEMENTS, VEX_STATEMENTS_PER_VULNERABILITY};
+use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
 use kedge_artifact::vex::{StatementError, StatementSource};
 use kedge_sha256::Sha256;
@@ -27,7 +28,7 @@ use std::sync::Arc;
 
 /// Version of the parser and the index format. Increment it when either changes, so that documents
 /// are indexed again.
-pub const INDEX_VERSION: u32 = 2;
+pub const INDEX_VERSION: u32 = 3;
 
 const MAGIC: [u8; 8] = *b"KEDGEVEX";
 const HEADER_BYTES: usize = 12;
@@ -98,6 +99,7 @@ struct Builder {
     summary: Summary,
     misfits: BTreeMap<UnusableReason, (u64, u32)>,
     fits: HashMap<u32, NameKind>,
+    first_image: Option<String>,
 }
 
 impl Builder {
@@ -108,6 +110,11 @@ impl Builder {
         }
         if self.summary.author.is_empty() {
             self.summary.author.clone_from(&statement.author);
+        }
+        if !self.summary.names_several_images {
+            let mut images = statement.products.iter().filter_map(|product| short_name(product));
+            self.summary.names_several_images =
+                images.any(|name| *self.first_image.get_or_insert_with(|| name.clone()) != name);
         }
         let Statement { justification, text, author, document, at, .. } = statement;
         let row = Row {
@@ -301,7 +308,45 @@ impl Index {
 
     fn build_with(document: &[u8], links: &Links, statements_max: usize) -> Result<Self, Error> {
         let mut builder = Builder::default();
-        read_each(document, links, &mut |statement| builder.add(statement, statements_max))?;
+        read_each(document, &[], links, &mut |statement| builder.add(statement, statements_max))?;
+        Self::of(builder)
+    }
+
+    /// Indexes the VEX documents among attestations, which are given as predicate type, subject
+    /// digests and predicate.
+    pub fn build_attested<'a>(
+        attestations: impl IntoIterator<Item = (&'a str, &'a [String], &'a [u8])>,
+        links: &Links,
+    ) -> Result<Self, Error> {
+        let mut builder = Builder::default();
+        for (predicate_type, subjects, content) in attestations {
+            let is_declared = ["vex", "csaf"].iter().any(|word| predicate_type.contains(word));
+            if !is_declared && !content.trim_ascii_start().starts_with(b"{") {
+                continue;
+            }
+            match read_each(content, subjects, links, &mut |it| builder.add(it, VEX_STATEMENTS)) {
+                Ok(()) => builder.summary.is_attested = true,
+                Err(Error::Unknown) if !is_declared => {}
+                Err(error) => return Err(error),
+            }
+        }
+        if builder.summary.is_attested { Self::of(builder) } else { Err(Error::NotAttested) }
+    }
+
+    /// Indexes a document that is attached to the image or index `subject`. Fails if it has
+    /// statements, and none is usable.
+    pub fn build_attached(document: &[u8], subject: Digest) -> Result<Self, Error> {
+        let subjects = [subject.to_string()];
+        let index = Self::build_attested([("vex", &subjects[..], document)], &Links::default())?;
+        match index.summary.unusable.first().filter(|_| index.summary.usable_count == 0) {
+            Some(group) => {
+                Err(Error::Statement(format!("no statement can apply: {}", group.text())))
+            }
+            None => Ok(index),
+        }
+    }
+
+    fn of(builder: Builder) -> Result<Self, Error> {
         let (bytes, summary) = builder.finish()?;
         let end = bytes.len() - TAIL_BYTES;
         let table_bytes = number(&bytes, end).unwrap_or_default() as usize;

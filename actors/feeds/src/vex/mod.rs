@@ -46,6 +46,8 @@ pub enum Error {
     /// change its meaning.
     #[error("invalid VEX document: {0}")]
     Statement(String),
+    #[error("none of the attestations is a VEX document: expected OpenVEX, CSAF or CycloneDX")]
+    NotAttested,
     /// Compressing the index failed.
     #[error("failed to index VEX document: {0}")]
     Pack(#[from] std::io::Error),
@@ -105,7 +107,7 @@ impl Kind<'_> {
 /// Fails if the format is not recognized, a limit is exceeded, or a statement is invalid.
 pub fn read(bytes: &[u8]) -> Result<Vec<Statement>, Error> {
     let mut statements = Vec::new();
-    read_each(bytes, &Links::default(), &mut |statement| {
+    read_each(bytes, &[], &Links::default(), &mut |statement| {
         statements.push(statement);
         Ok(())
     })?;
@@ -116,14 +118,25 @@ fn check_size(bytes: &[u8], name: &'static str, limit: usize) -> Result<(), Erro
     if bytes.len() > limit { Err(Error::Limit { name, limit }) } else { Ok(()) }
 }
 
-/// Parses a document one statement at a time.
-fn read_each(bytes: &[u8], links: &Links, take: &mut StatementSink<'_>) -> Result<(), Error> {
+/// Parses a document one statement at a time. A statement without a product is about the `subjects`
+/// of the document's attestation.
+fn read_each(
+    bytes: &[u8],
+    subjects: &[String],
+    links: &Links,
+    take: &mut StatementSink<'_>,
+) -> Result<(), Error> {
     check_size(bytes, "size in bytes", limits::VEX_BYTES)?;
     let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
     let kind: Kind<'_> = serde_json::from_slice(bytes)?;
     let mut take = |statement| take(checked(statement)?);
     if kind.context.is_some_and(|context| context.get().contains("openvex")) {
-        return openvex::read(bytes, &kind.head()?, &mut take);
+        return openvex::read(bytes, &kind.head()?, &mut |mut statement| {
+            if statement.products.is_empty() {
+                statement.products = subjects.to_vec();
+            }
+            take(statement)
+        });
     }
     // The other two formats use cross-references, so they are parsed as a whole.
     let whole = || check_size(bytes, "CSAF or CycloneDX size in bytes", limits::VEX_TREE_BYTES);

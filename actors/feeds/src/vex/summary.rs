@@ -16,6 +16,10 @@ pub struct Summary {
     pub unusable: Vec<UnusableStatementGroup>,
     /// Whether a statement names an image by its repository.
     pub names_repositories: bool,
+    /// Whether the products include images with different names.
+    pub names_several_images: bool,
+    /// Whether the statements come from attestations.
+    pub is_attested: bool,
 }
 
 /// Statements that can never apply, for one reason.
@@ -100,6 +104,14 @@ impl NameKind {
             Ok(_) => Self::Package,
         }
     }
+}
+
+/// Returns the last segment of the repository in an image's package URL.
+pub(super) fn short_name(product: &str) -> Option<String> {
+    if !product.starts_with("pkg:oci/") && !product.starts_with("pkg:docker/") {
+        return None;
+    }
+    product.parse::<PackageUrl<'_>>().ok()?.name().rsplit('/').next().map(str::to_owned)
 }
 
 #[cfg(test)]

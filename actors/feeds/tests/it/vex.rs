@@ -239,3 +239,19 @@ fn a_bom_link_resolves_only_in_the_sbom_that_it_names() {
     assert_eq!(products(format!("urn:cdx:{SERIAL}/2#root")), ["pkg:npm/shop@1"]);
     assert_eq!(products(format!("urn:cdx:{SERIAL}/1#root")), [""; 0]);
 }
+
+#[test]
+fn attached_statements_inherit_the_subject_and_count_image_names() {
+    let subject = kedge_artifact::digest::Digest::of(b"image");
+    let index = |products: &[&str]| {
+        let document = serde_json::json!({"@context": "https://openvex.dev/ns", "statements": [
+            {"vulnerability": "CVE-2030-1", "products": products, "status": "fixed"}]});
+        Index::build_attached(document.to_string().as_bytes(), subject)
+    };
+    let inherited = index(&[]).unwrap().about("CVE-2030-1", &|_| true).unwrap();
+    assert_eq!(inherited[0].products, [subject.to_string()]);
+    let has_several = |products| index(products).unwrap().summary().names_several_images;
+    assert!(!has_several(&["pkg:docker/vendor/app", "pkg:oci/vendor.example%2Fapp", "pkg:npm/a"]));
+    assert!(has_several(&["pkg:oci/app", "pkg:oci/worker"]));
+    assert!(index(&["Our Product"]).unwrap_err().to_string().contains("no statement can apply"));
+}

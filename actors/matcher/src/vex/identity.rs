@@ -55,6 +55,24 @@ impl Identity {
         self.purl.version().filter(|version| is_image && version.starts_with("sha256:"))
     }
 
+    /// Returns the last segment of an image's repository.
+    pub(super) fn short_name(&self) -> Option<&str> {
+        self.purl.name().rsplit('/').next()
+    }
+
+    /// Returns the tag in an image's package URL.
+    pub(super) fn tag(&self) -> Option<&str> {
+        let version = self.purl.version().filter(|_| self.digest().is_none());
+        version.or_else(|| self.purl.qualifiers().get("tag").map(AsRef::as_ref))
+    }
+
+    /// Returns false if an image's package URL names another architecture.
+    pub(super) fn runs_on(&self, actual: &str) -> bool {
+        let qualifier = |key| self.purl.qualifiers().get(key).map(AsRef::<str>::as_ref);
+        let named = qualifier("arch").or_else(|| qualifier("platform")?.split('/').nth(1));
+        named.is_none_or(|named| architecture(named) == architecture(actual))
+    }
+
     /// Returns true if a statement about `self` applies to `other`. Omitted parts match anything,
     /// so a statement without a version covers all versions.
     pub(super) fn covers(&self, other: &Self) -> bool {

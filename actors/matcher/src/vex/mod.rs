@@ -6,9 +6,11 @@
 //! two statuses are shown with the finding. See OpenVEX 0.2.0, "Status labels".
 //!
 //! `names` prefilters statements, `identity` and `release` compare package URLs, and `applications`
-//! follows dependencies to the project's own packages.
+//! follows dependencies to the project's own packages. `attached` adds the statements of the image's
+//! vendor, which apply only if the user's own sources have none.
 
 mod applications;
+pub(crate) mod attached;
 mod identity;
 mod names;
 mod release;
@@ -16,7 +18,6 @@ mod release;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use kedge_artifact::distro::Distro;
 use kedge_artifact::finding::Finding;
 use kedge_artifact::package::{Package, PackageDetails, PackageId, PackageKind};
 use kedge_artifact::problem::Problem;
@@ -27,12 +28,15 @@ use kedge_artifact::vex::{Remark, SBOM_DESCRIBES, Statement, StatementSource, St
 use crate::MatchOptions;
 use crate::limits::{STATEMENTS_HELD_MAX, VEX_EDGES_FOLLOWED_MAX};
 use applications::Applications;
+use attached::AttachedVex;
 use identity::Identity;
 use names::Names;
 
 /// The VEX statements and package relationships for one SBOM.
 pub(crate) struct Statements<'a> {
     sources: &'a [Arc<dyn StatementSource>],
+    attached: &'a [AttachedVex],
+    sbom: &'a Sbom,
     /// Cached statements by uppercase vulnerability ID.
     statements_by_id: HashMap<String, Arc<[ParsedStatement]>>,
     held: usize,
@@ -41,7 +45,6 @@ pub(crate) struct Statements<'a> {
     /// Digests and package URLs of the SBOM's target.
     target: Vec<String>,
     target_identities: Vec<Identity>,
-    distro: Option<&'a Distro>,
     applications: Applications<'a>,
     packages: HashMap<&'a PackageId, &'a Package>,
     /// The archives that contain each package, and the binaries that link each Go module.
@@ -54,15 +57,17 @@ pub(crate) struct Statements<'a> {
 /// A statement with parsed package URLs.
 struct ParsedStatement {
     statement: Statement,
+    /// False for a statement in an attached document.
+    is_own: bool,
     products: Vec<Option<Identity>>,
     parts: Vec<Option<Identity>>,
 }
 
 impl ParsedStatement {
-    fn new(statement: Statement) -> Self {
+    fn new(statement: Statement, is_own: bool) -> Self {
         let parse = |names: &[String]| names.iter().map(|name| Identity::parse(name)).collect();
         let (products, parts) = (parse(&statement.products), parse(&statement.subcomponents));
-        Self { statement, products, parts }
+        Self { statement, is_own, products, parts }
     }
 }
 
@@ -89,11 +94,12 @@ impl PackageIdentities {
 impl<'a> Statements<'a> {
     /// Prepares statement lookups for one SBOM. Returns `None` if there are no VEX sources.
     pub(crate) fn new(sbom: &'a Sbom, options: &'a MatchOptions) -> Option<Self> {
-        if options.vex.is_empty() {
+        if options.vex.is_empty() && options.attached_vex.is_empty() {
             return None;
         }
         let digests = sbom.target.manifest.iter().chain(&sbom.target.config);
-        let digests = digests.map(ToString::to_string);
+        let subjects = options.attached_vex.iter().map(|document| &document.subject);
+        let digests = digests.chain(subjects).map(ToString::to_string);
         let packages: HashMap<_, _> =
             sbom.packages.iter().map(|package| (&package.id, package)).collect();
         let mut containers: HashMap<&PackageId, Vec<&PackageId>> = HashMap::new();
@@ -114,17 +120,18 @@ impl<'a> Statements<'a> {
         target.extend(target_identities.iter().filter_map(Identity::digest).map(str::to_owned));
         Some(Self {
             sources: &options.vex,
+            attached: &options.attached_vex,
+            sbom,
             statements_by_id: HashMap::new(),
             held: 0,
             names: Names::of(sbom, &target),
             target,
             target_identities,
-            distro: sbom.distro.as_ref(),
             applications: Applications::of(sbom),
             packages,
             containers,
             identities: HashMap::new(),
-            problems: Vec::new(),
+            problems: options.attached_vex.iter().filter_map(AttachedVex::problem).collect(),
         })
     }
 
@@ -149,33 +156,39 @@ impl<'a> Statements<'a> {
         package: &'a Package,
     ) -> Option<Remark> {
         let around = self.around(package);
-        if let Some(found) = self.newest(same.iter(), &around) {
-            return Some(found);
-        }
+        let whole = match self.newest(same.iter(), &around) {
+            Some((true, own)) => return Some(own),
+            attached => attached.map(|(_, remark)| remark),
+        };
         if finding.cves.len() < 2 {
-            return None;
+            return whole;
         }
-        let each: Option<Vec<Remark>> =
-            finding.cves.iter().map(|cve| self.newest([cve].into_iter(), &around)).collect();
+        let of_cve = |cve| match self.newest([cve].into_iter(), &around) {
+            Some((true, own)) => Some(own),
+            attached => whole.clone().or(attached.map(|(_, remark)| remark)),
+        };
+        let each: Option<Vec<Remark>> = finding.cves.iter().map(of_cve).collect();
         // The most cautious status applies to the group.
         each?.into_iter().max_by_key(|remark| caution(remark.status))
     }
 
-    /// Returns the newest statement for any of the IDs. Ties go to the most cautious status.
+    /// Returns the newest statement for any of the IDs, and whether it is the user's own. Ties go to
+    /// the most cautious status.
     fn newest<'i>(
         &mut self,
         ids: impl Iterator<Item = &'i String>,
         around: &PackageIdentities,
-    ) -> Option<Remark> {
-        let mut best: Option<Remark> = None;
+    ) -> Option<(bool, Remark)> {
+        let mut best: Option<(bool, Remark)> = None;
         for id in ids {
             for parsed in &*self.statements_by_id(id) {
                 let statement = &parsed.statement;
-                let newer = best.as_ref().is_none_or(|best| {
-                    weight(best.at, best.status) < weight(statement.at, statement.status)
+                let newer = best.as_ref().is_none_or(|(is_own, best)| {
+                    (*is_own, weight(best.at, best.status))
+                        < (parsed.is_own, weight(statement.at, statement.status))
                 });
                 if newer && self.covers(parsed, around) {
-                    best = Some(remark(statement));
+                    best = Some((parsed.is_own, remark(statement)));
                 }
             }
         }
@@ -189,12 +202,17 @@ impl<'a> Statements<'a> {
             return Arc::clone(known);
         }
         let mut found = Vec::new();
-        for source in self.sources {
-            match source.about(id, &|name| self.names.has(name)) {
-                Ok(statements) => found.extend(statements.into_iter().map(ParsedStatement::new)),
+        let (names, target) = (&self.names, &self.target_identities);
+        let own = self.sources.iter().map(|it| (true, it.about(id, &|name| names.has(name))));
+        let attached =
+            self.attached.iter().map(|it| (false, it.about(id, self.sbom, names, target)));
+        for (is_own, statements) in own.chain(attached) {
+            match statements {
+                Ok(all) => found.extend(all.into_iter().map(|it| ParsedStatement::new(it, is_own))),
                 Err(error) => {
                     // An unreadable statement may contradict the others, so keep the finding.
-                    found.clear();
+                    // An attached document cannot contradict the user's own statements.
+                    found.retain(|parsed| parsed.is_own && !is_own);
                     let message = format!("{error}; VEX statements for {id} were not applied");
                     self.problems.push(Problem::info("vex_not_heeded", id, message));
                     break;
@@ -246,7 +264,7 @@ impl<'a> Statements<'a> {
     }
 
     fn identity(&mut self, package: &'a Package) -> Arc<[Identity]> {
-        let parsed = || Identity::of(package, self.distro).into();
+        let parsed = || Identity::of(package, self.sbom.distro.as_ref()).into();
         Arc::clone(self.identities.entry(&package.id).or_insert_with(parsed))
     }
 }

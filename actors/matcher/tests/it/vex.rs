@@ -9,7 +9,7 @@ use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::{Relationship, RelationshipKind, Sbom};
 use kedge_artifact::time::Timestamp;
 use kedge_artifact::vex::{SBOM_DESCRIBES, Statement, StatementError, StatementSource, Status};
-use kedge_matcher::{MatchOptions, find_matches};
+use kedge_matcher::{AttachedVex, MatchOptions, find_matches};
 use std::sync::Arc;
 
 use crate::fixture::*;
@@ -330,4 +330,71 @@ fn an_application_covers_a_library_that_no_other_one_uses() {
     assert!(!clears_lodash_in(&project(&edges[..3]), "pkg:npm/admin"));
     assert!(!clears_lodash_in(&project(&edges[..2]), "pkg:npm/shop"), "a cycle without it");
     assert!(!clears_lodash_in(&project(&edges), "pkg:npm/shop"), "admin uses it too");
+}
+
+fn attached(statement: Statement) -> AttachedVex {
+    AttachedVex {
+        digest: Digest::of(b"attachment"),
+        subject: Digest::of(b"index"),
+        signers: vec!["release".into()],
+        signed_at: Some(Timestamp(5)),
+        statements: Ok(Arc::new(vec![statement])),
+        names_several_images: false,
+    }
+}
+
+fn run_mirrored(own: Vec<Statement>, attached_vex: Vec<AttachedVex>) -> Matches {
+    let (mut sbom, digest) = (lodash(), Digest::of(b"image"));
+    (sbom.target.manifest, sbom.target.platform) = (Some(digest), "linux/amd64".parse().ok());
+    let products = kedge_artifact::vex::image_products(
+        "mirror.example",
+        "cache/app",
+        Some("1"),
+        Some(&digest),
+    );
+    let options = MatchOptions {
+        vex: vec![Arc::new(own)],
+        attached_vex,
+        products,
+        ..MatchOptions::default()
+    };
+    find_matches(&sbom, &lodash_feed(), &options)
+}
+
+#[test]
+fn an_attached_document_may_use_the_vendors_names() {
+    let [index, other] =
+        ["index", "other"].map(|it| format!("pkg:oci/app@{}", Digest::of(it.as_bytes())));
+    for (product, names_several_images, applies) in [
+        (index.as_str(), true, true),
+        (other.as_str(), false, false),
+        ("pkg:docker/vendor/app", true, true),
+        ("pkg:oci/vendor.example%2Fapp", true, true),
+        ("pkg:oci/app?repository_url=vendor.example&tag=1&arch=amd64", true, true),
+        ("pkg:oci/original", false, true),
+        ("pkg:oci/worker", true, false),
+        ("pkg:docker/vendor/app@2", false, false),
+        ("pkg:oci/app?arch=arm64", false, false),
+        ("pkg:docker/vendor/app?platform=linux%2Farm64", false, false),
+        ("pkg:npm/lodash", true, true),
+        ("pkg:npm/left", false, false),
+    ] {
+        let document = AttachedVex { names_several_images, ..attached(clears(&[product])) };
+        assert_eq!(run_mirrored(vec![], vec![document]).findings.is_empty(), applies, "{product}");
+    }
+}
+
+#[test]
+fn own_statements_override_attached_ones_and_then_the_newest_wins() {
+    let cleared = || attached(clears(&["pkg:npm/lodash"]));
+    let affected = |at| Statement {
+        at: Some(Timestamp(at)),
+        ..statement_for(Status::Affected, &["pkg:npm/lodash"])
+    };
+    let unreadable = AttachedVex { statements: Err("truncated".into()), ..cleared() };
+    let result = run_mirrored(vec![], vec![cleared(), attached(affected(4)), unreadable]);
+    assert_eq!(result.suppressed[0].reason, "not affected according to vendor, signed by release");
+    assert!(result.problems.iter().any(|it| it.code == "attached_vex_unreadable"));
+    assert_eq!(run_mirrored(vec![], vec![cleared(), attached(affected(6))]).findings.len(), 1);
+    assert_eq!(run_mirrored(vec![affected(4)], vec![cleared()]).findings.len(), 1);
 }

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "the helpers of tests stand outside of test functions")]
 
+mod attached;
 mod development;
 mod documents;
 mod foreign;

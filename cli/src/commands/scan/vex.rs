@@ -1,13 +1,18 @@
-//! `kedgectl scan --vex`: applies VEX documents to one scan.
+//! `kedgectl scan --vex`: applies VEX documents, and the documents attached to an image, to one scan.
 
 use super::target::{Content, ResolvedTarget};
 use crate::exit::Failure;
 use crate::{Session, input, text};
+use kedge_artifact::attestation::Kind;
 use kedge_artifact::finding::Matches;
 use kedge_artifact::problem::Problem;
 use kedge_artifact::reference::Reference;
+use kedge_artifact::sbom::Sbom;
 use kedge_artifact::vex::{StatementSource, image_products};
 use kedge_feeds::vex::{Index, Links, Summary, UnusableStatementGroup};
+use kedge_matcher::AttachedVex;
+use kedge_sbom::attached;
+use kedge_signature::Document;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -72,8 +77,14 @@ impl Documents {
 fn read(path: &Path, links: &Links) -> Result<Index, Failure> {
     let bad =
         |what: String| Failure::error(format!("{}: {what}", path.display())).code("vex_invalid");
-    let index = Index::build_linked(&input::document(path)?, links)
-        .map_err(|error| bad(error.to_string()))?;
+    let bytes = input::document(path)?;
+    let mut index = Index::build_linked(&bytes, links);
+    if index.is_err()
+        && let all @ [_, ..] = &*kedge_sbom::predicates(&bytes).map_err(bad)?
+    {
+        index = Index::build_attested(all.iter().map(kedge_sbom::Predicate::parts), links);
+    }
+    let index = index.map_err(|error| bad(error.to_string()))?;
     let summary = index.summary();
     if summary.usable_count > 0 {
         return Ok(index);
@@ -83,6 +94,33 @@ fn read(path: &Path, links: &Links) -> Result<Index, Failure> {
         true => "the document has no statements".to_owned(),
         false => format!("none of its statements can apply: {}", reasons.join(", ")),
     }))
+}
+
+/// Adds the packages of the verified SBOMs to `sbom`, and returns the verified VEX documents.
+pub(crate) fn apply_attached(
+    session: &Session,
+    sbom: &mut Sbom,
+    documents: &[Document],
+) -> Vec<AttachedVex> {
+    let mut vex = Vec::new();
+    for Document { digest, subject, kind, signers, signed_at, content } in documents {
+        if *kind == Kind::Sbom {
+            let parsed = attached::read(content).map_err(|error| error.to_string());
+            attached::add(sbom, *digest, signers, parsed);
+            continue;
+        }
+        let index = Index::build_attached(content, *subject).map_err(|error| error.to_string());
+        vex.push(AttachedVex {
+            digest: *digest,
+            subject: *subject,
+            signers: signers.clone(),
+            signed_at: *signed_at,
+            names_several_images: index.as_ref().is_ok_and(|it| it.summary().names_several_images),
+            statements: index.map(|index| Arc::new(index) as _),
+        });
+    }
+    vex.iter().filter_map(AttachedVex::problem).for_each(|it| session.ui.warn(&it.message));
+    vex
 }
 
 /// Returns the product names by which VEX statements can refer to the target, in addition to the
