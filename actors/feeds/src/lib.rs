@@ -50,6 +50,7 @@ mod nvd;
 mod wordfence;
 
 pub mod published;
+pub mod trusted_root;
 pub mod vex;
 
 pub mod dataset;

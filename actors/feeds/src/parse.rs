@@ -4,7 +4,7 @@ use crate::source::{Format, NVD_FILES, Source};
 use crate::text::Problems;
 use crate::{
     alpine, arch, bodhi, debian, echo, eol, epss, ghsa, kev, limits, nvd, osv, oval, photon,
-    published, rhel, ubuntu, updateinfo, wordfence,
+    published, rhel, trusted_root, ubuntu, updateinfo, wordfence,
 };
 use kedge_artifact::advisory::{Advisory, EndOfLife, Epss, Kev};
 use kedge_artifact::problem::Problem;
@@ -163,6 +163,7 @@ fn read(
         Format::Nvd => nvd::parse(source.name, document.starts_with(NVD_FILES), input, &mut out)?,
         Format::NvdOverrides => nvd::parse_overrides(source.name, input, &mut out)?,
         Format::EndOfLife => eol::parse(input, &mut out)?,
+        Format::TrustedRoot => trusted_root::parse(input, &mut out)?,
         Format::Published(registry) => published::parse(source.name, registry, input, &mut out)?,
     }
     let total = out.items + out.skipped;

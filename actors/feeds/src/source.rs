@@ -192,6 +192,8 @@ pub enum Format {
     EndOfLife,
     /// A registry's compact index: names and versions.
     Published(Registry),
+    /// Sigstore's trusted root, which is fetched from a TUF repository.
+    TrustedRoot,
 }
 
 /// The vendor of an OVAL document. Each vendor uses tests differently.
@@ -267,6 +269,7 @@ pub const SOURCES: &[Source] = &[
     others::EOL,
     others::GEMS,
     others::NPMS,
+    others::SIGSTORE,
 ];
 
 impl Source {
@@ -310,6 +313,13 @@ impl Source {
     #[must_use]
     pub const fn needs_token(&self) -> bool {
         matches!(self.format, Format::GitHub | Format::Wordfence)
+    }
+
+    /// Returns true if the binary has its own copy of the feed's data. The feed is then never
+    /// reported as missing.
+    #[must_use]
+    pub fn has_fallback(name: &str) -> bool {
+        name == crate::trusted_root::FEED
     }
 
     /// Returns the feed whose rows for a vulnerability are replaced by this feed's rows.

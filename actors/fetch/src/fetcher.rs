@@ -14,7 +14,8 @@ use crate::releases::{Releases, discover};
 use crate::site::{Site, blocking};
 use kedge_feeds::release_documents;
 use kedge_feeds::source::{
-    AMAZON_EXTRAS, ARCHIVE_LATEST, Document, Documents, NVD_FILES, Paging, Repository, Updates,
+    AMAZON_EXTRAS, ARCHIVE_LATEST, Document, Documents, Format, NVD_FILES, Paging, Repository,
+    Updates,
 };
 use std::sync::Arc;
 
@@ -114,6 +115,9 @@ async fn document(
 ) -> Result<Option<LocatedContent>, FetchError> {
     let note = match &request.method {
         Method::Whole => site.packed(&request.document).await?,
+        Method::Listed(document) if site.source.format == Format::TrustedRoot => {
+            crate::tuf::trusted_root(site, document.path).await?
+        }
         Method::Listed(document) => return with_fallback(site, document).await,
         Method::Discovered => {
             if let Some(fuller) = site.source.fuller_document(&request.document)

@@ -33,6 +33,7 @@ mod pages;
 mod records;
 mod referenced;
 mod releases;
+mod tuf;
 
 mod guard;
 

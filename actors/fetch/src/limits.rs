@@ -148,3 +148,6 @@ pub const REMOTE_WHOLE_BYTES: u64 = 256 << 10;
 
 /// Blocks that are at most this far apart are fetched in one request.
 pub const RANGE_GAP_BYTES: u64 = 8 << 10;
+
+/// Maximum size of a TUF repository's `timestamp.json`. Sigstore's is smaller than 1 KiB.
+pub const TUF_TIMESTAMP_BYTES: u64 = 16 << 10;

@@ -50,6 +50,8 @@ pub struct Options {
     pub force_shrink: bool,
     /// Pause before the first retry. It doubles with each further retry.
     pub pause_ms: u64,
+    /// The TUF root from which the `sigstore` feed is verified.
+    pub tuf_anchor: &'static str,
 }
 
 /// Connection settings for one feed.
@@ -99,6 +101,7 @@ impl Options {
             stall_timeout: Duration::from_secs(600),
             force_shrink: false,
             pause_ms: 1000,
+            tuf_anchor: kedge_signature::tuf::ANCHOR,
         }
     }
 

@@ -20,7 +20,8 @@ pub use remote::RemoteDataset;
 use crate::limits::SEGMENT_BYTES;
 use futures::future::BoxFuture;
 use kedge_artifact::digest::Digest;
-use kedge_feeds::dataset::{Manifest, SegmentFile};
+use kedge_feeds::dataset::{Dataset, Entry, Manifest, Segment, SegmentFile};
+use kedge_feeds::trusted_root::FEED;
 use std::ops::Range;
 
 /// A shared copy cannot be read or written.
@@ -42,6 +43,19 @@ pub trait SharedCopy: Send + Sync {
 
     /// Reads a non-empty range of a segment. The caller verifies the bytes.
     fn read(&self, file: SegmentFile, range: Range<u64>) -> BoxFuture<'_, Result<Vec<u8>, String>>;
+}
+
+/// Downloads Sigstore's trusted root, if the copy has it.
+pub async fn trusted_root(copy: &dyn SharedCopy) -> Result<Option<String>, SharedError> {
+    let manifest = copy.manifest().await.map_err(|cause| failed(copy, cause))?;
+    let input = manifest.inputs().find(|(driver, _)| *driver == FEED).map(|(_, it)| it.clone());
+    let Some((file, input)) = input.and_then(|it| Some((it.segment?, it))) else { return Ok(None) };
+    let bytes = download(copy, file).await.map_err(|cause| failed(copy, cause))?;
+    let dataset = Segment::open(Box::new(bytes)).and_then(|segment| {
+        let entry = Entry { driver: FEED.to_owned(), input, segment: segment.into() };
+        Dataset::assemble(vec![entry], Vec::new(), manifest.built)
+    });
+    Ok(dataset.map_err(|error| failed(copy, error))?.trusted_root().map(str::to_owned))
 }
 
 fn failed(copy: &dyn SharedCopy, cause: impl ToString) -> SharedError {

@@ -8,6 +8,7 @@ use crate::options::Options;
 use kedge_artifact::time::Timestamp;
 use kedge_feeds::Source;
 use kedge_feeds::dataset::InputManifest;
+use kedge_feeds::trusted_root::VerifiedRoot;
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -34,6 +35,8 @@ pub(crate) struct Site<'a> {
     pub(crate) previous: &'a [InputManifest],
     /// Whether `previous` contains all of the feed's documents.
     pub(crate) is_complete: bool,
+    pub(crate) tuf_anchor: &'static str,
+    pub(crate) previous_root: Option<&'a VerifiedRoot>,
 }
 
 impl<'a> Site<'a> {
@@ -58,6 +61,8 @@ impl<'a> Site<'a> {
             second_base,
             previous,
             is_complete,
+            tuf_anchor: options.tuf_anchor,
+            previous_root: None,
         }
     }
 

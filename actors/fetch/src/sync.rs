@@ -14,6 +14,7 @@ use crate::options::Options;
 use crate::outcome::{DocumentState, DriverResult, DriverState, FeedProgress, Stage, SyncOutcome};
 use kedge_artifact::advisory::Scope;
 use kedge_feeds::dataset::{BuildError, Dataset, DatasetError, Entry, MissingInput};
+use kedge_feeds::trusted_root::VerifiedRoot;
 use kedge_feeds::{SOURCES, Source};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -97,6 +98,7 @@ pub struct FeedSync {
     /// ID of the previous generation, after conversion to segments.
     previous_id: Option<String>,
     previous_missing: Vec<MissingInput>,
+    previous_root: Option<VerifiedRoot>,
     has_dropped_feed: bool,
     state: Mutex<State>,
     parsers: Semaphore,
@@ -125,6 +127,7 @@ impl FeedSync {
         let mut state = State::default();
         let previous_missing = previous.iter().flat_map(|it| it.manifest().missing.clone());
         let previous_missing: Vec<MissingInput> = previous_missing.collect();
+        let previous_root = previous.as_ref().and_then(|it| it.verified_root().cloned());
         let mut previous_id = None;
         if let Some(previous) = previous {
             let output = options.output.clone();
@@ -161,6 +164,7 @@ impl FeedSync {
             cache,
             previous_id,
             previous_missing,
+            previous_root,
             has_dropped_feed,
             state: Mutex::new(state),
             parsers: Semaphore::new(cores),

@@ -5,6 +5,7 @@
 use crate::limits::FEED_STALE_MS;
 use kedge_artifact::time::Timestamp;
 use kedge_feeds::dataset::Dataset;
+use kedge_feeds::trusted_root;
 
 /// Feeds without a scope that rate every finding.
 const RATINGS: [&str; 2] = ["kev", "epss"];
@@ -26,7 +27,8 @@ pub struct FeedAge {
 /// is empty, returns the oldest of all feeds.
 #[must_use]
 pub fn oldest(data: &Dataset, scopes: &[String], now: Timestamp) -> Option<FeedAge> {
-    let ages = data.groups().into_iter().filter_map(|group| {
+    let groups = data.groups().into_iter().filter(|group| group.driver != trusted_root::FEED);
+    let ages = groups.filter_map(|group| {
         let (scope, fetched) = (group.label(), group.fetched?);
         let is_needed =
             scopes.is_empty() || scopes.contains(&scope) || RATINGS.contains(&scope.as_str());

@@ -301,6 +301,7 @@ fn report(result: &DriverResult, now: Timestamp) -> Option<DriverReport> {
             (result.fetched.or(Some(now)), String::new())
         }
         DriverState::Failed { reason } => (None, reason.chars().take(1_000).collect()),
+        DriverState::Absent { .. } if Source::has_fallback(result.driver) => (None, String::new()),
         DriverState::Absent { location } => (None, format!("{ABSENT}{location}")),
         DriverState::Disabled => (None, String::new()),
         DriverState::NotRequested => return None,

@@ -11,6 +11,7 @@ use super::scores::Scores;
 use super::segment::{DatasetError, Segment};
 use super::short_names::ShortNames;
 use super::{Part, ReadAt, damaged};
+use crate::trusted_root::VerifiedRoot;
 use kedge_artifact::advisory::{EndOfLife, Kev, Scope};
 use kedge_artifact::time::Timestamp;
 use std::collections::{BTreeMap, HashMap};
@@ -43,6 +44,7 @@ pub struct Dataset {
     tables: [Option<usize>; 3],
     coverage: BTreeMap<Scope, Timestamp>,
     pub(super) short_names: OnceLock<ShortNames>,
+    pub(crate) root: OnceLock<VerifiedRoot>,
     pub(super) rows: RowCache,
     unpacked: BlockCache,
     /// A pool with one decompressor per concurrent thread, because creating one is slow.
@@ -125,6 +127,7 @@ impl Dataset {
             ],
             coverage: coverage(&parts, &manifest),
             short_names: OnceLock::new(),
+            root: OnceLock::new(),
             rows: RowCache::default(),
             unpacked: BlockCache::default(),
             unpackers: Mutex::default(),

@@ -130,6 +130,7 @@ impl Manifest {
         mut missing: Vec<MissingInput>,
         built: Timestamp,
     ) -> Self {
+        missing.retain(|it| !Source::has_fallback(&it.driver));
         missing.sort();
         missing.dedup();
         let mut manifest = Self {

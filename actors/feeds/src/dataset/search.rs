@@ -19,7 +19,7 @@ pub struct Hit {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Group {
     pub driver: String,
-    /// `None` for the KEV, EPSS and end-of-life tables.
+    /// `None` for the KEV, EPSS and end-of-life tables, and for the trusted root.
     pub scope: Option<Scope>,
     /// Number of rows or table entries.
     pub rows: u64,
@@ -83,7 +83,7 @@ impl Dataset {
             // Any other part without scopes is an empty document, such as an Alpine repository
             // without fixes.
             let table = Source::named(&part.driver).is_some_and(Source::is_table);
-            if table {
+            if table || part.driver == crate::trusted_root::FEED {
                 add(None, part.records);
             }
         }

@@ -21,6 +21,7 @@ impl Source {
                 matches!(self.format, Format::Nvd | Format::NvdOverrides)
                     || self.name == "osv" && (document.is_empty() || document.starts_with("PSF/"))
             }
+            Scope::Ecosystem { name } if self.format == Format::TrustedRoot => name == self.name,
             Scope::Ecosystem { name } => {
                 let Documents::Listed(list) = self.documents else { return false };
                 let mut listed =
@@ -51,7 +52,7 @@ impl Source {
                     || document == AMAZON_EXTRAS
             }
         };
-        !is_supplement && self.is_used_for(document, scope)
+        !is_supplement && !Self::has_fallback(self.name) && self.is_used_for(document, scope)
     }
 
     /// Returns true for the tables that every scan uses: KEV, EPSS and end-of-life dates.

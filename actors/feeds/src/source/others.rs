@@ -1,5 +1,5 @@
-//! Feeds that are not specific to a distribution: NVD, KEV, EPSS, end-of-life dates and registry
-//! indexes.
+//! Feeds that are not specific to a distribution: NVD, KEV, EPSS, end-of-life dates, registry
+//! indexes and Sigstore's trusted root.
 
 use super::{Documents, Format, Paging, Source, archive};
 use crate::published::Registry;
@@ -117,4 +117,19 @@ pub(super) const NPMS: Source = Source {
     document_bytes_max: crate::limits::PUBLISHED_BYTES,
     keeps_retired: false,
     default_enabled: false,
+};
+
+pub(super) const SIGSTORE: Source = Source {
+    name: crate::trusted_root::FEED,
+    description: "Sigstore's public trusted root, for verifying signatures",
+    license: "Apache-2.0",
+    attribution: "The Sigstore Authors",
+    is_redistributable: true,
+    base_url: "https://tuf-repo-cdn.sigstore.dev",
+    documents: Documents::Listed(&[archive("trusted_root.json", None, None)]),
+    format: Format::TrustedRoot,
+    interval_minutes: 1440,
+    document_bytes_max: crate::limits::RECORD_BYTES,
+    keeps_retired: false,
+    default_enabled: true,
 };

@@ -84,6 +84,7 @@ impl FeedSync {
         let site = Site {
             previous: &previous,
             is_complete,
+            previous_root: self.previous_root.as_ref(),
             ..Site::new(&self.options, source, &http, &cache)
         };
         let mut requests = match fetcher::requests(&site).await {

@@ -17,4 +17,5 @@ mod shared;
 mod store;
 mod support;
 mod sync;
+mod trusted_root;
 mod upstreams;

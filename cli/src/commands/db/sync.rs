@@ -156,6 +156,7 @@ fn report(session: &Session, outcome: &SyncOutcome) {
                 };
                 session.ui.warn(&format!("feed {}: {reason}{kept}", driver.driver));
             }
+            DriverState::Absent { .. } if kedge_feeds::Source::has_fallback(driver.driver) => {}
             DriverState::Absent { .. } => {
                 absent.insert(driver.driver);
             }

@@ -130,6 +130,8 @@ fn skip_fresh(options: &mut Options, current: &Manifest, age: Duration) -> bool 
         let inputs = current.inputs().filter(|(driver, _)| *driver == name);
         // Use the newest fetch time, because the data of retired releases keeps its old time.
         let newest = inputs.map(|(_, input)| input.fetched).max();
+        // A mirror without such a feed must not make every update due.
+        let newest = newest.or(Source::has_fallback(name).then_some(current.built));
         newest.is_some_and(|at| at >= since) && current.missing.iter().all(|it| it.driver != name)
     };
     let stale = SOURCES.iter().filter(|source| options.fetches(source) && !is_fresh(source.name));

@@ -74,6 +74,21 @@ impl<'a> Data<'a> {
         Ok(Self::Fixed(Arc::new(dataset)))
     }
 
+    /// Returns Sigstore's trusted root from the feeds, or `None` for the built-in root.
+    pub(super) async fn trusted_root(&self, session: &Session) -> Result<Option<String>, Failure> {
+        let dataset = match self {
+            Self::Fixed(dataset) => Some(Arc::clone(dataset)),
+            Self::Shared(copy) => {
+                return kedge_fetch::shared::trusted_root(&**copy).await.map_err(shared::failure);
+            }
+            // The database may still be empty. Matching reports any other failure.
+            Self::OnDemand(database) => {
+                database.get(session, &[kedge_feeds::trusted_root::scope()].into()).await.ok()
+            }
+        };
+        Ok(dataset.and_then(|dataset| dataset.trusted_root().map(str::to_owned)))
+    }
+
     /// Finds the vulnerabilities. NVD is by far the largest download, so it is fetched only for a policy,
     /// on request, or when a gate or a filter depends on it.
     pub(super) async fn find(
