@@ -23,10 +23,12 @@ pub(crate) fn parse(predicate: &str, bytes_max: usize) -> Result<BuildProvenance
     }
     let inputs = either(&root["buildDefinition"]["resolvedDependencies"], &root["materials"]);
     let inputs = inputs.as_array().map_or(&[][..], Vec::as_slice);
-    let mut source = match build_type.is_some_and(|it| it.contains("buildkit")) {
+    let mut source = match build_type.unwrap_or_default() {
         // A Dockerfile can add any repository to the inputs.
-        true => declared_source(&root),
-        false => declared_source(&root).or_else(|| only_git_input(inputs)),
+        name if name.contains("buildkit") => declared_source(&root),
+        // Tekton Chains declares the repository of the pipeline's definition.
+        name if name.contains("tekton.dev") => only_git_input(inputs),
+        _ => declared_source(&root).or_else(|| only_git_input(inputs)),
     }
     .unwrap_or_default();
     let is_source = |it: &BuildProvenance| {

@@ -90,6 +90,13 @@ fn provenance_names_the_source_and_the_base_images() {
         git("https://ci:token@git.example/a/d.git#refs/tags/1:web");
     assert!(source(&buildkit).starts_with("git.example/a/d refs/tags/1 c0ffee "));
 
+    let tekton = json!({"buildDefinition": {
+        "buildType": "https://tekton.dev/chains/v2/slsa",
+        "externalParameters": {"buildConfigSource": {"repository": "git+https://git.example/ci"}},
+        "resolvedDependencies": [{"name": "pipeline", "uri": "git+https://git.example/ci"}, main],
+    }});
+    assert_eq!(source(&tekton), "git.example/a/b refs/heads/main c0ffee");
+
     let inputs = |materials| json!({"builder": {"id": "urn:b"}, "materials": materials});
     assert_eq!(source(&inputs(json!([main]))), "git.example/a/b refs/heads/main c0ffee");
     assert_eq!(source(&inputs(json!([main, git("git+https://git.example/c")]))), "- - -");
