@@ -6,6 +6,7 @@ use kedge_egress::{PROXY_VARIABLES, ProxyConfig, ProxyVariables};
 use std::path::PathBuf;
 
 pub(crate) const FAIL_BASED_ON_RESULTS: &str = "ANCHORECTL_FAIL_BASED_ON_RESULTS";
+pub(crate) const COSIGN_PASSWORD: &str = "COSIGN_PASSWORD";
 
 /// Names and meanings, for `kedgectl help environment`.
 pub(crate) const TABLE: &[(&str, &str)] = &[
@@ -42,6 +43,7 @@ pub(crate) const TABLE: &[(&str, &str)] = &[
     ("KEDGE_USER_PASSWORD", "new password for 'user add' and 'user set-password'"),
     ("ANCHORECTL_USER_PASSWORD", "fallback for KEDGE_USER_PASSWORD"),
     ("KEDGE_BACKUP_PASSPHRASE", "passphrase for 'system backup', 'verify' and 'restore'"),
+    (COSIGN_PASSWORD, "password of the private key for 'attest'"),
     ("DOCKER_CONFIG", "directory of Docker's config.json, read for registry credentials"),
     ("REGISTRY_AUTH_FILE", "Podman's registry credentials file"),
     ("DOCKER_HOST", "unix:// address of the Docker socket, for docker:NAME and --prefer-docker"),
@@ -79,6 +81,11 @@ pub(crate) fn get(name: &str) -> Option<String> {
         .ok()
         .filter(|value| !value.is_empty())
         .or_else(|| anchorectl::config::value(name))
+}
+
+/// Returns true if a variable is set to the empty string.
+pub(crate) fn is_empty(name: &str) -> bool {
+    std::env::var_os(name).is_some_and(|value| value.is_empty())
 }
 
 /// The first of several variables that is set.

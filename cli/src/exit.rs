@@ -33,7 +33,10 @@ impl Exit {
     pub(crate) const TABLE: [(Self, &'static str); 10] = [
         (Self::Ok, "success"),
         (Self::Error, "error, or a gate could not be evaluated because data is missing"),
-        (Self::GateFailed, "gate failed: --fail-on, --fail-on-kev, --fail-on-policy, --gate"),
+        (
+            Self::GateFailed,
+            "gate failed: --fail-on, --fail-on-kev, --fail-on-policy, --gate, verify",
+        ),
         (Self::NotFound, "not found"),
         (Self::Auth, "not logged in, invalid credentials, or permission denied"),
         (Self::TimedOut, "timed out"),
@@ -158,6 +161,12 @@ impl From<TargetError> for Failure {
             | TargetError::Isolation { .. }
             | TargetError::Panicked { .. } => Self::error(&error).code(code),
         }
+    }
+}
+
+impl From<kedge_registry::Error> for Failure {
+    fn from(error: kedge_registry::Error) -> Self {
+        registry(&error)
     }
 }
 

@@ -12,6 +12,7 @@ pub(crate) mod annotation;
 pub(crate) mod application;
 pub(crate) mod archive;
 pub(crate) mod asset;
+mod attest;
 pub(crate) mod audit;
 mod catalogers;
 mod classifiers;
@@ -51,12 +52,14 @@ pub(crate) mod sbom;
 pub(crate) mod sbom_documents;
 pub(crate) mod scan;
 pub(crate) mod sessions;
+pub(crate) mod signer;
 pub(crate) mod source;
 pub(crate) mod sso;
 pub(crate) mod subscription;
 pub(crate) mod system;
 pub(crate) mod team;
 pub(crate) mod user;
+mod verify;
 pub(crate) mod vex;
 pub(crate) mod view;
 pub(crate) mod vuln;
@@ -77,6 +80,8 @@ pub(crate) enum Command {
     #[command(subcommand)]
     Db(db::DbCommand),
     Explain(explain::ExplainArgs),
+    Verify(Box<verify::VerifyArgs>),
+    Attest(Box<attest::AttestArgs>),
     Login(login::LoginArgs),
     /// Remove the saved credentials of the current context
     Logout,
@@ -108,6 +113,8 @@ pub(crate) enum Command {
     Application(application::ApplicationCommand),
     #[command(subcommand, visible_alias = "policies")]
     Policy(policy::PolicyCommand),
+    #[command(subcommand, visible_alias = "signers")]
+    Signer(signer::SignerCommand),
     #[command(subcommand, visible_alias = "feeds")]
     Feed(feed::FeedCommand),
     #[command(subcommand, visible_alias = "findings")]
@@ -197,6 +204,8 @@ pub(crate) async fn run(session: &Session, command: Command) -> Result<Exit, Fai
         Command::Sbom(command) => sbom::run(session, command).await,
         Command::Db(command) => db::run(session, command).await,
         Command::Explain(args) => explain::run(session, &args),
+        Command::Verify(args) => verify::run(session, *args).await,
+        Command::Attest(args) => attest::run(session, *args).await,
         Command::Login(args) => login::login(session, args).await,
         Command::Logout => login::logout(session),
         Command::Whoami(output) => login::whoami(session, &output).await,
@@ -212,6 +221,7 @@ pub(crate) async fn run(session: &Session, command: Command) -> Result<Exit, Fai
         Command::Source(command) => source::run(session, command).await,
         Command::Application(command) => application::run(session, command).await,
         Command::Policy(command) => policy::run(session, command).await,
+        Command::Signer(command) => signer::run(session, command).await,
         Command::Feed(command) => feed::run(session, command).await,
         Command::Finding(command) => finding::run(session, command).await,
         Command::Decision(command) => decision::run(session, command).await,

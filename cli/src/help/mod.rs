@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 
 /// The top-level commands by heading, in the order of the help.
 pub(crate) const GROUPS: [(&str, &[&str]); 8] = [
-    ("Scan without a server", &["scan", "sbom", "db", "explain"]),
+    ("Scan without a server", &["scan", "sbom", "db", "explain", "verify", "attest"]),
     ("Connect to a node", &["login", "logout", "whoami", "context"]),
     (
         "Images and SBOMs",
@@ -35,6 +35,7 @@ pub(crate) const GROUPS: [(&str, &[&str]); 8] = [
             "team",
             "vuln",
             "policy",
+            "signer",
             "alert",
             "exception",
             "annotation",

@@ -6,6 +6,7 @@
 
 pub(crate) mod list;
 pub(crate) mod plan;
+pub(crate) mod signatures;
 pub(crate) mod table;
 
 use crate::exit::{Exit, Failure};

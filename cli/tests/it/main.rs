@@ -25,6 +25,8 @@ mod proxy;
 mod repo;
 mod run;
 mod sboms;
+mod signatures;
+mod signers;
 mod stub;
 mod triage;
 mod trivy;

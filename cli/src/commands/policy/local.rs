@@ -3,6 +3,7 @@
 use super::versions::document;
 use crate::Session;
 use crate::commands::db::DatabaseFlags;
+use crate::commands::scan::signatures::TrustFlags;
 use crate::commands::scan::target::TargetFlags;
 use crate::commands::scan::{read_policy, verdict};
 use crate::exit::{Exit, Failure};
@@ -27,6 +28,8 @@ pub(crate) struct TestArgs {
     #[command(flatten)]
     target_flags: TargetFlags,
     #[command(flatten)]
+    trust: TrustFlags,
+    #[command(flatten)]
     database: DatabaseFlags,
     #[command(flatten)]
     output: ListOutput,
@@ -43,6 +46,8 @@ pub(crate) struct ExplainArgs {
     tag: Option<String>,
     #[command(flatten)]
     target_flags: TargetFlags,
+    #[command(flatten)]
+    trust: TrustFlags,
     #[command(flatten)]
     database: DatabaseFlags,
     #[command(flatten)]
@@ -116,6 +121,7 @@ pub(crate) async fn test(session: &Session, args: TestArgs) -> Result<Exit, Fail
         Failure::usage("no policy specified; set 'policy' in the test file or pass --policy")
     })?;
     let policy = read_policy(session, &path)?;
+    let signers = args.trust.read()?;
     let dataset = Arc::new(args.database.open()?);
     let mut rows = Vec::new();
     for test in tests.tests {
@@ -125,7 +131,8 @@ pub(crate) async fn test(session: &Session, args: TestArgs) -> Result<Exit, Fail
             false => test.target.clone(),
         };
         let name = (target.as_str(), test.tag.as_deref());
-        let evaluation = verdict(session, &policy, name, &args.target_flags, &dataset).await?;
+        let evaluation =
+            verdict(session, &policy, name, &args.target_flags, &signers, &dataset).await?;
         rows.push(test_result(test, &evaluation));
     }
     let columns = [
@@ -167,9 +174,11 @@ fn test_result(test: Test, evaluation: &Evaluation) -> TestResult {
 
 pub(crate) async fn explain_verdict(session: &Session, args: ExplainArgs) -> Result<(), Failure> {
     let policy = read_policy(session, &args.file)?;
+    let signers = args.trust.read()?;
     let dataset = Arc::new(args.database.open()?);
     let name = (args.target.as_str(), args.tag.as_deref());
-    let evaluation = verdict(session, &policy, name, &args.target_flags, &dataset).await?;
+    let evaluation =
+        verdict(session, &policy, name, &args.target_flags, &signers, &dataset).await?;
     let lines = explain(&policy, &evaluation);
     let columns = [
         column("STEP", |line: &Line| line.step.into()),

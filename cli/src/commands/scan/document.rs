@@ -8,6 +8,7 @@ use crate::output::API_VERSION;
 use kedge_api::kedge::analyzers::SecretReport;
 use kedge_api::kedge::findings::{self as api, convert};
 use kedge_api::kedge::fix_plan::FixPlan;
+use kedge_api::kedge::signatures::ImageSignatures;
 use kedge_artifact::extras::{State, analyzer};
 use kedge_artifact::finding::Matches;
 use kedge_artifact::not_checked::{NotChecked, not_checked};
@@ -52,6 +53,9 @@ pub(crate) struct ScanDocument {
     /// Secrets, if the secret scan ran.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) secrets: Option<Vec<SecretReport>>,
+    /// Set if there are trusted signers or signature rules.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) signatures: Option<ImageSignatures>,
     /// The fix plan, with `--fix-plan`.
     #[serde(rename = "fix_plan", skip_deserializing, skip_serializing_if = "Option::is_none")]
     pub(crate) fix_plan: Option<FixPlan>,
@@ -120,6 +124,7 @@ impl ScanDocument {
             development_not_judged: 0,
             policy,
             secrets: secrets(content),
+            signatures: content.attestations.as_ref().map(Into::into),
             fix_plan: None,
         }
     }

@@ -3,7 +3,8 @@
 //! `target` turns the argument into an SBOM and `data` provides the vulnerability database. After
 //! matching, VEX documents (`vex`), ignore files (`ignore`, `grype`) and flags move findings to the
 //! suppressed list. `policy` evaluates the verdict, and `plan` computes the fix plan, with the base
-//! images from `bases`. `render`, `document` and `reports` write the result.
+//! images from `bases`. `render`, `document` and `reports` write the result. `signatures` verifies
+//! the attachments of an image before matching.
 //!
 //! A *gap* is something that could not be checked. A *CI gate* is a `--fail-on` flag. It does not
 //! pass while there is a gap, unless the user accepts the gap.
@@ -12,6 +13,7 @@ mod bases;
 mod data;
 pub(crate) mod document;
 mod gaps;
+mod gate;
 mod grype;
 pub(crate) mod ignore;
 mod plan;
@@ -21,6 +23,7 @@ pub(crate) mod registry;
 pub(crate) mod render;
 pub(crate) mod reports;
 mod schemes;
+pub(crate) mod signatures;
 pub(crate) mod subject;
 pub(crate) mod target;
 pub(crate) mod trivy;
@@ -42,9 +45,9 @@ use kedge_artifact::advisory::{FixState, SeverityRank};
 use kedge_artifact::finding::{Finding, Matches, Suppressed};
 use kedge_feeds::dataset::Dataset;
 use kedge_matcher::MatchOptions;
-use kedge_policy::evaluation::FinalReason;
-use kedge_policy::{Action, Evaluation, Policy, PolicyDocument};
+use kedge_policy::{Evaluation, Policy, PolicyDocument};
 use render::{Outcome, ScanFormat};
+use signatures::{Signers, TrustFlags};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -137,6 +140,8 @@ pub(crate) struct ScanArgs {
     #[arg(long, conflicts_with = "offline")]
     fetch_nvd: bool,
     #[command(flatten)]
+    trust: TrustFlags,
+    #[command(flatten)]
     trivy: trivy::TrivyFlags,
     #[command(flatten)]
     mirror: MirrorFlags,
@@ -205,12 +210,19 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
     plan::check_outputs(&args)?;
     let statements = vex::Documents::read(session, &args.vex, &located)?;
     let ignored = IgnoreFile::read_all(session, &args.ignore_file)?;
+    let signers = args.trust.read()?;
     let data = data::Data::open(session, &args)?;
+    let root = if signers.need_public_root() { data.trusted_root(session).await? } else { None };
+    let trust = signers.trust(root.as_deref())?;
     let mut content = args.open(session, &args.target, located, &args.target_flags).await?;
+    let registry = &args.target_flags.registry;
+    let attached_vex =
+        signatures::apply(session, trust.as_ref(), policy.as_ref(), registry, &mut content).await?;
     let bases = bases.read(session, &args, &content).await?;
     let options = MatchOptions {
         by_cve: args.by_cve,
         vex: statements.sources(),
+        attached_vex,
         products: vex::products(&content),
         development: args.dev,
         kernel_headers: args.show_suppressed,
@@ -256,7 +268,7 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
     };
     write(session, &args.specs, &outcome)?;
     stale?;
-    gate(session, &args, &outcome)
+    gate::apply(session, &args, &outcome)
 }
 
 /// Writes each output, and prints to standard error the parts of the result that no output shows.
@@ -420,6 +432,7 @@ pub(crate) async fn verdict(
     policy: &PolicyDocument,
     (target, tag): (&str, Option<&str>),
     flags: &TargetFlags,
+    signers: &Signers,
     dataset: &Arc<Dataset>,
 ) -> Result<Evaluation, Failure> {
     let package_files = flags.package_files || policy.needs_checksums();
@@ -427,52 +440,13 @@ pub(crate) async fn verdict(
     let mut content = target::open(session.ui, target::locate(target)?, &flags).await?;
     content.tag = tag.map(str::to_owned).or(content.tag);
     let policy = Policy::new(policy.clone());
+    let trust = signers.trust(dataset.trusted_root())?;
+    let attached_vex =
+        signatures::apply(session, trust.as_ref(), Some(&policy), &flags.registry, &mut content)
+            .await?;
     let published = policy::published(Some(&policy), dataset, &content)?;
-    let options = MatchOptions::default();
+    let products = vex::products(&content);
+    let options = MatchOptions { attached_vex, products, ..MatchOptions::default() };
     let (_, matches) = find(session, &content, Arc::clone(dataset), &options).await?;
     Ok(policy::evaluate(&policy, &content, &content.sbom, &matches, published.as_ref()))
-}
-
-/// Applies the CI gates and returns the exit code.
-fn gate(session: &Session, args: &ScanArgs, outcome: &Outcome<'_>) -> Result<Exit, Failure> {
-    let findings = &outcome.matches.findings;
-    let mut failed = Vec::new();
-    if let Some(least) = args.fail_on {
-        let count = findings.iter().filter(|finding| finding.severity >= least).count();
-        if count > 0 && least == SeverityRank::Unknown {
-            failed.push(text::count(count, "finding"));
-        } else if count > 0 {
-            failed.push(format!("{} at or above {least}", text::count(count, "finding")));
-        }
-    }
-    let exploited = findings.iter().filter(|finding| finding.kev.is_some()).count();
-    if args.fail_on_kev && exploited > 0 {
-        failed.push(format!("{} known to be exploited", text::count(exploited, "finding")));
-    }
-    let secrets = document::secrets(outcome.content).unwrap_or_default();
-    if args.fail_on_secrets && !secrets.is_empty() {
-        failed.push(text::count(secrets.len(), "secret"));
-    }
-    if let (Some(word), Some(policy)) = (&args.fail_on_policy, outcome.policy) {
-        let least = Action::parse(word).unwrap_or(Action::Stop);
-        if policy.final_action >= least {
-            failed.push(format!("policy verdict is {}", policy.final_action.as_str()));
-        }
-    }
-    if !failed.is_empty() {
-        session.ui.note(&format!("gate failed: {}", failed.join(", ")));
-        return Ok(args.trivy.failed_gate());
-    }
-    // An image on the policy's list of allowed images passes regardless of gaps.
-    let by_rules =
-        |policy: &Evaluation| policy.final_action_reason == FinalReason::PolicyEvaluation;
-    let policy_gates = args.fail_on_policy.is_some() && outcome.policy.is_some_and(by_rules);
-    if args.fail_on.is_some() || args.fail_on_kev || policy_gates {
-        args.accepted.check_gaps(outcome.gaps)?;
-    } else if args.fail_on_secrets {
-        // Check only the gaps from reading the target: an unread file can hide a secret, but
-        // missing vulnerability data cannot.
-        args.accepted.check_gaps(&render::gaps_of_content(outcome.content))?;
-    }
-    Ok(Exit::Ok)
 }

@@ -85,6 +85,7 @@ pub(super) fn evaluate(
         previous: kedge_policy::facts::Previous::Unknown,
         context: kedge_policy::PolicyContext {
             published,
+            attestations: content.attestations.as_ref(),
             ..kedge_policy::PolicyContext::default()
         },
         dockerfile: dockerfile.as_deref().map(|text| Dockerfile {

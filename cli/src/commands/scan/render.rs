@@ -290,6 +290,7 @@ impl Outcome<'_> {
             text.push_str(&format!("{} (--show-suppressed lists the matches)\n", headers.message));
         }
         text.extend(self.development_line().map(|line| line + "\n"));
+        text.extend(self.content.attestations.as_ref().map(super::signatures::summary));
         let remarks = problems(self.matches, self.content);
         for remark in remarks.filter(|problem| REMARKS.contains(&&*problem.code)) {
             text.push_str(&format!("{}\n", plain(&remark.message)));

@@ -8,8 +8,10 @@ use crate::input;
 use crate::text;
 use crate::ui::{Stage, Ui};
 use clap::Args;
+use kedge_artifact::attestation::Attestations;
 use kedge_artifact::image::{Platform, PlatformError};
 use kedge_artifact::problem::Problem;
+use kedge_artifact::reference::Reference;
 use kedge_artifact::sbom::Sbom;
 use kedge_catalogers::{Choice, SelectedReader, Selection, evidence};
 use kedge_layers::excluded::Excluded;
@@ -135,6 +137,10 @@ pub(crate) struct Content {
     pub(crate) analysis: Option<TargetAnalysis>,
     /// Problems found while reading the target.
     pub(crate) notes: Vec<Problem>,
+    /// `None` unless the target was read from a registry.
+    pub(crate) reference: Option<Reference>,
+    /// `None` unless there are trusted signers or signature rules.
+    pub(crate) attestations: Option<Attestations>,
 }
 
 impl Content {
@@ -234,16 +240,8 @@ pub(crate) async fn open(
         ResolvedTarget::Content(spec) => spec,
     };
     let analysis = analyze(ui, &spec, flags).await?;
-    let name = match &spec {
-        TargetSpec::Registry(reference) => reference.to_string(),
-        TargetSpec::OciDir { .. }
-        | TargetSpec::OciArchive { .. }
-        | TargetSpec::DockerArchive { .. }
-        | TargetSpec::Directory(_)
-        | TargetSpec::File(_)
-        | TargetSpec::Engine { .. }
-        | TargetSpec::Git(_) => spec.to_string(),
-    };
+    let reference = if let TargetSpec::Registry(it) = &spec { Some(it.clone()) } else { None };
+    let name = reference.as_ref().map_or_else(|| spec.to_string(), ToString::to_string);
     let mut notes = analysis.notes.clone();
     let directory = if let TargetSpec::File(path) = &spec {
         notes.extend(not_recognized(path, &analysis.analysis.sbom));
@@ -265,6 +263,8 @@ pub(crate) async fn open(
         sbom: analysis.analysis.sbom.clone(),
         notes,
         analysis: Some(analysis),
+        reference,
+        attestations: None,
     })
 }
 
@@ -331,6 +331,8 @@ fn document(path: &Path, name: &str) -> Result<Content, Failure> {
         sbom,
         info,
         analysis: None,
+        reference: None,
+        attestations: None,
         notes,
     })
 }

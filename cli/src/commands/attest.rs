@@ -1,0 +1,148 @@
+//! `kedgectl attest`: signs a document and attaches it to an image.
+
+mod predicate;
+
+use super::scan::registry::RegistryFlags;
+use super::verify::{predicate_type, registry_reference, select_platform};
+use crate::exit::{Exit, Failure};
+use crate::{Session, environment, input};
+use clap::Args;
+use kedge_artifact::digest::Digest;
+use kedge_artifact::image::Platform;
+use kedge_artifact::reference::Reference;
+use kedge_registry::limits::ATTACHMENT_BYTES_MAX;
+use kedge_signature::SigningKey;
+use kedge_source::{ImageSource, RegistrySource};
+use std::path::{Path, PathBuf};
+
+const NOTES: &str = "\
+Prints the attested image by digest. Nothing is sent to a transparency log, so
+'cosign verify-attestation' needs --insecure-ignore-tlog.";
+
+/// Sign an SBOM, verdict or VEX document and attach it to an image in a registry
+#[derive(Debug, Args)]
+#[command(after_help = NOTES)]
+pub(crate) struct AttestArgs {
+    /// Image reference
+    image: String,
+    /// Private key in cosign's format or PKCS#8: a file, or env://VARIABLE. The password comes from
+    /// COSIGN_PASSWORD or a prompt
+    #[arg(long, value_name = "KEY", allow_hyphen_values = true)]
+    key: String,
+    /// Type of the document: cyclonedx, spdxjson, verdict, openvex, another of cosign's names, or a
+    /// URI. A verdict is the JSON output of 'image check', or of 'scan' with a policy
+    #[arg(long = "type", value_name = "PREDICATE", value_parser = predicate_type)]
+    predicate_type: String,
+    /// JSON document to sign, or - for standard input
+    #[arg(long, value_name = "FILE")]
+    predicate: PathBuf,
+    /// Attach to one image of a multi-platform index, as os/architecture[/variant] (default: the
+    /// index)
+    #[arg(long, value_name = "PLATFORM")]
+    platform: Option<Platform>,
+    /// Write cosign 2's format (the .att tag) instead of a Sigstore bundle
+    #[arg(long)]
+    legacy_format: bool,
+    #[command(flatten)]
+    registry: RegistryFlags,
+}
+
+pub(crate) async fn run(session: &Session, args: AttestArgs) -> Result<Exit, Failure> {
+    let mut reference = registry_reference(&args.image)?;
+    let (kind, document) = (args.predicate_type.as_str(), input::document(&args.predicate)?);
+    check_size(&document)?;
+    let described = predicate::validate(kind, &document).map_err(|what| {
+        Failure::error(format!("--predicate {}: {what}", args.predicate.display()))
+    })?;
+    let key = read_key(session, &args.key)?;
+    let (client, endpoint) = args.registry.connect(&reference)?;
+    let source = |it: &Reference| RegistrySource::new(client.clone(), endpoint.clone(), it.clone());
+    if let Some(platform) = &args.platform {
+        reference.digest = Some(select_platform(&source(&reference), platform).await?.0);
+    }
+    let subject = client.resolve(&endpoint, &reference).await?;
+    let pinned = Reference { tag: None, digest: Some(subject.digest), ..reference };
+    if !described.is_empty() && !described.contains(&subject.digest) {
+        check_described(&source(&pinned), &pinned, &described).await?;
+    }
+    let signed =
+        key.attest(&pinned.name(), subject.digest, kind, &document).map_err(Failure::error)?;
+    check_size(&signed.bundle)?;
+    let (stage, repository) = (session.ui.stage("Attaching attestation"), &pinned.repository);
+    if args.legacy_format {
+        client
+            .attach_envelope(&endpoint, repository, subject.digest, kind, signed.envelope)
+            .await?;
+    } else {
+        client.attach_bundle(&endpoint, repository, &subject, kind, signed.bundle).await?;
+    }
+    stage.done("Attached attestation", kind);
+    session.out.print(format!("{pinned}\n").as_bytes())?;
+    Ok(Exit::Ok)
+}
+
+/// Rejects an attestation that kedge would not download.
+fn check_size(bytes: &[u8]) -> Result<(), Failure> {
+    if bytes.len() as u64 <= ATTACHMENT_BYTES_MAX {
+        return Ok(());
+    }
+    let limit = ATTACHMENT_BYTES_MAX >> 20;
+    let failure = Failure::error(format!("the attestation exceeds the limit of {limit} MiB"));
+    Err(failure.hint("use a smaller document; encoding adds a third to its size"))
+}
+
+/// Accepts a document that names the subject's only image, by manifest digest or image ID.
+async fn check_described(
+    source: &RegistrySource,
+    subject: &Reference,
+    described: &[Digest],
+) -> Result<(), Failure> {
+    let platforms = source.platforms().await?;
+    for platform in &platforms {
+        let image = source.image(Some(platform)).await?;
+        if !image.manifest.iter().chain(&image.config).any(|it| described.contains(&it.digest)) {
+            continue;
+        }
+        if platforms.len() == 1 {
+            return Ok(());
+        }
+        let what =
+            format!("the document describes only the {platform} image of the index {subject}");
+        return Err(Failure::error(what).hint(format!("add --platform {platform}")));
+    }
+    let what = format!("the document describes {}, not {subject}", described[0]);
+    let hint = "the tag may have moved; pass the image by digest, or create the document again";
+    Err(Failure::error(what).hint(hint))
+}
+
+/// Errors never repeat `place`, because users pass the key itself by mistake.
+fn read_key(session: &Session, place: &str) -> Result<SigningKey, Failure> {
+    let hint = "pass a private key file, or env:// and the name of a variable that holds the key";
+    let unusable = |what: &str| Failure::error(format!("--key: {what}")).hint(hint);
+    let pem = match place.split_once("://") {
+        Some(("env", name)) => {
+            environment::get(name).ok_or_else(|| unusable("the variable is not set"))?
+        }
+        Some(_) => return Err(unusable("KMS and Kubernetes key references are not supported")),
+        None => {
+            let bytes = input::document(Path::new(place)).map_err(|it| {
+                unusable(it.message.trim_start_matches(place).trim_start_matches(": "))
+            })?;
+            String::from_utf8_lossy(&bytes).into_owned()
+        }
+    };
+    // As in cosign, an empty variable is the empty password.
+    let variable = environment::COSIGN_PASSWORD;
+    let password = match SigningKey::is_encrypted(&pem) && !environment::is_empty(variable) {
+        true => input::password(session.ui, false, &[variable], "Private key password")?,
+        false => None,
+    };
+    let password = password.map(|secret| secret.into_text()).unwrap_or_default();
+    SigningKey::from_pem(&pem, password.as_bytes()).map_err(|error| {
+        let failure = unusable(&error.to_string());
+        match error == kedge_signature::Error::Password {
+            true => failure.hint(format!("set {variable} to the key's password")),
+            false => failure,
+        }
+    })
+}
