@@ -40,6 +40,7 @@ pub fn plan(asset: &Asset<'_>, checks: &Checks<'_>) -> FixPlan {
         step.other_bases = others.map(|other| other_base(asset, other)).collect();
     }
     plan.notes.extend(notes);
+    plan.notes.extend(signing_note(checks).filter(|_| !plan.steps.is_empty()));
     if asset.sbom.packages.is_empty() {
         plan.notes.push("No packages were found, so there was nothing to check.".into());
     }
@@ -96,6 +97,18 @@ fn assemble(asset: &Asset<'_>, checks: &Checks<'_>, base: Option<&Rebased>) -> F
 
 fn rank(step: &FixStep) -> (bool, bool, bool) {
     (!step.required, step.kind != FixStepKind::Remove, step.kind != FixStepKind::BaseImage)
+}
+
+/// Predictions keep the signatures of the current image, which do not cover a rebuilt image.
+fn signing_note(checks: &Checks<'_>) -> Option<String> {
+    let policy = checks.policy?;
+    let mapped = &policy.current.matched_mapping_rule.as_ref()?.rule_set_ids;
+    let sets = policy.document.rule_sets.iter().filter(|set| mapped.contains(&set.id));
+    let mut rules = sets.flat_map(|set| &set.rules);
+    rules.any(|rule| rule.gate.eq_ignore_ascii_case("signatures")).then(|| {
+        "The rebuilt image has a new digest, so it needs its own signatures and attestations."
+            .into()
+    })
 }
 
 /// Requirements files and `uv.lock` do not show which packages limit each other's versions.

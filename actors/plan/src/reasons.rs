@@ -18,7 +18,25 @@ use std::collections::HashSet;
 const INCOMPLETE: &str = "A rule could not be evaluated completely.";
 
 /// (gate, trigger or empty for any, sentence, advice) for the rules that name no finding.
-const SENTENCES: [(&str, &str, &str, &str); 13] = [
+const SENTENCES: [(&str, &str, &str, &str); 16] = [
+    (
+        "signatures",
+        "not_signed",
+        "The image has no signature that the policy accepts.",
+        "Sign the image with the key or identity of a trusted signer.",
+    ),
+    (
+        "signatures",
+        "provenance_missing",
+        "The image has no build provenance that the policy accepts.",
+        "Build the image in an allowed pipeline, and attach signed provenance.",
+    ),
+    (
+        "signatures",
+        "attestation_missing",
+        "A required attestation is missing or not verified.",
+        "Attach the attestation, signed by a trusted signer.",
+    ),
     (
         "dockerfile",
         "effective_user",

@@ -1,10 +1,10 @@
-//! The policy features that cluster versions 7 to 13 support. Nodes of those versions stop every
+//! The policy features that cluster versions 7 to 15 support. Nodes of those versions stop every
 //! image if the policy uses a newer feature, so a cluster that still has such nodes must not store
 //! that policy.
 
 use crate::allowlist::{is_pattern, trigger_ids};
 use crate::document::{ArtifactType, PolicyDocument, PolicyRule};
-use crate::gates::find;
+use crate::gates::{find, signatures};
 use crate::limits::ALLOWLIST_PATTERNS_MAX;
 use crate::params::Params;
 use crate::pattern::{Expressions, Overrun, REGEX_PREFIX, needs_python_syntax};
@@ -95,6 +95,11 @@ const ADDED_IN_8: &[Row] = &[
 /// with its location. Returns `None` if cluster version `level` supports the document.
 #[must_use]
 pub fn required_version(document: &PolicyDocument, level: u32) -> Option<(u32, String)> {
+    if level < 16
+        && let Some(what) = signatures_gate(document)
+    {
+        return Some((16, what));
+    }
     let warn_until = |rule: &PolicyRule| rule.warn_until.as_ref().map(|_| "warn_until".to_owned());
     if level < 14
         && let Some(what) = first_rule(document, warn_until)
@@ -118,6 +123,12 @@ pub fn required_version(document: &PolicyDocument, level: u32) -> Option<(u32, S
         return Some((9, what));
     }
     if level < 8 { needs_8(document).map(|what| (8, what)) } else { None }
+}
+
+fn signatures_gate(document: &PolicyDocument) -> Option<String> {
+    let name = signatures::GATE.name;
+    let describe = |gate: &str| gate.eq_ignore_ascii_case(name).then(|| format!("gate {name}"));
+    first_rule(document, |rule| describe(&rule.gate))
 }
 
 /// Returns the first regular expression that releases before version 10 cannot compile.

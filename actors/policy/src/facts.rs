@@ -1,5 +1,6 @@
 //! The inputs of an evaluation: everything known about the image.
 
+use kedge_artifact::attestation::Attestations;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::extras::{AlteredFile, Extras};
 use kedge_artifact::finding::{Finding, Matches};
@@ -93,6 +94,8 @@ pub struct PolicyContext<'a> {
     pub base: Option<&'a Sbom>,
     pub published: Option<&'a PublishedVersions>,
     pub history: Option<&'a dyn FindingHistory>,
+    /// Rules of the `signatures` gate fire if this is unknown.
+    pub attestations: Option<&'a Attestations>,
 }
 
 /// The first-seen times of the findings in an asset's repositories, and the account's remediation

@@ -6,7 +6,7 @@
 
 /// The kind of element in a list, which determines the separators.
 ///
-/// - `Ids` and `Numbers`: comma, newline, semicolon and whitespace.
+/// - `Ids`, `Numbers` and `Words`: comma, newline, semicolon and whitespace.
 /// - `Names`: the same, but a name with spaces is also kept whole.
 /// - `Texts`: comma, newline and semicolon.
 /// - `Lines`: comma and newline.
@@ -16,6 +16,8 @@ pub enum Items {
     Ids,
     /// Numbers with an optional unit.
     Numbers,
+    /// Names and patterns that never contain spaces, such as Git branches.
+    Words,
     /// Names of users, shells, packages, directories, distributions or problems. A few contain
     /// spaces, such as `NT AUTHORITY\SYSTEM`.
     Names,
@@ -30,7 +32,7 @@ impl Items {
         let is_line = |c| matches!(c, ',' | '\n' | '\r');
         let is_part = |c| matches!(c, ',' | '\n' | '\r' | ';');
         match self {
-            Self::Ids | Self::Numbers => parts(text, is_separator),
+            Self::Ids | Self::Numbers | Self::Words => parts(text, is_separator),
             Self::Names => {
                 let names = parts(text, is_part);
                 let with_blanks = names.iter().copied().filter(|name| name.contains(is_separator));
@@ -50,7 +52,7 @@ impl Items {
                 let bad: String = bad.chars().take(80).collect();
                 Some(format!("'{bad}' is not a vulnerability ID such as CVE-2021-44228"))
             }
-            Self::Numbers | Self::Names | Self::Texts | Self::Lines => None,
+            Self::Numbers | Self::Words | Self::Names | Self::Texts | Self::Lines => None,
         }
     }
 }

@@ -45,3 +45,5 @@ pub const PROBLEMS_MAX: usize = 500;
 pub const VALIDATION_PROBLEMS_MAX: usize = 200;
 /// Maximum number of Dockerfile lines. Rules cannot be evaluated on a longer file.
 pub const DOCKERFILE_LINES_MAX: usize = 20_000;
+/// Maximum length of a message of the `signatures` gate, which quotes texts from a registry.
+pub const SIGNATURE_MESSAGE_CHARS_MAX: usize = 400;

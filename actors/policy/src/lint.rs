@@ -1,6 +1,7 @@
-//! Finds mappings and image list entries that can never match.
+//! Finds mappings and image list entries that can never match, and rules that can never pass.
 
-use crate::document::{ImageRef, ImageRefKind, ImageSelectionRule, PolicyDocument};
+use crate::document::{ArtifactType, ImageRef, ImageRefKind, ImageSelectionRule, PolicyDocument};
+use crate::gates::signatures;
 use crate::items::flaw_of_name;
 use crate::pattern::REGEX_PREFIX;
 use crate::sboms;
@@ -68,6 +69,22 @@ pub(crate) fn unreachable_entries(document: &PolicyDocument) -> Vec<(String, Str
     let sboms: Vec<_> =
         sboms.iter().map(|(index, it)| (*index, &*it.name, it.patterns())).collect();
     found.extend(shadowed("sbom_mappings", &sboms, covers_both));
+    found
+}
+
+/// Returns the location and message of each signature rule in a rule set that is not for images.
+pub(crate) fn misplaced_rules(document: &PolicyDocument) -> Vec<(String, String)> {
+    let message = "only images have signatures, so the rule fires for every source and SBOM; move \
+                   it to a rule set for images";
+    let sets = document.rule_sets.iter().enumerate();
+    let mut found = Vec::new();
+    for (set_index, set) in sets.filter(|(_, set)| set.artifact_type != ArtifactType::Image) {
+        for (index, rule) in set.rules.iter().enumerate() {
+            if rule.gate.eq_ignore_ascii_case(signatures::GATE.name) {
+                found.push((format!("rule_sets[{set_index}].rules[{index}]"), message.to_owned()));
+            }
+        }
+    }
     found
 }
 

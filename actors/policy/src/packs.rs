@@ -1,5 +1,4 @@
-//! Built-in policy packs. Each rule cites and paraphrases the section of the standard that it
-//! implements.
+//! Built-in policy packs. A rule that implements a standard cites and paraphrases its section.
 
 use crate::default::default_policy;
 use crate::document::{
@@ -231,6 +230,27 @@ pub const PACKS: &[Pack] = &[
                 "denylist_exact_match",
                 "licenses=unknown,NONE",
                 "Software without a license grants no right to use it.",
+            ),
+        ],
+    },
+    Pack {
+        id: "signed-images",
+        name: "Signed images",
+        description: "Stops images that no trusted signer signed, and warns about missing provenance.",
+        rules: &[
+            (
+                "STOP",
+                "signatures",
+                "not_signed",
+                "",
+                "Run only images that a trusted signer signed.",
+            ),
+            (
+                "WARN",
+                "signatures",
+                "provenance_missing",
+                "",
+                "SLSA provenance records the source and the builder of an image.",
             ),
         ],
     },

@@ -78,6 +78,8 @@ pub struct RequiredContext {
     pub published: bool,
     /// First-seen times and remediation targets.
     pub history: bool,
+    /// The image's signatures and attestations.
+    pub attestations: bool,
 }
 
 impl RequiredContext {
@@ -97,6 +99,7 @@ impl RequiredContext {
             base: self.base || other.base,
             published: self.published || other.published,
             history: self.history || other.history,
+            attestations: self.attestations || other.attestations,
         }
     }
 }
@@ -192,6 +195,7 @@ impl Policy {
             base: has_param("inherited_from_base"),
             published: self.has_gate(&["npms", "ruby_gems"]),
             history: HISTORY_PARAMS.into_iter().any(has_param),
+            attestations: self.has_gate(&["signatures"]),
         }
     }
 
@@ -202,6 +206,13 @@ impl Policy {
         let is_list = |name: &str| DENIED.iter().any(|known| known.eq_ignore_ascii_case(name));
         let named = params.filter(|param| is_list(&param.name));
         named.flat_map(|param| Items::Names.split(&param.value)).collect()
+    }
+
+    /// Returns the trusted signers that rules name.
+    pub fn signer_names(&self) -> impl Iterator<Item = &str> {
+        let params = self.rules().flat_map(|rule| &rule.params);
+        let lists = params.filter(|param| param.name.eq_ignore_ascii_case("signers"));
+        lists.flat_map(|param| Items::Words.split(&param.value))
     }
 
     /// Returns true if a verdict can change through the passage of time alone.

@@ -54,6 +54,7 @@ fn param(param: &crate::gates::Param) -> Value {
         | Validator::List(_)
         | Validator::Numbers
         | Validator::Regex
+        | Validator::PredicateType
         | Validator::Octal => {}
     }
     json!({

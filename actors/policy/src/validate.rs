@@ -9,7 +9,7 @@ use crate::limits::{
     ALLOWLIST_ITEMS_MAX, ALLOWLIST_PATTERNS_MAX, OBJECTS_MAX, PARAM_BYTES_MAX, PARAMS_MAX,
     POLICY_BYTES_MAX, RULES_MAX, TEXT_BYTES_MAX, VALIDATION_PROBLEMS_MAX,
 };
-use crate::lint::{flawed_patterns, unreachable_entries};
+use crate::lint::{flawed_patterns, misplaced_rules, unreachable_entries};
 use crate::pattern::Expressions;
 use crate::{sboms, version1};
 use kedge_artifact::text::truncate_chars;
@@ -17,6 +17,7 @@ use kedge_artifact::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;
+use std::iter::repeat;
 
 /// Problem class of warnings about regular expressions.
 const EXPRESSION: &str = "ParameterValueInvalidError";
@@ -112,8 +113,10 @@ fn examine(document: &PolicyDocument, mut report: Report) -> Vec<ValidationProbl
     if report.is_new {
         // These warnings must not exceed the limit on problems, because that is an error.
         let room = VALIDATION_PROBLEMS_MAX.saturating_sub(report.problems.len());
-        for (place, message) in unreachable_entries(document).into_iter().take(room) {
-            report.warn("UnreachableMappingWarning", place, message);
+        let entries = repeat("UnreachableMappingWarning").zip(unreachable_entries(document));
+        let rules = repeat("MisplacedRuleWarning").zip(misplaced_rules(document));
+        for (class, (place, message)) in entries.chain(rules).take(room) {
+            report.warn(class, place, message);
         }
     }
     report.finish()

@@ -87,3 +87,14 @@ fn an_asset_without_data_is_not_reported_as_clean() {
     let plan = Setup::default().plan(&sbom(vec![npm("a", "1.0.0")]), &Feed::default());
     assert_eq!(plan.summary, "No upgrade is known, but this image was not completely checked");
 }
+
+#[test]
+fn no_upgrade_replaces_a_signature() {
+    let policy = policy(vec![stop_rule("signatures", "not_signed", &[])]);
+    let setup = Setup { policy: Some(&policy), ..Setup::default() };
+    let plan = setup.plan(&sbom(vec![npm("a", "1.0.0"), npm("b", "1.0.0")]), &feed());
+    assert_eq!(plan.summary, "1 change helps, but this image stays blocked");
+    assert!(plan.remaining[0].advice.starts_with("Sign the image"));
+    assert!(plan.remaining[0].messages[0].contains("not looked up"));
+    assert!(plan.notes.iter().any(|note| note.contains("its own signatures")));
+}

@@ -23,6 +23,7 @@ pub(crate) mod ratings;
 pub mod registries;
 pub mod retrieved_files;
 pub mod secret_scans;
+pub mod signatures;
 pub mod source_drift;
 pub mod stig;
 pub mod tag_drift;
@@ -59,6 +60,7 @@ pub const GATES: &[Gate] = &[
     tag_drift::GATE,
     source_drift::GATE,
     stig::GATE,
+    signatures::GATE,
     analysis::GATE,
 ];
 
@@ -150,6 +152,8 @@ pub enum Validator {
     Regex,
     /// Permission bits in octal.
     Octal,
+    /// The URI or short name of an in-toto predicate type.
+    PredicateType,
     /// The valid values depend on the named parameter.
     Linked(&'static str),
 }
@@ -262,7 +266,7 @@ impl Validator {
     #[must_use]
     pub const fn kind(self) -> &'static str {
         match self {
-            Self::Text | Self::Name | Self::Octal => "TypeString",
+            Self::Text | Self::Name | Self::Octal | Self::PredicateType => "TypeString",
             Self::Boolean => "BooleanString",
             Self::Integer(_) => "IntegerString",
             Self::Float => "FloatString",
@@ -287,6 +291,7 @@ impl Validator {
             | Self::Words(_)
             | Self::Regex
             | Self::Octal
+            | Self::PredicateType
             | Self::Linked(_) => Items::Lines,
         }
     }
@@ -296,7 +301,7 @@ impl Validator {
     /// possible.
     pub(crate) fn flaw(self, value: &str) -> Option<String> {
         match self {
-            Self::Name => crate::items::flaw_of_name(value),
+            Self::Name | Self::PredicateType => crate::items::flaw_of_name(value),
             Self::List(items) => items.flaw(value),
             Self::Text
             | Self::Boolean
@@ -353,6 +358,7 @@ impl Validator {
             Self::Octal => {
                 expect(files::parse_mode(value).is_some(), "permission bits in octal, such as 0644")
             }
+            Self::PredicateType => signatures::accept_type(value),
             Self::Linked(name) => metadata::accept_value(other(name).unwrap_or(""), value),
         }
     }

@@ -3,6 +3,7 @@
 use kedge_artifact::advisory::{
     Fix, FixState, Kev, Link, Scope, Severity, SeverityRank, SeverityScheme,
 };
+use kedge_artifact::attestation::Attestations;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::distro::Distro;
 use kedge_artifact::enrichment::Enrichment;
@@ -43,6 +44,7 @@ pub(crate) struct Image {
     pub(crate) previous: Option<Sbom>,
     /// True if the tag has no previous image.
     pub(crate) is_first: bool,
+    pub(crate) attestations: Option<Attestations>,
     pub(crate) stigs: Option<Vec<Timestamp>>,
     pub(crate) sources: Option<Vec<Arc<Sbom>>>,
     pub(crate) ancestry: Option<Ancestry>,
@@ -243,7 +245,7 @@ pub(crate) fn image() -> Image {
         since: Some(at("2026-06-14T00:00:00Z")),
         previous: None,
         is_first: false,
-        stigs: None,
+attestations: None, stigs: None,
         sources: None,
         ancestry: None,
         base: None,
@@ -349,6 +351,7 @@ impl Image {
                 base: self.base.as_ref(),
                 published: self.published.as_ref(),
                 history: None,
+                attestations: self.attestations.as_ref(),
             },
             dockerfile: self.dockerfile.as_ref().map(|(text, mode)| Dockerfile {
                 text,

@@ -1,6 +1,7 @@
 //! Tests every trigger with one rule that fires and one that does not.
 
 use crate::common::{Image, file, image, policy, rule};
+use crate::signatures::sign;
 use kedge_artifact::advisory::Epss;
 use kedge_artifact::extras::MalwareOutcome;
 use kedge_artifact::package::PackageKind;
@@ -184,6 +185,9 @@ const ROWS: &[Row] = &[
         "max_days_since_stig_evaluation=7",
         Params("max_days_since_stig_evaluation=1000000"),
     ),
+    ("signatures", "not_signed", "", Other(sign)),
+    ("signatures", "provenance_missing", "", Other(sign)),
+    ("signatures", "attestation_missing", "type=slsaprovenance1", Other(sign)),
 ];
 
 /// The digest of the base image in [`with_ancestors`].

@@ -17,6 +17,7 @@ mod parity;
 mod ready;
 mod reference;
 mod sboms;
+mod signatures;
 mod triggers;
 mod verdicts;
 mod warn_until;

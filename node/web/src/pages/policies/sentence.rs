@@ -203,6 +203,15 @@ pub(super) fn describe(check: Option<&Check>, rule: &Value) -> Vec<Span> {
     if check.is_some_and(|check| check.name == "vulnerabilities/package") && skips_unrated(rule) {
         clauses.insert(0, closed(spans("has a *severity rating*").collect()));
     }
+    // A build has one Git reference, so these last two conditions are alternatives.
+    if check.is_some_and(|check| check.name == "signatures/provenance_missing")
+        && given(rule, "branch").and(given(rule, "tag")).is_some()
+        && let Some(tag) = clauses.pop()
+        && let Some(branch) = clauses.last_mut()
+    {
+        branch.spans.push(plain(" or "));
+        branch.spans.extend(tag.spans);
+    }
     for name in unknown_params(check, rule) {
         let value = shorten(param(rule, name).unwrap_or_default());
         clauses.push(closed(vec![plain(&format!("{} is {value}", shorten(name)))]));
@@ -261,6 +270,12 @@ mod tests {
                 "if the image’s user is not app or web",
             ),
             ("files name_match regex:.*{a}*", "if a file has a path that matches .*{a}*"),
+            ("signatures not_signed", "if an image is not signed by a trusted signer"),
+            (
+                "signatures provenance_missing signers:ci branch:main tag:v*",
+                "if an image has no verified provenance signed by ci and from the branch main or \
+                 from the tag v*",
+            ),
             ("a b c:d", "if the unknown check a/b matches and c is d"),
         ] {
             let words: Vec<&str> = rule.split(' ').collect();
