@@ -1,6 +1,6 @@
 //! `image get`.
 
-use super::{ImageName, find_named, list, parse, running, show_running, tag};
+use super::{ImageName, find_named, list, parse, running, show_details, signatures, tag};
 use crate::Session;
 use crate::exit::Failure;
 use crate::output::list::ListOutput;
@@ -41,5 +41,9 @@ pub(super) async fn run(session: &Session, args: GetArgs) -> Result<(), Failure>
         }
     }
     let running = running(&client, &image.image_digest.to_string()).await;
-    show_running(session, &args.output, &image, running)
+    let signatures = match args.output.has_table() && !crate::anchorectl::is_invoked() {
+        true => signatures::load_facts(&client, image.image_digest.to_string()).await,
+        false => Vec::new(),
+    };
+    show_details(session, &args.output, &image, running, signatures)
 }

@@ -16,6 +16,7 @@ mod list;
 mod one_time_scan;
 mod report;
 mod short_name;
+mod signatures;
 mod stig;
 mod summary;
 mod verdict;
@@ -78,6 +79,8 @@ pub(crate) enum ImageCommand {
     Ancestors(ancestors::AncestorsArgs),
     /// Compare an image's packages and findings with another image
     Changes(changes::ChangesArgs),
+    /// List an image's signatures and attestations
+    Signatures(signatures::SignaturesArgs),
     /// Manage an image's STIG results
     #[command(subcommand)]
     Stig(stig::StigCommand),
@@ -117,6 +120,7 @@ pub(crate) async fn run(session: &Session, command: ImageCommand) -> Result<Exit
         ImageCommand::Metadata(args) => content::metadata(session, args).await,
         ImageCommand::Ancestors(args) => ancestors::run(session, args).await,
         ImageCommand::Changes(args) => changes::run(session, args).await,
+        ImageCommand::Signatures(args) => signatures::run(session, args).await,
         ImageCommand::Stig(command) => stig::run(session, command).await,
         ImageCommand::Delete(args) => delete(session, args).await,
     }
@@ -364,14 +368,15 @@ pub(super) fn show(
     output: &ListOutput,
     image: &AnchoreImage,
 ) -> Result<(), Failure> {
-    show_running(session, output, image, String::new())
+    show_details(session, output, image, String::new(), Vec::new())
 }
 
-fn show_running(
+fn show_details(
     session: &Session,
     output: &ListOutput,
     image: &AnchoreImage,
     running: String,
+    signatures: Vec<(&str, Cell)>,
 ) -> Result<(), Failure> {
     let tags: Vec<&str> = image.image_detail.iter().map(|d| d.full_tag.as_str()).collect();
     let metadata = image.image_content.as_ref().map(|content| content.metadata.clone());
@@ -399,7 +404,7 @@ fn show_running(
     if output.is_anchorectl_text() {
         session.out.print(anchorectl_text(image).as_bytes())?;
     } else {
-        output.object(session.out, "Image", image, facts)?;
+        output.object(session.out, "Image", image, [facts, signatures].concat())?;
     }
     warn_if_outdated(session, std::slice::from_ref(image));
     Ok(())
