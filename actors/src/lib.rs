@@ -26,6 +26,7 @@ pub mod remote;
 pub mod reports;
 pub mod runtime;
 pub(crate) mod services;
+pub mod signatures;
 pub mod system;
 pub(crate) mod tasks;
 pub mod watches;

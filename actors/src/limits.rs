@@ -433,3 +433,38 @@ pub const SIGHTINGS_PER_REPOSITORY_MAX: usize = 50_000;
 pub const GONE_SIGHTINGS_KEPT_MS: i64 = 90 * 86_400_000;
 /// How long after an asset was added that its first findings count as new, and not as estimates.
 pub const NEW_REPOSITORY_MS: i64 = 3_600_000;
+
+/// Combinations of repository and index that are searched for one image's signatures. Each costs up
+/// to ten registry requests.
+pub const SIGNATURE_LOCATIONS_MAX: usize = 16;
+/// Repositories of an image's newest tags that are searched even if they had no attachments so far.
+pub const SIGNATURE_REPOSITORIES_MAX: usize = 8;
+/// Time for searching all locations of one image.
+pub const SIGNATURE_LOOKUP_TIMEOUT: Duration = Duration::from_secs(300);
+/// Concurrent lookups of one account at one registry. Each holds an image's attachments in memory.
+pub const SIGNATURE_LOOKUPS_MAX: usize = 4;
+/// Attempts to store a lookup while other nodes store theirs.
+pub const SIGNATURE_RECORD_ATTEMPTS: usize = 3;
+/// How long an evaluation job waits for a lookup. A slower lookup queues another evaluation.
+pub const SIGNATURE_JOB_WAIT: Duration = Duration::from_secs(30);
+/// Lookups of one image in quick succession, after which failing checks are rate limited. It covers
+/// a pipeline that checks, signs, attests and deploys.
+pub const SIGNATURE_RETRY_BURST: i64 = 10;
+/// The sustained interval between the lookups that failing checks cause for one image.
+pub const SIGNATURE_RETRY_MS: i64 = 10_000;
+/// Images whose last lookup time is kept in memory, at about 200 bytes each.
+pub const SIGNATURE_HISTORIES_MAX: usize = 500_000;
+/// Accounts whose compiled signers are cached.
+pub const SIGNATURE_TRUSTS_MAX: usize = 64;
+/// Target size of a blob of attachments. A new attachment changes only one such blob.
+pub const SIGNATURE_CHUNK_BYTES: usize = 1 << 20;
+/// Verified documents of each kind that are used for one image, so that they fit in a row.
+pub const ATTACHED_DOCUMENTS_MAX: usize = 32;
+/// Signers that are recorded for one document, for the same reason.
+pub const DOCUMENT_SIGNERS_MAX: usize = 8;
+/// How often the leader starts the lookups that are due.
+pub const SIGNATURE_TASK_INTERVAL: Duration = Duration::from_secs(30);
+/// Background lookups per account in one run: 100,000 images take about three hours.
+pub const SIGNATURE_TASK_LOOKUPS_MAX: usize = 300;
+/// How often the leader reads all images of an account with signers to plan lookups.
+pub const SIGNATURE_PLAN_MS: i64 = 15 * 60_000;

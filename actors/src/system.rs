@@ -33,6 +33,7 @@ use crate::runtime::task::AbortOnDrop;
 use crate::runtime::tree::{self, Pools, Roots};
 use crate::runtime::vault::Vault;
 use crate::services::Services;
+use crate::signatures::Signatures;
 use crate::watches::Watches;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
@@ -245,6 +246,11 @@ impl System {
     #[must_use]
     pub fn matcher(&self) -> &Matcher {
         &self.inner.services.matcher
+    }
+
+    #[must_use]
+    pub fn signatures(&self) -> &Arc<Signatures> {
+        &self.inner.services.evaluator.signatures
     }
 
     #[must_use]

@@ -293,6 +293,14 @@ keyspaces! {
     WorkerKeys = 0xd0, Cluster;
     /// Remote workers, by ID.
     Workers = 0xd1, Cluster;
+    /// Trusted signers by (account, name).
+    Signers = 0xd2, Account;
+    /// The names and IDs of all trusted signers, by account.
+    SignerSets = 0xd3, Account;
+    /// The attachments that registries hold for images, by (account, digest).
+    SignatureLookups = 0xd4, Account;
+    /// Verified SBOMs and VEX documents of images, by (account, digest).
+    AttachedDocuments = 0xd5, Account;
 }
 
 /// Builds a key component by component.

@@ -18,6 +18,7 @@ use crate::runtime::fault::Fault;
 use crate::runtime::pool::{JobError, Work};
 use crate::runtime::recent::RecentCache;
 use crate::runtime::shared::{Shared, blocking, compress_sized, free};
+use crate::signatures::Signatures;
 use futures::future::BoxFuture;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::Matches;
@@ -140,6 +141,7 @@ pub struct Evaluator {
     pub(super) shared: Arc<Shared>,
     pub(super) results: Arc<Results>,
     pub(super) matcher: Arc<Matcher>,
+    pub(crate) signatures: Arc<Signatures>,
     /// Compiled policies, keyed by the digest of their immutable document.
     policies: RecentCache<Digest, Policy>,
     large: Arc<Semaphore>,
@@ -163,6 +165,7 @@ impl Evaluator {
         let reasons = RecentCache::new(REASONS_KEPT_MAX, REASONS_KEPT_STOPS_MAX);
         let (applied, evaluated_sources) = Default::default();
         Self {
+            signatures: Arc::new(Signatures::new(Arc::clone(&shared), Arc::clone(&matcher))),
             shared,
             results,
             matcher,
@@ -237,7 +240,7 @@ impl Evaluator {
     }
 
     /// Returns the policy in a document. It is validated and compiled once, then cached.
-    pub(crate) async fn compiled(&self, blob: Digest) -> Result<Arc<Policy>, Fault> {
+    pub async fn compiled(&self, blob: Digest) -> Result<Arc<Policy>, Fault> {
         if let Some(known) = self.policies.get(&blob) {
             return Ok(known);
         }
@@ -261,9 +264,9 @@ impl Evaluator {
     }
 
     pub(crate) async fn match_image(&self, image: &Image) -> Result<Matched, Fault> {
-        let sbom = self.results.sbom(image).await?;
         let (statements, content) =
             (self.matcher.statements(image).await?, result(image)?.sbom_content);
+        let sbom = self.results.sbom_with(image, &statements.attached).await?;
         let (engine, dataset) = (engine_with(&statements), self.matcher.dataset().await?);
         let matches =
             self.matcher.matches_in(dataset, content, Arc::clone(&sbom), statements).await?;
@@ -418,12 +421,6 @@ impl Evaluator {
     }
 }
 
-/// Returns true if time alone may have changed a verdict since it was computed at `then`.
-pub(super) fn has_aged(policy: &Policy, then: Timestamp, now: Timestamp) -> bool {
-    let day = |at: Timestamp| at.0.div_euclid(86_400_000);
-    policy.has_expiry_between(then, now) || (day(then) != day(now) && policy.reads_date())
-}
-
 #[must_use]
 pub const fn action(action: kedge_policy::Action) -> Action {
     match action {
@@ -474,6 +471,9 @@ impl Work for EvaluateImage {
         let image = self.0.shared.handle.read(read).map_err(Fault::from)?;
         let evaluations = match image {
             Some(image) => {
+                if image.last_updated >= job.created_at {
+                    self.0.signatures.prepare_evaluation(&image).await;
+                }
                 let evaluations = self.0.evaluate_all_tags(&image).await?;
                 // Finishing an analysis queues this job in the same log entry. Later jobs are not
                 // for a new image.

@@ -1,13 +1,16 @@
 //! Policy inputs from outside the image: STIG evaluations, related sources, the tag's previous
-//! image, ancestor images, package registry data and first-seen times. Only the inputs that a policy
-//! uses are loaded.
+//! image, ancestor images, package registry data, first-seen times and signatures. Only the inputs
+//! that a policy uses are loaded.
 
 use crate::checks::evaluator::Evaluator;
 use crate::checks::finding_history::RepositoryHistory;
 use crate::images::ancestors::Ancestor;
 use crate::images::results::Results;
+use crate::images::results::attached::AttachedDocuments;
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::Shared;
+use crate::signatures::SignatureInputs;
+use kedge_artifact::attestation::Attestations;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::reference::Reference;
 use kedge_artifact::sbom::Sbom;
@@ -31,11 +34,12 @@ pub(super) struct ContextRows {
     evaluations: Vec<Evaluation>,
     sources: Vec<Source>,
     /// The image that the tag previously pointed to.
-    previous: Option<Image>,
+    previous: Option<RelatedImage>,
     ancestry: Option<Ancestry>,
     /// The ancestor that shares the most layers with the image.
-    base: Option<Image>,
+    base: Option<RelatedImage>,
     history: Option<RepositoryHistory>,
+    signatures: Option<SignatureInputs>,
 }
 
 /// The policy inputs from outside the image, with their documents loaded.
@@ -47,6 +51,7 @@ pub(super) struct PolicyContext {
     base: Option<Arc<Sbom>>,
     published: Option<PublishedVersions>,
     history: Option<RepositoryHistory>,
+    attestations: Option<Attestations>,
 }
 
 /// The SBOM of the tag's previous image.
@@ -62,9 +67,9 @@ impl ContextRows {
     pub(super) fn mark(&self) -> String {
         let stigs = self.evaluations.iter().map(|it| format!("{} {}\n", it.id, it.uploaded_at.0));
         let sources = self.sources.iter().map(|it| format!("{} {}\n", it.id, it.last_updated.0));
-        let previous = self.previous.iter().map(|image| image_line("after", image));
+        let previous = self.previous.iter().map(|it| it.key_line("after"));
         let ancestry = self.ancestry.iter().map(ancestry_line);
-        let base = self.base.iter().map(|image| image_line("on", image));
+        let base = self.base.iter().map(|it| it.key_line("on"));
         let history = self.history.iter().map(RepositoryHistory::key_line);
         let text: String = stigs
             .chain(sources)
@@ -72,6 +77,7 @@ impl ContextRows {
             .chain(ancestry)
             .chain(base)
             .chain(history)
+            .chain(self.signatures.iter().map(SignatureInputs::key_line))
             .collect();
         match text.as_str() {
             "" => text,
@@ -80,8 +86,22 @@ impl ContextRows {
     }
 }
 
-fn image_line(label: &str, image: &Image) -> String {
-    content_line(label, image.digest, image.result.as_ref().map(|result| result.sbom_content))
+/// Another image whose SBOM a rule reads.
+struct RelatedImage {
+    image: Image,
+    /// Identifies the SBOM with its attached documents; `None` if the image is not analyzed.
+    content: Option<Digest>,
+}
+
+impl RelatedImage {
+    fn read(view: &dyn View, image: Image) -> Result<Self, StateError> {
+        let attached = AttachedDocuments::read(view, &image)?;
+        Ok(Self { content: image.result.as_ref().map(|it| attached.key(it.sbom_content)), image })
+    }
+
+    fn key_line(&self, label: &str) -> String {
+        content_line(label, self.image.digest, self.content)
+    }
 }
 
 fn content_line(label: &str, image: Digest, sbom_content: Option<Digest>) -> String {
@@ -129,6 +149,7 @@ impl PolicyContext {
             base: self.base.as_deref(),
             published: self.published.as_ref(),
             history: self.history.as_ref().map(|it| it as &dyn FindingHistory),
+            attestations: self.attestations.as_ref(),
         };
         ImageFacts { previous, context: beside, ..facts }
     }
@@ -169,8 +190,23 @@ impl Evaluator {
             true => self.base_by_layers(image).await?,
             false => None,
         };
+        let related = |image| self.shared.handle.read(|view| RelatedImage::read(view, image));
+        let (previous, base) = (previous.map(related).transpose()?, base.map(related).transpose()?);
         let history = self.finding_history(image, asks)?;
-        Ok(ContextRows { required: asks, evaluations, sources, previous, ancestry, base, history })
+        let signatures = match asks.attestations {
+            true => Some(self.signatures.inputs(image).await?),
+            false => None,
+        };
+        Ok(ContextRows {
+            required: asks,
+            evaluations,
+            sources,
+            previous,
+            ancestry,
+            base,
+            history,
+            signatures,
+        })
     }
 
     /// Reads the first-seen times of an asset if they are required.
@@ -205,7 +241,8 @@ impl Evaluator {
         image: &Image,
         found: ContextRows,
     ) -> Result<PolicyContext, Fault> {
-        let previous = match (&found.previous, found.required.previous) {
+        let previous = match (found.previous.as_ref().map(|it| &it.image), found.required.previous)
+        {
             (_, false) => PreviousSbom::Unknown,
             (None, true) => PreviousSbom::None,
             (Some(image), true) if image.result.is_none() => PreviousSbom::Unknown,
@@ -220,12 +257,25 @@ impl Evaluator {
             false => None,
         };
         let base = match &found.base {
-            Some(base) => Some(self.results.sbom(base).await?),
+            Some(base) => Some(self.results.sbom(&base.image).await?),
+            None => None,
+        };
+        let attestations = match &found.signatures {
+            Some(inputs) => Some(self.signatures.attestations(inputs).await?),
             None => None,
         };
         let stigs = found.evaluations.iter().map(|it| it.uploaded_at).collect();
         let ContextRows { ancestry, history, .. } = found;
-        Ok(PolicyContext { stigs, sources, previous, ancestry, base, published, history })
+        Ok(PolicyContext {
+            stigs,
+            sources,
+            previous,
+            ancestry,
+            base,
+            published,
+            history,
+            attestations,
+        })
     }
 
     /// Loads the SBOMs of an image's sources.

@@ -1,7 +1,8 @@
 //! Records the verdicts of sources and uploaded SBOMs under the active policy.
 
-use crate::checks::evaluator::{CompiledPolicy, Evaluator, action, has_aged};
+use crate::checks::evaluator::{CompiledPolicy, Evaluator, action};
 use crate::checks::sources::SourceVerdict;
+use crate::checks::verdicts::has_aged;
 use crate::runtime::fault::Fault;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;

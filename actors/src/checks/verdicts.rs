@@ -5,7 +5,7 @@
 //! and then remembers in memory that the outcome is *confirmed* for the newer inputs.
 
 use crate::checks::cached_facts::CachedFacts;
-use crate::checks::evaluator::{CompiledPolicy, Evaluator, Matched, Verdict, has_aged, parts};
+use crate::checks::evaluator::{CompiledPolicy, Evaluator, Matched, Verdict, parts};
 use crate::checks::memory::MemoryBudget;
 use crate::images::results::result;
 use crate::limits::{CONFIRMED_VERDICTS_MAX, LARGE_VERDICT_BYTES};
@@ -19,6 +19,7 @@ use kedge_model::image::Image;
 use kedge_model::limits::IMAGE_TAGS_MAX;
 use kedge_model::refresh::{Change, VerdictUpdate};
 use kedge_model::tokens::AccountName;
+use kedge_policy::Policy;
 use kedge_state::evaluation::retention::{HistoryEntry, history_of};
 use kedge_state::{evaluation, policy};
 use quick_cache::sync::Cache;
@@ -62,6 +63,12 @@ impl Default for ConfirmedVerdicts {
 
 fn key(row: &Evaluation) -> RowKey {
     (row.account.clone(), row.digest, row.tag.clone(), row.policy.clone(), row.at)
+}
+
+/// Returns true if time alone may have changed a verdict since it was computed at `then`.
+pub(super) fn has_aged(policy: &Policy, then: Timestamp, now: Timestamp) -> bool {
+    let day = |at: Timestamp| at.0.div_euclid(86_400_000);
+    policy.has_expiry_between(then, now) || (day(then) != day(now) && policy.reads_date())
 }
 
 impl Evaluator {

@@ -1,5 +1,5 @@
 //! Re-evaluates images whose verdicts are not from the active policy document, or are older than
-//! its activation or the end of a rule's warning period.
+//! its activation, the end of a rule's warning period or a change of the signers that it checks.
 //!
 //! The stored verdicts show what is left to do, so a new leader continues where the last one
 //! stopped.
@@ -22,7 +22,7 @@ use kedge_model::policy::Policy;
 use kedge_model::tokens::AccountName;
 use kedge_model::{alert, refresh};
 use kedge_state::row::StateError;
-use kedge_state::{account, evaluation, image, listing, policy, version};
+use kedge_state::{account, evaluation, image, listing, policy, signature, version};
 use kedge_storage::kv::View;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -74,7 +74,10 @@ async fn take_turn(
     let now = shared.now();
     // While a policy is inactive, its verdicts do not follow the feeds.
     let activated = Some(policy.last_updated).filter(|at| *at <= now);
-    let since = evaluator.compiled(policy.document).await?.last_rule_change(now).max(activated);
+    let compiled = evaluator.compiled(policy.document).await?;
+    let signers = shared.handle.read(|view| signature::signer_set(view, account))?.changed_at;
+    let signers = signers.filter(|at| *at <= now && compiled.required_context().attestations);
+    let since = compiled.last_rule_change(now).max(activated).max(signers);
     let applied = (policy.document, since, level);
     if evaluator.is_applied(account, &applied) {
         return Ok(0);

@@ -5,6 +5,7 @@ mod analyze_running;
 mod apply_policies;
 mod archive_images;
 mod check_registries;
+mod check_signatures;
 mod check_users;
 mod check_watches;
 mod collect_garbage;
@@ -43,6 +44,7 @@ const TASKS: &[Task<Services>] = &[
     apply_policies::TASK,
     archive_images::TASK,
     check_registries::TASK,
+    check_signatures::TASK,
     check_users::TASK,
     check_watches::TASK,
     collect_garbage::TASK,

@@ -219,6 +219,9 @@ pub const ADMISSION_NAMES_MAX: usize = 10_000;
 pub const ADMISSION_ACCOUNT_BYTES_MAX: usize = 64 << 20;
 /// Locks that serialize policy evaluation for admission. Two images may share a lock.
 pub const ADMISSION_LOCK_COUNT: usize = 64;
+/// How long a check or a review waits for a signature lookup, which then continues in the
+/// background. A review also waits for at most half of its remaining time.
+pub const SIGNATURE_WAIT: Duration = Duration::from_secs(10);
 /// Length of one denial reason that Kubernetes shows to users.
 pub const REASON_CHARS_MAX: usize = 160;
 /// Findings that a denial reason lists.

@@ -9,4 +9,5 @@ pub mod cloud;
 pub mod feeds;
 pub mod image;
 pub mod node;
+pub mod policy;
 pub mod registry;

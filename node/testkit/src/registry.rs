@@ -30,6 +30,9 @@ struct Content {
     limited: HashMap<String, u32>,
     /// Remaining pulls out of 100, reported with manifests as Docker Hub does.
     pulls_left: Option<u32>,
+    /// Responds to every request with 403.
+    is_denying: bool,
+    request_count: usize,
 }
 
 struct Shared {
@@ -120,6 +123,47 @@ impl FakeRegistry {
         (format!("{}/{repository}:{tag}", self.host()), index.digest)
     }
 
+    /// Attaches a Sigstore bundle to a digest through the referrers tag, as cosign 3 does if a
+    /// registry has no referrers API.
+    pub fn attach(&self, repository: &str, subject: &str, bundle: &[u8]) {
+        const BUNDLE: &str = "application/vnd.dev.sigstore.bundle.v0.3+json";
+        const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
+        let descriptor = |blob: &Blob, media_type: &str| json!({"mediaType": media_type, "digest": blob.digest, "size": blob.bytes.len()});
+        let mut content = self.shared.content.lock().unwrap();
+        let target = Blob::new(content.manifests[&format!("{repository}@{subject}")].clone());
+        let parsed: Value = serde_json::from_slice(&target.bytes).unwrap();
+        let (layer, config) = (Blob::new(bundle.to_vec()), Blob::new(b"{}".to_vec()));
+        let manifest = json!({"schemaVersion": 2, "mediaType": MANIFEST, "artifactType": BUNDLE,
+            "config": descriptor(&config, "application/vnd.oci.empty.v1+json"),
+            "layers": [descriptor(&layer, BUNDLE)],
+            "subject": descriptor(&target, parsed["mediaType"].as_str().unwrap())});
+        let manifest = Blob::new(manifest.to_string().into_bytes());
+        let tag = format!("{repository}:{}", subject.replace(':', "-"));
+        let mut index = match content.manifests.get(&tag) {
+            Some(bytes) => serde_json::from_slice(bytes).unwrap(),
+            None => json!({"schemaVersion": 2, "mediaType": INDEX, "manifests": []}),
+        };
+        let mut entry = descriptor(&manifest, MANIFEST);
+        entry["artifactType"] = BUNDLE.into();
+        index["manifests"].as_array_mut().unwrap().push(entry);
+        let index = Blob::new(index.to_string().into_bytes());
+        content.manifests.insert(tag, index.bytes.clone());
+        let named = |blob: Blob| (format!("{repository}@{}", blob.digest), blob.bytes);
+        content.manifests.extend([index, manifest].map(named));
+        content.blobs.extend([layer, config].map(named));
+    }
+
+    /// Responds to all requests for content with 403, or stops doing so.
+    pub fn deny(&self, is_denying: bool) {
+        self.shared.content.lock().unwrap().is_denying = is_denying;
+    }
+
+    /// Returns the number of requests for content.
+    #[must_use]
+    pub fn request_count(&self) -> usize {
+        self.shared.content.lock().unwrap().request_count
+    }
+
     /// Removes a tag.
     pub fn untag(&self, repository: &str, tag: &str) {
         self.shared.content.lock().unwrap().manifests.remove(&format!("{repository}:{tag}"));
@@ -187,6 +231,10 @@ async fn serve(
     method: Method,
     headers: HeaderMap,
 ) -> Response {
+    shared.content.lock().unwrap().request_count += 1;
+    if shared.content.lock().unwrap().is_denying {
+        return StatusCode::FORBIDDEN.into_response();
+    }
     if let Some(refusal) = refused(&shared, &headers) {
         return refusal;
     }
@@ -196,7 +244,8 @@ async fn serve(
         let found = shared.content.lock().unwrap().manifests.get(&name).cloned();
         return match found {
             Some(bytes) => {
-                let is_index = bytes.windows(INDEX.len()).any(|part| part == INDEX.as_bytes());
+                let is_index = serde_json::from_slice::<Value>(&bytes)
+                    .is_ok_and(|it| it["mediaType"] == INDEX);
                 let media =
                     if is_index { INDEX } else { "application/vnd.oci.image.manifest.v1+json" };
                 let left = shared.content.lock().unwrap().pulls_left;

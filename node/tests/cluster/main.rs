@@ -12,6 +12,7 @@ mod lost_log;
 mod partition;
 mod removal;
 mod restart;
+mod signers;
 mod support;
 mod watches;
 mod workers;

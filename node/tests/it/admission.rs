@@ -9,14 +9,14 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 /// Creates a webhook and returns its path.
-async fn webhook(node: &TestNode, rules: Value, unmatched: &str) -> String {
+pub(crate) async fn webhook(node: &TestNode, rules: Value, unmatched: &str) -> String {
     let body = json!({"rules": rules, "unmatched": unmatched});
     let made = node.admin.put("/kedge/v1/admission/prod", &body).await;
     assert_eq!(made.status, StatusCode::OK, "{}", made.text);
     made.json()["path"].as_str().unwrap().to_owned()
 }
 
-fn pod(image: &str) -> Value {
+pub(crate) fn pod(image: &str) -> Value {
     json!({"kind": "Pod", "apiVersion": "v1", "metadata": {"name": "web", "namespace": "shop"},
         "spec": {"containers": [{"name": "web", "image": image}]}})
 }
@@ -33,7 +33,7 @@ async fn ask(node: &TestNode, path: &str, body: &Value) -> TestResponse {
     node.admin.anonymous().post(&format!("{path}?timeout=25s"), body).await
 }
 
-async fn answer(node: &TestNode, path: &str, object: &Value) -> Value {
+pub(crate) async fn answer(node: &TestNode, path: &str, object: &Value) -> Value {
     let answer = ask(node, path, &review(object, &Value::Null, false)).await;
     assert_eq!(answer.status, StatusCode::OK, "{}", answer.text);
     let answer = answer.json();
@@ -43,7 +43,7 @@ async fn answer(node: &TestNode, path: &str, object: &Value) -> Value {
 }
 
 /// Lets the node reach a registry on loopback.
-async fn add(node: &TestNode, registry: &FakeRegistry) {
+pub(crate) async fn add(node: &TestNode, registry: &FakeRegistry) {
     let entry = json!({"registry": registry.host()});
     let added = node.admin.post("/v2/registries?validate=false", &entry).await;
     assert_eq!(added.status, StatusCode::OK, "{}", added.text);

@@ -64,6 +64,7 @@ pub mod revocation;
 pub mod role;
 pub mod scan;
 pub mod session;
+pub mod signature;
 pub mod source;
 pub mod stig;
 pub mod subscription;

@@ -438,3 +438,5 @@ pub const WORKERS_MAX: usize = 200;
 pub const WORKER_REFRESH_MS: u64 = 60_000;
 /// A remote worker that was not recorded for this long is no longer listed.
 pub const WORKER_SILENCE_MS: u64 = 2 * WORKER_REFRESH_MS;
+/// Trusted signers per account. Each signature is checked against all of them.
+pub const SIGNERS_MAX: usize = 100;

@@ -233,4 +233,6 @@ codes! {
     TeamNotFound = "team_not_found", 404;
     /// No such saved view.
     ViewNotFound = "view_not_found", 404;
+    /// No such trusted signer.
+    SignerNotFound = "signer_not_found", 404;
 }

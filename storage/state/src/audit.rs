@@ -12,6 +12,7 @@ pub use retention::{dropped_through, retention};
 
 use crate::apply::{Result, Work, cut, reject};
 use crate::row::{self, StateError, at, rows};
+use kedge_artifact::attestation::SigningMethod;
 use kedge_artifact::time::Timestamp;
 use kedge_model::admission;
 use kedge_model::application;
@@ -191,6 +192,19 @@ fn of_retention(change: &kedge_model::retention::Change) -> String {
     )
 }
 
+/// Records the key or identity, because a later change replaces it.
+fn of_signature(change: &kedge_model::signature::Change) -> String {
+    let kedge_model::signature::Change::PutSigner { method, .. } = change else {
+        return String::new();
+    };
+    match method {
+        SigningMethod::Key { public_key, .. } => {
+            public_key.lines().filter(|line| !line.starts_with('-')).collect()
+        }
+        SigningMethod::Keyless { issuer, identity } => format!("{identity} of {issuer}"),
+    }
+}
+
 fn of_inventory(change: &inventory::Change) -> String {
     match change {
         inventory::Change::Delete { cluster, .. } => cluster.clone(),
@@ -241,6 +255,7 @@ fn subject_of(change: &Entity) -> String {
         | Entity::Worker(kedge_model::worker::Change::CreateKey { name, .. }) => name.clone(),
         Entity::Archive(change) => of_archive(change),
         Entity::Retention(change) => of_retention(change),
+        Entity::Signature(change) => of_signature(change),
         Entity::Lifecycle(lifecycle::Change::Put { settings, .. }) => settings.name.clone(),
         Entity::OwnRole(
             own_role::Change::Grant { user, account, role, .. }
@@ -262,10 +277,8 @@ fn subject_of(change: &Entity) -> String {
         Entity::Lifecycle(lifecycle::Change::Delete { .. }) => String::new(),
         Entity::Notification(_) | Entity::Refresh(_) | Entity::Worker(_) => String::new(),
         Entity::Decision(_) | Entity::Triage(_) | Entity::FirstSeen(_) => String::new(),
-        Entity::Report(_)
-        | Entity::Team(_)
-        | Entity::TeamRole(_)
-        | Entity::Alert(_)
+        Entity::Report(_) | Entity::Team(_) | Entity::TeamRole(_) => String::new(),
+        Entity::Alert(_)
         | Entity::ActionPlan(_)
         | Entity::Annotation(_)
         | Entity::Correction(_)

@@ -11,7 +11,7 @@ use crate::apply::{Result, Work, reject};
 use crate::row::{self, StateError, archive_keys, at};
 use crate::subscription::events;
 use crate::version::{self, OLDER_TAGS_SINCE};
-use crate::{annotation, archive, event, job, stig, tag};
+use crate::{annotation, archive, event, job, signature, stig, tag};
 use kedge_artifact::digest::Digest;
 use kedge_model::archive::LastRun;
 use kedge_model::command::{AddImage, Response};
@@ -116,6 +116,10 @@ fn record(work: &mut Work<'_, '_>, command: &AddImage) -> Result<(Image, bool)> 
         if work.knows(kedge_model::refresh::LEVEL) && image.result.is_some() {
             crate::refresh::queue_reevaluation(work, &image.account, &image.digest)?;
         }
+    }
+    // The evaluation looks for signatures that were pushed since the image was last added.
+    if image.result.is_some() && signature::has_signers(&work.txn, account)? {
+        crate::refresh::queue_reevaluation(work, account, &image.digest)?;
     }
     if let Some(id) = image.image_id {
         row::mark(&mut work.txn, at::image_by_id(account, &id, &image.digest))?;
@@ -230,6 +234,7 @@ pub(crate) fn remove_rows(work: &mut Work<'_, '_>, image: &Image) -> Result<()> 
     annotation::forget_image(work, account, &image.digest)?;
     family::replace(work, account, image.result.as_ref(), None)?;
     stig::forget_image(work, account, &image.digest)?;
+    signature::forget_image(work, account, &image.digest)?;
     row::delete(&mut work.txn, at::image(account, &image.digest))?;
     if let Some(id) = image.image_id {
         row::delete(&mut work.txn, at::image_by_id(account, &id, &image.digest))?;

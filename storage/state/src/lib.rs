@@ -73,6 +73,7 @@ pub mod row;
 pub mod scan;
 pub mod schedule;
 pub mod session;
+pub mod signature;
 pub mod source;
 pub mod stig;
 pub mod subscription;

@@ -36,6 +36,7 @@ pub mod roles;
 pub mod running;
 pub mod search;
 pub mod sessions;
+pub mod signatures;
 pub mod sources;
 pub mod stream;
 pub mod summary;
@@ -73,6 +74,7 @@ join_operations!(
     changes,
     stream,
     policies,
+    signatures,
     jobs,
     cluster,
     backup,

@@ -10,7 +10,9 @@ use crate::assets::images;
 use crate::assets::images::ancestors;
 use crate::error::AppError;
 use crate::findings::policies::policy_not_found;
+use crate::findings::signatures::lacks_signature;
 use crate::identity::Identity;
+use crate::limits::SIGNATURE_WAIT;
 use crate::text::untagged;
 use kedge_actors::checks::history::changed_inputs;
 use kedge_artifact::digest::Digest;
@@ -145,18 +147,25 @@ pub(crate) async fn check_image(
             base,
         })
     };
-    if input.interactive {
-        let verdict =
-            cx.system().evaluator().evaluate(&image, &tag, Some(&policy_id), false, memory).await?;
-        return checked(image, vec![verdict]);
-    }
-    if !image.tags.iter().any(|seen| seen.full_tag() == tag) {
+    if !input.interactive && !image.tags.iter().any(|seen| seen.full_tag() == tag) {
         return Err(evaluation_not_found());
     }
-    let evaluator = cx.system().evaluator();
-    let current = evaluator.check(&image, &tag, &policy_id, memory).await?;
-    let evaluations =
-        if input.history { evaluator.history(current, memory).await? } else { vec![current] };
+    let (evaluator, signatures) = (cx.system().evaluator(), cx.system().signatures());
+    let evaluate = || match input.interactive {
+        true => evaluator.evaluate(&image, &tag, Some(&policy_id), false, memory),
+        false => Box::pin(evaluator.check(&image, &tag, &policy_id, memory)),
+    };
+    signatures.ensure_looked_up(&image, SIGNATURE_WAIT).await;
+    let mut current = evaluate().await?;
+    // A pipeline signs an image only seconds before it checks the image.
+    if lacks_signature(&current.detail) {
+        signatures.retry(&image, None, SIGNATURE_WAIT).await;
+        current = evaluate().await?;
+    }
+    let evaluations = match input.history && !input.interactive {
+        true => evaluator.history(current, memory).await?,
+        false => vec![current],
+    };
     checked(image, evaluations)
 }
 

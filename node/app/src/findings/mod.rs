@@ -7,6 +7,7 @@
 //! `fix_plan` lists the changes that make an asset pass. `fixes` puts them in messages.
 //! `decisions`, `teams` and `triage` act on the list, `notices` sends messages about it, and `upkeep`
 //! is their background task.
+//! `signatures` has the signers that policies trust.
 //! `alerts` and `actions` track the response to a `stop` verdict.
 
 mod actions;
@@ -22,6 +23,7 @@ pub(crate) mod list;
 mod notices;
 pub(crate) mod policies;
 pub(crate) mod search;
+pub(crate) mod signatures;
 pub(crate) mod summary;
 pub(crate) mod teams;
 mod triage;
@@ -55,6 +57,7 @@ pub(crate) fn handlers() -> Vec<Handler> {
         policies::kedge::handlers().into_vec(),
         search::anchore::handlers().into_vec(),
         search::kedge::handlers().into_vec(),
+        signatures::handlers().into_vec(),
         summary::handlers().into_vec(),
         teams::handlers().into_vec(),
         triage::handlers().into_vec(),

@@ -78,6 +78,7 @@ macro_rules! entities {
             Refresh = refresh;
             Retention = retention;
             Worker = worker;
+            Signature = signature;
         }
     };
 }

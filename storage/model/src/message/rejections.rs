@@ -466,4 +466,8 @@ messages! {
         "the cluster has reached its limit of {limit} worker keys; delete unused keys";
     too_many_workers(limit) =
         "the cluster has reached its limit of {limit} remote workers; use fewer, larger workers";
+
+    signer_not_found() = "signer not found";
+    too_many_signers(limit) =
+        "the account has reached its limit of {limit} signers; delete unused signers";
 }

@@ -25,6 +25,14 @@ use std::collections::BTreeSet;
 /// Builds a cluster with a row of every kind. Rows that can belong to an account belong to `acme`,
 /// and each document has distinct bytes. Add new kinds last, so that earlier rows keep their bytes.
 fn full() -> World {
+    let mut world = full_15();
+    world.raise_to(16);
+    crate::signatures::fill(&mut world);
+    world
+}
+
+/// Like `full`, for cluster version 15.
+pub(crate) fn full_15() -> World {
     let mut world = full_14();
     world.raise_to(15);
     crate::incidents::fill(&mut world);
@@ -237,6 +245,11 @@ fn rows_of_version_14_keep_their_bytes() {
     assert_golden(&full_14(), "rows-v14.txt");
 }
 
+#[test]
+fn rows_of_version_15_keep_their_bytes() {
+    assert_golden(&full_15(), "rows-v15.txt");
+}
+
 /// A difference here is a change to the on-disk format, which needs a new version with a migration.
 /// `UPDATE_GOLDEN=1` adds new rows to the file.
 #[test]
@@ -251,10 +264,10 @@ fn every_kind_keeps_its_bytes() {
         assert!(found.is_empty(), "{keyspace:?} is in use: who owns its rows?");
     }
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/rows-v15.txt");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/rows-v16.txt");
         std::fs::write(path, rows(&world, Keyspace::ALL)).unwrap();
     }
-    assert_golden(&world, "rows-v15.txt");
+    assert_golden(&world, "rows-v16.txt");
 }
 
 /// The second store receives the log as bytes, in batches.
@@ -274,7 +287,7 @@ fn applied_twice_on_two_stores_gives_equal_rows() {
 }
 
 /// Command fields that hold the digest of an image or its parts rather than of a stored blob.
-const NO_BLOBS: [&str; 9] = [
+const NO_BLOBS: [&str; 12] = [
     "digest",
     "parent_digest",
     "image_id",
@@ -284,6 +297,9 @@ const NO_BLOBS: [&str; 9] = [
     "from",
     "to",
     "id",
+    "subject",
+    "signers",
+    "trust_id",
 ];
 
 /// Returns the digests in a command, with their field names.

@@ -35,6 +35,7 @@ mod reports;
 mod retention;
 mod roles;
 mod running;
+mod signatures;
 mod subscriptions;
 mod tag_events;
 mod tags;

@@ -1,10 +1,12 @@
 //! Evaluates one image: selects the rule, resolves the current digest and applies the rule.
 
 use crate::Context;
+use crate::assets::images::is_single_manifest;
 use crate::error::AppError;
 use crate::findings::checks::evaluation_tag;
-use crate::limits::{ADMISSION_LOCK_COUNT, ADMISSION_NAMES_MAX, TAG_CACHE_TTL};
+use crate::limits::{ADMISSION_LOCK_COUNT, ADMISSION_NAMES_MAX, SIGNATURE_WAIT, TAG_CACHE_TTL};
 use crate::runtime::admission::images;
+use kedge_actors::signatures::Location;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::reference::Reference;
 use kedge_artifact::text::wildcard;
@@ -14,12 +16,13 @@ use kedge_model::image::Image;
 use kedge_model::tokens::AccountName;
 use kedge_policy::Action;
 use kedge_state::account::AccountKey;
-use kedge_state::{image, policy};
+use kedge_state::{image, policy, signature};
 use quick_cache::sync::Cache;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::Mutex;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::advice::StoppedImage;
 use super::images::Members;
@@ -33,6 +36,13 @@ pub(super) struct ReviewContext<'a> {
     /// The time by which the response must be sent.
     pub(super) deadline: Instant,
     pub(super) is_dry_run: bool,
+}
+
+impl ReviewContext<'_> {
+    /// Leaves time to evaluate the policy, so that an unsigned image fails instead of timing out.
+    fn signature_wait(&self) -> Duration {
+        SIGNATURE_WAIT.min(self.deadline.saturating_duration_since(Instant::now()) / 2)
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,6 +70,8 @@ struct Progress {
     /// The reference's current digest, which may be that of an image index.
     resolved: Option<Digest>,
     evaluated: Option<Digest>,
+    /// The repository and the digest that the workload pulls.
+    location: Option<Location>,
     /// The results for the platforms that have been evaluated.
     results: Vec<PlatformResult>,
     stopped: Option<StoppedImage>,
@@ -262,6 +274,15 @@ async fn resolve_image(
     if let Ok(id) = image.parse::<Digest>() {
         let found = cx.handle().read(|view| image::by_id(view, account, &id))?;
         let members = match found.first() {
+            // A signature covers the manifest, and only the manifest proves the image ID.
+            Some(stored)
+                if !is_single_manifest(stored)
+                    && cx.handle().read(|view| signature::has_signers(view, account))? =>
+            {
+                let missing =
+                    "the SBOM was imported without a manifest; refer to the image by name";
+                Members { missing: Some(missing.to_owned()), ..Members::one(stored.digest) }
+            }
             Some(stored) => Members::one(stored.digest),
             None => {
                 let missing = Some("no image with this ID was found".to_owned());
@@ -276,6 +297,11 @@ async fn resolve_image(
     (progress.resolved, progress.evaluated) = (Some(digest), Some(digest));
     let members =
         images::resolve_members(cx, account, &reference, digest, review.is_dry_run).await?;
+    progress.location = Some(Location {
+        registry: reference.registry.clone(),
+        repository: reference.repository.clone(),
+        index: Some(digest).filter(|digest| !members.digests.contains(digest)),
+    });
     Ok((members, Some(reference)))
 }
 
@@ -290,7 +316,7 @@ async fn apply_rule(
     match (rule.mode, name) {
         (Mode::Analysis | Mode::Breakglass, _) => Ok(PlatformResult::Passed(None)),
         (Mode::Policy | Mode::Audit, Some(name)) => {
-            apply_policy(cx, image, name, &rule.policy, review.is_dry_run, progress).await
+            apply_policy(cx, review, image, name, &rule.policy, progress).await
         }
         (Mode::Policy | Mode::Audit, None) => Ok(PlatformResult::Unknown(
             "the image has no name to evaluate the policy against".to_owned(),
@@ -322,10 +348,10 @@ pub(super) async fn resolve_digest(
 /// Applies the policy with this ID, or the active policy if `policy` is empty.
 async fn apply_policy(
     cx: &Context,
+    review: &ReviewContext<'_>,
     image: &Image,
     tag: &str,
     policy: &str,
-    is_dry_run: bool,
     progress: &mut Progress,
 ) -> Result<PlatformResult, AppError> {
     let account = &image.account;
@@ -339,10 +365,29 @@ async fn apply_policy(
             id => format!("the admission rule uses policy {id}, which does not exist"),
         }));
     };
-    let (summary, verdict) = verdict_summary(cx, image, tag, &policy.id, is_dry_run).await?;
+    // Reviews otherwise use this node's state as it is, which may still have a deleted signer.
+    let compiled = cx.system().evaluator().compiled(policy.document).await?;
+    let is_confirmed = !compiled.required_context().attestations
+        || matches!(timeout(review.signature_wait(), cx.confirm()).await, Ok(Ok(())));
+    let (is_read_only, signatures) = (review.is_dry_run || !is_confirmed, cx.system().signatures());
+    if !is_read_only {
+        signatures.ensure_looked_up(image, review.signature_wait()).await;
+    }
+    let evaluate = || verdict_summary(cx, image, tag, &policy.id, is_read_only);
+    let (mut summary, mut verdict) = evaluate().await?;
+    if summary.lacks_signature && !is_read_only {
+        signatures.retry(image, progress.location.clone(), review.signature_wait()).await;
+        // The image has failed, and an error must not turn that into an unknown result.
+        if let Ok(Ok(newer)) = timeout(review.signature_wait(), evaluate()).await {
+            (summary, verdict) = newer;
+        }
+    }
     progress.verdicts.push(verdict);
     let reason = format!("policy {}: {}", policy.name, summary.reason);
     Ok(match summary.action {
+        Some(Action::Go | Action::Warn) if !is_confirmed => PlatformResult::Unknown(
+            "the node has no quorum, so it cannot confirm that the signers are current".to_owned(),
+        ),
         Some(Action::Go) => PlatformResult::Passed(None),
         Some(Action::Warn) => PlatformResult::Passed(Some(reason)),
         Some(Action::Stop) => PlatformResult::Failed(reason),

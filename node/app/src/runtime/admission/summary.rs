@@ -1,5 +1,6 @@
 //! Summarizes a policy verdict in a message that is short enough for Kubernetes to display.
 
+use crate::findings::signatures::lacks_signature;
 use crate::limits::{REASON_CHARS_MAX, REASON_FINDINGS_MAX};
 use kedge_policy::{Action, Evaluation};
 
@@ -8,6 +9,7 @@ pub(super) struct VerdictSummary {
     /// `None` if a gap makes the verdict inconclusive.
     pub(super) action: Option<Action>,
     pub(super) reason: String,
+    pub(super) lacks_signature: bool,
 }
 
 /// Returns the verdict's action, and the first findings that caused it as the reason.
@@ -17,7 +19,8 @@ pub(super) fn summarize(verdict: &Evaluation) -> VerdictSummary {
     if action != Action::Stop
         && let Some(first) = gaps.first()
     {
-        return VerdictSummary { action: None, reason: truncate(&format!("not checked: {first}")) };
+        let reason = truncate(&format!("not checked: {first}"));
+        return VerdictSummary { action: None, reason, lacks_signature: false };
     }
     let deciding = || {
         verdict.findings.iter().filter(|finding| finding.action == action && !finding.allowlisted)
@@ -38,7 +41,7 @@ pub(super) fn summarize(verdict: &Evaluation) -> VerdictSummary {
             format!("{}{more}", first.join("; "))
         }
     };
-    VerdictSummary { action: Some(action), reason }
+    VerdictSummary { action: Some(action), reason, lacks_signature: lacks_signature(verdict) }
 }
 
 /// Shortens a finding's message. Truncation would remove the vulnerability ID at the end, so a long

@@ -163,6 +163,9 @@ impl Maker<'_> {
         let name = self.name.clone();
         self.send("PUT", &format!("/kedge/v1/admission/{name}"), &rules).await;
         self.keep("/kedge/v1/admission/{webhook}", &json!(name));
+        let signer = json!({"issuer": "https://id.example.com", "identity": "ci@example.com"});
+        self.send("PUT", &format!("/kedge/v1/signers/{name}"), &signer).await;
+        self.keep("/kedge/v1/signers/{signer}", &json!(name));
         let vex = json!({"@context": "https://openvex.dev/ns/v0.2.0", "@id": "d", "author": "us",
             "timestamp": "2030-01-01T00:00:00Z", "version": 1, "statements": [{
                 "vulnerability": {"name": "CVE-2026-1"}, "products": [{"@id": "pkg:deb/debian/x"}],

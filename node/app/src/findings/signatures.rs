@@ -1,0 +1,150 @@
+//! Trusted signers, and the signatures of images.
+
+use crate::assets::images::existing_image;
+use crate::error::AppError;
+use crate::handler::Handlers;
+use crate::identity::Identity;
+use crate::{Context, blocking};
+use kedge_actors::signatures::SignatureStatus;
+use kedge_api::kedge::signatures::{
+    DeleteSigner, DeletedSigner, GetImageSignatures, GetSigner, ImageSignatures, ListSigners,
+    Operations, PutSigner, RefreshImageSignatures, Signer, SignerList, SignerSettings,
+};
+use kedge_artifact::attestation;
+use kedge_model::cluster::check_level;
+use kedge_model::image::Image;
+use kedge_model::message;
+use kedge_model::permission::Permission;
+use kedge_model::rejection::{Rejection, RejectionCode};
+use kedge_model::signature::{Answer, Change, LEVEL, TrustedSigner};
+use kedge_policy::{Action, Evaluation};
+use kedge_signature::{key_fingerprint, validate_signer};
+use kedge_state::{policy, signature, version};
+
+pub(super) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(list_signers)
+        .add(get_signer)
+        .add(put_signer)
+        .add(delete_signer)
+        .add(get_image_signatures)
+        .add(refresh_image_signatures)
+}
+
+/// Returns true if a missing signature or attestation is among the reasons for a `stop` verdict.
+pub(crate) fn lacks_signature(verdict: &Evaluation) -> bool {
+    verdict.final_action == Action::Stop
+        && verdict.findings.iter().any(|it| it.gate == "signatures" && it.action == Action::Stop)
+}
+
+async fn to_api(cx: &Context, row: TrustedSigner) -> Result<Signer, AppError> {
+    let signer = Signer::from(cx.system().signatures().load_signer(&row).await?);
+    Ok(Signer {
+        fingerprint: signer.public_key.as_deref().and_then(|key| key_fingerprint(key).ok()),
+        last_updated: Some(row.last_updated),
+        updated_by: Some(row.updated_by),
+        ..signer
+    })
+}
+
+async fn list_signers(
+    cx: &Context,
+    caller: &Identity,
+    _: ListSigners,
+) -> Result<SignerList, AppError> {
+    let mut signers = Vec::new();
+    for row in cx.handle().read(|view| signature::signers(view, &caller.account))? {
+        signers.push(to_api(cx, row).await?);
+    }
+    Ok(SignerList { signers })
+}
+
+async fn get_signer(
+    cx: &Context,
+    caller: &Identity,
+    GetSigner { signer: name }: GetSigner,
+) -> Result<Signer, AppError> {
+    let row = cx.handle().read(|view| signature::signer(view, &caller.account, &name))?;
+    let missing = || Rejection::of(RejectionCode::SignerNotFound, message::signer_not_found());
+    to_api(cx, row.ok_or_else(missing)?).await
+}
+
+async fn put_signer(
+    cx: &Context,
+    caller: &Identity,
+    PutSigner { signer: name, body }: PutSigner,
+) -> Result<Signer, AppError> {
+    let SignerSettings { public_key, require_log, issuer, identity, trusted_root } = body;
+    let signer = Signer {
+        name,
+        public_key,
+        require_log,
+        issuer,
+        identity,
+        trusted_root,
+        ..Signer::default()
+    };
+    let signer = attestation::Signer::try_from(signer).map_err(AppError::invalid)?;
+    let checked = blocking(move || validate_signer(&signer).map(|()| signer)).await?;
+    let attestation::Signer { name, method, trusted_root } =
+        checked.map_err(|error| AppError::invalid(error.to_string()))?;
+    let trusted_root = match trusted_root {
+        Some(text) => Some(cx.system().put_blob(text.into_bytes()).await?),
+        None => None,
+    };
+    let change = Change::PutSigner { account: caller.account.clone(), name, method, trusted_root };
+    let Answer::Signer(row) = cx.change(caller.caller(), change).await? else {
+        return Err(AppError::unexpected("a signer"));
+    };
+    update_images(cx);
+    to_api(cx, *row).await
+}
+
+/// A policy never prevents the deletion, because the key may be compromised.
+async fn delete_signer(
+    cx: &Context,
+    caller: &Identity,
+    DeleteSigner { signer: name }: DeleteSigner,
+) -> Result<DeletedSigner, AppError> {
+    let change = Change::DeleteSigner { account: caller.account.clone(), name: name.clone() };
+    cx.change(caller.caller(), change).await?;
+    update_images(cx);
+    let mut policies = Vec::new();
+    for row in cx.handle().read(|view| policy::list(view, &caller.account))? {
+        let policy = cx.system().evaluator().compiled(row.document).await?;
+        if policy.signer_names().any(|it| it == name) {
+            policies.push(row.name);
+        }
+    }
+    Ok(DeletedSigner { name, policies })
+}
+
+/// Starts the background work now if this node is the leader.
+fn update_images(cx: &Context) {
+    let _ = cx.system().tasks().run_now("check_signatures");
+}
+
+async fn get_image_signatures(
+    cx: &Context,
+    caller: &Identity,
+    GetImageSignatures { image_digest }: GetImageSignatures,
+) -> Result<ImageSignatures, AppError> {
+    status(cx, &existing_image(cx, caller, &image_digest, Permission::GetImage).await?).await
+}
+
+async fn refresh_image_signatures(
+    cx: &Context,
+    caller: &Identity,
+    RefreshImageSignatures { image_digest }: RefreshImageSignatures,
+) -> Result<ImageSignatures, AppError> {
+    let image = existing_image(cx, caller, &image_digest, Permission::CreateImage).await?;
+    check_level(cx.handle().read(version::level)?, LEVEL)?;
+    cx.system().signatures().refresh(&image).await?;
+    status(cx, &image).await
+}
+
+async fn status(cx: &Context, image: &Image) -> Result<ImageSignatures, AppError> {
+    let SignatureStatus { attestations, checked_at, error } =
+        cx.system().signatures().status(image).await?;
+    Ok(ImageSignatures { checked_at, error, ..ImageSignatures::from(&attestations) })
+}
