@@ -3,14 +3,15 @@
 soon the inventory follows, what many pods cost, and what Anchore's own programs do. No kubelet runs: pods
 run because their status says so.
 
-usage: kubernetes.py KEDGE KEDGECTL KUBE_APISERVER [guide] [admission] [inventory] [anchore] [large]   default: all
+usage: kubernetes.py KEDGE KEDGECTL KUBE_APISERVER [guide] [admission] [inventory] [anchore] [signatures] [large]
+       default: all
 env:   PODS=100000                 running pods of the part large; the API server needs 4 GiB for these
        KUBECTL=kubectl
        K8S_INVENTORY, ADMISSION_CONTROLLER, ECS_INVENTORY   Anchore's programs; each is left out when not given
-       PORT=22200                  first of ten ports on loopback
+       PORT=22200                  first of eleven ports on loopback
        KEEP=FOLDER                 an empty folder for data and logs, which stay there
 needs: python3, openssl 3, etcd, kubectl, ip, unshare with user namespaces; it runs in a network namespace of
-       its own
+       its own. The part signatures also needs cosign 3 and docker-registry
 makes: Markdown on standard output, and results/kubernetes.md when all parts ran; exit code 1 when a row is
        not as expected
 """
@@ -32,6 +33,7 @@ import urllib.parse
 import kubernetes_admission
 import kubernetes_anchore
 import kubernetes_guide
+import kubernetes_signatures
 from admission import memory, until
 from kubernetes_rig import ACCOUNT, AGENT, ETCD, GOOD, HOST, STOPPED, URL, Json, Rig
 
@@ -217,6 +219,7 @@ PARTS = {
     "admission": kubernetes_admission.measure,
     "inventory": inventory,
     "anchore": kubernetes_anchore.measure,
+    "signatures": kubernetes_signatures.measure,
     "large": large,
 }
 
