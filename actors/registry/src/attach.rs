@@ -4,13 +4,14 @@
 use crate::client::{Client, ResolvedManifest};
 use crate::endpoint::Endpoint;
 use crate::error::Error;
-use crate::limits::{COSIGN_LAYERS_MAX, TAG_UPDATES_MAX};
+use crate::limits::{COSIGN_LAYERS_MAX, RETRY_WAIT_MAX, TAG_UPDATES_MAX};
 use crate::manifest::MediaType;
 use crate::oci::{EMPTY, IMAGE_CONFIG, attachment_tag};
 use crate::referrers::{Repository, if_found};
 use kedge_artifact::attachment::{BUNDLE, DSSE_ENVELOPE};
 use kedge_artifact::digest::Digest;
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 impl Client {
     /// Pushes a Sigstore bundle as a referrer of `subject`.
@@ -108,6 +109,7 @@ async fn append(
     let tag = attachment_tag(subject, suffix);
     let reference = repository.reference(Some(tag.clone()), None);
     for update_count in 0..=TAG_UPDATES_MAX {
+        let started = Instant::now();
         // A mirror's copy may be stale. GitLab resolves a missing fallback tag to the subject.
         let current = if_found(client.fetch_manifest(endpoint, name, &tag, None).await)?;
         let (media_type, mut document) = match current.filter(|it| it.digest != subject) {
@@ -132,6 +134,11 @@ async fn append(
         }
         let bytes = document.to_string().into_bytes();
         client.push_manifest(endpoint, &reference, media_type.as_str(), bytes).await?;
+        // A client that read the tag before this write needs about as long to overwrite it. The
+        // random factor separates clients that must write again.
+        let delay = started.elapsed().max(client.shared().options.retry_base);
+        let percent = 200 + getrandom::u32().unwrap_or_default() % 200;
+        tokio::time::sleep((delay * percent / 100).min(RETRY_WAIT_MAX)).await;
     }
     let what = format!("the tag {tag} lacks the new attestation after {TAG_UPDATES_MAX} updates");
     Err(Error::NotARegistry { host: endpoint.host.clone(), what })

@@ -126,4 +126,4 @@ pub const PROOF_ATTESTATIONS_MAX: usize = 8;
 pub const COSIGN_LAYERS_MAX: usize = 1000;
 
 /// Maximum writes to an attachment tag that other clients update at the same time.
-pub const TAG_UPDATES_MAX: usize = 5;
+pub const TAG_UPDATES_MAX: usize = 10;
