@@ -26,9 +26,9 @@ fn content_type(item: &SignatureItem) -> &str {
     item.predicate_type.as_deref().unwrap_or(&item.media_type)
 }
 
-/// An unverified item shows the reason instead of its claims.
+/// An unverified or unused item shows the reason instead of its claims.
 pub(crate) fn details(item: &SignatureItem) -> String {
-    if !item.verified {
+    if !item.verified || item.reason.is_some() {
         return item.reason.clone().unwrap_or_default();
     }
     let mut facts = Vec::new();
