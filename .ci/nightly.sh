@@ -49,6 +49,7 @@ part migration bash -c 'cargo build --workspace --bins --locked --quiet && .ci/a
 part windows .ci/windows.sh
 part ecs .ci/ecs.sh
 part registries .ci/registries.sh
+part signatures .ci/signatures.sh
 part recipes .ci/recipes/run.sh
 part active-directory .ci/sign-on/active-directory.sh
 part keycloak .ci/sign-on/keycloak.sh
