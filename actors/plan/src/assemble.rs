@@ -160,6 +160,10 @@ fn summary(plan: &FixPlan, noun: &str, has_gaps: bool) -> String {
     let required = plan.steps.iter().filter(|step| step.required).count();
     let changes = count(required, "change");
     let verb = |singular, plural| agree(required, singular, plural);
+    let mut blocking = plan.reasons.iter().filter(|reason| reason.blocking).peekable();
+    if blocking.peek().is_some() && blocking.all(|reason| reason.gate == "signatures") {
+        return format!("This {noun} needs a trusted signature or attestation");
+    }
     match (plan.now.verdict, plan.after_required.verdict) {
         (Some(PlanVerdict::Blocked), Some(PlanVerdict::Blocked)) if required == 0 => {
             format!("No upgrade makes this {noun} pass")

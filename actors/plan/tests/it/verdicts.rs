@@ -97,4 +97,6 @@ fn no_upgrade_replaces_a_signature() {
     assert!(plan.remaining[0].advice.starts_with("Sign the image"));
     assert!(plan.remaining[0].messages[0].contains("not looked up"));
     assert!(plan.notes.iter().any(|note| note.contains("its own signatures")));
+    let plan = setup.plan(&sbom(vec![npm("b", "1.0.0")]), &feed());
+    assert_eq!(plan.summary, "This image needs a trusted signature or attestation");
 }
