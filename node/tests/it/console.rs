@@ -5,6 +5,7 @@ mod fix_plan;
 mod permissions;
 mod policies;
 mod settings;
+mod signatures;
 mod sources;
 mod teams;
 mod triage;

@@ -158,6 +158,18 @@ each("input[type=file][data-into]", (input) => {
   });
 });
 
+// A private key that is pasted by mistake stays in the browser.
+each("textarea[data-public]", (element) => {
+  const field = /** @type {HTMLTextAreaElement} */ (element);
+  field.addEventListener("blur", () => field.setCustomValidity(""));
+  field.addEventListener("input", () => {
+    const isPrivate = field.value.includes("PRIVATE KEY");
+    if (isPrivate) field.value = "";
+    field.setCustomValidity(isPrivate ? "That was a private key. Enter the public key instead." : "");
+    field.reportValidity();
+  });
+});
+
 // A document selects the radio button without a value, and any other button clears the document.
 each("textarea[data-selects]", (element) => {
   const field = /** @type {HTMLTextAreaElement} */ (element);

@@ -47,7 +47,10 @@ const ASSETS: &[Link] = &[
     link("Applications", "/applications", Account("getApplication")),
     link("Archive", "/archive", Account("listArchives")),
 ];
-const POLICIES: &[Link] = &[link("Corrections", "/corrections", Account("getCorrection"))];
+const POLICIES: &[Link] = &[
+    link("Corrections", "/corrections", Account("getCorrection")),
+    link("Trusted signers", "/signers", Account("listPolicies")),
+];
 const CONFIGURATION: &[Link] = &[
     link("Registries", "/registries", Account("listRegistries")),
     link("Watches", "/repositories", Account("listSubscriptions")),

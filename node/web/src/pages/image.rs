@@ -9,6 +9,7 @@ mod history;
 mod layers;
 mod raw;
 mod relationships;
+mod signatures;
 mod stig;
 
 pub(crate) use annotations::{act as annotate, show as annotations};
@@ -18,6 +19,7 @@ pub(crate) use history::show as history;
 pub(crate) use layers::show as layers;
 pub(crate) use raw::show as raw;
 pub(crate) use relationships::{act as relate, show as relationships};
+pub(crate) use signatures::{act as refresh_signatures, show as signatures};
 pub(crate) use stig::{act as act_on_stig, show as stig};
 
 use crate::client::Client;

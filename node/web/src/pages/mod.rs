@@ -27,6 +27,7 @@ pub(crate) mod registries;
 pub(crate) mod reports;
 pub(crate) mod repositories;
 pub(crate) mod search;
+pub(crate) mod signers;
 pub(crate) mod sources;
 pub(crate) mod start;
 pub(crate) mod system;

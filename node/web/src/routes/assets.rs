@@ -4,8 +4,12 @@ use crate::page::{Page, Template};
 use crate::pages::{applications, archive, asset, assets, image, packages, sources, workloads};
 use futures::FutureExt as _;
 
-pub(super) const PARTIALS: &[Template] =
-    &[template!("asset_parts.html"), template!("image_frame.html"), template!("plan_parts.html")];
+pub(super) const PARTIALS: &[Template] = &[
+    template!("asset_parts.html"),
+    template!("image_frame.html"),
+    template!("plan_parts.html"),
+    template!("signature_parts.html"),
+];
 
 pub(super) const PAGES: &[Page] = &[
     Page {
@@ -80,6 +84,12 @@ pub(super) const PAGES: &[Page] = &[
         template: template!("image_files.html"),
         show: |visit| image::files(visit).boxed(),
         act: None,
+    },
+    Page {
+        path: "/images/{digest}/signatures",
+        template: template!("image_signatures.html"),
+        show: |visit| image::signatures(visit).boxed(),
+        act: Some(|visit, form| image::refresh_signatures(visit, form).boxed()),
     },
     Page {
         path: "/images/{digest}/stig",

@@ -1,7 +1,7 @@
 //! The policy pages.
 
 use crate::page::{Page, Template};
-use crate::pages::{corrections, policies};
+use crate::pages::{corrections, policies, signers};
 use futures::FutureExt as _;
 
 pub(super) const PARTIALS: &[Template] = &[
@@ -37,5 +37,11 @@ pub(super) const PAGES: &[Page] = &[
         template: template!("corrections.html"),
         show: |visit| corrections::show(visit).boxed(),
         act: Some(|visit, form| corrections::act(visit, form).boxed()),
+    },
+    Page {
+        path: "/signers",
+        template: template!("signers.html"),
+        show: |visit| signers::show(visit).boxed(),
+        act: Some(|visit, form| signers::act(visit, form).boxed()),
     },
 ];

@@ -12,6 +12,7 @@ use kedge_api::anchore::images::{AnalysisStatus, AnchoreImage};
 use kedge_api::kedge::finding_list::ALL_STATES;
 use kedge_api::kedge::generations::{FeedStatus, GetFeedStatus};
 use kedge_api::kedge::running::{ListRunningImages, RunningQuery};
+use kedge_api::kedge::signatures::GetImageSignatures;
 use minijinja::value::Serde;
 use minijinja::{Value, context};
 use serde::Deserialize;
@@ -33,10 +34,16 @@ pub(super) async fn head(visit: &Visit, tab: &str) -> Result<(AnchoreImage, Valu
     );
     // The evaluation may add a verdict to the history, so the counts come afterward.
     let ids = vec![image.image_digest.to_string()];
-    let (totals, rows) = join!(totals(visit, &image), assets::by_id(visit, ids));
+    let (totals, rows, signatures) = join!(
+        totals(visit, &image),
+        assets::by_id(visit, ids),
+        visit.client.call(GetImageSignatures { image_digest: digest(visit) })
+    );
     let context = context! {
         tab,
         totals,
+        signatures_problem => signatures.as_ref().err().map(PageError::value),
+        signatures => Serde(signatures.unwrap_or_default()),
         asset => rows.unwrap_or_default().into_values().next().map(Serde),
         feeds => feeds.map(Serde),
         here => format!("{}/images/{}", crate::BASE, visit.segment("digest")),
