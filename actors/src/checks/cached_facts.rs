@@ -4,10 +4,12 @@
 
 use crate::checks::evaluator::{Evaluator, Facts};
 use crate::checks::matcher::engine_version;
+use crate::images::results::attached::merged_key;
 use crate::images::results::{Dockerfile, Results};
 use crate::runtime::cache::Cache;
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::blocking;
+use kedge_artifact::digest::Digest;
 use kedge_artifact::extras::Extras;
 use kedge_artifact::finding::{Finding, MatchEvidence, Matches};
 use kedge_artifact::package::{Package, PackageDetails};
@@ -109,7 +111,8 @@ impl CachedFacts {
         let name = name(image)?;
         let mut brief: Self = codec::decode(&cache.get(&name)?).ok()?;
         if with_packages {
-            let Packages(packages) = codec::decode(&cache.get(&packages_name(image)?)?).ok()?;
+            let content = merged_key(image.result.as_ref()?.sbom_content, &brief.sbom);
+            let Packages(packages) = codec::decode(&cache.get(&packages_name(content))?).ok()?;
             brief.sbom.packages = packages;
         }
         Some(brief)
@@ -153,10 +156,16 @@ pub(super) async fn cache_packages(
     results: &Results,
     image: &Image,
 ) -> Result<(), Fault> {
-    let Some(name) = packages_name(image).filter(|name| !cache.has(name)) else { return Ok(()) };
+    let Some(content) = image.result.as_ref().map(|it| it.sbom_content) else { return Ok(()) };
+    if cache.has(&packages_name(content)) && !results.has_attached_sbom(image)? {
+        return Ok(());
+    }
     let (cache, sbom) = (cache.clone(), results.sbom(image).await?);
     let store = move || {
-        if let Ok(bytes) = codec::encode(&Packages(sbom.packages.iter().map(package).collect())) {
+        let name = packages_name(merged_key(content, &sbom));
+        if !cache.has(&name)
+            && let Ok(bytes) = codec::encode(&Packages(sbom.packages.iter().map(package).collect()))
+        {
             cache.put(&name, &bytes);
         }
         Ok(())
@@ -164,8 +173,8 @@ pub(super) async fn cache_packages(
     Ok(blocking(store).await?)
 }
 
-fn packages_name(image: &Image) -> Option<String> {
-    Some(format!("packages\0{}\0{}", image.result.as_ref()?.sbom_content, engine_version()))
+fn packages_name(content: Digest) -> String {
+    format!("packages\0{content}\0{}", engine_version())
 }
 
 /// Copies a finding for the cache. The code names every field, so that a new field does not compile

@@ -3,6 +3,7 @@
 use crate::checks::decisions::{ActiveDecisions, DecisionCache};
 use crate::checks::vex::{AddError, Statements, Summary, VexCache};
 use crate::feeds::storage::OpenSegments;
+use crate::images::results::attached::merged_key;
 use crate::limits::{
     CACHED_FINDINGS_MAX, CACHED_RESULTS_MAX, GENERATIONS_CACHED_MAX, MATCH_CACHED_MIN,
 };
@@ -169,7 +170,7 @@ impl Matcher {
     /// documents. Equal keys imply equal findings.
     pub(crate) async fn findings_key(&self, image: &Image) -> Result<(Digest, String), Fault> {
         let content = crate::images::results::result(image)?.sbom_content;
-        let statements = self.statements(image).await?;
+        let statements = self.unloaded_statements(image).await?;
         Ok((content, inputs_key(self.dataset().await?.as_deref(), &statements.mark)))
     }
 
@@ -197,7 +198,12 @@ impl Matcher {
 
     /// Returns the statements that apply to an image.
     pub async fn statements(&self, image: &Image) -> Result<Arc<Statements>, Fault> {
-        let undecided = self.undecided_statements(image).await?;
+        self.documents.load_attached(&self.shared, self.unloaded_statements(image).await?).await
+    }
+
+    /// Has the key of [`Self::statements`] but reads no attached document, which keeps admission fast.
+    async fn unloaded_statements(&self, image: &Image) -> Result<Arc<Statements>, Fault> {
+        let undecided = self.documents.of_image(&self.shared, image).await?;
         let own = self.decisions(&image.account).await?.of_image(&self.shared, image)?;
         if own.is_empty() {
             return Ok(undecided);
@@ -212,7 +218,8 @@ impl Matcher {
         &self,
         image: &Image,
     ) -> Result<Arc<Statements>, Fault> {
-        self.documents.of_image(&self.shared, image).await
+        let statements = self.documents.of_image(&self.shared, image).await?;
+        self.documents.load_attached(&self.shared, statements).await
     }
 
     pub(crate) async fn decisions(
@@ -240,7 +247,7 @@ impl Matcher {
     /// Returns the version of all inputs to an image's results other than the SBOM and the
     /// generation.
     pub fn engine<'a>(&'a self, image: &'a Image) -> BoxFuture<'a, Result<String, Fault>> {
-        Box::pin(async move { Ok(engine_with(&*self.statements(image).await?)) })
+        Box::pin(async move { Ok(engine_with(&*self.unloaded_statements(image).await?)) })
     }
 
     /// Returns package registry data for the packages in an SBOM.
@@ -257,7 +264,7 @@ impl Matcher {
     }
 
     /// Matches an SBOM against a generation, or against no data. `content` is the digest of the
-    /// SBOM's bytes.
+    /// stored SBOM's bytes.
     pub async fn matches_in(
         &self,
         dataset: Option<Arc<Dataset>>,
@@ -265,6 +272,7 @@ impl Matcher {
         sbom: Arc<Sbom>,
         statements: Arc<Statements>,
     ) -> Result<Arc<Matches>, Fault> {
+        let content = merged_key(content, &sbom);
         let key = (content, inputs_key(dataset.as_deref(), &statements.mark));
         if let Some(known) = self.recent.get(&key) {
             return Ok(known);

@@ -1,8 +1,11 @@
 //! An account's VEX documents. Each is parsed once and cached as an index, in which matching looks
 //! up the statements for its findings.
 
+pub(crate) mod attached;
+
 use crate::checks::decisions::AssetDecisions;
 use crate::checks::{corrections, exceptions};
+use crate::images::results::attached::AttachedDocuments;
 use crate::limits::{
     OLD_VEX_BYTES_MAX, OLD_VEX_STATEMENTS_MAX, PARSE_CPU_SECONDS, PARSE_ERROR_CHARS_MAX,
     VEX_INDEXES_BYTES_MAX, VEX_INDEXES_HELD_BYTES_MAX, VEX_MEMORY_BYTES, VEX_MEMORY_FACTOR,
@@ -11,14 +14,16 @@ use crate::options::IsolationOptions;
 use crate::runtime::fault::Fault;
 use crate::runtime::sandboxed::Function;
 use crate::runtime::shared::{Shared, blocking, free};
+use kedge_artifact::attestation::Kind;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::vex::{StatementSource, image_products};
-use kedge_feeds::vex::{INDEX_VERSION, Index};
+use kedge_feeds::vex::{INDEX_VERSION, Index, Links};
 use kedge_matcher::MatchOptions;
 use kedge_model::cluster::LARGE_VEX_LEVEL;
 use kedge_model::image::{Image, ImageTag};
 use kedge_model::limits::IMAGE_TAGS_MAX;
 use kedge_model::tokens::AccountName;
+use kedge_sbom::Predicate;
 use kedge_sbom::correct::Correction;
 use kedge_source::ChildBudget;
 use kedge_source::isolate::call::CallError;
@@ -41,6 +46,8 @@ pub struct Statements {
     pub(crate) options: MatchOptions,
     /// Document indexes, by document digest.
     documents: BTreeMap<Digest, Arc<Index>>,
+    /// The image's documents that `mark` includes.
+    pub(crate) attached: AttachedDocuments,
     /// Package corrections, applied before matching.
     pub(super) corrections: Arc<[Correction]>,
     /// Triage decisions, applied after matching, and the cache key without them.
@@ -64,7 +71,8 @@ impl Statements {
     }
 
     fn names_repositories(&self) -> bool {
-        self.documents.values().any(|index| index.summary().names_repositories)
+        self.attached.has(Kind::Vex)
+            || self.documents.values().any(|index| index.summary().names_repositories)
     }
 
     /// Returns a copy for one image. Statements may identify the image by its index digest or by
@@ -148,7 +156,8 @@ pub(crate) struct VexCache {
 
 impl VexCache {
     /// Returns the current statements for an image: the account's VEX documents, exceptions and
-    /// corrections, and the image's annotations.
+    /// corrections, and the image's annotations. The key includes the attached documents, but matching
+    /// also requires [`Self::load_attached`].
     ///
     /// # Errors
     /// Fails if a document cannot be read, because results would be wrong without it.
@@ -170,7 +179,12 @@ impl VexCache {
         shared: &Arc<Shared>,
         image: &Image,
     ) -> Result<Arc<Statements>, Fault> {
-        let all = self.of(shared, &image.account).await?;
+        let mut all = self.of(shared, &image.account).await?;
+        let attached = AttachedDocuments::of(shared, image)?;
+        if !attached.is_empty() {
+            let mark = attached.key(Digest::of(all.mark.as_bytes())).hex();
+            all = Arc::new(Statements { mark, attached, ..Statements::clone(&all) });
+        }
         if !all.names_repositories() {
             let may_name_index = !all.documents.is_empty() && image.parent_digest != image.digest;
             return Ok(if may_name_index { all.with_products(image, &[]) } else { all });
@@ -257,11 +271,11 @@ impl VexCache {
         let bytes = shared.get_blob(document).await?;
         let cache = shared.cache.clone();
         let read = move || {
-            let index = Index::build(&bytes)?;
+            let index = build_index(&bytes)?;
             cache.put(&key(document), index.bytes());
             Ok(index)
         };
-        let read: Result<Index, kedge_feeds::vex::Error> = blocking(move || Ok(read())).await?;
+        let read: Result<Index, String> = blocking(move || Ok(read())).await?;
         read.map_err(|what| {
             Fault::permanent(
                 "document_unreadable",
@@ -281,18 +295,24 @@ impl VexCache {
     ) -> Result<(Digest, Summary), AddError> {
         // An unreadable document must not block the upload that replaces it.
         let others = self.of(shared, account).await.map_or(0, |others| others.bytes());
-        let is_old = shared.handle.read(version::level).map_err(Fault::from)? < LARGE_VEX_LEVEL;
+        let level = shared.handle.read(version::level).map_err(Fault::from)?;
         let _turn = self.reading.lock().await;
         let cache = shared.cache.clone();
         let options = shared.options.isolation.clone();
         let read = move || {
-            let index = build_index(&options, &bytes)?;
+            let output = index_sandboxed(Function::IndexVex, &options, &bytes)?;
+            let index = decode_index(output).map_err(AddError::Document)?;
+            if index.summary().is_attested && level < kedge_model::signature::LEVEL {
+                let text = "attestations are not accepted until all nodes are upgraded and \
+                            'kedgectl cluster finalize' has been run";
+                return Err(AddError::Document(text.to_owned()));
+            }
             if index.summary().usable_count == 0 {
                 return Err(AddError::Nothing(index.summary().clone()));
             }
             let is_large = bytes.len() > OLD_VEX_BYTES_MAX
                 || index.summary().statement_count > OLD_VEX_STATEMENTS_MAX;
-            if is_large && is_old {
+            if is_large && level < LARGE_VEX_LEVEL {
                 return Err(AddError::TooLargeYet);
             }
             let total = others + index.bytes().len();
@@ -309,36 +329,55 @@ impl VexCache {
     }
 }
 
+/// Indexes a document, or the documents in a file of attestations.
+fn build_index(bytes: &[u8]) -> Result<Index, String> {
+    let mut index = Index::build(bytes);
+    if index.is_err()
+        && let all @ [_, ..] = &*kedge_sbom::predicates(bytes)?
+    {
+        index = Index::build_attested(all.iter().map(Predicate::parts), &Links::default());
+    }
+    index.map_err(|error| error.to_string())
+}
+
 /// Returns the index of a VEX document, or the text of the error.
 pub(crate) fn index_in_child(document: Vec<u8>) -> Vec<u8> {
-    let index = Index::build(&document);
+    let index = build_index(&document);
     drop(document);
+    encode_index(index)
+}
+
+fn encode_index(index: Result<Index, String>) -> Vec<u8> {
     match index {
         Ok(index) => index.bytes().to_vec(),
-        Err(error) => format!("{:.PARSE_ERROR_CHARS_MAX$}", error.to_string()).into_bytes(),
+        Err(error) => format!("{error:.PARSE_ERROR_CHARS_MAX$}").into_bytes(),
     }
 }
 
-/// Indexes an uploaded document in a child process. Statements repeat the texts that they refer to,
+/// Indexes a document in a child process. Statements repeat the texts that they refer to,
 /// so a small document can expand without bound.
-fn build_index(options: &IsolationOptions, document: &[u8]) -> Result<Index, AddError> {
+fn index_sandboxed(
+    function: Function,
+    options: &IsolationOptions,
+    document: &[u8],
+) -> Result<Vec<u8>, AddError> {
     let (start, end) = VEX_MEMORY_BYTES.into_inner();
     let memory_bytes = (start + document.len() as u64 * VEX_MEMORY_FACTOR).min(end);
     let budget = ChildBudget { memory_bytes, cpu_seconds: PARSE_CPU_SECONDS };
     let too_large =
         |need| AddError::Document(format!("indexing needs too much {need}; split the document"));
-    let output =
-        Function::IndexVex.call(options, budget, document).map_err(|error| match error {
-            CallError::Memory => too_large("memory"),
-            CallError::Cpu => too_large("CPU time"),
-            CallError::Process(_) => {
-                Fault::transient("internal", 500, format!("vex: {error}")).into()
-            }
-        })?;
+    function.call(options, budget, document).map_err(|error| match error {
+        CallError::Memory => too_large("memory"),
+        CallError::Cpu => too_large("CPU time"),
+        CallError::Process(_) => Fault::transient("internal", 500, format!("vex: {error}")).into(),
+    })
+}
+
+fn decode_index(output: Vec<u8>) -> Result<Index, String> {
     // At most four bytes for each character.
     let error = &output[..output.len().min(4 * PARSE_ERROR_CHARS_MAX)];
     let error = String::from_utf8_lossy(error).into_owned();
-    Index::open(output).ok_or(AddError::Document(error))
+    Index::open(output).ok_or(error)
 }
 
 fn key(document: Digest) -> String {

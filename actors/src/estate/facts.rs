@@ -1,12 +1,13 @@
 //! The attributes by which image lists are filtered and sorted.
 
+use crate::images::results::attached::AttachedDocuments;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
 use kedge_model::evaluation::Action;
 use kedge_model::image::{AnalysisState, Image, ImageTag};
 use kedge_model::limits::IMAGE_TAGS_MAX;
 use kedge_state::row::StateError;
-use kedge_state::{evaluation, listing, tag};
+use kedge_state::{evaluation, listing, signature, tag};
 use kedge_storage::kv::View;
 
 /// An image's attributes for filtering and sorting.
@@ -26,6 +27,10 @@ pub(super) struct Facts {
     /// Tags that previously pointed to the image, in the same format.
     pub(super) old_tags: Vec<String>,
     pub(super) annotations: Vec<(String, String)>,
+    /// The key of the image's packages in the index; `None` before analysis.
+    pub(super) content: Option<Digest>,
+    /// Whether the image has attached documents that depend on the account's signers.
+    pub(super) has_documents: bool,
 }
 
 /// Selects images. All conditions that are set must match.
@@ -80,6 +85,12 @@ impl Facts {
             let version = Some(result.distro_version.as_str()).filter(|text| !text.is_empty());
             version.map_or_else(|| result.distro.clone(), |v| format!("{}:{v}", result.distro))
         });
+        let has_documents =
+            !signature::stored_documents(view, &image.account, &image.digest)?.0.is_empty();
+        let attached = has_documents
+            .then(|| AttachedDocuments::read(view, image))
+            .transpose()?
+            .unwrap_or_default();
         Ok(Self {
             digest: image.digest,
             created_at: image.created_at,
@@ -90,6 +101,8 @@ impl Facts {
             tags,
             old_tags,
             annotations: image.annotations.clone(),
+            content: image.result.as_ref().map(|result| attached.key(result.sbom_content)),
+            has_documents,
         })
     }
 

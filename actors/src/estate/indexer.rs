@@ -6,6 +6,7 @@ use super::inventory::{IndexCoverage, Inventory};
 use super::row;
 use super::scopes::Scopes;
 use crate::images::results::Results;
+use crate::images::results::attached::AttachedDocuments;
 use crate::limits::{
     IMAGES_AT_A_TIME, INDEX_BACKLOG_MAX, INDEX_RETRY, INDEX_WAIT_TIMEOUT, INDEX_WRITE_INTERVAL,
     INDEXED_AT_A_TIME, INVENTORY_INTERVAL,
@@ -19,7 +20,7 @@ use kedge_model::event::Event;
 use kedge_model::image::Image;
 use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
-use kedge_state::{image, policy};
+use kedge_state::{image, policy, signature};
 use kedge_storage::kv::View;
 use parking_lot::{Mutex, RwLock};
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,6 +48,8 @@ struct PendingChanges {
     is_all: bool,
     /// Images whose SBOM could not be read, with the time of the attempt.
     unreadable: BTreeMap<(AccountName, Digest), Instant>,
+    /// The revision of the signers that each account's attached documents were read with.
+    signers: BTreeMap<AccountName, Digest>,
     /// When all images were last read.
     last_full_read: Instant,
     /// When the index was last written to disk.
@@ -90,10 +93,17 @@ pub(super) async fn listen(indexer: Arc<Indexer>) {
 impl Indexer {
     pub(super) fn new(shared: Arc<Shared>, results: Arc<Results>, index: Index) -> Self {
         let events = shared.handle.events();
-        let (changed, unreadable) = Default::default();
+        let (changed, unreadable, signers) = Default::default();
         let (last_full_read, written) = (Instant::now(), Instant::now());
-        let pending =
-            PendingChanges { events, changed, is_all: true, unreadable, last_full_read, written };
+        let pending = PendingChanges {
+            events,
+            changed,
+            is_all: true,
+            unreadable,
+            signers,
+            last_full_read,
+            written,
+        };
         let (inventory, scopes, updating_scopes) = Default::default();
         Self {
             shared,
@@ -111,6 +121,13 @@ impl Indexer {
     pub(super) fn refresh(&self) -> Result<(), StateError> {
         let mut pending = self.pending.lock();
         pending.take();
+        // A change of the signers has no event.
+        for (account, images) in self.inventory.read().documented() {
+            let revision = self.shared.handle.read(|view| signature::revision(view, account))?;
+            if pending.signers.insert(account.clone(), revision) != Some(revision) {
+                pending.changed.extend(images.iter().map(|digest| (account.clone(), *digest)));
+            }
+        }
         // A periodic full read catches changes that events missed.
         if pending.is_all || pending.last_full_read.elapsed() > INVENTORY_INTERVAL {
             let all = self.read_all()?;
@@ -268,7 +285,8 @@ impl Indexer {
             self.pending.lock().changed.insert((account, digest));
             return Ok(false);
         };
-        let content = crate::images::results::result(&image)?.sbom_content;
+        let attached = AttachedDocuments::of(&self.shared, &image)?;
+        let content = attached.key(crate::images::results::result(&image)?.sbom_content);
         if self.index.number(content.as_bytes()).is_none() && !self.add_sbom(&image).await? {
             self.pending.lock().unreadable.insert((account, digest), Instant::now());
             return Ok(false);
@@ -279,8 +297,9 @@ impl Indexer {
 
     /// Adds the SBOM of an analyzed image or a source. Returns false if it cannot be read.
     pub(super) async fn add_sbom(self: &Arc<Self>, image: &Image) -> Result<bool, Fault> {
-        let content = crate::images::results::result(image)?.sbom_content;
-        let sbom = match self.results.sbom(image).await {
+        let attached = AttachedDocuments::of(&self.shared, image)?;
+        let content = attached.key(crate::images::results::result(image)?.sbom_content);
+        let sbom = match self.results.sbom_with(image, &attached).await {
             Ok(sbom) => sbom,
             Err(error) => {
                 tracing::warn!(image = %image.digest, %error, "failed to index image");

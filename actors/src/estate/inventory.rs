@@ -33,6 +33,8 @@ pub(super) struct Images {
     waiting: BTreeSet<Digest>,
     /// Members of multi-platform images, as pairs of index digest and image digest.
     families: BTreeSet<(Digest, Digest)>,
+    /// Images with attached documents.
+    pub(super) documented: BTreeSet<Digest>,
     pub(super) lists: Lists,
     pub(super) assets: HashMap<Digest, Arc<Asset>>,
     /// Replaced with each change to `assets`, so that its identity shows whether they changed.
@@ -45,7 +47,7 @@ pub(super) struct Images {
 struct ImageEntry {
     /// Digest of the image index that lists the image, or the image's own digest.
     parent: Digest,
-    /// Digest of the SBOM's bytes; `None` before analysis.
+    /// See [`Facts::content`].
     content: Option<Digest>,
     /// The SBOM's document number.
     number: Option<u32>,
@@ -65,13 +67,23 @@ impl Inventory {
         self.accounts.get(account)
     }
 
+    /// Returns the images with attached documents, for each account that has any.
+    pub(super) fn documented(&self) -> impl Iterator<Item = (&AccountName, &BTreeSet<Digest>)> {
+        let all = self.accounts.iter().map(|(account, images)| (account, &images.documented));
+        all.filter(|(_, images)| !images.is_empty())
+    }
+
     /// Inserts or updates an image.
     pub(super) fn put(&mut self, image: &Image, facts: &Facts, index: &Index) {
         let images = self.accounts.entry(image.account.clone()).or_default();
         images.lists.put(facts);
         images.assets.insert(image.digest, Arc::new(Asset::of_image(image, facts)));
         images.version = Arc::default();
-        let content = image.result.as_ref().map(|result| result.sbom_content);
+        match facts.has_documents {
+            true => images.documented.insert(image.digest),
+            false => images.documented.remove(&image.digest),
+        };
+        let content = facts.content;
         let (parent, known) = (image.parent_digest, images.by_digest.get(&image.digest));
         let is_same = |known: &ImageEntry| known.content == content && known.parent == parent;
         if known.is_some_and(|known| is_same(known) && known.number.is_some()) {
@@ -104,6 +116,7 @@ impl Inventory {
             images.remove(digest);
             images.lists.remove(digest);
             images.assets.remove(digest);
+            images.documented.remove(digest);
             images.version = Arc::default();
         }
     }

@@ -325,7 +325,9 @@ impl Estate {
         let decisions = self.matcher.decisions(account).await?;
         let corrected = corrections::of_account(&self.indexer.shared, account)?;
         let corrected: Vec<_> = corrected.iter().map(|it| corrections::rule(&it.rule)).collect();
-        let has_own = has_vex || !corrected.is_empty();
+        let has_attached =
+            self.indexer.inventory.read().of(account).is_some_and(|it| !it.documented.is_empty());
+        let has_own = has_vex || has_attached || !corrected.is_empty();
         let own = which.clone();
         let is_wanted = move |finding: &Finding| own.has(finding) && accept(finding);
         let is_wanted: Arc<FindingPredicate> = Arc::new(is_wanted);

@@ -197,7 +197,9 @@ impl Run<'_> {
     /// have changed.
     async fn compare(&self, image: &Image) -> Result<Option<(Difference, Matched)>, Fault> {
         let RefreshImages { results, matcher, .. } = self.services;
-        let sbom = match results.sbom(image).await {
+        // Apply the statements, so that suppressed findings cause no notifications.
+        let statements = matcher.statements(image).await?;
+        let sbom = match results.sbom_with(image, &statements.attached).await {
             Ok(sbom) => sbom,
             Err(error) if error.transient => return Err(error),
             Err(error) => {
@@ -205,8 +207,6 @@ impl Run<'_> {
                 return Ok(None);
             }
         };
-        // Apply the statements, so that suppressed findings cause no notifications.
-        let statements = matcher.statements(image).await?;
         let with = |dataset| matcher.with_inputs(dataset, Arc::clone(&statements));
         let Update { before, after, epss, aged, .. } = &*self.update;
         // Another generation may have been activated since the job started.

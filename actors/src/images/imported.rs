@@ -74,6 +74,10 @@ fn refused(what: &str, error: &dyn std::error::Error) -> Fault {
 pub(crate) fn parse_in_child(bytes: Vec<u8>) -> Vec<u8> {
     let sbom = kedge_sbom::import(&bytes);
     drop(bytes);
+    encode_parsed(sbom)
+}
+
+pub(super) fn encode_parsed(sbom: Result<Sbom, SbomError>) -> Vec<u8> {
     match sbom {
         Ok(sbom) => native::to_bytes(&sbom),
         Err(error) => {
@@ -83,7 +87,11 @@ pub(crate) fn parse_in_child(bytes: Vec<u8>) -> Vec<u8> {
     }
 }
 
-fn parse(options: &IsolationOptions, bytes: Vec<u8>) -> Result<Sbom, Fault> {
+pub(super) fn parse(
+    function: Function,
+    options: &IsolationOptions,
+    bytes: Vec<u8>,
+) -> Result<Sbom, Fault> {
     let (memory_mib, limit) = match bytes.len() <= SMALL_DOCUMENT_BYTES_MAX {
         true => (SMALL_SBOM_MEMORY_MIB, "the limit for small SBOMs"),
         false => (options.sbom_memory_mib, "work.isolation.sbom_memory_mib"),
@@ -93,7 +101,7 @@ fn parse(options: &IsolationOptions, bytes: Vec<u8>) -> Result<Sbom, Fault> {
         let text = format!("sbom: parsing needs more than {need}; split the SBOM or reduce it");
         Fault::permanent("sbom_too_large", 413, text)
     };
-    let output = Function::ParseSbom.call(options, budget, bytes).map_err(|error| match error {
+    let output = function.call(options, budget, bytes).map_err(|error| match error {
         CallError::Memory => too_large(format!("{memory_mib} MiB of memory ({limit})")),
         CallError::Cpu => too_large(format!("{PARSE_CPU_SECONDS} s of CPU time")),
         CallError::Process(_) => Fault::transient("internal", 500, format!("sbom: {error}")),
@@ -125,7 +133,7 @@ impl Imports {
     /// needs too much memory or CPU time.
     pub async fn read(&self, bytes: Vec<u8>) -> Result<Sbom, Fault> {
         let options = self.shared.options.isolation.clone();
-        blocking(move || Ok(parse(&options, bytes))).await?
+        blocking(move || Ok(parse(Function::ParseSbom, &options, bytes))).await?
     }
 
     /// Stores an SBOM until the rest of the import arrives.

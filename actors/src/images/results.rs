@@ -1,13 +1,17 @@
 //! Reads the stored results of analyses.
 
+pub(crate) mod attached;
+
 use crate::images::bases::Bases;
 use crate::images::contents::Contents;
 use crate::images::version;
-use crate::limits::{CACHED_PACKAGES_MAX, CACHED_RESULTS_MAX, KNOWN_STACKS_MAX};
+use crate::limits::{CACHED_PACKAGES_MAX, CACHED_RESULTS_MAX, INDEXED_AT_A_TIME, KNOWN_STACKS_MAX};
 use crate::runtime::fault::Fault;
 use crate::runtime::recent::RecentCache;
 use crate::runtime::shared::{Shared, blocking, free};
+use attached::AttachedDocuments;
 use futures::future::BoxFuture;
+use kedge_artifact::attestation::Kind;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::sbom::Sbom;
 use kedge_layers::lineage::{self, StatedBase};
@@ -43,6 +47,8 @@ pub struct Results {
     /// Layer stack IDs by image ID. The mapping never changes.
     stacks: Cache<Digest, Option<Digest>>,
     recent: RecentCache<Digest, Sbom>,
+    /// Limits the parser processes that reads can start.
+    merging: tokio::sync::Semaphore,
     pub(super) bases: tokio::sync::Mutex<Bases>,
 }
 
@@ -50,17 +56,43 @@ impl Results {
     #[must_use]
     pub fn new(shared: Arc<Shared>) -> Self {
         let recent = RecentCache::new(CACHED_RESULTS_MAX, CACHED_PACKAGES_MAX);
+        let merging = tokio::sync::Semaphore::new(INDEXED_AT_A_TIME);
         let bases = tokio::sync::Mutex::default();
-        Self { shared, stacks: Cache::new(KNOWN_STACKS_MAX), recent, bases }
+        Self { shared, stacks: Cache::new(KNOWN_STACKS_MAX), recent, merging, bases }
     }
 
+    /// Returns [`Self::sbom`] in the native format.
     pub async fn sbom_bytes(&self, image: &Image) -> Result<Vec<u8>, Fault> {
+        if self.has_attached_sbom(image)? {
+            let sbom = self.sbom(image).await?;
+            return Ok(blocking(move || Ok(native::to_bytes(&sbom))).await?);
+        }
         Ok(self.shared.get_document(result(image)?.sbom).await?)
     }
 
+    /// Returns true if the counts in the image's row may lack packages and gaps of [`Self::sbom`].
+    pub fn has_attached_sbom(&self, image: &Image) -> Result<bool, Fault> {
+        Ok(AttachedDocuments::of(&self.shared, image)?.has(Kind::Sbom))
+    }
+
+    /// Returns the image's SBOM, with the packages that verified, attached SBOMs add.
     pub fn sbom<'a>(&'a self, image: &'a Image) -> BoxFuture<'a, Result<Arc<Sbom>, Fault>> {
         Box::pin(async move {
-            let mut sbom = self.stored_sbom(image).await?;
+            self.sbom_with(image, &AttachedDocuments::of(&self.shared, image)?).await
+        })
+    }
+
+    /// Like [`Self::sbom`], for callers that derive a key from the same `documents`.
+    pub(crate) fn sbom_with<'a>(
+        &'a self,
+        image: &'a Image,
+        documents: &'a AttachedDocuments,
+    ) -> BoxFuture<'a, Result<Arc<Sbom>, Fault>> {
+        Box::pin(async move {
+            let mut sbom = match documents.has(Kind::Sbom) {
+                true => self.merged_sbom(image, documents).await?,
+                false => self.stored_sbom(image).await?,
+            };
             // Earlier releases did not record a gap for an import without packages.
             if is_empty_import(result(image)?) {
                 kedge_sbom::flag_if_empty(Arc::make_mut(&mut sbom));
@@ -69,12 +101,27 @@ impl Results {
         })
     }
 
+    async fn merged_sbom(
+        &self,
+        image: &Image,
+        documents: &AttachedDocuments,
+    ) -> Result<Arc<Sbom>, Fault> {
+        let key = documents.key(result(image)?.sbom);
+        if let Some(known) = self.recent.get(&key) {
+            return Ok(known);
+        }
+        let _permit = self.merging.acquire().await;
+        let sbom = documents.merge(&self.shared, self.stored_sbom(image).await?).await?;
+        self.keep(key, &sbom);
+        Ok(sbom)
+    }
+
     async fn stored_sbom(&self, image: &Image) -> Result<Arc<Sbom>, Fault> {
         let blob = result(image)?.sbom;
         if let Some(known) = self.recent.get(&blob) {
             return Ok(known);
         }
-        let bytes = self.sbom_bytes(image).await?;
+        let bytes = self.shared.get_document(blob).await?;
         let read = blocking(move || Ok(native::from_bytes(&bytes))).await?;
         let sbom = Arc::new(read.map_err(|error| {
             Fault::permanent(

@@ -1,7 +1,9 @@
 //! Work on user input that runs in a child process with memory and CPU limits.
 
+use crate::checks::vex::attached::index_attached_in_child;
 use crate::checks::vex::index_in_child;
 use crate::images::imported::parse_in_child;
+use crate::images::results::attached::parse_attached_in_child;
 use crate::notifications::render::render_in_child;
 use crate::options::IsolationOptions;
 use kedge_source::isolate::call::{self, CallError};
@@ -15,10 +17,18 @@ pub(crate) enum Function {
     RenderTemplates,
     ParseSbom,
     IndexVex,
+    ParseAttachedSbom,
+    IndexAttachedVex,
 }
 
 impl Function {
-    const ALL: [Self; 3] = [Self::RenderTemplates, Self::ParseSbom, Self::IndexVex];
+    const ALL: [Self; 5] = [
+        Self::RenderTemplates,
+        Self::ParseSbom,
+        Self::IndexVex,
+        Self::ParseAttachedSbom,
+        Self::IndexAttachedVex,
+    ];
 
     /// The hidden command of the node's binary.
     const fn command(self) -> &'static str {
@@ -26,6 +36,8 @@ impl Function {
             Self::RenderTemplates => "template-child",
             Self::ParseSbom => "sbom-child",
             Self::IndexVex => "vex-child",
+            Self::ParseAttachedSbom => "attached-sbom-child",
+            Self::IndexAttachedVex => "attached-vex-child",
         }
     }
 
@@ -34,6 +46,8 @@ impl Function {
             Self::RenderTemplates => render_in_child,
             Self::ParseSbom => parse_in_child,
             Self::IndexVex => index_in_child,
+            Self::ParseAttachedSbom => parse_attached_in_child,
+            Self::IndexAttachedVex => index_attached_in_child,
         }
     }
 

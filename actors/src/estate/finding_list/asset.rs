@@ -62,8 +62,9 @@ pub struct Asset {
 /// The properties of an asset that affect its findings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct AssetInputs {
-    /// Digest of the SBOM; `None` before analysis.
+    /// Identifies the SBOM and the attached documents; `None` before analysis.
     pub(super) content: Option<Digest>,
+    pub(super) has_documents: bool,
     /// Current names, then former names. Exceptions and VEX statements may refer to either.
     names: Vec<String>,
     /// VEX statements may refer to an image by its index.
@@ -84,6 +85,9 @@ pub(crate) fn current_sources(sources: &[Source]) -> BTreeSet<String> {
 impl Asset {
     pub(in crate::estate) fn of_image(image: &Image, facts: &Facts) -> Self {
         let names = facts.tags.iter().chain(&facts.old_tags).cloned().collect();
+        let mut asset = Self::new(image, names);
+        asset.inputs.has_documents = asset.inputs.content != facts.content;
+        asset.inputs.content = facts.content;
         Self {
             is_latest: facts.is_current(),
             verdict: facts.verdict.or(facts.former_verdict),
@@ -91,7 +95,7 @@ impl Asset {
             name_index: stable_name(if facts.is_current() { &facts.tags } else { &facts.old_tags }),
             distro: facts.distro.clone(),
             is_outdated: image.result.as_ref().is_some_and(is_outdated),
-            ..Self::new(image, names)
+            ..asset
         }
     }
 
@@ -132,6 +136,7 @@ impl Asset {
             has_unread_files: image.result.as_ref().is_some_and(|result| gap_count(result) > 0),
             inputs: AssetInputs {
                 content: image.result.as_ref().map(|result| result.sbom_content),
+                has_documents: false,
                 names,
                 parent: image.parent_digest,
                 extended_support: support.map(|(_, value)| value.clone()),

@@ -127,6 +127,7 @@ impl IndexMatches {
             };
             let asset = pass.table.asset(image);
             let has_own_rules = asset.inputs.extended_support.is_some()
+                || asset.inputs.has_documents
                 || inputs.annotations.contains_key(&asset.digest);
             if has_own_rules || self.incomplete.contains(document) {
                 pass.individual.insert(image);

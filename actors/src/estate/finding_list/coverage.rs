@@ -19,6 +19,9 @@ pub(super) fn gap_text(problem: &Problem) -> Option<String> {
     if problem.code == "distro_end_of_life" && problem.is_gap() {
         return Some(format!("{END_OF_LIFE} {}", problem.place));
     }
+    if problem.code == kedge_sbom::attached::UNREADABLE {
+        return Some("unreadable attached SBOM".to_owned());
+    }
     GAPS.contains(&problem.code.as_str()).then(|| {
         match (problem.code.as_str(), problem.place.as_str()) {
             ("nvd_data_missing", _) => "no NVD data".to_owned(),

@@ -59,7 +59,9 @@ impl MatchInputs {
                 record.is_about(&subject.vulnerability) && asset.may_be_in(&subject.scope)
             }),
             State::NotAffected => {
-                !self.vex.mark.is_empty() || self.annotations.contains_key(&asset.digest)
+                !self.vex.mark.is_empty()
+                    || asset.inputs.has_documents
+                    || self.annotations.contains_key(&asset.digest)
             }
         }
     }

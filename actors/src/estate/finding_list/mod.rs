@@ -67,6 +67,7 @@ use kedge_artifact::finding::Matches;
 use kedge_feeds::dataset::Dataset;
 use kedge_model::image::Image;
 use kedge_model::tokens::AccountName;
+use kedge_sbom::attached;
 use kedge_state::{account, source};
 use paths::PathLookup;
 use std::collections::{HashMap, HashSet};
@@ -275,7 +276,14 @@ impl Estate {
         statements: Arc<Statements>,
     ) -> Result<Arc<Matches>, Fault> {
         let content = crate::images::results::result(image)?.sbom_content;
-        self.matcher.matches_in(data, content, self.results.sbom(image).await?, statements).await
+        let sbom = self.results.sbom_with(image, &statements.attached).await?;
+        // The image's row counts only the gaps of its own analysis.
+        let gap = sbom.problems.iter().find(|it| it.code == attached::UNREADABLE).cloned();
+        let mut matches = self.matcher.matches_in(data, content, sbom, statements).await?;
+        if let Some(gap) = gap {
+            Arc::make_mut(&mut matches).problems.push(gap);
+        }
+        Ok(matches)
     }
 }
 

@@ -16,6 +16,8 @@ fn facts(number: u8, tags: &[&str], old_tags: &[&str]) -> Facts {
         tags: owned(tags),
         old_tags: owned(old_tags),
         annotations: vec![("team".into(), "blue".into())],
+        content: None,
+        has_documents: false,
     }
 }
 

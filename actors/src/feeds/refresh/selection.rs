@@ -3,6 +3,7 @@
 use super::{ImageKey, RefreshImages};
 use crate::checks::corrections;
 use crate::estate::AffectedDocuments;
+use crate::images::results::attached::AttachedDocuments;
 use crate::limits::IMAGES_AT_A_TIME;
 use crate::notifications::running::Running;
 use crate::runtime::fault::Fault;
@@ -13,6 +14,7 @@ use kedge_model::image::Image;
 use kedge_model::tokens::AccountName;
 use kedge_policy::{EpssConditions, Policy};
 use kedge_state::{account, image, listing};
+use kedge_storage::kv::View;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -44,11 +46,13 @@ pub(super) struct Selection {
 }
 
 impl Update {
-    fn may_affect(&self, image: &Image) -> bool {
+    fn may_affect(&self, view: &dyn View, image: &Image) -> bool {
         let Some(result) = &image.result else { return false };
+        let Ok(attached) = AttachedDocuments::read(view, image) else { return true };
+        let content = attached.key(result.sbom_content);
         self.aged.contains(&image.account)
             || self.corrected.contains(&image.account)
-            || self.affected.as_ref().and_then(|it| it.has(&result.sbom_content)) != Some(false)
+            || self.affected.as_ref().and_then(|it| it.has(&content)) != Some(false)
     }
 
     /// Returns true if a rule about stale feed data has started or stopped to fire.
@@ -130,7 +134,7 @@ impl RefreshImages {
                 Ok(handle.read(|view| {
                     let mut images = image::page(view, after.as_ref(), IMAGES_AT_A_TIME)?;
                     let last = images.last().map(|it| (it.account.clone(), it.digest));
-                    images.retain(|it| it.analyzed_at < Some(since) && update.may_affect(it));
+                    images.retain(|it| it.analyzed_at < Some(since) && update.may_affect(view, it));
                     listing::with_current_tags(view, images).map(|listed| (listed, last))
                 }))
             };

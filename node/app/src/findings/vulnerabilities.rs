@@ -252,7 +252,9 @@ pub(crate) async fn analysis_gaps(
 ) -> Result<Vec<NotChecked>, AppError> {
     // Most images have no gaps, so avoid loading their SBOM.
     match &image.result {
-        Some(result) if gap_count(result) > 0 => {
+        Some(result)
+            if gap_count(result) > 0 || cx.system().results().has_attached_sbom(image)? =>
+        {
             Ok(not_checked(&cx.system().results().sbom(image).await?.problems))
         }
         Some(_) | None => Ok(Vec::new()),

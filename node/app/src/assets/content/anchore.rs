@@ -85,13 +85,19 @@ async fn get_image_content_summary(
 ) -> Result<ImageContentSummary, AppError> {
     let image = analyzed_image(cx, caller, &digest, Permission::GetImage).await?;
     let result = image.result.as_ref();
+    let results = cx.system().results();
+    let counts = match results.has_attached_sbom(&image)? {
+        true => results.sbom(&image).await?.packages.iter().map(|it| (it.kind, 1)).collect(),
+        false => result.map(|result| result.package_counts.clone()).unwrap_or_default(),
+    };
     let count = |content_type: &str| -> u64 {
         let Some(result) = result else { return 0 };
         match package_kinds(content_type) {
-            Some(kinds) => {
-                let counts = result.package_counts.iter();
-                counts.filter(|(kind, _)| kinds.contains(kind)).map(|(_, n)| u64::from(*n)).sum()
-            }
+            Some(kinds) => counts
+                .iter()
+                .filter(|(kind, _)| kinds.contains(kind))
+                .map(|(_, n)| u64::from(*n))
+                .sum(),
             None if content_type == "files" => result.file_count,
             None => 0,
         }
