@@ -68,7 +68,7 @@ fn reason(attestations: impl Into<Option<Attestations>>, trigger: &str, params: 
     };
     assert_eq!(verdict.final_action, Action::Stop);
     assert_eq!(finding.trigger_id, format!("{trigger}+r"));
-    finding.message.split_once(": ").unwrap().1.to_owned()
+    finding.message.split_once(": ").expect("a reason").1.to_owned()
 }
 
 #[test]
