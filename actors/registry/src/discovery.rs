@@ -17,6 +17,16 @@ use kedge_artifact::digest::Digest;
 use std::collections::{BTreeMap, VecDeque};
 use tokio::time::timeout;
 
+const TOTAL_SIZE_UNIT: &str = "MiB per image";
+
+impl Error {
+    /// Returns true if a discovery failed because of its limit on the total size.
+    #[must_use]
+    pub fn exceeds_discovery_size(&self) -> bool {
+        matches!(self, Self::TooLarge { name: TOTAL_SIZE_UNIT, .. })
+    }
+}
+
 impl Client {
     /// Finds the attachments of `image`, and of `index` if it exists and lists `image`. They
     /// are ordered by subject, manifest and layer position.
@@ -35,10 +45,32 @@ impl Client {
         index: Option<Digest>,
         known: &'a Discovery,
     ) -> BoxFuture<'a, Result<Discovery, Error>> {
+        self.discover_within(endpoint, repository, image, index, known, DISCOVERY_BYTES_MAX)
+    }
+
+    /// Like [`Client::discover`], with a limit on the total size of the contents, known or not.
+    ///
+    /// # Errors
+    /// Above the limit, no blob is downloaded and [`Error::exceeds_discovery_size`] is true.
+    pub fn discover_within<'a>(
+        &'a self,
+        endpoint: &'a Endpoint,
+        repository: &'a str,
+        image: Digest,
+        index: Option<Digest>,
+        known: &'a Discovery,
+        bytes_max: u64,
+    ) -> BoxFuture<'a, Result<Discovery, Error>> {
         Box::pin(async move {
             check_repository(repository)?;
             let repository = Repository { client: self, endpoint, name: repository };
-            let work = discover(repository, image, index.filter(|index| *index != image), known);
+            let work = discover(
+                repository,
+                image,
+                index.filter(|index| *index != image),
+                known,
+                bytes_max,
+            );
             timeout(DISCOVERY_TIMEOUT, work).await.map_err(|_| Error::Timeout {
                 host: endpoint.host.clone(),
                 what: format!(
@@ -55,6 +87,7 @@ async fn discover(
     image: Digest,
     index: Option<Digest>,
     known: &Discovery,
+    bytes_max: u64,
 ) -> Result<Discovery, Error> {
     let (mut listing, mut subjects) = (Listing::default(), vec![image]);
     if let Some(index) = index
@@ -75,6 +108,7 @@ async fn discover(
     let mut download = Download {
         repository,
         known,
+        bytes_max,
         total_bytes: indexes.values().map(|bytes| bytes.len() as u64).sum(),
         result: Discovery { attachments: Vec::new(), contents: indexes },
         blobs: BTreeMap::new(),
@@ -222,13 +256,14 @@ struct Download<'a> {
     /// so that a descriptor with a wrong size does not affect a correct one.
     blobs: BTreeMap<(Digest, u64), Vec<usize>>,
     total_bytes: u64,
+    bytes_max: u64,
 }
 
 impl Download<'_> {
     fn reserve(&mut self, bytes: u64) -> Result<(), Error> {
         self.total_bytes += bytes;
-        match self.total_bytes > DISCOVERY_BYTES_MAX {
-            true => Err(self.repository.too_large(DISCOVERY_BYTES_MAX >> 20, "MiB per image")),
+        match self.total_bytes > self.bytes_max {
+            true => Err(self.repository.too_large(self.bytes_max >> 20, TOTAL_SIZE_UNIT)),
             false => Ok(()),
         }
     }

@@ -101,8 +101,8 @@ pub const ATTACHMENTS_MAX: usize = 5000;
 pub const ATTACHMENT_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 /// Maximum total size of an image's attachments, which are held in memory. It allows more than a
-/// year of daily 1 MiB scan results.
-pub const DISCOVERY_BYTES_MAX: u64 = 512 * 1024 * 1024;
+/// year of daily 500 KiB scan results.
+pub const DISCOVERY_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
 /// Maximum time for reading an image's attachments: two requests of 200 ms for each.
 pub const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(300);

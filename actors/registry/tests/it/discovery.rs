@@ -231,8 +231,16 @@ async fn limits_and_the_pull_quota_apply_before_downloads() {
     assert_eq!(registry.download_count(), 0);
     let large = registry.store("manifests", list("layers", 9));
     registry.set(&api(), 200, &[], json!({"manifests": [{"digest": large}]}));
-    assert!(registry.discover().await.unwrap_err().to_string().contains("512 MiB"));
+    assert!(registry.discover().await.unwrap_err().to_string().contains("256 MiB"));
     assert_eq!(registry.download_count(), 1);
+
+    registry.set(&api(), 200, &[], json!({"manifests": [registry.referrer(BUNDLE, "small")]}));
+    let (client, endpoint, known) =
+        (client(), registry.fake.endpoint(), registry.discover().await.unwrap());
+    let total = known.contents.values().map(|bytes| bytes.len() as u64).sum();
+    let within = |bytes| client.discover_within(&endpoint, "app", image(), None, &known, bytes);
+    assert_eq!(within(total).await.unwrap(), known);
+    assert!(within(total - 1).await.unwrap_err().exceeds_discovery_size());
 }
 
 #[tokio::test]
