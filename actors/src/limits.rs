@@ -458,6 +458,8 @@ pub const SIGNATURE_HISTORIES_MAX: usize = 500_000;
 pub const SIGNATURE_TRUSTS_MAX: usize = 64;
 /// Target size of a blob of attachments. A new attachment changes only one such blob.
 pub const SIGNATURE_CHUNK_BYTES: usize = 1 << 20;
+/// A node holds the attachments of only one image above this size in memory at a time.
+pub const SIGNATURE_LARGE_BYTES: usize = 16 << 20;
 /// Verified documents of each kind that are used for one image, so that they fit in a row.
 pub const ATTACHED_DOCUMENTS_MAX: usize = 32;
 /// Signers that are recorded for one document, for the same reason.

@@ -1,10 +1,11 @@
 //! Asks the registries for an image's attachments, and records what has changed.
 
+use super::memory::Reservation;
 use super::store::{self, Collection, Listing};
 use super::{Location, Signatures};
 use crate::limits::{
-    SIGNATURE_LOCATIONS_MAX, SIGNATURE_LOOKUP_TIMEOUT, SIGNATURE_RECORD_ATTEMPTS,
-    SIGNATURE_REPOSITORIES_MAX,
+    SIGNATURE_LARGE_BYTES, SIGNATURE_LOCATIONS_MAX, SIGNATURE_LOOKUP_TIMEOUT,
+    SIGNATURE_RECORD_ATTEMPTS, SIGNATURE_REPOSITORIES_MAX,
 };
 use crate::registries::credentials::for_repository;
 use crate::runtime::fault::Fault;
@@ -72,18 +73,18 @@ impl Signatures {
         options: &LookupOptions,
     ) -> Result<Option<Fault>, Fault> {
         let registry = (image.account.clone(), main_registry(image));
-        let _permit = self.registry_permits.acquire(registry).await;
+        let mut memory = self.reserve(Some(self.registry_permits.acquire(registry).await));
         for _ in 0..SIGNATURE_RECORD_ATTEMPTS {
             let (before, at) = (self.stored(image)?, self.shared.now());
             let stored = before.as_ref().and_then(|it| it.attachments.clone());
             let known = match &stored {
-                Some(stored) => store::load(&self.shared, stored).await,
+                Some(stored) => store::load(&self.shared, stored, &mut memory).await,
                 None => Ok(Collection::default()),
             };
             let unreadable = known.as_ref().err().cloned();
             let known = known.unwrap_or_default();
             let listings = known.listings.clone();
-            let (found, failure) = self.search(image, known, options).await;
+            let (found, failure) = self.search(image, known, options, &mut memory).await;
             // A complete lookup replaces lost blobs.
             if let (Some(unreadable), Some(_)) = (unreadable, &failure) {
                 return Err(unreadable);
@@ -103,7 +104,8 @@ impl Signatures {
     pub(super) async fn verify_again(&self, image: &Image) -> Result<(), Fault> {
         let Some(before) = self.stored(image)? else { return Ok(()) };
         let Some(stored) = &before.attachments else { return Ok(()) };
-        let known = store::load(&self.shared, stored).await?;
+        let mut memory = self.reserve(None);
+        let known = store::load(&self.shared, stored, &mut memory).await?;
         self.record(image, Some(before.clone()), before, known, None).await.map(drop)
     }
 
@@ -113,12 +115,13 @@ impl Signatures {
         image: &Image,
         Collection { listings: before, contents }: Collection,
         options: &LookupOptions,
+        memory: &mut Reservation,
     ) -> (Collection, Option<Fault>) {
         let deadline = Instant::now() + SIGNATURE_LOOKUP_TIMEOUT;
         let mut known = Discovery { attachments: Vec::new(), contents };
         let (mut listings, mut failure) = (Vec::new(), None);
         for location in locations(image, options.hint.as_ref(), &before) {
-            let discover = self.discover(image, &location, &known, options.is_background);
+            let discover = self.discover(image, &location, &known, options.is_background, memory);
             let result = timeout_at(deadline, discover).await.unwrap_or_else(|_| {
                 let (registry, seconds) = (&location.registry, SIGNATURE_LOOKUP_TIMEOUT.as_secs());
                 let text = format!("registry {registry}: the lookup timed out after {seconds} s");
@@ -152,6 +155,7 @@ impl Signatures {
         Location { registry, repository, index }: &Location,
         known: &Discovery,
         is_background: bool,
+        memory: &mut Reservation,
     ) -> Result<Discovery, Fault> {
         let client = &self.shared.registry;
         let endpoint = for_repository(&self.shared, &image.account, registry, repository).await?;
@@ -167,6 +171,16 @@ impl Signatures {
             let text = format!("registry {registry} has few pulls left, so the lookup is deferred");
             return Err(Fault::transient("pull_budget_low", 429, text));
         }
+        let known_bytes: usize = known.contents.values().map(Vec::len).sum();
+        if !memory.is_large() && known_bytes <= SIGNATURE_LARGE_BYTES {
+            let (digest, limit) = (image.digest, SIGNATURE_LARGE_BYTES as u64);
+            match client.discover_within(&endpoint, repository, digest, *index, known, limit).await
+            {
+                Err(error) if error.exceeds_discovery_size() => {}
+                result => return Ok(result?),
+            }
+        }
+        memory.enlarge().await;
         Ok(client.discover(&endpoint, repository, image.digest, *index, known).await?)
     }
 

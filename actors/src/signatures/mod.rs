@@ -6,6 +6,7 @@
 //! a registry. `requests` coalesces and rate limits lookups, and `schedule` repeats them.
 
 mod lookup;
+mod memory;
 mod requests;
 mod schedule;
 mod store;
@@ -26,6 +27,7 @@ use kedge_state::signature;
 use quick_cache::sync::Cache;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+use tokio::sync::Semaphore;
 
 /// A repository that may hold attachments of an image.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -79,6 +81,8 @@ pub struct Signatures {
     /// Held while an image's row is updated.
     image_locks: KeyedSemaphore<ImageKey>,
     registry_permits: KeyedSemaphore<(AccountName, String)>,
+    /// The node's only permit for a large collection.
+    large: Arc<Semaphore>,
     /// Keyed by the digest of the policy document.
     signature_policies: Cache<Digest, bool>,
     schedule: tokio::sync::Mutex<schedule::Schedule>,
@@ -93,6 +97,7 @@ impl Signatures {
             histories: Cache::new(SIGNATURE_HISTORIES_MAX),
             image_locks: KeyedSemaphore::new(1),
             registry_permits: KeyedSemaphore::new(SIGNATURE_LOOKUPS_MAX),
+            large: Arc::new(Semaphore::new(1)),
             signature_policies: Cache::new(SIGNATURE_TRUSTS_MAX),
             schedule: tokio::sync::Mutex::default(),
         }
@@ -120,8 +125,10 @@ impl Signatures {
                 store::read_json(&self.shared, stored.verification).await?
             }
             Some(Some(stored)) => {
-                let discovery = store::load(&self.shared, stored).await?.into_discovery();
-                self.verifier(trust).await?.verify(discovery).await?.attestations
+                let mut memory = self.reserve(None);
+                let discovery =
+                    store::load(&self.shared, stored, &mut memory).await?.into_discovery();
+                self.verifier(trust).await?.verify(discovery, Some(memory)).await?.attestations
             }
         };
         if attestations.items.is_empty() && attestations.error.is_none() {

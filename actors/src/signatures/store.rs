@@ -1,6 +1,7 @@
 //! Stores an image's attachments and their verification as blobs.
 
 use super::Location;
+use super::memory::Reservation;
 use super::trust::Verifier;
 use crate::limits::{ATTACHED_DOCUMENTS_MAX, SIGNATURE_CHUNK_BYTES};
 use crate::runtime::fault::Fault;
@@ -61,7 +62,12 @@ pub(super) async fn read_json<T: DeserializeOwned + Send + 'static>(
     Ok(blocking(move || serde_json::from_slice(&bytes).map_err(malformed)).await?)
 }
 
-pub(super) async fn load(shared: &Shared, stored: &Attachments) -> Result<Collection, Fault> {
+pub(super) async fn load(
+    shared: &Shared,
+    stored: &Attachments,
+    memory: &mut Reservation,
+) -> Result<Collection, Fault> {
+    memory.fit(stored).await;
     let mut contents = Contents::new();
     for &digest in &stored.contents {
         let chunk = unpack(&shared.get_document(digest).await?);
@@ -79,7 +85,9 @@ impl Batch {
     fn add(&mut self, bytes: &[u8]) -> Digest {
         let packed = compress_sized(bytes);
         let digest = Digest::of(&packed);
-        self.0.push(packed);
+        if !self.0.contains(&packed) {
+            self.0.push(packed);
+        }
         digest
     }
 
@@ -110,7 +118,7 @@ pub(super) async fn save(
     })
     .await?;
     let Verification { mut attestations, mut documents, is_provisional } =
-        Arc::clone(&verifier).verify(discovery).await?;
+        Arc::clone(&verifier).verify(discovery, None).await?;
     let (batch, verification, documents) = blocking(move || {
         // An unrelated signer must not change the blob.
         attestations.trusted_signers.clear();
@@ -155,7 +163,8 @@ fn keep_newest(documents: &mut Vec<Document>, items: &mut [Attestation]) {
 }
 
 /// Distributes contents over up to 256 chunks by digest, because a row cannot name thousands of
-/// blobs. Each entry is a digest, a big-endian 64-bit length and the bytes.
+/// blobs. Each entry is a digest, a big-endian 64-bit length and the bytes. Empty chunks are kept,
+/// so that the number of chunks shows the total size.
 fn pack(contents: &Contents) -> impl Iterator<Item = Vec<u8>> {
     let total_bytes: usize = contents.values().map(Vec::len).sum();
     let count = (total_bytes / SIGNATURE_CHUNK_BYTES).next_power_of_two().min(256);
@@ -169,7 +178,7 @@ fn pack(contents: &Contents) -> impl Iterator<Item = Vec<u8>> {
         }
         chunk
     };
-    (0..count).map(chunk).filter(|chunk| !chunk.is_empty())
+    (0..count).map(chunk)
 }
 
 fn unpack(mut chunk: &[u8]) -> Option<Contents> {
@@ -198,6 +207,8 @@ mod tests {
         let after: Vec<_> = pack(&contents).collect();
         assert_eq!((after.len(), after.iter().filter(|it| before.contains(it)).count()), (4, 3));
         assert!(after.iter().flat_map(|it| unpack(it).unwrap()).collect::<Contents>() == contents);
+        let one = Contents::from([(Digest::of(b"large"), vec![0; 17 << 20])]);
+        assert_eq!(pack(&one).count(), 32);
         assert!(unpack(&after[0][..100]).is_none());
     }
 

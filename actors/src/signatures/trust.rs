@@ -1,6 +1,7 @@
 //! Compiles an account's signers and the trusted root into a verifier.
 
 use super::Signatures;
+use super::memory::Reservation;
 use crate::limits::DOCUMENT_SIGNERS_MAX;
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::blocking;
@@ -32,9 +33,11 @@ pub(super) struct Verifier {
 }
 
 impl Verifier {
+    /// Holds `memory` until the work ends, even if the caller stops waiting.
     pub(super) async fn verify(
         self: Arc<Self>,
         discovery: Discovery,
+        memory: Option<Reservation>,
     ) -> Result<Verification, Fault> {
         let verify = move || match &self.trust {
             Ok(trust) => Ok(trust.verify(&discovery)),
@@ -44,7 +47,11 @@ impl Verifier {
                 is_provisional: false,
             }),
         };
-        Ok(blocking(verify).await?)
+        Ok(blocking(move || {
+            let _memory = memory;
+            verify()
+        })
+        .await?)
     }
 
     pub(super) fn signer_ids(&self, names: &[String]) -> Vec<Digest> {

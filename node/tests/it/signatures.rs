@@ -189,6 +189,21 @@ async fn every_platform_needs_its_own_signature_or_that_of_an_index() {
 }
 
 #[tokio::test]
+async fn a_large_attachment_does_not_hide_a_signature() {
+    let it = Fixture::start().await;
+    let (digest, tag) = (harmless().manifest.digest, it.registry.push("web", "1", &harmless()));
+    it.registry.attach("web", &digest, &vec![0; 17 << 20]);
+    it.sign("web", &digest);
+    it.node.analyze(&tag).await;
+    let found = it.refresh(&digest).await;
+    assert_eq!(found["items"].as_array().unwrap().len(), 2, "{found}");
+    it.registry.deny(true);
+    it.trust(&it.key).await;
+    let verified = it.node.admin.get(&signatures(&digest)).await.json();
+    assert_eq!(verified["signed_by"], json!(["release"]));
+}
+
+#[tokio::test]
 async fn invalid_signers_are_rejected() {
     let node = TestNode::start().await;
     let key = SigningKey::generate().unwrap().public_key_pem();
