@@ -168,6 +168,9 @@ fn run_restore(
     for key in &restored.worker_keys {
         writeln!(out, "  worker key  {key}")?;
     }
+    for signer in &restored.signers {
+        writeln!(out, "  signer      {signer}")?;
+    }
     if is_drill {
         writeln!(out, "drill         {DRILL_NOTICE}")?;
     }

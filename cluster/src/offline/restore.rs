@@ -80,6 +80,8 @@ pub struct RestoreSummary {
     pub api_keys: Vec<String>,
     /// Names of the keys of remote workers.
     pub worker_keys: Vec<String>,
+    /// Trusted signers, as `account: signer`.
+    pub signers: Vec<String>,
 }
 
 /// Restores a backup. Leaves nothing behind on failure.
@@ -178,6 +180,11 @@ fn build(
     let (users, registries) = review(&history.kv)?;
     let api_keys = api_keys(&history.kv, what.now_ms)?;
     let worker_keys = kedge_state::worker::keys(&history.kv)?;
+    let mut signers = Vec::new();
+    for account in kedge_state::account::list(&history.kv)? {
+        let members = kedge_state::signature::signer_set(&history.kv, &account.name)?.members;
+        signers.extend(members.iter().map(|(name, _)| format!("{}: {name}", account.name)));
+    }
     let messages_held_count = notification::hold(&history.kv, what.now_ms)?;
     let reason = reason(what, newest, messages_held_count);
     let HistorySummary { identity, index, jobs_released, .. } =
@@ -197,6 +204,7 @@ fn build(
         registries,
         api_keys,
         worker_keys: worker_keys.into_iter().map(|key| key.name).collect(),
+        signers,
     })
 }
 

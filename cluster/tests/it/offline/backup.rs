@@ -288,16 +288,30 @@ async fn an_interrupted_restore_is_not_a_data_directory() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restore_lists_the_worker_keys_for_review() {
+async fn a_restore_lists_worker_keys_and_signers_for_review() {
     let dir = tempfile::tempdir().unwrap();
     let (old, file) = (node(&dir.path().join("old"), 0).await, dir.path().join("backup"));
     let key = kedge_model::worker::Change::CreateKey { name: "pool".into(), hash: [7; 32] };
     let create_key = Command::from(key);
-    for level in old.read(kedge_state::version::level).unwrap() + 1..=create_key.level() {
+    for level in old.read(kedge_state::version::level).unwrap() + 1..=kedge_model::signature::LEVEL
+    {
         propose(&old, Command::SetClusterLevel { level }).await.unwrap();
     }
     propose(&old, create_key).await.unwrap();
+    let method = kedge_artifact::attestation::SigningMethod::Key {
+        public_key: "key".into(),
+        require_log: false,
+    };
+    let signer = kedge_model::signature::Change::PutSigner {
+        account: "admin".into(),
+        name: "ci".into(),
+        method,
+        trusted_root: None,
+    };
+    propose(&old, signer.into()).await.unwrap();
     back_up(&old, None, &file).await;
     stop(old).await;
-    assert_eq!(restore_to(&[file], &dir.path().join("new")).unwrap().worker_keys, ["pool"]);
+    let restored = restore_to(&[file], &dir.path().join("new")).unwrap();
+    assert_eq!(restored.worker_keys, ["pool"]);
+    assert_eq!(restored.signers, ["admin: ci"]);
 }
