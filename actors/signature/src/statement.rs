@@ -33,6 +33,26 @@ struct Fields<'a, Subjects> {
     predicate: Option<&'a RawValue>,
 }
 
+/// The parts of a CycloneDX document that distinguish an SBOM from a VEX document.
+#[derive(Deserialize)]
+struct CycloneDx {
+    #[serde(default)]
+    components: Vec<IgnoredAny>,
+    vulnerabilities: Vec<Vulnerability>,
+}
+
+#[derive(Deserialize)]
+struct Vulnerability {
+    analysis: Option<IgnoredAny>,
+}
+
+impl CycloneDx {
+    fn with_vex(json: &str) -> Option<Self> {
+        let document: Self = serde_json::from_str(json).ok()?;
+        document.vulnerabilities.iter().any(|it| it.analysis.is_some()).then_some(document)
+    }
+}
+
 pub(crate) struct Statement<'a> {
     pub(crate) kind: Kind,
     pub(crate) subjects: Vec<Digest>,
@@ -54,13 +74,17 @@ impl<'a> Statement<'a> {
         let subjects: Value = parse_part("list of subjects", subject.get())?;
         let hashes = subjects.as_array().into_iter().flatten().map(|it| &it["digest"]["sha256"]);
         let kind = KINDS.iter().find(|(uri, _)| is_of_type(&predicate_type, uri));
+        let kind = kind.map_or(Kind::Other, |(_, kind)| *kind);
+        let predicate = predicate.map_or("{}", RawValue::get);
+        let is_only_vex = kind == Kind::Sbom
+            && CycloneDx::with_vex(predicate).is_some_and(|it| it.components.is_empty());
         Ok(Self {
-            kind: kind.map_or(Kind::Other, |(_, kind)| *kind),
+            kind: if is_only_vex { Kind::Vex } else { kind },
             subjects: hashes
                 .filter_map(|it| format!("sha256:{}", it.as_str()?).parse().ok())
                 .collect(),
             predicate_type: Some(predicate_type),
-            predicate: predicate.map_or("{}", RawValue::get),
+            predicate,
         })
     }
 
@@ -86,17 +110,8 @@ impl<'a> Statement<'a> {
 
     /// A CycloneDX document can be an SBOM and a VEX document at once.
     pub(crate) fn document_kinds(&self) -> Vec<Kind> {
-        #[derive(Deserialize)]
-        struct Bom {
-            vulnerabilities: Vec<Vulnerability>,
-        }
-        #[derive(Deserialize)]
-        struct Vulnerability {
-            analysis: Option<IgnoredAny>,
-        }
-        let has_analysis = |bom: Bom| bom.vulnerabilities.iter().any(|it| it.analysis.is_some());
         match self.kind {
-            Kind::Sbom if serde_json::from_str(self.predicate).is_ok_and(has_analysis) => {
+            Kind::Sbom if CycloneDx::with_vex(self.predicate).is_some() => {
                 vec![Kind::Sbom, Kind::Vex]
             }
             Kind::Sbom | Kind::Vex => vec![self.kind],

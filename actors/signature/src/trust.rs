@@ -115,12 +115,21 @@ fn validate_identity(issuer: &str, identity: &str) -> Result<(), String> {
         "the issuer must be an exact URL, such as https://token.actions.githubusercontent.com"
     } else if !identity.contains(char::is_alphanumeric) {
         "the identity matches every user of the issuer; name your workflow or email address"
+    } else if matches_other_owners(issuer, identity) {
+        "the identity matches the repositories of other owners; use * only after the owner, as in \
+         https://github.com/example/*"
     } else if identity.contains(['^', '$', '\\', '|']) || identity.ends_with("/.*") {
         "the identity is not a regular expression; write it in full, with * for any text"
     } else {
         return Ok(());
     };
     Err(problem.to_owned())
+}
+
+/// Any user of a public CI service can get a certificate for `https://HOST/OWNER/…`.
+fn matches_other_owners(issuer: &str, identity: &str) -> bool {
+    ["https://token.actions.githubusercontent.com", "https://gitlab.com"].contains(&issuer)
+        && identity.split_once('*').is_some_and(|(fixed, _)| fixed.matches('/').count() < 4)
 }
 
 impl Root {

@@ -7,7 +7,7 @@ use super::{CannotEvaluate, Dependency, Gate, Param, Rule, Sink, State, Trigger,
 use crate::items::Items;
 use crate::limits::SIGNATURE_MESSAGE_CHARS_MAX;
 use kedge_artifact::attestation::{
-    Attestation, Attestations, BuildProvenance, Kind, PREDICATE_NAMES, is_of_type,
+    Attestation, Attestations, BuildProvenance, CYCLONEDX, Kind, PREDICATE_NAMES, is_of_type,
     normalize_repository, predicate_type,
 };
 use kedge_artifact::text::{truncate_chars, wildcard};
@@ -108,7 +108,10 @@ fn attestation_missing(rule: &Rule<'_>, sink: &mut Sink<'_, '_>) -> Result<(), C
     let name = rule.params.text("type").unwrap_or_default();
     let has_type = |item: &Attestation| {
         let types = item.predicate_type.as_deref().zip(predicate_type(name));
-        types.is_some_and(|(actual, wanted)| is_of_type(actual, wanted))
+        // cosign gives CycloneDX VEX documents the predicate type of SBOMs.
+        types.is_some_and(|(actual, wanted)| {
+            is_of_type(actual, wanted) && !(item.kind == Kind::Vex && is_of_type(actual, CYCLONEDX))
+        })
     };
     if let Err(reason) = verified(rule, sink, "attestation of this type", has_type) {
         fire(

@@ -3,7 +3,7 @@
 use crate::common::{Image, image, policy, read, rule};
 use kedge_artifact::attachment::{BUNDLE, Origin};
 use kedge_artifact::attestation::{
-    Attestation, Attestations, BuildProvenance, Kind, SIGNATURE, SLSA_V1,
+    Attestation, Attestations, BuildProvenance, CYCLONEDX, Kind, SIGNATURE, SLSA_V1,
 };
 use kedge_artifact::digest::Digest;
 use kedge_policy::earlier::required_version;
@@ -118,6 +118,11 @@ fn an_attestation_counts_only_for_its_type() {
     assert_eq!(reason(items(), "not_signed", ""), "the image has no signature");
     assert_eq!(reason(items(), "attestation_missing", &format!("type={SLSA_V1}")), "");
     assert_ne!(reason(items(), "attestation_missing", "type=spdx"), "");
+    for kind in [Kind::Sbom, Kind::Vex] {
+        let item = Attestation { kind, predicate_type: Some(CYCLONEDX.into()), ..signature() };
+        let reason = reason(attached(vec![item]), "attestation_missing", "type=cyclonedx");
+        assert_eq!(reason.is_empty(), kind == Kind::Sbom);
+    }
 }
 
 #[test]

@@ -14,7 +14,12 @@ fn new_signer() -> (SigningKey, Signer) {
 #[test]
 fn only_verified_documents_are_returned() {
     let (key, signer) = new_signer();
-    let both = json!({"vulnerabilities": [{"analysis": {"state": "not_affected"}}]});
+    let vex = json!({"vulnerabilities": [{"analysis": {"state": "not_affected"}}]});
+    assert_eq!(
+        Layer::signed(&key, image(), CYCLONEDX, &vex).assert_verified(&signer).kind,
+        Kind::Vex
+    );
+    let both = json!({"components": [{}], "vulnerabilities": vex["vulnerabilities"]});
     let result = verify(
         &signer,
         &[

@@ -10,7 +10,11 @@ fn invalid_signers_are_refused_with_the_cause() {
     let (valid, public) =
         (keyless(ISSUER, "*@example.com"), COSIGN["keys"]["p256"].as_str().unwrap());
     assert_eq!(validate_signer(&valid), Ok(()));
+    let github = |identity| keyless("https://token.actions.githubusercontent.com", identity);
+    assert_eq!(validate_signer(&github("https://github.com/example/*")), Ok(()));
     for (signer, cause) in [
+        (github("https://github.com/example*"), "other owners"),
+        (github("*/example/shop/.github/workflows/*"), "other owners"),
         (key_signer(PRIVATE_KEY, false), "this is a private key"),
         (key_signer("cosign.pub", false), "no PUBLIC KEY block"),
         (key_signer(&public.repeat(2), false), "one signer for each key"),
