@@ -20,7 +20,7 @@ from fields import FORMULA, MARKUP, SHOWN, Api, closed_port, fill
 from visitor import Visitor
 
 VULNERABILITY = "CVE-2026-990001"
-TABS = "packages policy layers files workloads changes annotations stig relationships history raw".split()
+TABS = "packages policy layers files signatures workloads changes annotations stig relationships history raw".split()
 
 
 def first_steps(visitor: Visitor, password: str, registry: str) -> str:

@@ -136,11 +136,14 @@ def publishing(setup: Setup) -> None:
     run(KEDGECTL, "scan", image, "--policy=policy.json", *outputs)
     documents = {"cyclonedx": "cdx", "spdxjson": "spdx", "urn:kedge:verdict:v1": "verdict", "openvex": "vex"}
     # Parallel jobs of a pipeline update the same tag.
+    jobs = [(f"--type={kind}", f"--predicate={name}.json") for kind, name in documents.items()]
     with ThreadPoolExecutor() as pool:
-        list(pool.map(lambda it: attest(setup, image, f"--type={it}", f"--predicate={documents[it]}.json"), documents))
+        list(pool.map(lambda flags: attest(setup, image, "--allow-failed", *flags), jobs))
     setup.sign(image, "--type=custom", "--predicate=vex.json", verb="attest")
     for kind in ["slsaprovenance1", *documents, "custom"]:
         setup.compare(f"{kind} after both tools attested", image, 0, kind=kind)
+    signed = attest(replace(setup, is_bundle=True), setup.sign(setup.image()), *AS_PROVENANCE, key="other")
+    setup.compare("signature after kedgectl attested with another key", signed, 0)
     index, flags = setup.index(image), ["--type=cyclonedx", "--predicate=cdx.json"]
     setup.expect("SBOM of one platform", 1, "--platform linux/amd64", "attest", index, "--key=ec.key", *flags)
     attested = attest(setup, index, "--platform=linux/amd64", *flags, key="other")

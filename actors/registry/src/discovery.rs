@@ -48,6 +48,24 @@ impl Client {
         self.discover_within(endpoint, repository, image, index, known, DISCOVERY_BYTES_MAX)
     }
 
+    /// Returns true if `subject` has cosign 2's tags and no bundle. cosign 3 ignores those tags as
+    /// soon as an image has a bundle.
+    pub async fn has_only_cosign_tags(
+        &self,
+        endpoint: &Endpoint,
+        repository: &str,
+        subject: Digest,
+    ) -> Result<bool, Error> {
+        let repository = Repository { client: self, endpoint, name: repository };
+        let mut links = match repository.list(&[subject], &Discovery::default()).await {
+            // Artifactory can deny requests for missing tags.
+            Err(Error::AuthFailed { .. }) => return Ok(false),
+            listing => listing?.links,
+        };
+        links.retain(may_be_verifiable);
+        Ok(!links.is_empty() && links.iter().all(|link| link.origin == Origin::CosignTag))
+    }
+
     /// Like [`Client::discover`], with a limit on the total size of the contents, known or not.
     ///
     /// # Errors

@@ -17,7 +17,8 @@ use std::path::{Path, PathBuf};
 
 const NOTES: &str = "\
 Prints the attested image by digest. Nothing is sent to a transparency log, so
-'cosign verify-attestation' needs --insecure-ignore-tlog.";
+'cosign verify-attestation' needs --insecure-ignore-tlog. cosign accepts any attestation bundle as an image
+signature, so do not use the key that approves releases.";
 
 /// Sign an SBOM, verdict or VEX document and attach it to an image in a registry
 #[derive(Debug, Args)]
@@ -40,9 +41,13 @@ pub(crate) struct AttestArgs {
     /// index)
     #[arg(long, value_name = "PLATFORM")]
     platform: Option<Platform>,
-    /// Write cosign 2's format (the .att tag) instead of a Sigstore bundle
+    /// Write cosign 2's format (the .att tag) instead of a Sigstore bundle. This is the default if
+    /// the image has only signatures in that format
     #[arg(long)]
     legacy_format: bool,
+    /// Sign a verdict even if it is stop
+    #[arg(long)]
+    allow_failed: bool,
     #[command(flatten)]
     registry: RegistryFlags,
 }
@@ -54,6 +59,12 @@ pub(crate) async fn run(session: &Session, args: AttestArgs) -> Result<Exit, Fai
     let described = predicate::validate(kind, &document).map_err(|what| {
         Failure::error(format!("--predicate {}: {what}", args.predicate.display()))
     })?;
+    if !args.allow_failed && predicate::is_failed_verdict(kind, &document) {
+        let what = "the verdict is stop, and verifiers may take a signed verdict for an approval";
+        return Err(
+            Failure::new(Exit::GateFailed, what).hint("to sign it anyway, pass --allow-failed")
+        );
+    }
     let key = read_key(session, &args.key)?;
     let (client, endpoint) = args.registry.connect(&reference)?;
     let source = |it: &Reference| RegistrySource::new(client.clone(), endpoint.clone(), it.clone());
@@ -68,8 +79,14 @@ pub(crate) async fn run(session: &Session, args: AttestArgs) -> Result<Exit, Fai
     let signed =
         key.attest(&pinned.name(), subject.digest, kind, &document).map_err(Failure::error)?;
     check_size(&signed.bundle)?;
-    let (stage, repository) = (session.ui.stage("Attaching attestation"), &pinned.repository);
-    if args.legacy_format {
+    let repository = &pinned.repository;
+    let is_legacy = args.legacy_format
+        || client.has_only_cosign_tags(&endpoint, repository, subject.digest).await?;
+    if is_legacy && !args.legacy_format {
+        session.ui.note("using cosign 2's format, because a bundle would hide the image's signatures from cosign");
+    }
+    let stage = session.ui.stage("Attaching attestation");
+    if is_legacy {
         client
             .attach_envelope(&endpoint, repository, subject.digest, kind, signed.envelope)
             .await?;
@@ -111,7 +128,7 @@ async fn check_described(
         return Err(Failure::error(what).hint(format!("add --platform {platform}")));
     }
     let what = format!("the document describes {}, not {subject}", described[0]);
-    let hint = "the tag may have moved; pass the image by digest, or create the document again";
+    let hint = "the tag may have moved, or the document is for another platform; create it again";
     Err(Failure::error(what).hint(hint))
 }
 

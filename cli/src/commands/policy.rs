@@ -252,7 +252,7 @@ async fn update(session: &Session, args: UpdateArgs) -> Result<(), Failure> {
     let missing = || Failure::usage(format!("{} has no 'id'; pass the policy ID", file.display()));
     let id = args.id.as_deref().or(fields["id"].as_str()).ok_or_else(missing)?;
     let active = get(session, id).await?.active;
-    print_warnings(session, &document);
+    print_warnings(session, &document).await;
     show(session, &args.output, &replace(session, id, active, Some(document)).await?)
 }
 
@@ -301,7 +301,7 @@ async fn add(session: &Session, args: AddArgs) -> Result<(), Failure> {
         (None, Some(file)) => raw(file)?,
         (None, None) => return Err(Failure::usage("pass a policy file or --pack")),
     };
-    print_warnings(session, &document);
+    print_warnings(session, &document).await;
     let request = Request::new(AddPolicy {}).with_json(&document)?;
     let client = session.client()?;
     let mut record: PolicyRecord = client.json(&client.fetch(request).await?.bytes)?;
@@ -312,11 +312,12 @@ async fn add(session: &Session, args: AddArgs) -> Result<(), Failure> {
 }
 
 /// Prints the warnings of a document. The node reports only its errors.
-fn print_warnings(session: &Session, document: &RawValue) {
-    for warning in kedge_policy::parse(document.get().as_bytes()).map(|it| it.1).unwrap_or_default()
-    {
+async fn print_warnings(session: &Session, document: &RawValue) {
+    let Ok((document, warnings)) = kedge_policy::parse(document.get().as_bytes()) else { return };
+    for warning in warnings {
         session.ui.warn(&warning.to_string());
     }
+    super::signer::warn_about_unknown(session, &kedge_policy::Policy::new(document)).await;
 }
 
 async fn replace(

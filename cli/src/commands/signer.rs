@@ -10,6 +10,7 @@ use kedge_api::kedge::signatures::{
     DeleteSigner, GetSigner, ListSigners, PutSigner, Signer, SignerSettings,
 };
 use kedge_artifact::attestation;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 const NOTES: &str = "\
@@ -140,6 +141,20 @@ async fn add(session: &Session, AddArgs { name, flags, output }: AddArgs) -> Res
     }
     let added = client.call(PutSigner { signer: name, body: signer.into() }).await?;
     output.object(session.out, "Signer", &added, facts(&added))
+}
+
+/// Warns about signers that a policy names but the account lacks. A failed request is ignored,
+/// because uploading the policy reports the same failure.
+pub(super) async fn warn_about_unknown(session: &Session, policy: &kedge_policy::Policy) {
+    let names: BTreeSet<&str> = policy.signer_names().collect();
+    if !names.is_empty()
+        && let Ok(client) = session.client()
+        && let Ok(list) = client.call(ListSigners {}).await
+    {
+        for name in names.iter().filter(|name| list.signers.iter().all(|it| it.name != **name)) {
+            session.ui.warn(&format!("the policy names the signer '{name}', which does not exist; see 'kedgectl signer list'"));
+        }
+    }
 }
 
 fn method(signer: &Signer) -> Cell {

@@ -107,7 +107,7 @@ fn only_a_trusted_signature_passes_verify_and_the_policy() {
     it.expect("verify IMAGE --key ci.pub --type openvex", 2, "no attestation of type");
     it.expect("verify IMAGE --key ci.pub", 2, "no image signature was found");
 
-    it.attest(SIGNATURE, "{}", 0, "");
+    it.attest(SIGNATURE, "{}", 0, "using cosign 2's format");
     it.expect("verify IMAGE --key other.pub -o json", 2, r#""verified": false"#);
     let key = fs::read_to_string(it.home.path("ci.pub")).unwrap();
     let signers = json!({"signers": [{"name": "release", "public_key": key}]}).to_string();
@@ -160,11 +160,13 @@ fn attest_checks_the_type_the_image_and_the_key() {
     let (image_id, moved) =
         (scan["target"]["imageId"].as_str().unwrap(), Digest::of(b"").to_string());
     let output = |line| it.expect(line, 0, "").stdout;
+    let stopped = output("scan IMAGE --policy policy.json -o json");
+    it.attest("verdict", &stopped, 2, "the verdict is stop");
     let check = json!({"policy_id": "p", "image_digest": it.digest, "evaluated_tag": "t", "evaluations": []});
     for (kind, document) in [
         ("cyclonedx", output("sbom generate IMAGE -o cyclonedx-json")),
         ("spdxjson", output("sbom generate IMAGE -o spdx-json")),
-        ("verdict", output("scan IMAGE --policy policy.json -o json")),
+        ("verdict --allow-failed", stopped),
         ("verdict", check.to_string()),
     ] {
         it.attest(kind, &document, 0, "");
@@ -189,4 +191,28 @@ fn attest_checks_the_type_the_image_and_the_key() {
         ]);
         assert!(run.code == code && !run.stderr.contains(key.lines().nth(1).unwrap()), "{run:?}");
     }
+}
+
+#[test]
+fn a_scan_warns_about_an_unsigned_index_and_an_unnamed_signer() {
+    let it = Pipeline::new();
+    it.attest(&format!("{SIGNATURE} --platform linux/amd64"), "{}", 0, "");
+    it.expect("scan IMAGE --key ci.pub", 0, "other platforms were not checked");
+    it.attest(SIGNATURE, "{}", 0, "");
+    let mut policy: Value =
+        serde_json::from_slice(&fs::read(it.home.path("policy.json")).unwrap()).unwrap();
+    policy["rule_sets"][0]["rules"][0]["params"] = json!([{"name": "signers", "value": "release"}]);
+    fs::write(it.home.path("policy.json"), policy.to_string()).unwrap();
+    let run = it.expect("scan IMAGE --key ci.pub --policy policy.json", 0, "with --signers");
+    assert!(!run.stderr.contains("other platforms"), "{run:?}");
+}
+
+#[test]
+fn an_update_only_warns_if_the_trusted_root_fails() {
+    let home = Home::with_database();
+    let repository = home.path("mirror/tuf-repo-cdn.sigstore.dev");
+    fs::create_dir(&repository).unwrap();
+    fs::write(repository.join("timestamp.json"), "{}").unwrap();
+    let run = home.ok(&["db", "update", "--mirror", "mirror", "--offline"]);
+    assert!(run.stderr.contains("TUF verification failed"), "{run:?}");
 }

@@ -80,3 +80,14 @@ fn a_failed_refresh_is_an_error() {
     let run = home(&node(200, &body)).run(&["image", "signatures", DIGEST, "--refresh"]);
     assert!(run.code == 1 && run.stderr.contains("timeout"), "{run:?}");
 }
+
+#[test]
+fn uploading_a_policy_warns_about_unknown_signers() {
+    let signers = json!({"signers": [{"name": "ci"}]}).to_string();
+    let stub = Stub::new(vec![("GET /kedge/v1/signers", 200, signers)]);
+    let home = home(&stub);
+    let mut policy = home.ok(&["policy", "init", "signed-images"]).json();
+    policy["rule_sets"][0]["rules"][0]["params"] = json!([{"name": "signers", "value": "ci,typo"}]);
+    let run = home.run_with(&["policy", "add", "-"], policy.to_string().as_bytes());
+    assert!(run.stderr.contains("signer 'typo'") && !run.stderr.contains("'ci'"), "{run:?}");
+}

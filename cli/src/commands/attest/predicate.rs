@@ -1,7 +1,7 @@
 //! Checks that a document is of the predicate type that it is signed as.
 
 use crate::commands::scan::document::ScanDocument;
-use kedge_api::anchore::checks::PolicyEvaluation;
+use kedge_api::anchore::checks::{PolicyAction, PolicyEvaluation};
 use kedge_artifact::attestation::{
     CYCLONEDX, OPENVEX, SLSA_V1, SLSA_V02, SPDX, VERDICT, is_of_type,
 };
@@ -52,6 +52,17 @@ fn sbom(bytes: &[u8], name: &str, is_format: fn(Format) -> bool) -> Result<Vec<D
         return Ok(Vec::new());
     }
     Ok(document.sbom.target.manifest.into_iter().chain(document.sbom.target.config).collect())
+}
+
+pub(super) fn is_failed_verdict(predicate_type: &str, bytes: &[u8]) -> bool {
+    if !is_of_type(predicate_type, VERDICT) {
+        return false;
+    }
+    if let Ok(check) = serde_json::from_slice::<PolicyEvaluation>(bytes) {
+        return check.evaluations.first().is_some_and(|it| it.final_action == PolicyAction::Stop);
+    }
+    let verdict = ScanDocument::read(bytes).ok().and_then(|scan| scan.policy);
+    verdict.is_some_and(|it| it.final_action == kedge_policy::Action::Stop)
 }
 
 fn verdict(bytes: &[u8]) -> Result<Vec<Digest>, String> {

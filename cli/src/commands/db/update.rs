@@ -191,7 +191,9 @@ fn no_feeds_error(outcome: &SyncOutcome) -> Failure {
 /// Returns `exit`, or an error if any feed failed. The data of the other feeds is used in either
 /// case.
 fn finish(outcome: &SyncOutcome, exit: Exit) -> Result<Exit, Failure> {
-    let failed = failed(outcome);
+    let mut failed = failed(outcome);
+    // A warning is enough for a feed that scans can do without.
+    failed.retain(|name| !Source::has_fallback(name));
     if failed.is_empty() {
         return Ok(exit);
     }

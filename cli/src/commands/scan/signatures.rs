@@ -11,7 +11,8 @@ use crate::{Session, input, text};
 use clap::Args;
 use kedge_api::kedge::signatures::{ImageSignatures, SignerList};
 use kedge_artifact::attachment::Discovery;
-use kedge_artifact::attestation::{Attestations, Signer, SigningMethod};
+use kedge_artifact::attestation::{Attestations, Kind, Signer, SigningMethod};
+use kedge_artifact::digest::Digest;
 use kedge_artifact::problem::Problem;
 use kedge_matcher::AttachedVex;
 use kedge_policy::Policy;
@@ -106,8 +107,27 @@ pub(super) async fn apply(
     let verified_count = items.iter().filter(|item| item.is_verified()).count();
     let total = text::count(items.len(), "attachment");
     stage.done("Checked signatures", &format!("{verified_count} of {total} verified"));
+    print_warnings(session, &verification.attestations, policy, index);
     content.attestations = Some(verification.attestations);
     Ok(vex::apply_attached(session, &mut content.sbom, &verification.documents))
+}
+
+fn print_warnings(
+    session: &Session,
+    found: &Attestations,
+    policy: Option<&Policy>,
+    index: Option<Digest>,
+) {
+    let signed: Vec<Digest> = found.verified(Kind::Signature).map(|it| it.subject).collect();
+    if !signed.is_empty() && index.is_some_and(|index| !signed.contains(&index)) {
+        session
+            .ui
+            .warn("the index has no trusted signature, and its other platforms were not checked");
+    }
+    let mut names = policy.into_iter().flat_map(Policy::signer_names);
+    if found.trusted_signers == [FLAG_SIGNER] && names.any(|name| name != FLAG_SIGNER) {
+        session.ui.warn("the policy names its signers; pass them with --signers");
+    }
 }
 
 /// Returns the summary lines of a scan. Repeated attestations share a line.
