@@ -301,6 +301,8 @@ keyspaces! {
     SignatureLookups = 0xd4, Account;
     /// Verified SBOMs and VEX documents of images, by (account, digest).
     AttachedDocuments = 0xd5, Account;
+    /// The kinds of attachment that signers are limited to, by (account, name).
+    SignerKinds = 0xd6, Account;
 }
 
 /// Builds a key component by component.

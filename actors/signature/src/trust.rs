@@ -4,7 +4,7 @@ use crate::limits::{
     NAME_BYTES_MAX, PUBLIC_KEY_BYTES_MAX, ROOT_BYTES_MAX, SIGNERS_MAX, TEXT_BYTES_MAX,
 };
 use crate::{Error, install_provider};
-use kedge_artifact::attestation::{Signer, SigningMethod};
+use kedge_artifact::attestation::{Kind, Signer, SigningMethod};
 use kedge_artifact::digest::Digest;
 use sigstore_verify::crypto::{
     KeyAlgorithm, SigningScheme, VerificationKey, validate_raw_public_key,
@@ -23,6 +23,7 @@ pub(crate) struct TrustedSigner {
     pub(crate) name: String,
     pub(crate) method: Method,
     pub(crate) root: Arc<Root>,
+    kinds: Vec<Kind>,
 }
 
 pub(crate) enum Method {
@@ -48,10 +49,23 @@ impl Trust {
         if signers.len() > SIGNERS_MAX {
             return Err(Error::Signer(format!("at most {SIGNERS_MAX} signers are allowed")));
         }
+        for (index, Signer { name, .. }) in signers.iter().enumerate() {
+            if signers[..index].iter().any(|earlier| earlier.name == *name) {
+                return Err(Error::Signer(format!("two signers are named {name:?}; rename one")));
+            }
+        }
         let root = Root::parse(public_root.unwrap_or(SIGSTORE_PRODUCTION_TRUSTED_ROOT))?;
         let public_root = Arc::new(Root { policy: VerificationPolicy::any_identity(), ..root });
         let signers = signers.iter().map(|signer| TrustedSigner::new(signer, &public_root));
         Ok(Self { signers: signers.collect::<Result<_, _>>()? })
+    }
+
+    /// Returns the names whose signers are trusted for `kind`.
+    pub(crate) fn trusted_for(&self, kind: Kind, names: &[String]) -> Vec<String> {
+        let is_trusted = |name: &&String| {
+            self.signers.iter().any(|it| it.name == **name && it.kinds.contains(&kind))
+        };
+        names.iter().filter(is_trusted).cloned().collect()
     }
 }
 
@@ -76,7 +90,7 @@ pub fn key_fingerprint(pem: &str) -> Result<Digest, Error> {
 
 impl TrustedSigner {
     fn new(signer: &Signer, public_root: &Arc<Root>) -> Result<Self, Error> {
-        let Signer { name, method, trusted_root } = signer;
+        let Signer { name, method, trusted_root, trusted_for } = signer;
         let is_allowed = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
         if name.len() > NAME_BYTES_MAX
             || !name.starts_with(|c: char| c.is_ascii_alphanumeric())
@@ -100,7 +114,8 @@ impl TrustedSigner {
             Some(json) => Arc::new(Root::parse(json)?),
             None => Arc::clone(public_root),
         };
-        Ok(Self { name: name.clone(), method, root })
+        let kinds = trusted_for.clone().unwrap_or_else(|| Kind::SIGNABLE.to_vec());
+        Ok(Self { name: name.clone(), method, root, kinds })
     }
 }
 

@@ -36,7 +36,8 @@ pub struct Document {
 impl Trust {
     #[must_use]
     pub fn verify(&self, discovery: &Discovery) -> Verification {
-        let mut run = Run { trust: self, discovery, result: Verification::default() };
+        let mut run =
+            Run { trust: self, discovery, signatures: Vec::new(), result: Verification::default() };
         run.result.attestations.trusted_signers =
             self.signers.iter().map(|it| it.name.clone()).collect();
         // The statements in an index depend on the signatures of the index.
@@ -58,6 +59,9 @@ impl Trust {
 struct Run<'a> {
     trust: &'a Trust,
     discovery: &'a Discovery,
+    /// The valid image signatures, whatever their signers are trusted for. A signature of an index
+    /// also signs the statements in that index.
+    signatures: Vec<Attestation>,
     result: Verification,
 }
 
@@ -92,6 +96,7 @@ impl Run<'_> {
             Some(material) => self.find_signers(material, &statement, item),
             None => self.inherit_signers(&statement, item).map(|()| None),
         };
+        let claims = claims.and_then(|claims| self.accept(&statement, item).map(|()| claims));
         if item.kind == Kind::Provenance {
             let bytes_max =
                 if claims.is_ok() { PROVENANCE_BYTES_MAX } else { UNTRUSTED_TREE_BYTES_MAX };
@@ -100,20 +105,39 @@ impl Run<'_> {
             item.provenance = Some(provenance::certified(claims?, parsed?));
             return Ok(());
         }
-        claims?;
-        for kind in statement.document_kinds() {
-            let Attestation { digest, subject, signers, signed_at, .. } = item.clone();
-            let content = statement.document();
-            self.result.documents.push(Document {
-                digest,
-                subject,
-                kind,
-                signers,
-                signed_at,
-                content,
-            });
+        claims.map(drop)
+    }
+
+    /// Keeps the signers that are trusted for this kind of statement, and collects its documents.
+    fn accept(&mut self, statement: &Statement<'_>, item: &mut Attestation) -> Result<(), String> {
+        if item.kind == Kind::Signature {
+            self.signatures.push(item.clone());
         }
-        Ok(())
+        let Attestation { digest, subject, signed_at, .. } = *item;
+        let signed_by = std::mem::take(&mut item.signers);
+        let refusal = |kind| {
+            format!(
+                "signed by {}, but not by a signer that is trusted for {}",
+                signed_by.join(" and "),
+                plural(kind)
+            )
+        };
+        item.signers = self.trust.trusted_for(item.kind, &signed_by);
+        for kind in statement.document_kinds() {
+            let signers = self.trust.trusted_for(kind, &signed_by);
+            if signers.is_empty() {
+                item.reason = Some(printable(&format!("partly used: {}", refusal(kind))));
+                continue;
+            }
+            // Only the VEX statements of an SBOM are trusted.
+            if !item.is_verified() {
+                (item.kind, item.signers) = (kind, signers.clone());
+            }
+            let content = statement.document();
+            let document = Document { digest, subject, kind, signers, signed_at, content };
+            self.result.documents.push(document);
+        }
+        if item.is_verified() { Ok(()) } else { Err(refusal(item.kind)) }
     }
 
     /// Returns the build facts in the certificate, if a certificate was verified.
@@ -168,7 +192,7 @@ impl Run<'_> {
         if !statement.subjects.is_empty() {
             statement.require_subject(item.subject)?;
         }
-        for signature in self.result.attestations.verified(Kind::Signature) {
+        for signature in &self.signatures {
             if signature.subject == index {
                 item.signers.extend(signature.signers.iter().cloned());
                 item.signed_at = item.signed_at.or(signature.signed_at);
@@ -180,6 +204,16 @@ impl Run<'_> {
             true => Ok(()),
             false => Err("no trusted signer signed the index that contains it".to_owned()),
         }
+    }
+}
+
+const fn plural(kind: Kind) -> &'static str {
+    match kind {
+        Kind::Signature => "image signatures",
+        Kind::Provenance => "provenance",
+        Kind::Sbom => "SBOMs",
+        Kind::Vex => "VEX documents",
+        Kind::Other | Kind::Unreadable => "other attestations",
     }
 }
 

@@ -9,10 +9,9 @@ use kedge_artifact::attachment::Discovery;
 use kedge_artifact::attestation::{Attestations, Signer};
 use kedge_artifact::digest::Digest;
 use kedge_feeds::dataset::Dataset;
-use kedge_model::signature::TrustedSigner;
 use kedge_model::tokens::AccountName;
 use kedge_signature::{Trust, VERSION, Verification};
-use kedge_state::signature;
+use kedge_state::signature::{self, StoredSigner};
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -79,9 +78,9 @@ impl Signatures {
             return Ok(cached);
         }
         let (mut signers, mut ids) = (Vec::new(), HashMap::new());
-        for row in self.shared.handle.read(|view| signature::signers(view, &inputs.account))? {
-            signers.push(self.load_signer(&row).await?);
-            ids.insert(row.name, row.id);
+        for stored in self.shared.handle.read(|view| signature::signers(view, &inputs.account))? {
+            signers.push(self.load_signer(&stored).await?);
+            ids.insert(stored.row.name, stored.row.id);
         }
         let dataset = inputs.dataset.clone();
         let compile =
@@ -92,11 +91,15 @@ impl Signatures {
     }
 
     /// Returns a signer with the text of its trusted root.
-    pub async fn load_signer(&self, row: &TrustedSigner) -> Result<Signer, Fault> {
+    pub async fn load_signer(
+        &self,
+        StoredSigner { row, kinds }: &StoredSigner,
+    ) -> Result<Signer, Fault> {
         let trusted_root = match row.trusted_root {
             Some(blob) => Some(String::from_utf8_lossy(&self.shared.get_blob(blob).await?).into()),
             None => None,
         };
-        Ok(Signer { name: row.name.clone(), method: row.method.clone(), trusted_root })
+        let trusted_for = kinds.clone().map(|kinds| kinds.0);
+        Ok(Signer { name: row.name.clone(), method: row.method.clone(), trusted_root, trusted_for })
     }
 }

@@ -9,7 +9,7 @@ use clap::{Args, Subcommand};
 use kedge_api::kedge::signatures::{
     DeleteSigner, GetSigner, ListSigners, PutSigner, Signer, SignerSettings,
 };
-use kedge_artifact::attestation;
+use kedge_artifact::attestation::{self, Kind};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
@@ -70,6 +70,9 @@ pub(crate) struct SignerFlags {
     /// Require a transparency log entry for signatures made with the key
     #[arg(long)]
     require_log: bool,
+    /// Trust the signer only for these kinds of attachment, separated by commas (default: all)
+    #[arg(long, value_name = "KIND", value_delimiter = ',', value_parser = Kind::SIGNABLE.map(Kind::as_str))]
+    trusted_for: Option<Vec<String>>,
 }
 
 impl SignerFlags {
@@ -84,6 +87,7 @@ impl SignerFlags {
             issuer: self.certificate_oidc_issuer.clone(),
             identity: self.certificate_identity.clone(),
             trusted_root: self.trusted_root.as_deref().map(read_public).transpose()?,
+            trusted_for: self.trusted_for.clone(),
         };
         let signer =
             settings.into_signer(name.to_owned()).map_err(|_| Failure::usage(METHOD_MISSING))?;
@@ -136,6 +140,17 @@ async fn add(session: &Session, AddArgs { name, flags, output }: AddArgs) -> Res
     let signer = flags.read(&name)?.ok_or_else(|| Failure::usage(METHOD_MISSING))?;
     let client = session.client()?;
     let known = client.call(ListSigners {}).await?.signers.into_iter().find(|it| it.name == name);
+    // Rotating a key must not widen its trust by accident.
+    if let Some(kinds) = known.as_ref().and_then(|it| it.trusted_for.as_ref())
+        && flags.trusted_for.is_none()
+    {
+        let what = format!("signer {name} is trusted only for {}", kinds.join(", "));
+        let hint = format!(
+            "pass --trusted-for {} to keep this limit, or list other kinds",
+            kinds.join(",")
+        );
+        return Err(Failure::usage(what).hint(hint));
+    }
     if known.is_some_and(|known| attestation::Signer::try_from(known).as_ref() != Ok(&signer)) {
         session.confirm(&format!("replace signer {name} and verify its signatures again?"))?;
     }
@@ -177,10 +192,15 @@ fn trusted_root(signer: &Signer) -> Cell {
     }
 }
 
+fn trusted_for(signer: &Signer) -> Cell {
+    signer.trusted_for.as_ref().map_or_else(|| "all".into(), |kinds| kinds.join(",").into())
+}
+
 fn facts(signer: &Signer) -> Vec<(&'static str, Cell)> {
     vec![
         ("name", signer.name.as_str().into()),
         ("method", method(signer)),
+        ("trusted for", trusted_for(signer)),
         ("fingerprint", fingerprint(signer).into()),
         ("identity", signer.identity.as_deref().unwrap_or_default().into()),
         ("issuer", signer.issuer.as_deref().unwrap_or_default().into()),
@@ -190,10 +210,11 @@ fn facts(signer: &Signer) -> Vec<(&'static str, Cell)> {
     ]
 }
 
-fn columns() -> [Column<Signer>; 7] {
+fn columns() -> [Column<Signer>; 8] {
     [
         whole("NAME", |row| row.name.as_str().into()),
         whole("METHOD", method),
+        whole("TRUSTED FOR", trusted_for),
         wraps("KEY OR IDENTITY", |row| {
             row.identity.clone().unwrap_or_else(|| fingerprint(row)).into()
         }),

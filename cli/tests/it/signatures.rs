@@ -114,6 +114,7 @@ fn only_a_trusted_signature_passes_verify_and_the_policy() {
     let run = it.expect_with(&format!("{gate} --signers - -o json"), &signers, 0, "urn:ci");
     assert_eq!(run.json()["signatures"]["signed_by"], json!(["release"]));
     it.expect(&format!("{gate} --key other.pub"), 2, "not signed by a trusted signer");
+    it.expect(&format!("{gate} --key ci.pub --trusted-for vex"), 2, "trusted for image signatures");
     it.expect(gate, 2, "no trusted signer is specified");
     it.expect(&gate.replace("IMAGE", "oci:oci --key ci.pub"), 2, "not read from a registry");
     it.expect("policy explain policy.json IMAGE --key other.pub", 0, "no trusted key");

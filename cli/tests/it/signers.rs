@@ -47,6 +47,22 @@ fn replacing_a_key_needs_confirmation_and_deleting_names_the_policies() {
     assert!(home.ok(&["signer", "delete", "ci", "--yes"]).stderr.contains("'prod' still names"));
 }
 
+#[test]
+fn replacing_a_limited_signer_requires_its_kinds() {
+    let key = SigningKey::generate().unwrap().public_key_pem();
+    let signer = json!({"name": "ci", "public_key": key, "trusted_for": ["vex"]});
+    let stub = Stub::new(vec![
+        ("GET /kedge/v1/signers", 200, json!({"signers": [signer]}).to_string()),
+        ("PUT /kedge/v1/signers/ci", 200, signer.to_string()),
+    ]);
+    let home = home(&stub);
+    let add = ["signer", "add", "ci", "--key", "-", "--yes", "--trusted-for", "vex,sbom,vex"];
+    assert!(home.run_with(&add[..6], key.as_bytes()).stderr.contains("--trusted-for vex"));
+    assert_eq!(home.run_with(&add, key.as_bytes()).code, 0);
+    let sent: Value = serde_json::from_str(&stub.requests().last().unwrap().body).unwrap();
+    assert_eq!(sent["trusted_for"], json!(["sbom", "vex"]));
+}
+
 fn node(status: u16, signatures: &Value) -> Stub {
     Stub::new(vec![
         ("GET /v2/images/", 200, image("analyzed").to_string()),

@@ -114,3 +114,18 @@ async fn documents_apply_only_while_their_signer_is_trusted() {
     it.node.admin.delete(SIGNER).await;
     it.expect_everywhere(false, false).await;
 }
+
+#[tokio::test]
+async fn a_signer_suppresses_findings_only_while_it_is_trusted_for_vex() {
+    let it = Fixture::start().await;
+    it.attach(&it.key, OPENVEX, &vex("not_affected", &[])).await;
+    it.expect_everywhere(false, true).await;
+    let limit = |kind| json!({"public_key": it.key.public_key_pem(), "trusted_for": [kind]});
+    it.node.admin.put(SIGNER, &limit("signature")).await;
+    it.expect_everywhere(false, false).await;
+    it.expect("/kedge/v1/images/DIGEST/signatures", "trusted for VEX documents", true).await;
+    it.node.admin.put(SIGNER, &limit("vex")).await;
+    it.attach(&it.key, SIGNATURE, &json!({})).await;
+    it.expect_everywhere(false, true).await;
+    it.expect("/kedge/v1/images/DIGEST/signatures", r#""signed_by":[]"#, true).await;
+}

@@ -212,6 +212,8 @@ async fn invalid_signers_are_rejected() {
         ("a", json!({"public_key": "text"})),
         ("a", json!({"public_key": key, "issuer": "https://id.example.com", "identity": "ci"})),
         ("a", json!({"public_key": key, "trusted_root": "text"})),
+        ("a", json!({"public_key": key, "trusted_for": []})),
+        ("a", json!({"public_key": key, "trusted_for": ["vex", "sboms"]})),
         ("a,b", json!({"public_key": key})),
     ] {
         let put = node.admin.put(&format!("/kedge/v1/signers/{name}"), &body).await;

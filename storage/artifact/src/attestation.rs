@@ -53,6 +53,8 @@ pub struct Signer {
     pub method: SigningMethod,
     /// The `trusted_root.json` of a private Sigstore instance. It replaces the public root.
     pub trusted_root: Option<String>,
+    /// The kinds of attachment that the signer is limited to. `None` means all kinds.
+    pub trusted_for: Option<Vec<Kind>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -131,6 +133,24 @@ pub enum Kind {
     Other,
     /// The content is unavailable or malformed, so it could be of any kind.
     Unreadable,
+}
+
+impl Kind {
+    /// The kinds that a signer can be trusted for.
+    pub const SIGNABLE: [Self; 5] =
+        [Self::Signature, Self::Provenance, Self::Sbom, Self::Vex, Self::Other];
+
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Signature => "signature",
+            Self::Provenance => "provenance",
+            Self::Sbom => "sbom",
+            Self::Vex => "vex",
+            Self::Other => "other",
+            Self::Unreadable => "unreadable",
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -11,6 +11,8 @@ use serde::{Deserialize, Serialize};
 
 /// The first cluster version that supports these commands.
 pub const LEVEL: u32 = 16;
+/// The first cluster version that can limit a signer to some kinds of attachment.
+pub const TRUSTED_KINDS_LEVEL: u32 = 17;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrustedSigner {
@@ -18,7 +20,7 @@ pub struct TrustedSigner {
     pub method: SigningMethod,
     /// Blob of the `trusted_root.json` of a private Sigstore instance.
     pub trusted_root: Option<Digest>,
-    /// Changes with each of the fields above.
+    /// Changes with each of the fields above, and with the signer's [`TrustedKinds`].
     pub id: Digest,
     pub last_updated: Timestamp,
     pub updated_by: String,
@@ -31,6 +33,10 @@ impl TrustedSigner {
         self.trusted_root.into_iter().collect()
     }
 }
+
+/// The kinds of attachment that a signer is limited to. Other signers have no row.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TrustedKinds(pub Vec<Kind>);
 
 /// A summary of an account's signers, so that checking a verdict reads one small row.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -125,6 +131,13 @@ pub enum Change {
         name: String,
     },
     Record(Box<LookupUpdate>),
+    PutLimitedSigner {
+        account: AccountName,
+        name: String,
+        method: SigningMethod,
+        trusted_root: Option<Digest>,
+        kinds: TrustedKinds,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -138,7 +151,9 @@ pub enum Answer {
 impl Rules for Change {
     fn needs(&self) -> Needs<'_> {
         match self {
-            Self::PutSigner { account, .. } | Self::DeleteSigner { account, .. } => {
+            Self::PutSigner { account, .. }
+            | Self::PutLimitedSigner { account, .. }
+            | Self::DeleteSigner { account, .. } => {
                 Needs::Account(account, Permission::UpdatePolicy)
             }
             Self::Record(_) => Needs::Node,
@@ -146,7 +161,10 @@ impl Rules for Change {
     }
 
     fn level(&self) -> u32 {
-        LEVEL
+        match self {
+            Self::PutLimitedSigner { .. } => TRUSTED_KINDS_LEVEL,
+            Self::PutSigner { .. } | Self::DeleteSigner { .. } | Self::Record(_) => LEVEL,
+        }
     }
 
     fn allowed_when_disk_full(&self) -> bool {

@@ -194,9 +194,18 @@ fn of_retention(change: &kedge_model::retention::Change) -> String {
 
 /// Records the key or identity, because a later change replaces it.
 fn of_signature(change: &kedge_model::signature::Change) -> String {
-    let kedge_model::signature::Change::PutSigner { method, .. } = change else {
-        return String::new();
-    };
+    use kedge_model::signature::Change;
+    match change {
+        Change::PutSigner { method, .. } => of_signing_method(method),
+        Change::PutLimitedSigner { method, kinds, .. } => {
+            let names: Vec<&str> = kinds.0.iter().map(|kind| kind.as_str()).collect();
+            format!("only {}: {}", names.join(","), of_signing_method(method))
+        }
+        Change::DeleteSigner { .. } | Change::Record(_) => String::new(),
+    }
+}
+
+fn of_signing_method(method: &SigningMethod) -> String {
     match method {
         SigningMethod::Key { public_key, .. } => {
             public_key.lines().filter(|line| !line.starts_with('-')).collect()

@@ -10,7 +10,7 @@ use kedge_model::limits::SIGNERS_MAX;
 use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::signature::{
-    Answer, Change, Documents, LEVEL, Lookup, LookupUpdate, SignerSet, TrustedSigner,
+    Answer, Change, Documents, LEVEL, Lookup, LookupUpdate, SignerSet, TrustedKinds, TrustedSigner,
     VerifiedDocument,
 };
 use kedge_model::tokens::{AccountName, Caller};
@@ -24,6 +24,7 @@ rows! {
     SignerSet => SignerSets, 1, "signer set", [];
     Lookup => SignatureLookups, 1, "signature lookup", [Lookup::blobs];
     Documents => AttachedDocuments, 1, "attached documents", [Documents::blobs];
+    TrustedKinds => SignerKinds, 1, "trusted kinds", [];
 }
 
 fn of_account(keyspace: Keyspace, account: &AccountName) -> Key {
@@ -34,6 +35,10 @@ fn signer_key(account: &AccountName, name: &str) -> Key {
     of_account(Keyspace::Signers, account).text(name)
 }
 
+fn kinds_key(account: &AccountName, name: &str) -> Key {
+    of_account(Keyspace::SignerKinds, account).text(name)
+}
+
 fn lookup_key(account: &AccountName, image: &Digest) -> Key {
     of_account(Keyspace::SignatureLookups, account).fixed(image.as_bytes())
 }
@@ -42,13 +47,29 @@ fn documents_key(account: &AccountName, image: &Digest) -> Key {
     of_account(Keyspace::AttachedDocuments, account).fixed(image.as_bytes())
 }
 
-/// Returns an account's signers, sorted by name.
-pub fn signers(view: &dyn View, account: &AccountName) -> Read<Vec<TrustedSigner>> {
-    row::all(view, &of_account(Keyspace::Signers, account))
+/// A signer, and the kinds of attachment that it is limited to.
+#[derive(Debug, Clone)]
+pub struct StoredSigner {
+    pub row: TrustedSigner,
+    pub kinds: Option<TrustedKinds>,
 }
 
-pub fn signer(view: &dyn View, account: &AccountName, name: &str) -> Read<Option<TrustedSigner>> {
-    row::get(view, signer_key(account, name))
+/// Returns an account's signers, sorted by name.
+pub fn signers(view: &dyn View, account: &AccountName) -> Read<Vec<StoredSigner>> {
+    let rows: Vec<TrustedSigner> = row::all(view, &of_account(Keyspace::Signers, account))?;
+    rows.iter().filter_map(|row| signer(view, account, &row.name).transpose()).collect()
+}
+
+pub fn signer(view: &dyn View, account: &AccountName, name: &str) -> Read<Option<StoredSigner>> {
+    let read = || row::get::<TrustedSigner>(view, signer_key(account, name));
+    while let Some(row) = read()? {
+        let kinds = row::get(view, kinds_key(account, name))?;
+        // A signer that was deleted between the two reads would appear to have no limit.
+        if read()?.as_ref() == Some(&row) {
+            return Ok(Some(StoredSigner { row, kinds }));
+        }
+    }
+    Ok(None)
 }
 
 pub fn signer_set(view: &dyn View, account: &AccountName) -> Read<SignerSet> {
@@ -98,14 +119,19 @@ pub fn documents(
 pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> {
     match change {
         Change::PutSigner { account, name, method, trusted_root } => {
-            let signer = put_signer(work, account, name, method, *trusted_root)?;
-            Ok(Answer::Signer(Box::new(signer)))
+            put_signer(work, account, name, method, *trusted_root, None)
+        }
+        Change::PutLimitedSigner { account, name, method, trusted_root, kinds } => {
+            put_signer(work, account, name, method, *trusted_root, Some(kinds))
         }
         Change::DeleteSigner { account, name } => {
-            if signer(&work.txn, account, name)?.is_none() {
+            let Some(known) = signer(&work.txn, account, name)? else {
                 return reject(RejectionCode::SignerNotFound, message::signer_not_found());
-            }
+            };
             row::delete(&mut work.txn, signer_key(account, name))?;
+            if known.kinds.is_some() {
+                row::delete(&mut work.txn, kinds_key(account, name))?;
+            }
             update_set(work, account)?;
             Ok(Answer::Done)
         }
@@ -119,11 +145,21 @@ fn put_signer(
     name: &str,
     method: &SigningMethod,
     trusted_root: Option<Digest>,
-) -> Result<TrustedSigner> {
-    let settings = row::encode_borrowing::<TrustedSigner, _>(&(name, method, trusted_root), 512)?;
+    kinds: Option<&TrustedKinds>,
+) -> Result<Answer> {
+    let mut settings =
+        row::encode_borrowing::<TrustedSigner, _>(&(name, method, trusted_root), 512)?;
+    if let Some(kinds) = kinds {
+        settings.extend(row::encode_borrowing::<TrustedKinds, _>(kinds, 32)?);
+    }
     let id = Digest::of(&settings);
-    if let Some(unchanged) = signer(&work.txn, account, name)?.filter(|known| known.id == id) {
-        return Ok(unchanged);
+    match (signer(&work.txn, account, name)?, kinds) {
+        (Some(known), _) if known.row.id == id => return Ok(Answer::Signer(Box::new(known.row))),
+        (_, Some(kinds)) => row::put(&mut work.txn, kinds_key(account, name), kinds)?,
+        (Some(StoredSigner { kinds: Some(_), .. }), None) => {
+            row::delete(&mut work.txn, kinds_key(account, name))?;
+        }
+        (_, None) => {}
     }
     let signer = TrustedSigner {
         name: name.to_owned(),
@@ -138,7 +174,7 @@ fn put_signer(
     };
     row::put(&mut work.txn, signer_key(account, name), &signer)?;
     update_set(work, account)?;
-    Ok(signer)
+    Ok(Answer::Signer(Box::new(signer)))
 }
 
 fn update_set(work: &mut Work<'_, '_>, account: &AccountName) -> Result<()> {
@@ -146,7 +182,7 @@ fn update_set(work: &mut Work<'_, '_>, account: &AccountName) -> Result<()> {
     if signers.len() > SIGNERS_MAX {
         return reject(RejectionCode::Limit, message::too_many_signers(&SIGNERS_MAX));
     }
-    let members = signers.into_iter().map(|signer| (signer.name, signer.id)).collect();
+    let members = signers.into_iter().map(|signer| (signer.row.name, signer.row.id)).collect();
     let set = SignerSet { members, changed_at: Some(work.at()) };
     Ok(row::put(&mut work.txn, of_account(Keyspace::SignerSets, account), &set)?)
 }

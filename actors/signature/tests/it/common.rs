@@ -23,7 +23,7 @@ pub(crate) fn keyless(issuer: &str, identity: &str) -> Signer {
 }
 
 fn signer(method: SigningMethod) -> Signer {
-    Signer { name: "ci".into(), method, trusted_root: Some(ROOT.into()) }
+    Signer { name: "ci".into(), method, trusted_root: Some(ROOT.into()), trusted_for: None }
 }
 
 #[derive(Clone)]

@@ -2,7 +2,7 @@ use crate::common::{Layer, image, key_signer, verify};
 use kedge_artifact::attachment::{IN_TOTO, Origin};
 use kedge_artifact::attestation::{CYCLONEDX, Kind, OPENVEX, SIGNATURE, SLSA_V1, SPDX, Signer};
 use kedge_artifact::digest::Digest;
-use kedge_signature::SigningKey;
+use kedge_signature::{SigningKey, Trust};
 use serde_json::{Value, json};
 
 fn new_signer() -> (SigningKey, Signer) {
@@ -59,6 +59,39 @@ fn a_statement_in_an_index_needs_a_signature_of_that_index() {
     assert!(!is_used(&referrer, &key, index, SIGNATURE));
     let misplaced = listed.with("/subject/0/digest/sha256", json!("0".repeat(64)));
     assert!(!is_used(&misplaced, &key, index, SIGNATURE));
+
+    let signature = Layer::signed(&key, index, SIGNATURE, &json!({}));
+    for kind in [Kind::Signature, Kind::Sbom] {
+        let items = verify(&limited(&signer, kind), &[&listed, &signature]).attestations.items;
+        assert!(items.iter().all(|it| it.is_verified() == (it.kind == kind)), "{items:?}");
+    }
+}
+
+fn limited(signer: &Signer, kind: Kind) -> Signer {
+    Signer { trusted_for: Some(vec![kind]), ..signer.clone() }
+}
+
+#[test]
+fn a_limited_signer_verifies_only_its_kinds() {
+    let (key, signer) = new_signer();
+    let types = [SIGNATURE, SLSA_V1, SPDX, OPENVEX, "urn:other"];
+    for (kind, predicate_type) in Kind::SIGNABLE.into_iter().zip(types) {
+        let layer = Layer::signed(&key, image(), predicate_type, &json!({"builder": {"id": "b"}}));
+        layer.assert_verified(&limited(&signer, kind));
+        for other in Kind::SIGNABLE.into_iter().filter(|it| *it != kind) {
+            layer.assert_refused(&limited(&signer, other), "signed by ci, but not by");
+        }
+    }
+    let both = json!({"components": [{}], "vulnerabilities": [{"analysis": {}}]});
+    let both = Layer::signed(&key, image(), CYCLONEDX, &both);
+    for kind in [Kind::Sbom, Kind::Vex] {
+        let result = verify(&limited(&signer, kind), &[&both]);
+        assert_eq!(result.documents.iter().map(|it| it.kind).collect::<Vec<_>>(), [kind]);
+        let item = result.attestations.verified(kind).next().unwrap();
+        assert!(item.reason.as_ref().unwrap().starts_with("partly used"));
+    }
+    let same_name = Trust::new(&[limited(&signer, Kind::Vex), new_signer().1], None);
+    assert!(same_name.unwrap_err().to_string().contains("two signers"));
 }
 
 /// Returns repository, reference, commit and base images.

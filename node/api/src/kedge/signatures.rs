@@ -59,24 +59,43 @@ pub struct SignerSettings {
     /// The text of a private Sigstore instance's `trusted_root.json`. It replaces the public root.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trusted_root: Option<String>,
+    /// Limits the signer to these kinds of attachment: `signature`, `provenance`, `sbom`, `vex` or
+    /// `other`. Default: all kinds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trusted_for: Option<Vec<String>>,
 }
 
 impl SignerSettings {
     /// Fails unless the settings describe exactly one signing method.
     pub fn into_signer(self, name: String) -> Result<attestation::Signer, &'static str> {
-        let Self { public_key, require_log, issuer, identity, trusted_root } = self;
+        let Self { public_key, require_log, issuer, identity, trusted_root, trusted_for } = self;
         let method = match (public_key, issuer, identity) {
             (Some(public_key), None, None) => SigningMethod::Key { public_key, require_log },
             (None, Some(issuer), Some(identity)) => SigningMethod::Keyless { issuer, identity },
             _ => return Err("a signer needs either public_key, or both issuer and identity"),
         };
-        Ok(attestation::Signer { name, method, trusted_root })
+        let trusted_for = trusted_for.as_deref().map(parse_kinds).transpose()?.flatten();
+        Ok(attestation::Signer { name, method, trusted_root, trusted_for })
     }
 }
 
+/// Returns the distinct kinds in a fixed order, or `None` if all kinds are named.
+fn parse_kinds(names: &[String]) -> Result<Option<Vec<Kind>>, &'static str> {
+    let mut kinds = Kind::SIGNABLE.to_vec();
+    kinds.retain(|kind| names.iter().any(|name| name == kind.as_str()));
+    if names.is_empty() || names.iter().any(|name| kinds.iter().all(|it| it.as_str() != name)) {
+        return Err(
+            "trusted_for must list one or more of signature, provenance, sbom, vex and other",
+        );
+    }
+    Ok(Some(kinds).filter(|kinds| *kinds != Kind::SIGNABLE))
+}
+
 impl From<attestation::Signer> for SignerSettings {
-    fn from(attestation::Signer { name: _, method, trusted_root }: attestation::Signer) -> Self {
-        let common = Self { trusted_root, ..Self::default() };
+    fn from(signer: attestation::Signer) -> Self {
+        let attestation::Signer { name: _, method, trusted_root, trusted_for } = signer;
+        let names = |kinds: Vec<Kind>| kinds.iter().map(|kind| kind.as_str().to_owned()).collect();
+        let common = Self { trusted_root, trusted_for: trusted_for.map(names), ..Self::default() };
         match method {
             SigningMethod::Key { public_key, require_log } => {
                 Self { public_key: Some(public_key), require_log, ..common }
@@ -109,6 +128,10 @@ pub struct Signer {
     /// The text of a private Sigstore instance's `trusted_root.json`. It replaces the public root.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trusted_root: Option<String>,
+    /// Limits the signer to these kinds of attachment: `signature`, `provenance`, `sbom`, `vex` or
+    /// `other`. Default: all kinds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trusted_for: Option<Vec<String>>,
     /// SHA-256 of the public key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(value_type = Option<String>))]
@@ -124,9 +147,18 @@ pub struct Signer {
 impl From<attestation::Signer> for Signer {
     fn from(signer: attestation::Signer) -> Self {
         let name = signer.name.clone();
-        let SignerSettings { public_key, require_log, issuer, identity, trusted_root } =
+        let SignerSettings { public_key, require_log, issuer, identity, trusted_root, trusted_for } =
             signer.into();
-        Self { name, public_key, require_log, issuer, identity, trusted_root, ..Self::default() }
+        Self {
+            name,
+            public_key,
+            require_log,
+            issuer,
+            identity,
+            trusted_root,
+            trusted_for,
+            ..Self::default()
+        }
     }
 }
 
@@ -134,8 +166,18 @@ impl TryFrom<Signer> for attestation::Signer {
     type Error = &'static str;
 
     fn try_from(signer: Signer) -> Result<Self, Self::Error> {
-        let Signer { name, public_key, require_log, issuer, identity, trusted_root, .. } = signer;
-        SignerSettings { public_key, require_log, issuer, identity, trusted_root }.into_signer(name)
+        let Signer {
+            name,
+            public_key,
+            require_log,
+            issuer,
+            identity,
+            trusted_root,
+            trusted_for,
+            ..
+        } = signer;
+        SignerSettings { public_key, require_log, issuer, identity, trusted_root, trusted_for }
+            .into_signer(name)
     }
 }
 
@@ -232,14 +274,6 @@ pub struct SignatureItem {
 
 impl From<Attestation> for SignatureItem {
     fn from(item: Attestation) -> Self {
-        let kind = match item.kind {
-            Kind::Signature => "signature",
-            Kind::Provenance => "provenance",
-            Kind::Sbom => "sbom",
-            Kind::Vex => "vex",
-            Kind::Other => "other",
-            Kind::Unreadable => "unreadable",
-        };
         let origin = match item.origin {
             Origin::Referrer => "referrer",
             Origin::CosignTag => "cosign_tag",
@@ -248,7 +282,7 @@ impl From<Attestation> for SignatureItem {
         let verified = item.is_verified();
         let (issuer, identity) = item.certificate.map(|it| (it.issuer, it.identity)).unzip();
         Self {
-            kind: kind.to_owned(),
+            kind: item.kind.as_str().to_owned(),
             verified,
             signers: item.signers,
             reason: item.reason,

@@ -16,9 +16,10 @@ use kedge_model::image::Image;
 use kedge_model::message;
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
-use kedge_model::signature::{Answer, Change, LEVEL, TrustedSigner};
+use kedge_model::signature::{Answer, Change, LEVEL, TrustedKinds};
 use kedge_policy::{Action, Evaluation};
 use kedge_signature::{key_fingerprint, validate_signer};
+use kedge_state::signature::StoredSigner;
 use kedge_state::{policy, signature, version};
 
 pub(super) fn handlers() -> Handlers<Operations> {
@@ -37,12 +38,12 @@ pub(crate) fn lacks_signature(verdict: &Evaluation) -> bool {
         && verdict.findings.iter().any(|it| it.gate == "signatures" && it.action == Action::Stop)
 }
 
-async fn to_api(cx: &Context, row: TrustedSigner) -> Result<Signer, AppError> {
-    let signer = Signer::from(cx.system().signatures().load_signer(&row).await?);
+async fn to_api(cx: &Context, stored: StoredSigner) -> Result<Signer, AppError> {
+    let signer = Signer::from(cx.system().signatures().load_signer(&stored).await?);
     Ok(Signer {
         fingerprint: signer.public_key.as_deref().and_then(|key| key_fingerprint(key).ok()),
-        last_updated: Some(row.last_updated),
-        updated_by: Some(row.updated_by),
+        last_updated: Some(stored.row.last_updated),
+        updated_by: Some(stored.row.updated_by),
         ..signer
     })
 }
@@ -74,7 +75,8 @@ async fn put_signer(
     caller: &Identity,
     PutSigner { signer: name, body }: PutSigner,
 ) -> Result<Signer, AppError> {
-    let SignerSettings { public_key, require_log, issuer, identity, trusted_root } = body;
+    let SignerSettings { public_key, require_log, issuer, identity, trusted_root, trusted_for } =
+        body;
     let signer = Signer {
         name,
         public_key,
@@ -82,22 +84,27 @@ async fn put_signer(
         issuer,
         identity,
         trusted_root,
+        trusted_for,
         ..Signer::default()
     };
     let signer = attestation::Signer::try_from(signer).map_err(AppError::invalid)?;
     let checked = blocking(move || validate_signer(&signer).map(|()| signer)).await?;
-    let attestation::Signer { name, method, trusted_root } =
+    let attestation::Signer { name, method, trusted_root, trusted_for } =
         checked.map_err(|error| AppError::invalid(error.to_string()))?;
     let trusted_root = match trusted_root {
         Some(text) => Some(cx.system().put_blob(text.into_bytes()).await?),
         None => None,
     };
-    let change = Change::PutSigner { account: caller.account.clone(), name, method, trusted_root };
+    let (account, kinds) = (caller.account.clone(), trusted_for.map(TrustedKinds));
+    let change = match kinds.clone() {
+        Some(kinds) => Change::PutLimitedSigner { account, name, method, trusted_root, kinds },
+        None => Change::PutSigner { account, name, method, trusted_root },
+    };
     let Answer::Signer(row) = cx.change(caller.caller(), change).await? else {
         return Err(AppError::unexpected("a signer"));
     };
     update_images(cx);
-    to_api(cx, *row).await
+    to_api(cx, StoredSigner { row: *row, kinds }).await
 }
 
 /// A policy never prevents the deletion, because the key may be compromised.

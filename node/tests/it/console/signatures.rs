@@ -33,7 +33,17 @@ async fn an_image_appears_signed_only_while_its_signer_is_trusted() {
     assert!(!page(&node, &plan).await.contains("runner-7"));
 
     let pem = key.public_key_pem();
-    node.admin.submit(SIGNERS, &[("action", "add"), ("name", "ci"), ("public_key", &pem)]).await;
+    let add = [
+        ("action", "add"),
+        ("name", "ci"),
+        ("public_key", &pem),
+        ("signature", "on"),
+        ("provenance", "on"),
+    ];
+    assert!(node.admin.submit(SIGNERS, &add[..3]).await.text.contains("Select at least one"));
+    node.admin.submit(SIGNERS, &add).await;
+    let added = node.admin.get("/kedge/v1/signers/ci").await.json();
+    assert_eq!(added["trusted_for"], json!(["signature", "provenance"]));
     for text in [refresh().await, page(&node, &plan).await] {
         assert!(text.contains("Signed by ci") && text.contains("runner-7"), "{text}");
     }
@@ -46,8 +56,12 @@ async fn an_image_appears_signed_only_while_its_signer_is_trusted() {
 #[tokio::test]
 async fn the_form_neither_replaces_a_signer_nor_returns_a_private_key() {
     let node = TestNode::start().await;
-    let key =
-        [("action", "add"), ("name", "ci"), ("public_key", "-----BEGIN PRIVATE KEY-----\ncanary")];
+    let key = [
+        ("action", "add"),
+        ("name", "ci"),
+        ("public_key", "-----BEGIN PRIVATE KEY-----\ncanary"),
+        ("vex", "on"),
+    ];
     let refused = node.admin.submit(SIGNERS, &key).await;
     assert!(
         refused.status.is_client_error() && !refused.text.contains("canary"),
@@ -60,7 +74,7 @@ async fn the_form_neither_replaces_a_signer_nor_returns_a_private_key() {
         ("issuer", "https://id.example.com"),
         ("identity", "ci@example.com"),
     ];
-    let keyless = [key, identity].concat();
+    let keyless = [&key[..], &identity].concat();
     node.admin.submit(SIGNERS, &keyless).await;
     assert!(page(&node, SIGNERS).await.contains("ci@example.com"));
     assert!(node.admin.submit(SIGNERS, &keyless).await.text.contains("already exists"));

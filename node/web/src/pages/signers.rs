@@ -47,5 +47,11 @@ fn settings(form: &Form) -> Result<SignerSettings, PageError> {
         settings.public_key = Some(required("public_key")?);
         settings.require_log = form.is_checked("require_log");
     }
-    Ok(settings)
+    let mut kinds = ["signature", "provenance", "sbom", "vex", "other"].map(str::to_owned).to_vec();
+    kinds.retain(|kind| form.is_checked(kind));
+    if kinds.is_empty() {
+        let text = "Select at least one option under “Trusted for”.";
+        return Err(PageError::new(StatusCode::BAD_REQUEST, text));
+    }
+    Ok(SignerSettings { trusted_for: Some(kinds), ..settings })
 }

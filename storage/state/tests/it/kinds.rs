@@ -25,6 +25,14 @@ use std::collections::BTreeSet;
 /// Builds a cluster with a row of every kind. Rows that can belong to an account belong to `acme`,
 /// and each document has distinct bytes. Add new kinds last, so that earlier rows keep their bytes.
 fn full() -> World {
+    let mut world = full_16();
+    world.raise_to(17);
+    world.ok(user("ann", "acme"), crate::signatures::put_limited("vendor"));
+    world
+}
+
+/// Like `full`, for cluster version 16.
+pub(crate) fn full_16() -> World {
     let mut world = full_15();
     world.raise_to(16);
     crate::signatures::fill(&mut world);
@@ -250,6 +258,11 @@ fn rows_of_version_15_keep_their_bytes() {
     assert_golden(&full_15(), "rows-v15.txt");
 }
 
+#[test]
+fn rows_of_version_16_keep_their_bytes() {
+    assert_golden(&full_16(), "rows-v16.txt");
+}
+
 /// A difference here is a change to the on-disk format, which needs a new version with a migration.
 /// `UPDATE_GOLDEN=1` adds new rows to the file.
 #[test]
@@ -264,10 +277,10 @@ fn every_kind_keeps_its_bytes() {
         assert!(found.is_empty(), "{keyspace:?} is in use: who owns its rows?");
     }
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/rows-v16.txt");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/rows-v17.txt");
         std::fs::write(path, rows(&world, Keyspace::ALL)).unwrap();
     }
-    assert_golden(&world, "rows-v16.txt");
+    assert_golden(&world, "rows-v17.txt");
 }
 
 /// The second store receives the log as bytes, in batches.

@@ -1,6 +1,6 @@
 //! Trusted signers and the attachments of images.
 
-use crate::kinds::full_15;
+use crate::kinds::{full_15, full_16};
 use crate::world::{World, add_image, node, user};
 use kedge_artifact::attestation::{Kind, SigningMethod};
 use kedge_artifact::digest::Digest;
@@ -9,7 +9,7 @@ use kedge_model::command::entities::EntityChange;
 use kedge_model::limits::SIGNERS_MAX;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::signature::{
-    Answer, Attachments, Change, Documents, Lookup, LookupUpdate, VerifiedDocument,
+    Answer, Attachments, Change, Documents, Lookup, LookupUpdate, TrustedKinds, VerifiedDocument,
 };
 use kedge_state::{blobs, signature};
 
@@ -17,6 +17,17 @@ fn put(name: &str, key: &str) -> Command {
     let method = SigningMethod::Key { public_key: key.into(), require_log: false };
     let trusted_root = Some(Digest::of(b"trusted root"));
     Change::PutSigner { account: "acme".into(), name: name.into(), method, trusted_root }.into()
+}
+
+/// Like `put(name, "key")`, for SBOMs only.
+pub(crate) fn put_limited(name: &str) -> Command {
+    Command::from(Change::PutLimitedSigner {
+        account: "acme".into(),
+        name: name.into(),
+        method: SigningMethod::Key { public_key: "key".into(), require_log: false },
+        trusted_root: Some(Digest::of(b"trusted root")),
+        kinds: TrustedKinds(vec![Kind::Sbom]),
+    })
 }
 
 fn record(world: &World) -> Command {
@@ -32,7 +43,7 @@ fn record(world: &World) -> Command {
         digest: Digest::of(b"attachment"),
         subject: digest,
         blob: Digest::of(b"attached vex"),
-        signers: vec![signature::signer(&world.kv, &account, "ci").unwrap().unwrap().id],
+        signers: vec![signature::signer(&world.kv, &account, "ci").unwrap().unwrap().row.id],
         signed_at: None,
     }]);
     let lookup = Lookup { attachments: Some(attachments), error: None, at: world.now };
@@ -72,4 +83,24 @@ fn documents_count_only_while_their_signer_is_unchanged() {
     let referenced = blobs::referenced(&world.kv).unwrap();
     assert!(!referenced.contains(&Digest::of(b"bundle")));
     assert!(!referenced.contains(&Digest::of(b"attached vex")));
+}
+
+#[test]
+fn a_limit_withdraws_documents_and_ends_with_its_signer() {
+    let (mut world, ann) = (full_16(), || user("ann", "acme"));
+    assert_eq!(world.code(ann(), put_limited("ci")), RejectionCode::ClusterVersion);
+    world.raise_to(17);
+    let (account, digest) = ("acme".into(), add_image("acme", "signed").digest);
+    let state = |world: &World| {
+        let kinds = signature::signer(&world.kv, &account, "ci").unwrap().unwrap().kinds;
+        (kinds, signature::documents(&world.kv, &account, &digest).unwrap().len())
+    };
+    let delete = Change::DeleteSigner { account: "acme".into(), name: "ci".into() };
+    for undo in [put("ci", "key"), delete.into()] {
+        world.ok(ann(), put_limited("ci"));
+        assert_eq!(state(&world), (Some(TrustedKinds(vec![Kind::Sbom])), 0));
+        world.ok(ann(), undo);
+        world.ok(ann(), put("ci", "key"));
+        assert_eq!(state(&world), (None, 1));
+    }
 }
