@@ -24,6 +24,7 @@ pub mod evaluation;
 pub mod explain;
 pub mod facts;
 pub mod gates;
+pub mod index;
 pub mod limits;
 pub mod packs;
 pub mod pattern;

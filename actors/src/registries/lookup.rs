@@ -41,6 +41,14 @@ impl From<ListedImage> for ResolvedImage {
     }
 }
 
+/// The images of a reference, divided by operating system.
+#[derive(Debug)]
+pub struct LinuxSelection {
+    /// The images that can run on a Linux host, or all images if none can.
+    pub images: Vec<ResolvedImage>,
+    pub skipped: Vec<ResolvedImage>,
+}
+
 /// Selects images from an image index.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Platforms {
@@ -224,18 +232,19 @@ impl Registries {
         Ok(found)
     }
 
-    /// Returns the images of a reference that can run on a Linux host, or all of its images if none
-    /// can.
     pub async fn resolve_for_linux(
         &self,
         account: &AccountName,
         reference: &Reference,
-    ) -> Result<Vec<ResolvedImage>, Fault> {
+    ) -> Result<LinuxSelection, Fault> {
         let mut images = self.source(account, reference).await?.images().await?;
-        if images.iter().any(|image| image.may_run_on_linux) {
-            images.retain(|image| image.may_run_on_linux);
-        }
-        Ok(images.into_iter().map(ResolvedImage::from).collect())
+        let has_linux = images.iter().any(|image| image.may_run_on_linux);
+        let skipped = images.extract_if(.., |image| has_linux && !image.may_run_on_linux);
+        let skipped = skipped.map(ResolvedImage::from).collect();
+        Ok(LinuxSelection {
+            images: images.into_iter().map(ResolvedImage::from).collect(),
+            skipped,
+        })
     }
 
     async fn source(

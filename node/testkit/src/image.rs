@@ -53,6 +53,7 @@ pub struct ImageBuilder {
     history: Vec<Value>,
     labels: BTreeMap<String, String>,
     architecture: Option<&'static str>,
+    os: Option<&'static str>,
 }
 
 impl ImageBuilder {
@@ -103,6 +104,13 @@ impl ImageBuilder {
         self
     }
 
+    /// Sets the operating system (default: `linux`).
+    #[must_use]
+    pub fn os(mut self, name: &'static str) -> Self {
+        self.os = Some(name);
+        self
+    }
+
     /// Sets the architecture (default: `amd64`).
     #[must_use]
     pub fn architecture(mut self, name: &'static str) -> Self {
@@ -122,7 +130,7 @@ impl ImageBuilder {
         let architecture = self.architecture.unwrap_or("amd64");
         let config = json!({
             "architecture": architecture,
-            "os": "linux",
+            "os": self.os.unwrap_or("linux"),
             "created": "2026-01-01T00:00:00Z",
             "config": {"Cmd": ["/bin/sh"], "Labels": self.labels},
             "rootfs": {"type": "layers", "diff_ids": diff_ids},

@@ -189,6 +189,26 @@ async fn every_platform_needs_its_own_signature_or_that_of_an_index() {
 }
 
 #[tokio::test]
+async fn a_windows_image_next_to_a_signed_linux_image_needs_a_signed_index() {
+    let it = Fixture::start().await;
+    it.trust(&it.key).await;
+    let linux = harmless();
+    it.registry.push("web", "linux", &linux);
+    it.sign("web", &linux.manifest.digest);
+    let platform = |os| json!({"platform": {"os": os, "architecture": "amd64"}});
+    // In the second round, the Linux image also has the signature of the first index.
+    for tag in ["1", "2"] {
+        let windows = debian_layers().os("windows").label("version", tag).build();
+        it.registry.push("web", "windows", &windows);
+        let children = [(&linux, platform("linux")), (&windows, platform("windows"))];
+        let (mixed, index) = it.registry.push_children("web", tag, &children);
+        assert!(!it.admits(&mixed).await, "{tag}");
+        it.sign("web", &index);
+        assert!(it.admits(&mixed).await, "{tag}");
+    }
+}
+
+#[tokio::test]
 async fn a_large_attachment_does_not_hide_a_signature() {
     let it = Fixture::start().await;
     let (digest, tag) = (harmless().manifest.digest, it.registry.push("web", "1", &harmless()));

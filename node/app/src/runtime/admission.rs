@@ -6,7 +6,8 @@
 //! A handler reserves `memory` for the request and passes it to `review`, which extracts the images
 //! with `workload`. For each image, `evaluate` applies the first matching rule: `images` resolves
 //! and submits the image, and `summary` shortens the policy's verdict. `decisions` records the
-//! result as an event, and `advice` appends the top fix to a denial.
+//! result as an event, and `advice` appends the top fix to a denial. `skipped` applies signature
+//! rules to the images that are not analyzed.
 
 mod admitted;
 mod advice;
@@ -15,6 +16,7 @@ mod evaluate;
 mod images;
 mod memory;
 mod review;
+mod skipped;
 mod summary;
 mod workload;
 

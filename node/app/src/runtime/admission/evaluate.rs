@@ -26,6 +26,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::advice::StoppedImage;
 use super::images::Members;
+use super::skipped::SkippedImages;
 use super::summary::{VerdictSummary, summarize};
 use super::workload::Workload;
 
@@ -40,7 +41,7 @@ pub(super) struct ReviewContext<'a> {
 
 impl ReviewContext<'_> {
     /// Leaves time to evaluate the policy, so that an unsigned image fails instead of timing out.
-    fn signature_wait(&self) -> Duration {
+    pub(super) fn signature_wait(&self) -> Duration {
         SIGNATURE_WAIT.min(self.deadline.saturating_duration_since(Instant::now()) / 2)
     }
 }
@@ -105,7 +106,7 @@ impl Default for Caches {
     }
 }
 
-enum PlatformResult {
+pub(super) enum PlatformResult {
     /// The image passed, possibly with a warning.
     Passed(Option<String>),
     Failed(String),
@@ -221,7 +222,7 @@ async fn evaluate_platforms(
     progress: &mut Progress,
 ) -> Result<(), AppError> {
     let account = &review.webhook.account;
-    let (members, reference) = resolve_image(cx, review, image, progress).await?;
+    let (mut members, reference) = resolve_image(cx, review, image, progress).await?;
     progress.results.extend(members.missing.map(PlatformResult::Unknown));
     let mut name: Option<String> = None;
     for digest in members.digests {
@@ -247,6 +248,15 @@ async fn evaluate_platforms(
                 if let (PlatformResult::Failed(reason), Some(tag)) = (&result, &name) {
                     let (tag, policy, reason) = (tag.clone(), rule.policy.clone(), reason.clone());
                     progress.stopped = Some(StoppedImage { digest, tag, policy, reason });
+                }
+                if let (PlatformResult::Passed(_) | PlatformResult::Unknown(_), Some(tag)) =
+                    (&result, &name)
+                {
+                    let images = std::mem::take(&mut members.skipped);
+                    let skipped = SkippedImages { images, sibling: &image, tag, rule };
+                    progress
+                        .results
+                        .extend(skipped.check(cx, review, progress.location.as_ref()).await);
                 }
                 if members.is_index { result.with_platform(&image) } else { result }
             }

@@ -10,7 +10,7 @@ use crate::error::AppError;
 use crate::limits::{ADMISSION_NAMES_MAX, ADMISSION_WAIT, JOB_POLL_INTERVAL};
 use crate::runtime::admission::evaluate::resolve_digest;
 use crate::text::untagged;
-use kedge_actors::registries::lookup::ResolvedImage;
+use kedge_actors::registries::lookup::{LinuxSelection, ResolvedImage};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::reference::Reference;
 use kedge_model::admission::Change;
@@ -24,7 +24,7 @@ use std::sync::Arc;
 use tokio::time::timeout;
 
 /// The images that each digest resolves to. Entries never expire, because digests are immutable.
-pub(super) struct IndexCache(Cache<(AccountKey, Digest), Arc<Vec<ResolvedImage>>>);
+pub(super) struct IndexCache(Cache<(AccountKey, Digest), Arc<LinuxSelection>>);
 
 impl Default for IndexCache {
     fn default() -> Self {
@@ -37,6 +37,8 @@ impl Default for IndexCache {
 pub(super) struct Members {
     /// The images that are analyzed or queued. The image for this node's platform is first.
     pub(super) digests: Vec<Digest>,
+    /// The images for other operating systems, which are not analyzed.
+    pub(super) skipped: Vec<ResolvedImage>,
     /// The reason why `digests` may be incomplete.
     pub(super) missing: Option<String>,
     /// Whether the reference resolves to an index with more than one image.
@@ -67,12 +69,13 @@ pub(super) async fn resolve_members(
         return Ok(Members::one(current));
     }
     let reference = Reference { digest: Some(current), ..written.clone() };
-    let images = match resolve_cached(cx, account, reference, current).await {
-        Ok(images) => images,
+    let selection = match resolve_cached(cx, account, reference, current).await {
+        Ok(selection) => selection,
         Err(error) => return members_without_registry(cx, account, current, error).await,
     };
+    let (images, skipped) = (&selection.images, selection.skipped.clone());
     let digests: Vec<Digest> = images.iter().map(|image| image.digest).collect();
-    let mut members = Members { digests, missing: None, is_index: images.len() > 1 };
+    let mut members = Members { digests, skipped, missing: None, is_index: images.len() > 1 };
     if is_dry_run {
         return Ok(members);
     }
@@ -152,7 +155,7 @@ async fn resolve_cached(
     account: &AccountName,
     reference: Reference,
     digest: Digest,
-) -> Result<Arc<Vec<ResolvedImage>>, AppError> {
+) -> Result<Arc<LinuxSelection>, AppError> {
     let key = (cx.account_key(account)?, digest);
     if let Some(stored) = cx.runtime.admission.indexes.0.get(&key) {
         return Ok(stored);
@@ -176,12 +179,12 @@ async fn resolve_all(
     cx: &Context,
     account: &AccountName,
     reference: &Reference,
-) -> Result<Arc<Vec<ResolvedImage>>, AppError> {
+) -> Result<Arc<LinuxSelection>, AppError> {
     let mut found = cx.system().registries().resolve_for_linux(account, reference).await?;
-    if found.is_empty() {
+    if found.images.is_empty() {
         return Err(AppError::invalid("the index has no images"));
     }
-    found.sort_by_key(|image| image.platform.architecture != cx.platform.architecture);
+    found.images.sort_by_key(|image| image.platform.architecture != cx.platform.architecture);
     Ok(Arc::new(found))
 }
 

@@ -1,0 +1,69 @@
+//! Applies signature rules to an image that is not analyzed, using the attachments of its index.
+
+use crate::evaluation::{Action, FinalReason, PolicyFinding};
+use crate::facts::Previous;
+use crate::gates::signatures::GATE;
+use crate::{ImageFacts, ImageName, Policy, PolicyContext, evaluate};
+use kedge_artifact::attachment::Origin;
+use kedge_artifact::attestation::Attestations;
+use kedge_artifact::digest::Digest;
+use kedge_artifact::sbom::{Generator, SBOM_SCHEMA, Sbom, Target, TargetKind};
+use kedge_artifact::time::Timestamp;
+
+/// `attestation_missing` is left out, because an SBOM or a verdict describes one platform.
+const TRIGGERS: [&str; 2] = ["not_signed", "provenance_missing"];
+
+/// Returns the strictest finding that is not waived. `attestations` are those of another image in
+/// `index`. They count only if they are attached to the index or contained in it.
+#[must_use]
+pub fn unmet_rule(
+    policy: &Policy,
+    ImageName { registry, repository, tag, digest, image_id }: ImageName<'_>,
+    index: Digest,
+    mut attestations: Attestations,
+    now: Timestamp,
+) -> Option<PolicyFinding> {
+    attestations.items.retain(|item| item.subject == index || item.origin == Origin::Index(index));
+    let facts = ImageFacts {
+        registry,
+        repository,
+        tag,
+        digest,
+        image_id,
+        sbom: &empty_sbom(),
+        files: None,
+        extras: None,
+        altered: None,
+        matches: None,
+        first_seen: None,
+        since: None,
+        previous: Previous::Unknown,
+        context: PolicyContext { attestations: Some(&attestations), ..PolicyContext::default() },
+        dockerfile: None,
+        size: None,
+        layer_count: None,
+        architecture: "",
+        os: "",
+    };
+    let verdict = evaluate(policy, &facts, now);
+    if verdict.final_action_reason == FinalReason::Allowlisted {
+        return None;
+    }
+    let is_unmet = |it: &PolicyFinding| {
+        it.gate == GATE.name && TRIGGERS.contains(&it.trigger.as_str()) && it.action != Action::Go
+    };
+    verdict.findings.into_iter().filter(is_unmet).min_by_key(|it| it.action != Action::Stop)
+}
+
+const fn empty_sbom() -> Sbom {
+    let kind = TargetKind::Image;
+    Sbom {
+        schema: SBOM_SCHEMA,
+        generator: Generator { name: String::new(), version: String::new() },
+        target: Target { kind, manifest: None, config: None, platform: None, layers: Vec::new() },
+        distro: None,
+        packages: Vec::new(),
+        problems: Vec::new(),
+        relationships: Vec::new(),
+    }
+}
