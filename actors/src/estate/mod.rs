@@ -325,9 +325,9 @@ impl Estate {
         let decisions = self.matcher.decisions(account).await?;
         let corrected = corrections::of_account(&self.indexer.shared, account)?;
         let corrected: Vec<_> = corrected.iter().map(|it| corrections::rule(&it.rule)).collect();
-        let has_attached =
-            self.indexer.inventory.read().of(account).is_some_and(|it| !it.documented.is_empty());
-        let has_own = has_vex || has_attached || !corrected.is_empty();
+        let documented = self.indexer.inventory.read().of(account).map(|it| it.documented.clone());
+        let documented = documented.unwrap_or_default();
+        let (has_own, has_attached) = (has_vex || !corrected.is_empty(), !documented.is_empty());
         let own = which.clone();
         let is_wanted = move |finding: &Finding| own.has(finding) && accept(finding);
         let is_wanted: Arc<FindingPredicate> = Arc::new(is_wanted);
@@ -349,16 +349,27 @@ impl Estate {
             for (finding, _) in &rows {
                 is_per_image = is_per_image || annotations::name(&state, &owner, finding)?;
             }
-            let window = if is_per_image { Window { skip: 0, limit: usize::MAX } } else { window };
+            let all = Window { skip: 0, limit: usize::MAX };
+            let window = if is_per_image || has_attached { all } else { window };
             indexer
                 .page(&owner, rows, window)
                 .map(|(images, is_more)| (images, is_more, is_per_image))
         };
         let (images, is_more, is_per_image) = off_thread(find).await?;
-        if is_per_image {
+        if is_per_image || has_attached {
             let images = self.add_corrected(account, images, &corrected).await?;
+            let candidates = images.into_iter().map(|(image, findings)| {
+                let is_final = !is_per_image && !documented.contains(&image.digest);
+                (image, is_final.then_some(findings))
+            });
             return self
-                .match_individually(images, &*is_wanted, include_suppressed, window, indexed)
+                .match_individually(
+                    candidates.collect(),
+                    &*is_wanted,
+                    include_suppressed,
+                    window,
+                    indexed,
+                )
                 .await;
         }
         let open = |(image, findings): (Image, Vec<Finding>)| {
@@ -368,31 +379,21 @@ impl Estate {
         Ok(ImageMatches { images, is_more, indexed })
     }
 
-    /// Matches each candidate image individually, with its statements, and returns those that are
-    /// affected.
+    /// Matches each candidate whose findings are not known yet, and returns the affected images.
     async fn match_individually(
         &self,
-        candidates: Vec<(Image, Vec<Finding>)>,
+        candidates: Vec<(Image, Option<Vec<Finding>>)>,
         is_wanted: &FindingPredicate,
         include_suppressed: bool,
         window: Window,
         indexed: IndexCoverage,
     ) -> Result<ImageMatches<Occurrence>, Fault> {
         let (mut images, mut skip) = (Vec::new(), window.skip);
-        for (image, _) in candidates {
-            let sbom = self.results.sbom(&image).await?;
-            let matches = self.matcher.of_image(&image, sbom).await?;
-            let found = matches.findings.iter().filter(|finding| is_wanted(finding)).cloned();
-            let mut found: Vec<Occurrence> = found.map(Occurrence::open).collect();
-            let suppressed = matches.suppressed.iter().filter(|it| {
-                include_suppressed
-                    && USER_RULES.contains(&it.rule.as_str())
-                    && is_wanted(&it.finding)
-            });
-            found.extend(suppressed.map(|it| Occurrence {
-                finding: it.finding.clone(),
-                suppression: Some((it.rule.clone(), it.reason.clone())),
-            }));
+        for (image, known) in candidates {
+            let found = match known {
+                Some(findings) => findings.into_iter().map(Occurrence::open).collect(),
+                None => self.occurrences(&image, is_wanted, include_suppressed).await?,
+            };
             if found.is_empty() {
                 continue;
             }
@@ -406,6 +407,27 @@ impl Estate {
             images.push((image, found));
         }
         Ok(ImageMatches { images, is_more: false, indexed })
+    }
+
+    /// Matches one image, with its statements.
+    async fn occurrences(
+        &self,
+        image: &Image,
+        is_wanted: &FindingPredicate,
+        include_suppressed: bool,
+    ) -> Result<Vec<Occurrence>, Fault> {
+        let sbom = self.results.sbom(image).await?;
+        let matches = self.matcher.of_image(image, sbom).await?;
+        let found = matches.findings.iter().filter(|finding| is_wanted(finding)).cloned();
+        let mut found: Vec<Occurrence> = found.map(Occurrence::open).collect();
+        let suppressed = matches.suppressed.iter().filter(|it| {
+            include_suppressed && USER_RULES.contains(&it.rule.as_str()) && is_wanted(&it.finding)
+        });
+        found.extend(suppressed.map(|it| Occurrence {
+            finding: it.finding.clone(),
+            suppression: Some((it.rule.clone(), it.reason.clone())),
+        }));
+        Ok(found)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use kedge_artifact::attestation::{CYCLONEDX, OPENVEX, SIGNATURE};
 use kedge_signature::SigningKey;
-use kedge_testkit::image::debian;
+use kedge_testkit::image::{debian, debian_layers};
 use kedge_testkit::node::TestNode;
 use kedge_testkit::registry::FakeRegistry;
 use reqwest::{Method, StatusCode};
@@ -128,4 +128,15 @@ async fn a_signer_suppresses_findings_only_while_it_is_trusted_for_vex() {
     it.attach(&it.key, SIGNATURE, &json!({})).await;
     it.expect_everywhere(false, true).await;
     it.expect("/kedge/v1/images/DIGEST/signatures", r#""signed_by":[]"#, true).await;
+}
+
+#[tokio::test]
+async fn a_search_still_finds_the_images_without_the_document() {
+    let it = Fixture::start().await;
+    let other = debian_layers().label("version", "2").build();
+    it.node.analyze(&it.registry.push("mirror/app", "2", &other)).await;
+    it.attach(&it.key, OPENVEX, &vex("not_affected", &[])).await;
+    let search = format!("/kedge/v1/query/images/by-vulnerability?vulnerability_id={CLEARED}");
+    it.expect(&search, &other.manifest.digest, true).await;
+    it.expect(&search, &it.digest, false).await;
 }
