@@ -54,3 +54,9 @@ pub const FIXES_TRIED: usize = 16;
 /// Dependency edges followed for one SBOM to find the applications that VEX statements name. A large monorepo
 /// has 50,000 edges, and a hundred statements about its applications.
 pub const VEX_EDGES_FOLLOWED_MAX: usize = 20_000_000;
+
+/// Vulnerabilities per SBOM with a remark about an attached VEX statement that does not apply.
+pub const VEX_MISMATCHES_MAX: usize = 200;
+
+/// Characters of a product in such a remark.
+pub const VEX_PRODUCT_CHARS_MAX: usize = 300;

@@ -245,7 +245,12 @@ impl<'a> Run<'a> {
                 is_rejected.then(|| (REJECTED, "the CVE was rejected".to_owned()))
             };
             match suppressor.suppress(&draft).or_else(rejected) {
-                None => self.findings.push(draft.finding),
+                None => {
+                    if let Some(statements) = &mut self.statements {
+                        statements.record_mismatch(&draft.finding, &draft.same, package);
+                    }
+                    self.findings.push(draft.finding);
+                }
                 Some((rule, reason)) => self.suppressed.push(Suppressed {
                     finding: draft.finding,
                     rule: rule.to_owned(),

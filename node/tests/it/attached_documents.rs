@@ -140,3 +140,20 @@ async fn a_search_still_finds_the_images_without_the_document() {
     it.expect(&search, &other.manifest.digest, true).await;
     it.expect(&search, &it.digest, false).await;
 }
+
+#[tokio::test]
+async fn an_explanation_names_the_reason_why_a_document_was_not_applied() {
+    let it = Fixture::start().await;
+    let explain = format!("/kedge/v1/images/DIGEST/explain/{CLEARED}");
+    it.attach(&it.key, OPENVEX, &vex("not_affected", &["pkg:docker/vendor/app@2"])).await;
+    it.expect(&explain, "for pkg:docker/vendor/app@2, but not for pkg:deb/", true).await;
+    it.expect("/kedge/v1/images/DIGEST/explain/CVE-2030-0100", "remarks", false).await;
+    for is_failing in [true, false] {
+        it.registry.deny(is_failing);
+        it.attach(&it.key, OPENVEX, &vex("not_affected", &[])).await;
+        for path in [&explain, "/kedge/v1/images/DIGEST/findings"] {
+            it.expect(path, "may be missing or outdated", is_failing).await;
+            it.expect(path, "but not for", is_failing).await;
+        }
+    }
+}

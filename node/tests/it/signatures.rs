@@ -209,6 +209,20 @@ async fn a_windows_image_next_to_a_signed_linux_image_needs_a_signed_index() {
 }
 
 #[tokio::test]
+async fn only_background_lookups_wait_for_a_low_pull_quota() {
+    let it = Fixture::start().await;
+    let (digest, tag) = (harmless().manifest.digest, it.registry.push("web", "1", &harmless()));
+    it.sign("web", &digest);
+    it.registry.set_pulls_left(10);
+    it.node.analyze(&tag).await;
+    it.until_listed("stop").await;
+    it.trust(&it.key).await;
+    let is_deferred = |it: &Value| it["error"].to_string().contains("few pulls left");
+    it.node.admin.until(&signatures(&digest), is_deferred).await;
+    assert!(it.admits(&tag).await);
+}
+
+#[tokio::test]
 async fn a_large_attachment_does_not_hide_a_signature() {
     let it = Fixture::start().await;
     let (digest, tag) = (harmless().manifest.digest, it.registry.push("web", "1", &harmless()));

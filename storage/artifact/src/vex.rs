@@ -14,6 +14,10 @@ use std::fmt::Debug;
 /// the whole SBOM.
 pub const SBOM_DESCRIBES: &str = "sbom_describes";
 
+/// Code of the remark about an attached statement for another product. Its place is the
+/// vulnerability of the finding that remains.
+pub const ATTACHED_VEX_NOT_APPLIED: &str = "attached_vex_not_applied";
+
 /// One statement: these vulnerabilities, in these products, have this status.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Statement {

@@ -9,11 +9,13 @@ use std::sync::Arc;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::Sbom;
+use kedge_artifact::text::truncate_chars;
 use kedge_artifact::time::Timestamp;
-use kedge_artifact::vex::{Statement, StatementError, StatementSource};
+use kedge_artifact::vex::{Statement, StatementError, StatementSource, Status};
 
 use super::identity::Identity;
 use super::names::Names;
+use crate::limits::VEX_PRODUCT_CHARS_MAX;
 
 /// A verified VEX document of the image that is matched.
 #[derive(Debug, Clone)]
@@ -39,6 +41,22 @@ impl AttachedVex {
         let message =
             format!("the attached VEX document signed by {signers} was not applied: {cause}");
         Some(Problem::info("attached_vex_unreadable", self.digest.to_string(), message))
+    }
+
+    /// For a finding without a statement, returns a remark if the document clears the vulnerability
+    /// for another product.
+    pub(super) fn mismatch(&self, id: &str, package: &str) -> Option<String> {
+        let statements = self.statements.as_ref().ok()?.about(id, &|_| true).ok()?;
+        let clears = |it: &&Statement| matches!(it.status, Status::NotAffected | Status::Fixed);
+        let statement = statements.iter().find(clears)?;
+        let names = statement.subcomponents.first().into_iter().chain(statement.products.first());
+        let names: Vec<_> = names.map(|name| truncate_chars(name, VEX_PRODUCT_CHARS_MAX)).collect();
+        let (product, signers) = (names.join(" in "), self.signers.join(", "));
+        let message = format!(
+            "the attached VEX document signed by {signers} clears {id} for {product}, but not for \
+             {package} in this image"
+        );
+        Some(message.replace(char::is_control, " "))
     }
 
     /// Returns a vulnerability's statements, with the image's other names replaced by the subject.

@@ -15,7 +15,7 @@ mod identity;
 mod names;
 mod release;
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use kedge_artifact::finding::Finding;
@@ -23,10 +23,12 @@ use kedge_artifact::package::{Package, PackageDetails, PackageId, PackageKind};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::{RelationshipKind, Sbom};
 use kedge_artifact::time::Timestamp;
-use kedge_artifact::vex::{Remark, SBOM_DESCRIBES, Statement, StatementSource, Status};
+use kedge_artifact::vex::{
+    ATTACHED_VEX_NOT_APPLIED, Remark, SBOM_DESCRIBES, Statement, StatementSource, Status,
+};
 
 use crate::MatchOptions;
-use crate::limits::{STATEMENTS_HELD_MAX, VEX_EDGES_FOLLOWED_MAX};
+use crate::limits::{STATEMENTS_HELD_MAX, VEX_EDGES_FOLLOWED_MAX, VEX_MISMATCHES_MAX};
 use applications::Applications;
 use attached::AttachedVex;
 use identity::Identity;
@@ -52,6 +54,8 @@ pub(crate) struct Statements<'a> {
     /// Parsed package URLs.
     identities: HashMap<&'a PackageId, Arc<[Identity]>>,
     problems: Vec<Problem>,
+    /// Why attached statements do not apply, by vulnerability.
+    mismatches: BTreeMap<String, String>,
 }
 
 /// A statement with parsed package URLs.
@@ -131,6 +135,7 @@ impl<'a> Statements<'a> {
             packages,
             containers,
             identities: HashMap::new(),
+            mismatches: BTreeMap::new(),
             problems: options.attached_vex.iter().filter_map(AttachedVex::problem).collect(),
         })
     }
@@ -144,6 +149,8 @@ impl<'a> Statements<'a> {
             );
             self.problems.push(Problem::info("vex_not_heeded", "", message));
         }
+        let remark = |(id, message)| Problem::info(ATTACHED_VEX_NOT_APPLIED, id, message);
+        self.problems.extend(self.mismatches.into_iter().map(remark));
         self.problems
     }
 
@@ -170,6 +177,20 @@ impl<'a> Statements<'a> {
         let each: Option<Vec<Remark>> = finding.cves.iter().map(of_cve).collect();
         // The most cautious status applies to the group.
         each?.into_iter().max_by_key(|remark| caution(remark.status))
+    }
+
+    /// Records why no attached statement applies to a reported finding.
+    pub(crate) fn record_mismatch(&mut self, finding: &Finding, ids: &[String], package: &Package) {
+        let key = &finding.vulnerability;
+        if finding.vex.is_none()
+            && self.mismatches.len() < VEX_MISMATCHES_MAX
+            && !self.mismatches.contains_key(key)
+        {
+            let name = if package.purl.is_empty() { &package.name } else { &package.purl };
+            let mismatch = |it: &AttachedVex| ids.iter().find_map(|id| it.mismatch(id, name));
+            self.mismatches
+                .extend(self.attached.iter().find_map(mismatch).map(|it| (key.clone(), it)));
+        }
     }
 
     /// Returns the newest statement for any of the IDs, and whether it is the user's own. Ties go to

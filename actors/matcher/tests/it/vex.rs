@@ -380,7 +380,10 @@ fn an_attached_document_may_use_the_vendors_names() {
         ("pkg:npm/left", false, false),
     ] {
         let document = AttachedVex { names_several_images, ..attached(clears(&[product])) };
-        assert_eq!(run_mirrored(vec![], vec![document]).findings.is_empty(), applies, "{product}");
+        let result = run_mirrored(vec![], vec![document]);
+        assert_eq!(result.findings.is_empty(), applies, "{product}");
+        let remark = result.problems.iter().find(|it| it.code == "attached_vex_not_applied");
+        assert_eq!(remark.map(|it| it.message.contains(product)), (!applies).then_some(true));
     }
 }
 

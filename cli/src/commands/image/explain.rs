@@ -65,5 +65,8 @@ fn text(answer: &Explanation) -> String {
         let line = format!("{package}{separator}{}{record}", absence.text);
         let _ = writeln!(text, "  {}", plain(&line));
     }
+    for remark in &answer.remarks {
+        let _ = writeln!(text, "note: {}", plain(remark));
+    }
     text
 }

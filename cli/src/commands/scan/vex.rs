@@ -8,7 +8,7 @@ use kedge_artifact::finding::Matches;
 use kedge_artifact::problem::Problem;
 use kedge_artifact::reference::Reference;
 use kedge_artifact::sbom::Sbom;
-use kedge_artifact::vex::{StatementSource, image_products};
+use kedge_artifact::vex::{ATTACHED_VEX_NOT_APPLIED, StatementSource, image_products};
 use kedge_feeds::vex::{Index, Links, Summary, UnusableStatementGroup};
 use kedge_matcher::AttachedVex;
 use kedge_sbom::attached;
@@ -60,8 +60,15 @@ impl Documents {
         self.0.iter().map(|(_, index)| Arc::clone(index) as Arc<dyn StatementSource>).collect()
     }
 
-    /// Warns if no statement applied to any finding.
+    /// Warns if no statement applied to any finding, or if attached statements name other products.
     pub(crate) fn check_use(&self, session: &Session, matches: &mut Matches) {
+        let mut remarks = matches.problems.iter().filter(|it| it.code == ATTACHED_VEX_NOT_APPLIED);
+        if let Some(Problem { message, .. }) = remarks.next() {
+            session.ui.warn(&match remarks.count() {
+                0 => message.clone(),
+                more => format!("{message} (-o json lists {more} more)"),
+            });
+        }
         let taken = matches.suppressed.iter().map(|taken| &taken.finding);
         if self.0.is_empty() || matches.findings.iter().chain(taken).any(|f| f.vex.is_some()) {
             return;

@@ -56,6 +56,9 @@ pub struct Explanation {
     /// Reasons why the vulnerability is not reported for the image or for some of its packages.
     /// Each reason names the relevant package, if there is one.
     pub absences: Vec<Absence>,
+    /// Reasons why documents that are attached to the image were not applied.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub remarks: Vec<String>,
 }
 
 /// A reason why a vulnerability is not reported.

@@ -11,6 +11,7 @@ use kedge_api::kedge::signatures::{
     Operations, PutSigner, RefreshImageSignatures, Signer, SignerList, SignerSettings,
 };
 use kedge_artifact::attestation;
+use kedge_artifact::problem::Problem;
 use kedge_model::cluster::check_level;
 use kedge_model::image::Image;
 use kedge_model::message;
@@ -36,6 +37,20 @@ pub(super) fn handlers() -> Handlers<Operations> {
 pub(crate) fn lacks_signature(verdict: &Evaluation) -> bool {
     verdict.final_action == Action::Stop
         && verdict.findings.iter().any(|it| it.gate == "signatures" && it.action == Action::Stop)
+}
+
+/// Returns a remark if the last lookup failed. As a gap, it would make admission depend on the
+/// registry, and block imported images whose registry the node cannot reach.
+pub(super) fn failed_lookup(cx: &Context, image: &Image) -> Result<Option<Problem>, AppError> {
+    if !cx.handle().read(|view| signature::has_signers(view, &image.account))? {
+        return Ok(None);
+    }
+    let lookup = cx.handle().read(|view| signature::lookup(view, &image.account, &image.digest))?;
+    Ok(lookup.and_then(|it| it.error).map(|error| {
+        let message =
+            format!("attached SBOMs and VEX documents may be missing or outdated: {error}");
+        Problem::info("attachment_lookup_failed", "", message)
+    }))
 }
 
 async fn to_api(cx: &Context, stored: StoredSigner) -> Result<Signer, AppError> {

@@ -4,6 +4,7 @@ use crate::Context;
 use crate::assets::content::Inventory;
 use crate::error::AppError;
 use crate::findings::search::anchore::parse_severity;
+use crate::findings::signatures::failed_lookup;
 use crate::findings::vulnerabilities;
 use crate::handler::{Handlers, Serialized, large};
 use crate::identity::Identity;
@@ -13,6 +14,7 @@ use kedge_api::kedge::findings::{ExplainVulnerability, GetImageFindings, Operati
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::finding::{Finding, Matches, Reason, ReasonKind};
 use kedge_artifact::not_checked::not_checked;
+use kedge_artifact::vex::ATTACHED_VEX_NOT_APPLIED;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new().add(get_image_findings).add(explain_vulnerability)
@@ -46,8 +48,11 @@ async fn get_image_findings(
     let (inventory, matches) = vulnerabilities::findings(cx, caller, &digest).await?;
     let containers = running::running_counts(cx, caller).await?;
     let running = containers.get(&inventory.image.digest).copied().unwrap_or_default();
+    let failure = failed_lookup(cx, &inventory.image)?;
     large(move || {
-        Ok(api::ImageFindings { running, ..image_findings(&inventory, &matches, &criteria) })
+        let mut findings = image_findings(&inventory, &matches, &criteria);
+        findings.problems.extend(failure.as_ref().map(convert::problem));
+        Ok(api::ImageFindings { running, ..findings })
     })
     .await
 }
@@ -78,10 +83,16 @@ async fn explain_vulnerability(
     // Reported matches are already in `findings`.
     let absences = absences.into_iter().filter(|reason| reason.kind != ReasonKind::Reported);
     let absences: Vec<api::Absence> = absences.map(absence).collect();
+    let failure = failed_lookup(cx, &inventory.image)?;
     let explain = move || {
         let suppressed = matches.suppressed.iter().filter(|found| found.finding.is_about(&id));
         let findings = matches.findings.iter().filter(|finding| finding.is_about(&id));
+        let mismatches = matches.problems.iter().filter(|it| {
+            it.code == ATTACHED_VEX_NOT_APPLIED
+                && findings.clone().any(|finding| finding.is_about(&it.place))
+        });
         Ok(api::Explanation {
+            remarks: mismatches.chain(&failure).map(|it| it.message.clone()).collect(),
             image_digest: inventory.image.digest,
             generation: matches.generation.clone(),
             findings: findings.map(convert::finding).collect(),
