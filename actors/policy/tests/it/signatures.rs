@@ -6,9 +6,10 @@ use kedge_artifact::attestation::{
     Attestation, Attestations, BuildProvenance, CYCLONEDX, Kind, SIGNATURE, SLSA_V1,
 };
 use kedge_artifact::digest::Digest;
+use kedge_artifact::time::Timestamp;
 use kedge_policy::earlier::required_version;
 use kedge_policy::limits::SIGNATURE_MESSAGE_CHARS_MAX;
-use kedge_policy::{Action, Policy, parse};
+use kedge_policy::{Action, ImageName, Policy, index, parse};
 use serde_json::{Value, json};
 
 fn signature() -> Attestation {
@@ -195,4 +196,37 @@ fn the_gate_requires_attestations_and_cluster_version_16() {
     assert!(Policy::new(document.clone()).signer_names().eq(["a", "b"]));
     assert!(Policy::new(document).required_context().attestations);
     assert!(!Policy::new(read(&policy(&[]))).required_context().attestations);
+}
+
+#[test]
+fn an_image_that_is_not_analyzed_depends_on_the_attachments_of_its_index() {
+    let (index, digest) = (Digest::of(b"index"), Digest::of(b"windows"));
+    let action = |document: &Value, item| {
+        let name = ImageName {
+            registry: "r.example",
+            repository: "web",
+            tag: "1",
+            digest: &digest,
+            image_id: None,
+        };
+        let policy = Policy::new(read(document));
+        index::unmet_rule(&policy, name, index, attached(vec![item]), Timestamp(0))
+            .map(|it| it.action)
+    };
+    let mut signed = document("not_signed", "");
+    assert_eq!(action(&signed, signature()), Some(Action::Stop));
+    assert_eq!(action(&signed, Attestation { subject: index, ..signature() }), None);
+    let (built, item) = (document("provenance_missing", ""), provenance("shop", "main"));
+    assert_eq!(action(&built, item.clone()), Some(Action::Stop));
+    assert_eq!(action(&built, Attestation { origin: Origin::Index(index), ..item }), None);
+
+    let others = policy(&[
+        rule("a", "always", "always", "STOP", ""),
+        rule("b", "signatures", "attestation_missing", "STOP", "type=spdx"),
+        rule("c", "signatures", "not_signed", "WARN", ""),
+    ]);
+    assert_eq!(action(&others, signature()), Some(Action::Warn));
+    signed["allowlisted_images"] = json!([{"id": "a", "name": "a", "registry": "*",
+        "repository": "web", "image": {"type": "tag", "value": "*"}}]);
+    assert_eq!(action(&signed, signature()), None);
 }
