@@ -1,8 +1,11 @@
-//! Applies signature rules to an image that is not analyzed, using the attachments of its index.
+//! The parts of a policy that apply to an image index, which has no verdict of its own.
 
+use crate::document::ImageRefKind;
 use crate::evaluation::{Action, FinalReason, PolicyFinding};
 use crate::facts::Previous;
 use crate::gates::signatures::GATE;
+use crate::mapping::listed;
+use crate::pattern::Overrun;
 use crate::{ImageFacts, ImageName, Policy, PolicyContext, evaluate};
 use kedge_artifact::attachment::Origin;
 use kedge_artifact::attestation::Attestations;
@@ -13,8 +16,19 @@ use kedge_artifact::time::Timestamp;
 /// `attestation_missing` is left out, because an SBOM or a verdict describes one platform.
 const TRIGGERS: [&str; 2] = ["not_signed", "provenance_missing"];
 
-/// Returns the strictest finding that is not waived. `attestations` are those of another image in
-/// `index`. They count only if they are attached to the index or contained in it.
+/// Returns true if the list of denied images has the digest of the index.
+#[must_use]
+pub fn is_denied(policy: &Policy, registry: &str, repository: &str, index: &Digest) -> bool {
+    let name = ImageName { registry, repository, tag: "", digest: index, image_id: None };
+    let (entries, overrun) = (&policy.document().denylisted_images, Overrun::default());
+    entries.iter().filter(|entry| entry.image.kind == ImageRefKind::Digest).any(|entry| {
+        listed(std::slice::from_ref(entry), &policy.expressions, &name, &overrun).is_some()
+    })
+}
+
+/// Applies the signature rules to an image that is not analyzed, and returns the strictest finding
+/// that is not waived. `attestations` are those of another image in `index`. They count only if they
+/// are attached to the index or contained in it.
 #[must_use]
 pub fn unmet_rule(
     policy: &Policy,

@@ -223,6 +223,28 @@ async fn only_background_lookups_wait_for_a_low_pull_quota() {
 }
 
 #[tokio::test]
+async fn a_signed_index_is_denied_by_its_digest() {
+    let it = Fixture::start().await;
+    it.trust(&it.key).await;
+    let single = it.registry.push("web", "amd", &harmless());
+    let (tag, index) = it.registry.push_index("web", "1", &[&harmless()]);
+    it.sign("web", &index);
+    assert!(it.admits(&tag).await);
+    let mut policy = signed_by_release();
+    policy["id"] = "denying".into();
+    policy["denylisted_images"] = json!([{"id": "d", "name": "d", "registry": "*",
+        "repository": "*", "image": {"type": "digest", "value": index}}]);
+    let record = it.node.admin.post("/v2/policies", &policy).await.json();
+    it.node.admin.put("/v2/policies/denying?active=true", &record).await;
+    let response = answer(&it.node, &it.webhook, &pod(&tag)).await;
+    assert!(
+        response["allowed"] == false && response.to_string().contains("denylist"),
+        "{response}"
+    );
+    assert!(it.admits(&single).await);
+}
+
+#[tokio::test]
 async fn a_large_attachment_does_not_hide_a_signature() {
     let it = Fixture::start().await;
     let (digest, tag) = (harmless().manifest.digest, it.registry.push("web", "1", &harmless()));

@@ -375,8 +375,14 @@ async fn apply_policy(
             id => format!("the admission rule uses policy {id}, which does not exist"),
         }));
     };
-    // Reviews otherwise use this node's state as it is, which may still have a deleted signer.
     let compiled = cx.system().evaluator().compiled(policy.document).await?;
+    if let Some(Location { registry, repository, index: Some(index) }) = &progress.location
+        && kedge_policy::index::is_denied(&compiled, registry, repository, index)
+    {
+        let reason = format!("policy {}: the index is on the image denylist", policy.name);
+        return Ok(PlatformResult::Failed(reason));
+    }
+    // Reviews otherwise use this node's state as it is, which may still have a deleted signer.
     let is_confirmed = !compiled.required_context().attestations
         || matches!(timeout(review.signature_wait(), cx.confirm()).await, Ok(Ok(())));
     let (is_read_only, signatures) = (review.is_dry_run || !is_confirmed, cx.system().signatures());
