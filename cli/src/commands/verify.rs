@@ -14,6 +14,7 @@ use kedge_artifact::attestation::{self, Attestation, Attestations, Kind, PREDICA
 use kedge_artifact::digest::Digest;
 use kedge_artifact::image::Platform;
 use kedge_artifact::reference::Reference;
+use kedge_policy::gates::signatures::has_type;
 use kedge_source::{ImageSource, RegistrySource, TargetSpec};
 use serde::Serialize;
 
@@ -122,10 +123,8 @@ pub(crate) async fn run(session: &Session, args: VerifyArgs) -> Result<Exit, Fai
 }
 
 fn failure_reason(attestations: &Attestations, predicate_type: Option<&str>) -> Option<String> {
-    let is_wanted = |item: &&Attestation| match (predicate_type, &item.predicate_type) {
-        (Some(wanted), Some(actual)) => attestation::is_of_type(actual, wanted),
-        (Some(_), None) => false,
-        (None, _) => item.kind == Kind::Signature,
+    let is_wanted = |item: &&Attestation| {
+        predicate_type.map_or(item.kind == Kind::Signature, |wanted| has_type(item, wanted))
     };
     let wanted = attestations.items.iter().filter(is_wanted);
     if wanted.clone().any(Attestation::is_verified) {

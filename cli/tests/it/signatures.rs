@@ -110,7 +110,10 @@ fn only_a_trusted_signature_passes_verify_and_the_policy() {
     it.attest(SIGNATURE, "{}", 0, "using cosign 2's format");
     it.expect("verify IMAGE --key other.pub -o json", 2, r#""verified": false"#);
     let key = fs::read_to_string(it.home.path("ci.pub")).unwrap();
-    let signers = json!({"signers": [{"name": "release", "public_key": key}]}).to_string();
+    let signers =
+        json!({"signers": [{"name": "release", "public_key": key, "updated_by": "a"}]}).to_string();
+    let misspelled = signers.replace("updated_by", "trusted-for");
+    it.expect_with("verify IMAGE --signers -", &misspelled, 1, "unknown field `trusted-for`");
     let run = it.expect_with(&format!("{gate} --signers - -o json"), &signers, 0, "urn:ci");
     assert_eq!(run.json()["signatures"]["signed_by"], json!(["release"]));
     it.expect(&format!("{gate} --key other.pub"), 2, "not signed by a trusted signer");
@@ -151,6 +154,18 @@ fn only_verified_documents_change_findings() {
         let package_count = scan["sbom"]["packageCount"].as_u64().unwrap();
         assert_eq!((package_count, scan["suppressed"].as_array().unwrap().len()), expected);
     }
+}
+
+#[test]
+fn a_signer_for_vex_does_not_verify_an_sbom() {
+    let it = Pipeline::new();
+    let both = json!({"bomFormat": "CycloneDX", "specVersion": "1.6",
+        "components": [{"type": "library", "name": "a", "purl": "pkg:npm/a@1"}],
+        "vulnerabilities": [{"id": "CVE-2030-0001", "analysis": {"state": "not_affected"}}]});
+    it.attest("cyclonedx", both, 0, "");
+    let verify = "verify IMAGE --key ci.pub --type cyclonedx --trusted-for";
+    it.expect(&format!("{verify} sbom"), 0, "trusted for VEX documents");
+    it.expect(&format!("{verify} vex"), 2, "trusted for SBOMs");
 }
 
 #[test]

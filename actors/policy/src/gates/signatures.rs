@@ -104,16 +104,18 @@ fn provenance_missing(rule: &Rule<'_>, sink: &mut Sink<'_, '_>) -> Result<(), Ca
     Ok(())
 }
 
+/// cosign gives CycloneDX VEX documents the predicate type of SBOMs, but they do not count as SBOMs.
+#[must_use]
+pub fn has_type(item: &Attestation, wanted: &str) -> bool {
+    item.predicate_type.as_deref().is_some_and(|actual| {
+        is_of_type(actual, wanted) && !(item.kind == Kind::Vex && is_of_type(actual, CYCLONEDX))
+    })
+}
+
 fn attestation_missing(rule: &Rule<'_>, sink: &mut Sink<'_, '_>) -> Result<(), CannotEvaluate> {
     let name = rule.params.text("type").unwrap_or_default();
-    let has_type = |item: &Attestation| {
-        let types = item.predicate_type.as_deref().zip(predicate_type(name));
-        // cosign gives CycloneDX VEX documents the predicate type of SBOMs.
-        types.is_some_and(|(actual, wanted)| {
-            is_of_type(actual, wanted) && !(item.kind == Kind::Vex && is_of_type(actual, CYCLONEDX))
-        })
-    };
-    if let Err(reason) = verified(rule, sink, "attestation of this type", has_type) {
+    let is_wanted = |item: &Attestation| predicate_type(name).is_some_and(|it| has_type(item, it));
+    if let Err(reason) = verified(rule, sink, "attestation of this type", is_wanted) {
         fire(
             rule,
             sink,

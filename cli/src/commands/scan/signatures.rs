@@ -9,7 +9,7 @@ use crate::output::signatures::details;
 use crate::output::table::plain;
 use crate::{Session, input, text};
 use clap::Args;
-use kedge_api::kedge::signatures::{ImageSignatures, SignerList};
+use kedge_api::kedge::signatures::{ImageSignatures, SignerSettings};
 use kedge_artifact::attachment::Discovery;
 use kedge_artifact::attestation::{Attestations, Kind, Signer, SigningMethod};
 use kedge_artifact::digest::Digest;
@@ -17,6 +17,8 @@ use kedge_artifact::problem::Problem;
 use kedge_matcher::AttachedVex;
 use kedge_policy::Policy;
 use kedge_signature::Trust;
+use serde::Deserialize;
+use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
@@ -36,16 +38,40 @@ pub(crate) struct TrustFlags {
     signer: SignerFlags,
 }
 
+#[derive(Default, Deserialize)]
+struct SignersFile {
+    signers: Vec<ListedSigner>,
+}
+
+#[derive(Deserialize)]
+struct ListedSigner {
+    name: String,
+    #[serde(flatten)]
+    fields: Map<String, Value>,
+}
+
+impl ListedSigner {
+    /// Rejects unknown fields, because a misspelled restriction would widen the trust.
+    fn parse(mut self) -> Result<Signer, String> {
+        for informational in ["fingerprint", "last_updated", "updated_by"] {
+            self.fields.remove(informational);
+        }
+        let settings: SignerSettings =
+            serde_json::from_value(self.fields.into()).map_err(|error| error.to_string())?;
+        let signer = settings.into_signer(self.name)?;
+        kedge_signature::validate_signer(&signer).map_err(|error| error.to_string())?;
+        Ok(signer)
+    }
+}
+
 impl TrustFlags {
     pub(crate) fn read(&self) -> Result<Signers, Failure> {
-        let list: SignerList = input::optional_json(self.signers.as_deref())?.unwrap_or_default();
+        let list: SignersFile = input::optional_json(self.signers.as_deref())?.unwrap_or_default();
         let mut signers = Vec::new();
         for signer in list.signers {
             let name = plain(&signer.name);
-            let invalid = |error: &str| Failure::error(format!("--signers: '{name}': {error}"));
-            let signer = Signer::try_from(signer).map_err(invalid)?;
-            kedge_signature::validate_signer(&signer).map_err(|it| invalid(&it.to_string()))?;
-            signers.push(signer);
+            let invalid = |error| Failure::error(format!("--signers: '{name}': {error}"));
+            signers.push(signer.parse().map_err(invalid)?);
         }
         signers.extend(self.signer.read(FLAG_SIGNER)?);
         Ok(Signers(signers))
