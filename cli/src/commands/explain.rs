@@ -10,6 +10,7 @@ use crate::output::table::plain;
 use crate::text;
 use clap::Args;
 use kedge_api::kedge::findings::Finding;
+use kedge_artifact::vex::ATTACHED_VEX_NOT_APPLIED;
 use kedge_matcher::{KERNEL_HEADERS, KERNEL_HEADERS_SUPPRESSED};
 use std::fmt::Write;
 use std::path::PathBuf;
@@ -40,6 +41,11 @@ pub(crate) fn run(session: &Session, args: &ExplainArgs) -> Result<Exit, Failure
         text.push_str(&format_explanation(&suppressed.finding));
         let _ =
             writeln!(text, "  suppressed    {}: {}\n", suppressed.rule, plain(&suppressed.reason));
+    }
+    for remark in document.problems.iter().filter(|it| it.code == ATTACHED_VEX_NOT_APPLIED) {
+        if document.findings.iter().filter(about).any(|it| it.vulnerability == remark.place) {
+            let _ = writeln!(text, "note: {}", plain(&remark.message));
+        }
     }
     if !text.is_empty() {
         session.out.print(text.as_bytes())?;

@@ -70,8 +70,8 @@ pub(crate) struct SignerFlags {
     /// Require a transparency log entry for signatures made with the key
     #[arg(long)]
     require_log: bool,
-    /// Trust the signer only for these kinds of attachment, separated by commas (default: all)
-    #[arg(long, value_name = "KIND", value_delimiter = ',', value_parser = Kind::SIGNABLE.map(Kind::as_str))]
+    /// Trust the signer only for these kinds of attachment; other includes verdicts (default: all)
+    #[arg(long, value_name = "KINDS", value_delimiter = ',', value_parser = Kind::SIGNABLE.map(Kind::as_str))]
     trusted_for: Option<Vec<String>>,
 }
 
@@ -89,8 +89,10 @@ impl SignerFlags {
             trusted_root: self.trusted_root.as_deref().map(read_public).transpose()?,
             trusted_for: self.trusted_for.clone(),
         };
-        let signer =
-            settings.into_signer(name.to_owned()).map_err(|_| Failure::usage(METHOD_MISSING))?;
+        let signer = settings.into_signer(name.to_owned()).map_err(|_| {
+            Failure::usage(METHOD_MISSING)
+                .hint("the other signer options apply only to that key or identity")
+        })?;
         kedge_signature::validate_signer(&signer).map_err(Failure::usage)?;
         Ok(Some(signer))
     }

@@ -260,8 +260,12 @@ pub(crate) async fn images(
             fixes.collect::<BTreeSet<String>>().into_iter().collect::<Vec<_>>().join(", ").into()
         }),
         whole("STATUS", |row| {
-            let states: BTreeSet<&str> = row.affected_packages.iter().map(status).collect();
-            states.into_iter().collect::<Vec<_>>().join(", ").into()
+            // Different statuses follow the order of the packages.
+            let mut states: Vec<&str> = row.affected_packages.iter().map(status).collect();
+            if states.iter().all(|state| *state == states[0]) {
+                states.truncate(1);
+            }
+            states.join(", ").into()
         }),
     ];
     output.list(session.out, "VulnerableImageList", &rows, &columns)?;

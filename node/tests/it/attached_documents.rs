@@ -79,7 +79,7 @@ impl Fixture {
         }
         self.expect(&format!("{search}={CLEARED}"), &self.digest, !is_cleared).await;
         let explain = format!("/kedge/v1/images/DIGEST/explain/{CLEARED}");
-        self.expect(&explain, "signed by vendor", is_cleared).await;
+        self.expect(&explain, "an attached document signed by vendor", is_cleared).await;
     }
 }
 
@@ -156,4 +156,8 @@ async fn an_explanation_names_the_reason_why_a_document_was_not_applied() {
             it.expect(path, "but not for", is_failing).await;
         }
     }
+    it.attach(&it.key, OPENVEX, &vex("not-affected", &[])).await;
+    it.expect(&explain, "unknown status", true).await;
+    it.node.admin.delete(SIGNER).await;
+    it.expect(&explain, "not applied: there are no trusted signers", true).await;
 }

@@ -53,6 +53,19 @@ pub(super) fn failed_lookup(cx: &Context, image: &Image) -> Result<Option<Proble
     }))
 }
 
+/// Returns why attached VEX documents are not trusted. One reason is enough to lead users to the
+/// image's signatures.
+pub(super) async fn untrusted_vex(cx: &Context, image: &Image) -> Option<String> {
+    let reason = match cx.system().signatures().status(image).await {
+        Ok(status) => {
+            let mut items = status.attestations.items.into_iter();
+            items.find(|it| it.kind == attestation::Kind::Vex && !it.is_verified())?.reason?
+        }
+        Err(error) => return Some(format!("failed to read the image's attachments: {error}")),
+    };
+    Some(format!("an attached VEX document was not applied: {reason}"))
+}
+
 async fn to_api(cx: &Context, stored: StoredSigner) -> Result<Signer, AppError> {
     let signer = Signer::from(cx.system().signatures().load_signer(&stored).await?);
     Ok(Signer {

@@ -5,6 +5,12 @@ use crate::limits::ECHO_CHARS_MAX;
 /// Describes an error in a JSON body at the path `place`, which is `.` for the whole body.
 pub(crate) fn in_body(place: &str, reason: &str) -> String {
     let reason = without_position(reason);
+    // The path of an unknown field ends with that field.
+    let unknown = reason.strip_prefix("unknown field `").and_then(|rest| rest.split_once('`'));
+    let place = match unknown.and_then(|(name, _)| place.strip_suffix(name)) {
+        Some("") => ".",
+        parent => parent.and_then(|it| it.strip_suffix('.')).unwrap_or(place),
+    };
     let whole = place == ".";
     if let Some(name) = missing(reason) {
         return cut(&match whole {
@@ -184,7 +190,7 @@ mod tests {
         }
         let unknown = error_text(r#"{"name":"a","nmae":"b"}"#);
         assert!(
-            unknown.contains("has no field 'nmae'; expected one of 'name', 'count'"),
+            unknown.contains("the body has no field 'nmae'; expected one of 'name', 'count'"),
             "{unknown}"
         );
     }

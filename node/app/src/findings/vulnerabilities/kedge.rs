@@ -4,7 +4,7 @@ use crate::Context;
 use crate::assets::content::Inventory;
 use crate::error::AppError;
 use crate::findings::search::anchore::parse_severity;
-use crate::findings::signatures::failed_lookup;
+use crate::findings::signatures::{failed_lookup, untrusted_vex};
 use crate::findings::vulnerabilities;
 use crate::handler::{Handlers, Serialized, large};
 use crate::identity::Identity;
@@ -84,15 +84,16 @@ async fn explain_vulnerability(
     let absences = absences.into_iter().filter(|reason| reason.kind != ReasonKind::Reported);
     let absences: Vec<api::Absence> = absences.map(absence).collect();
     let failure = failed_lookup(cx, &inventory.image)?;
+    let untrusted = untrusted_vex(cx, &inventory.image).await;
     let explain = move || {
         let suppressed = matches.suppressed.iter().filter(|found| found.finding.is_about(&id));
         let findings = matches.findings.iter().filter(|finding| finding.is_about(&id));
-        let mismatches = matches.problems.iter().filter(|it| {
-            it.code == ATTACHED_VEX_NOT_APPLIED
-                && findings.clone().any(|finding| finding.is_about(&it.place))
+        let unused = matches.problems.iter().filter(|it| match it.code.as_str() {
+            ATTACHED_VEX_NOT_APPLIED => findings.clone().any(|finding| finding.is_about(&it.place)),
+            code => code == "attached_vex_unreadable",
         });
         Ok(api::Explanation {
-            remarks: mismatches.chain(&failure).map(|it| it.message.clone()).collect(),
+            remarks: unused.chain(&failure).map(|it| it.message.clone()).chain(untrusted).collect(),
             image_digest: inventory.image.digest,
             generation: matches.generation.clone(),
             findings: findings.map(convert::finding).collect(),

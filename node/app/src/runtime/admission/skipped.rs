@@ -52,9 +52,8 @@ impl SkippedImages<'_> {
             let unmet = evaluator.check_skipped(image, self.sibling, self.tag, policy).await?;
             let Some(finding) = unmet else { continue };
             let (platform, message) = (&image.platform, truncate(&finding.message));
-            let reason = format!(
-                "{platform}: {message}; only the index's signatures count for this platform"
-            );
+            let reason =
+                format!("the index must be signed, because it lists {platform}: {message}");
             if finding.action == Action::Stop {
                 return Ok(Some(PlatformResult::Failed(reason)));
             }
