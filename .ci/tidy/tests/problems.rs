@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
 /// Source paths that create problems.
-const SOURCES: [&str; 9] = [
+const SOURCES: [&str; 10] = [
     "storage/artifact/src",
     "actors/sbom/src",
     "actors/catalogers/src",
@@ -17,6 +17,7 @@ const SOURCES: [&str; 9] = [
     "actors/registry/src",
     "actors/source/src",
     "cli/src",
+    "node/app/src/findings",
 ];
 
 /// Calls that create a problem, and whether it is a gap. `None` if the code also has other uses.

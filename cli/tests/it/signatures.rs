@@ -164,8 +164,8 @@ fn a_signer_for_vex_does_not_verify_an_sbom() {
         "vulnerabilities": [{"id": "CVE-2030-0001", "analysis": {"state": "not_affected"}}]});
     it.attest("cyclonedx", both, 0, "");
     let verify = "verify IMAGE --key ci.pub --type cyclonedx --trusted-for";
-    it.expect(&format!("{verify} sbom"), 0, "trusted for VEX documents");
-    it.expect(&format!("{verify} vex"), 2, "trusted for SBOMs");
+    it.expect(&format!("{verify} sbom"), 0, "partly used");
+    it.expect(&format!("{verify} vex"), 2, "no attestation of type");
 }
 
 #[test]
