@@ -14,7 +14,6 @@ use crate::limits::{
     POLICIES_KEPT_MAX, REASONS_KEPT_MAX, REASONS_KEPT_STOPS_MAX,
 };
 use crate::notifications::new_image;
-use crate::registries::lookup::ResolvedImage;
 use crate::runtime::fault::Fault;
 use crate::runtime::pool::{JobError, Work};
 use crate::runtime::recent::RecentCache;
@@ -32,9 +31,8 @@ use kedge_model::image::{AnalysisResult, Image, ImageTag};
 use kedge_model::job::{Job, JobKind, Task};
 use kedge_model::limits::IMAGE_TAGS_MAX;
 use kedge_model::tokens::AccountName;
-use kedge_policy::evaluation::PolicyFinding;
 use kedge_policy::facts::Previous;
-use kedge_policy::{DockerfileMode, ImageFacts, ImageName, Policy, Selection};
+use kedge_policy::{DockerfileMode, ImageFacts, Policy, Selection};
 use kedge_state::{image, policy, version};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashSet};
@@ -259,31 +257,6 @@ impl Evaluator {
         let weight = text_bytes + policy.expression_bytes_max(self.processors);
         free(self.policies.insert(blob, weight, &policy));
         Ok(policy)
-    }
-
-    /// Returns the signature rule that `skipped` fails. `sibling` is an analyzed image of the same
-    /// index, whose lookup also covers the index.
-    pub async fn check_skipped(
-        &self,
-        skipped: &ResolvedImage,
-        sibling: &Image,
-        tag: &str,
-        policy: Option<&str>,
-    ) -> Result<Option<PolicyFinding>, Fault> {
-        let policy = self.policy(&sibling.account, policy).await?.policy;
-        if !policy.required_context().attestations {
-            return Ok(None);
-        }
-        let attestations = self.signatures.status(sibling).await?.attestations;
-        let ResolvedImage { digest, parent_digest, image_id, .. } = *skipped;
-        let (seen, now) = (parts(sibling, tag), self.shared.now());
-        let check = move || {
-            let ImageTag { registry, repository, tag, .. } = &seen;
-            let name =
-                ImageName { registry, repository, tag, digest: &digest, image_id: Some(&image_id) };
-            Ok(kedge_policy::index::unmet_rule(&policy, name, parent_digest, attestations, now))
-        };
-        Ok(blocking(check).await?)
     }
 
     pub(super) async fn gather(&self, image: &Image) -> Result<Facts, Fault> {

@@ -22,6 +22,7 @@ pub mod memory;
 mod policy_context;
 pub mod prediction;
 pub mod preview;
+mod skipped;
 mod source_history;
 pub mod sources;
 pub(crate) mod verdicts;
