@@ -76,7 +76,14 @@ pub struct DataDir {
     root: PathBuf,
     boot_id: String,
     format: Mutex<u32>,
-    _lock: File,
+    lock: File,
+}
+
+impl Drop for DataDir {
+    fn drop(&mut self) {
+        // Closing is not enough: a child process shares the lock until it calls `exec`.
+        let _ = self.lock.unlock();
+    }
 }
 
 impl DataDir {
@@ -107,7 +114,7 @@ impl DataDir {
         let parent = files::parent(&root);
         files::sync_dir(parent).map_err(DataDirError::io("cannot sync directory", parent))?;
         let format = Mutex::new(found.unwrap_or(FORMAT_FIRST));
-        Ok(Self { root, boot_id: boot_id(), format, _lock: lock })
+        Ok(Self { root, boot_id: boot_id(), format, lock })
     }
 
     #[must_use]
@@ -284,6 +291,15 @@ mod tests {
         assert!(error.to_string().contains(&format!("process {own}")), "{error}");
         drop(held);
         DataDir::open(temporary.path()).unwrap();
+    }
+
+    #[test]
+    fn an_inherited_descriptor_does_not_keep_the_lock() {
+        let temporary = tempfile::tempdir().unwrap();
+        let held = DataDir::open(temporary.path()).unwrap();
+        let _inherited = held.lock.try_clone().unwrap();
+        drop(held);
+        assert_eq!(DataDir::open(temporary.path()).unwrap().root(), temporary.path());
     }
 
     #[test]

@@ -13,6 +13,7 @@
 //! replaced atomically. A crash therefore leaves either the old document or the new one.
 
 use crate::limits;
+use crate::lock::FileLock;
 use kedge_artifact::time::Timestamp;
 use kedge_sha256::Sha256;
 use parking_lot::Mutex;
@@ -56,23 +57,20 @@ pub(crate) struct Validators {
 #[derive(Debug, Clone)]
 pub(crate) struct RawCache {
     dir: PathBuf,
-    lock: Arc<File>,
+    lock: Arc<FileLock>,
 }
 
 impl RawCache {
     /// Opens or creates a cache. Fails if another sync is using it.
     pub(crate) fn open(dir: &Path) -> io::Result<Self> {
         fs::create_dir_all(dir)?;
-        let lock = File::create(dir.join("lock"))?;
-        match lock.try_lock() {
-            Ok(()) => {}
-            Err(TryLockError::Error(error)) => return Err(error),
+        match FileLock::try_acquire(File::create(dir.join("lock"))?) {
+            Ok(lock) => Ok(Self { dir: dir.to_owned(), lock: Arc::new(lock) }),
+            Err(TryLockError::Error(error)) => Err(error),
             Err(TryLockError::WouldBlock) => {
-                let what = "in use by another sync";
-                return Err(io::Error::new(io::ErrorKind::ResourceBusy, what));
+                Err(io::Error::new(io::ErrorKind::ResourceBusy, "in use by another sync"))
             }
         }
-        Ok(Self { dir: dir.to_owned(), lock: Arc::new(lock) })
     }
 
     /// Returns the cache of one feed, deleting any scratch files that an interrupted sync left.
@@ -102,7 +100,7 @@ struct Inner {
     /// Hashes of the locations that this sync has used. All other entries are stale.
     used: Mutex<BTreeSet<String>>,
     scratches: AtomicU64,
-    _lock: Arc<File>,
+    _lock: Arc<FileLock>,
 }
 
 impl DriverCache {

@@ -19,6 +19,7 @@ mod token;
 
 mod cache;
 mod http;
+mod lock;
 mod rate_limit;
 mod site;
 
@@ -50,6 +51,7 @@ pub mod sync;
 pub use draft::Draft;
 pub use file::{FileReader, VerifyError, check_replacement, open_file, open_segment, segment_name};
 pub use location::Location;
+pub use lock::FileLock;
 pub use on_demand::OnDemand;
 pub use options::{Connection, Options};
 pub use outcome::{

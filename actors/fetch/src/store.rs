@@ -17,6 +17,7 @@
 use crate::cache::{read_json, remove_all, remove_if_exists, write_json};
 use crate::draft::Draft;
 use crate::file::{VerifyError, check_replacement, open_file, open_segment, segment_name};
+use crate::lock::FileLock;
 use crate::on_demand::OnDemand;
 use kedge_artifact::time::Timestamp;
 use kedge_feeds::dataset::{BuildError, Dataset, DatasetError, Manifest};
@@ -133,7 +134,7 @@ impl LocalStore {
     }
 
     /// Takes the lock that serializes updates. Without `wait`, fails if another update is running.
-    pub fn lock_updates(&self, wait: bool) -> Result<File, StoreError> {
+    pub fn lock_updates(&self, wait: bool) -> Result<FileLock, StoreError> {
         self.lock_file("update.lock", wait)
     }
 
@@ -370,18 +371,18 @@ impl LocalStore {
         Ok(())
     }
 
-    fn lock(&self) -> Result<File, StoreError> {
+    fn lock(&self) -> Result<FileLock, StoreError> {
         self.lock_file("lock", false)
     }
 
-    fn lock_file(&self, name: &str, wait: bool) -> Result<File, StoreError> {
+    fn lock_file(&self, name: &str, wait: bool) -> Result<FileLock, StoreError> {
         let path = self.dir.join(name);
         let file = File::create(&path).map_err(at(&path))?;
         if wait {
-            return file.lock().map(|()| file).map_err(at(&path));
+            return FileLock::acquire(file).map_err(at(&path));
         }
-        match file.try_lock() {
-            Ok(()) => Ok(file),
+        match FileLock::try_acquire(file) {
+            Ok(lock) => Ok(lock),
             Err(fs::TryLockError::WouldBlock) => Err(StoreError::Busy { path }),
             Err(fs::TryLockError::Error(source)) => Err(StoreError::Io { path, source }),
         }

@@ -110,6 +110,6 @@ async fn a_concurrent_writer_gets_an_error() {
     let lock = std::fs::File::create(store.dir().join("lock")).unwrap();
     lock.try_lock().unwrap();
     assert!(matches!(store.import(&first, false), Err(StoreError::Busy { .. })));
-    drop(lock);
+    lock.unlock().unwrap();
     store.import(&first, false).unwrap();
 }

@@ -78,7 +78,7 @@ impl<'a> OnDemandDatabase<'a> {
         outcome.dataset.or(current).ok_or_else(empty)
     }
 
-    async fn lock(&self, session: &Session) -> Result<std::fs::File, StoreError> {
+    async fn lock(&self, session: &Session) -> Result<kedge_fetch::FileLock, StoreError> {
         let busy = match self.store.lock_updates(false) {
             Err(busy @ StoreError::Busy { .. }) => busy,
             other => return other,
