@@ -4,33 +4,35 @@ use crate::checks::evaluator::{Evaluator, parts};
 use crate::registries::lookup::ResolvedImage;
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::blocking;
+use kedge_artifact::image::Platform;
 use kedge_model::image::{Image, ImageTag};
-use kedge_policy::ImageName;
 use kedge_policy::evaluation::PolicyFinding;
+use kedge_policy::index::unmet_rule;
+use kedge_policy::{Action, ImageName};
 
 impl Evaluator {
-    /// Returns the signature rule that `skipped` fails. `sibling` is an analyzed image of the same
-    /// index, whose lookup also covers the index.
+    /// Returns the strictest signature rule that one of `skipped` fails. `sibling` is an analyzed
+    /// image of the same index, whose lookup also covers the index.
     pub async fn check_skipped(
         &self,
-        skipped: &ResolvedImage,
+        skipped: Vec<ResolvedImage>,
         sibling: &Image,
         tag: &str,
         policy: Option<&str>,
-    ) -> Result<Option<PolicyFinding>, Fault> {
+    ) -> Result<Option<(Platform, PolicyFinding)>, Fault> {
         let policy = self.policy(&sibling.account, policy).await?.policy;
         if !policy.required_context().attestations {
             return Ok(None);
         }
         let attestations = self.signatures.status(sibling).await?.attestations;
-        let ResolvedImage { digest, parent_digest, image_id, .. } = *skipped;
         let (seen, now) = (parts(sibling, tag), self.shared.now());
-        let check = move || {
+        let check = move |ResolvedImage { digest, parent_digest, image_id, platform, .. }| {
             let ImageTag { registry, repository, tag, .. } = &seen;
             let name =
                 ImageName { registry, repository, tag, digest: &digest, image_id: Some(&image_id) };
-            Ok(kedge_policy::index::unmet_rule(&policy, name, parent_digest, attestations, now))
+            Some((platform, unmet_rule(&policy, name, parent_digest, attestations.clone(), now)?))
         };
-        Ok(blocking(check).await?)
+        let unmet = skipped.into_iter().filter_map(check);
+        Ok(blocking(move || Ok(unmet.min_by_key(|(_, it)| it.action != Action::Stop))).await?)
     }
 }

@@ -28,7 +28,7 @@ impl SkippedImages<'_> {
         review: &ReviewContext<'_>,
         location: Option<&Location>,
     ) -> Option<PlatformResult> {
-        if !matches!(self.rule.mode, Mode::Policy | Mode::Audit) {
+        if self.images.is_empty() || !matches!(self.rule.mode, Mode::Policy | Mode::Audit) {
             return None;
         }
         let result = match self.evaluate(cx).await {
@@ -47,18 +47,16 @@ impl SkippedImages<'_> {
 
     async fn evaluate(&self, cx: &Context) -> Result<Option<PlatformResult>, AppError> {
         let policy = Some(self.rule.policy.as_str()).filter(|id| !id.is_empty());
-        let (evaluator, mut warning) = (cx.system().evaluator(), None);
-        for image in &self.images {
-            let unmet = evaluator.check_skipped(image, self.sibling, self.tag, policy).await?;
-            let Some(finding) = unmet else { continue };
-            let (platform, message) = (&image.platform, truncate(&finding.message));
+        let (evaluator, images) = (cx.system().evaluator(), self.images.clone());
+        let unmet = evaluator.check_skipped(images, self.sibling, self.tag, policy).await?;
+        Ok(unmet.map(|(platform, finding)| {
+            let message = truncate(&finding.message);
             let reason =
                 format!("the index must be signed, because it lists {platform}: {message}");
-            if finding.action == Action::Stop {
-                return Ok(Some(PlatformResult::Failed(reason)));
+            match finding.action {
+                Action::Stop => PlatformResult::Failed(reason),
+                Action::Warn | Action::Go => PlatformResult::Passed(Some(reason)),
             }
-            warning = Some(PlatformResult::Passed(Some(reason)));
-        }
-        Ok(warning)
+        }))
     }
 }
