@@ -1,6 +1,6 @@
 //! The parts of a policy that apply to an image index, which has no verdict of its own.
 
-use crate::document::ImageRefKind;
+use crate::document::{ImageRef, ImageRefKind, ImageSelectionRule};
 use crate::evaluation::{Action, FinalReason, PolicyFinding};
 use crate::facts::Previous;
 use crate::gates::signatures::GATE;
@@ -16,13 +16,17 @@ use kedge_artifact::time::Timestamp;
 /// `attestation_missing` is left out, because an SBOM or a verdict describes one platform.
 const TRIGGERS: [&str; 2] = ["not_signed", "provenance_missing"];
 
-/// Returns true if the list of denied images has the digest of the index.
+/// Returns the first denylist entry that selects an index, or an image without a verdict. An empty
+/// tag is unknown, so only the pattern `*` matches it.
 #[must_use]
-pub fn is_denied(policy: &Policy, registry: &str, repository: &str, index: &Digest) -> bool {
-    let name = ImageName { registry, repository, tag: "", digest: index, image_id: None };
+pub fn denylist_entry<'a>(
+    policy: &'a Policy,
+    name: &ImageName<'_>,
+) -> Option<&'a ImageSelectionRule> {
     let (entries, overrun) = (&policy.document().denylisted_images, Overrun::default());
-    entries.iter().filter(|entry| entry.image.kind == ImageRefKind::Digest).any(|entry| {
-        listed(std::slice::from_ref(entry), &policy.expressions, &name, &overrun).is_some()
+    let needs_tag = |image: &ImageRef| image.kind == ImageRefKind::Tag && image.value != "*";
+    entries.iter().filter(|entry| !(name.tag.is_empty() && needs_tag(&entry.image))).find(|entry| {
+        listed(std::slice::from_ref(entry), &policy.expressions, name, &overrun).is_some()
     })
 }
 

@@ -21,7 +21,7 @@ pub(crate) fn pod(image: &str) -> Value {
         "spec": {"containers": [{"name": "web", "image": image}]}})
 }
 
-fn review(object: &Value, old: &Value, dry_run: bool) -> Value {
+pub(crate) fn review(object: &Value, old: &Value, dry_run: bool) -> Value {
     json!({"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "request": {
         "uid": "705ab4f5-6393-11e8-b7cc-42010a800002", "operation": "CREATE", "namespace": "shop",
         "kind": {"group": "", "version": "v1", "kind": "Pod"}, "dryRun": dry_run,
@@ -29,7 +29,7 @@ fn review(object: &Value, old: &Value, dry_run: bool) -> Value {
 }
 
 /// Sends a review without credentials, as the API server does.
-async fn ask(node: &TestNode, path: &str, body: &Value) -> TestResponse {
+pub(crate) async fn ask(node: &TestNode, path: &str, body: &Value) -> TestResponse {
     node.admin.anonymous().post(&format!("{path}?timeout=25s"), body).await
 }
 

@@ -1,6 +1,6 @@
 //! Trusted signers, signature lookups, and the checks and admission that depend on them.
 
-use crate::admission::{add, answer, harmless, pod, webhook};
+use crate::admission::{add, answer, ask, harmless, pod, review, webhook};
 use kedge_artifact::attestation::SIGNATURE;
 use kedge_signature::SigningKey;
 use kedge_testkit::image::{debian, debian_layers};
@@ -53,6 +53,25 @@ impl Fixture {
         let is_unsigned = response.to_string().contains("No trusted signature");
         assert_eq!(response["allowed"], !is_unsigned, "{response}");
         !is_unsigned
+    }
+
+    /// Activates a policy that also denies one image.
+    async fn denylist(&self, kind: &str, value: &str) {
+        let (mut policy, id) = (signed_by_release(), value.trim_start_matches("sha256:"));
+        policy["id"] = id.into();
+        policy["denylisted_images"] = json!([{"id": "d", "name": "recalled", "registry": "*",
+            "repository": "*", "image": {"type": kind, "value": value}}]);
+        let record = self.node.admin.post("/v2/policies", &policy).await.json();
+        let put = self.node.admin.put(&format!("/v2/policies/{id}?active=true"), &record).await;
+        assert_eq!(put.status, StatusCode::OK, "{}", put.text);
+    }
+
+    async fn is_denylisted(&self, image: &str, is_dry_run: bool) -> bool {
+        let review = review(&pod(image), &Value::Null, is_dry_run);
+        let response = &ask(&self.node, &self.webhook, &review).await.json()["response"];
+        let message = response["status"]["message"].as_str().unwrap_or_default();
+        assert_eq!(response["allowed"], !message.ends_with("denylist as 'recalled'"), "{response}");
+        response["allowed"] == false
     }
 
     async fn check(&self, digest: &str, tag: &str) -> Value {
@@ -223,25 +242,47 @@ async fn only_background_lookups_wait_for_a_low_pull_quota() {
 }
 
 #[tokio::test]
-async fn a_signed_index_is_denied_by_its_digest() {
+async fn a_signed_index_is_denied_by_its_digest_or_its_windows_image() {
     let it = Fixture::start().await;
     it.trust(&it.key).await;
-    let single = it.registry.push("web", "amd", &harmless());
-    let (tag, index) = it.registry.push_index("web", "1", &[&harmless()]);
+    let (linux, windows) = (harmless(), debian_layers().os("windows").build());
+    let single = it.registry.push("web", "linux", &linux);
+    it.registry.push("web", "windows", &windows);
+    let platform = |os| json!({"platform": {"os": os, "architecture": "amd64"}});
+    let children = [(&linux, platform("linux")), (&windows, platform("windows"))];
+    let (tag, index) = it.registry.push_children("web", "1", &children);
     it.sign("web", &index);
     assert!(it.admits(&tag).await);
-    let mut policy = signed_by_release();
-    policy["id"] = "denying".into();
-    policy["denylisted_images"] = json!([{"id": "d", "name": "d", "registry": "*",
-        "repository": "*", "image": {"type": "digest", "value": index}}]);
-    let record = it.node.admin.post("/v2/policies", &policy).await.json();
-    it.node.admin.put("/v2/policies/denying?active=true", &record).await;
-    let response = answer(&it.node, &it.webhook, &pod(&tag)).await;
-    assert!(
-        response["allowed"] == false && response.to_string().contains("denylist"),
-        "{response}"
-    );
-    assert!(it.admits(&single).await);
+    for (kind, value) in [
+        ("digest", &index),
+        ("digest", &windows.manifest.digest),
+        ("id", &windows.blobs.last().unwrap().digest),
+    ] {
+        it.denylist(kind, value).await;
+        assert!(it.is_denylisted(&tag, false).await, "{value}");
+        assert!(it.admits(&single).await);
+    }
+}
+
+#[tokio::test]
+async fn the_denylist_needs_no_analysis() {
+    let it = Fixture::start().await;
+    it.registry.push("web", "amd", &harmless());
+    let (tag, index) = it.registry.push_index("web", "old", &[&harmless()]);
+    it.denylist("digest", &index).await;
+    it.registry.deny(true);
+    assert!(it.is_denylisted(&format!("{tag}@{index}"), false).await);
+    it.registry.deny(false);
+    // A dry run starts no analysis.
+    for (kind, value) in [("digest", &*harmless().manifest.digest), ("tag", "old")] {
+        it.denylist(kind, value).await;
+        assert!(it.is_denylisted(&tag, true).await, "{value}");
+    }
+    it.denylist("tag", "other").await;
+    assert!(!it.is_denylisted(&tag, true).await);
+    it.node.analyze(&tag).await;
+    it.denylist("id", &harmless().blobs.last().unwrap().digest).await;
+    assert!(it.is_denylisted(&tag, false).await, "the missing signature is not the reason");
 }
 
 #[tokio::test]

@@ -12,10 +12,12 @@
 mod admitted;
 mod advice;
 mod decisions;
+mod denylist;
 mod evaluate;
 mod images;
 mod memory;
 mod review;
+mod rules;
 mod skipped;
 mod summary;
 mod workload;

@@ -9,14 +9,13 @@ use crate::runtime::admission::images;
 use kedge_actors::signatures::Location;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::reference::Reference;
-use kedge_artifact::text::wildcard;
 use kedge_model::admission::{Mode, Outcome, Pin, Rule, Webhook};
 use kedge_model::evaluation::Evaluation;
 use kedge_model::image::Image;
 use kedge_model::tokens::AccountName;
 use kedge_policy::Action;
 use kedge_state::account::AccountKey;
-use kedge_state::{image, policy, signature};
+use kedge_state::{image, signature};
 use quick_cache::sync::Cache;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
@@ -25,7 +24,9 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::advice::StoppedImage;
+use super::denylist::Denylist;
 use super::images::Members;
+use super::rules::{find_rule, rule_policy};
 use super::skipped::SkippedImages;
 use super::summary::{VerdictSummary, summarize};
 use super::workload::Workload;
@@ -73,6 +74,8 @@ struct Progress {
     evaluated: Option<Digest>,
     /// The repository and the digest that the workload pulls.
     location: Option<Location>,
+    /// Set if the image denylist selects the reference or one of its images.
+    denial: Option<String>,
     /// The results for the platforms that have been evaluated.
     results: Vec<PlatformResult>,
     stopped: Option<StoppedImage>,
@@ -144,37 +147,6 @@ fn worst_outcome(rule: &Rule, results: Vec<PlatformResult>) -> (Outcome, String)
     (outcome, reason)
 }
 
-/// Returns whether any text matches any pattern. An empty list of patterns matches everything.
-pub(super) fn matches_any<'t>(
-    patterns: &[String],
-    texts: impl IntoIterator<Item = &'t str>,
-) -> bool {
-    let is_match = |text: &str| patterns.iter().any(|pattern| wildcard(pattern, text));
-    patterns.is_empty() || texts.into_iter().any(is_match)
-}
-
-/// Returns the first rule whose selectors all match.
-fn find_rule<'a>(webhook: &'a Webhook, workload: &Workload, image: &str) -> Option<&'a Rule> {
-    let names = selector_names(image);
-    webhook.rules.iter().find(|rule| {
-        matches_any(&rule.namespaces, [workload.namespace.as_str()])
-            && matches_any(&rule.labels, workload.labels.iter().map(String::as_str))
-            && matches_any(
-                &rule.service_accounts,
-                workload.service_accounts.iter().map(String::as_str),
-            )
-            && matches_any(&rule.images, names.iter().map(String::as_str))
-    })
-}
-
-/// Returns the names that image selectors are matched against: the full reference, and also the tag
-/// alone if the reference has both a tag and a digest. An invalid reference is matched as written.
-fn selector_names(text: &str) -> Vec<String> {
-    let Ok(reference) = text.parse::<Reference>() else { return vec![text.to_owned()] };
-    let tagged = reference.full_tag().filter(|_| reference.digest.is_some());
-    tagged.into_iter().chain([reference.to_string()]).collect()
-}
-
 pub(super) async fn evaluate_image(
     cx: &Context,
     review: &ReviewContext<'_>,
@@ -205,6 +177,11 @@ pub(super) async fn evaluate_image(
         Err(_) => Some("the image is being analyzed; try again later".to_owned()),
     };
     progress.results.extend(unknown.map(PlatformResult::Unknown));
+    if let Some(reason) = progress.denial.take() {
+        // The last of equal results is reported. No fix plan removes an image from the denylist.
+        progress.results.push(PlatformResult::Failed(reason));
+        progress.stopped = None;
+    }
     let (outcome, reason) = worst_outcome(rule, std::mem::take(&mut progress.results));
     let is_pinned = rule.pin != Pin::Off && outcome < Outcome::Block && !image.contains('@');
     let pin = progress.resolved.filter(|_| is_pinned).map(|digest| (rule.pin, digest));
@@ -222,8 +199,9 @@ async fn evaluate_platforms(
     progress: &mut Progress,
 ) -> Result<(), AppError> {
     let account = &review.webhook.account;
-    let (mut members, reference) = resolve_image(cx, review, image, progress).await?;
+    let (mut members, reference) = resolve_image(cx, review, rule, image, progress).await?;
     progress.results.extend(members.missing.map(PlatformResult::Unknown));
+    let is_failure_final = rule.failed >= rule.unknown.max(Outcome::Warn);
     let mut name: Option<String> = None;
     for digest in members.digests {
         if !members.is_index {
@@ -232,6 +210,7 @@ async fn evaluate_platforms(
         let stored = cx.handle().read(|view| image::get(view, account, &digest))?;
         let analyzed = match stored.filter(|stored| stored.result.is_some()) {
             Some(stored) => Ok(stored),
+            None if progress.denial.is_some() && is_failure_final => break,
             None if review.is_dry_run => {
                 let reason = "the image is not analyzed, and a dry run does not add images";
                 progress.results.push(PlatformResult::Unknown(reason.to_owned()));
@@ -262,8 +241,7 @@ async fn evaluate_platforms(
             }
             Err(failure) => PlatformResult::Failed(failure),
         };
-        let is_decided = matches!(result, PlatformResult::Failed(_))
-            && rule.failed >= rule.unknown.max(Outcome::Warn);
+        let is_decided = matches!(result, PlatformResult::Failed(_)) && is_failure_final;
         progress.results.push(result);
         if is_decided {
             break;
@@ -276,6 +254,7 @@ async fn evaluate_platforms(
 async fn resolve_image(
     cx: &Context,
     review: &ReviewContext<'_>,
+    rule: &Rule,
     image: &str,
     progress: &mut Progress,
 ) -> Result<(Members, Option<Reference>), AppError> {
@@ -305,8 +284,14 @@ async fn resolve_image(
         image.parse().map_err(|error| AppError::invalid(format!("{error}")))?;
     let digest = resolve_digest(cx, account, &reference).await?;
     (progress.resolved, progress.evaluated) = (Some(digest), Some(digest));
+    let denylist = Denylist::load(cx, account, rule, &reference).await?;
+    // This check comes first, because it needs no registry.
+    progress.denial = denylist.as_ref().and_then(|list| list.check(&digest, None));
     let members =
         images::resolve_members(cx, account, &reference, digest, review.is_dry_run).await?;
+    if let (Some(list), None) = (denylist, &progress.denial) {
+        progress.denial = list.check_members(cx, &members)?;
+    }
     progress.location = Some(Location {
         registry: reference.registry.clone(),
         repository: reference.repository.clone(),
@@ -355,7 +340,6 @@ pub(super) async fn resolve_digest(
     Ok(digest)
 }
 
-/// Applies the policy with this ID, or the active policy if `policy` is empty.
 async fn apply_policy(
     cx: &Context,
     review: &ReviewContext<'_>,
@@ -365,23 +349,13 @@ async fn apply_policy(
     progress: &mut Progress,
 ) -> Result<PlatformResult, AppError> {
     let account = &image.account;
-    let found = cx.handle().read(|view| match policy {
-        "" => policy::active(view, account),
-        id => policy::get(view, account, id),
-    })?;
-    let Some(policy) = found else {
+    let Some(policy) = rule_policy(cx, account, policy)? else {
         return Ok(PlatformResult::Unknown(match policy {
             "" => format!("account {account} has no active policy"),
             id => format!("the admission rule uses policy {id}, which does not exist"),
         }));
     };
     let compiled = cx.system().evaluator().compiled(policy.document).await?;
-    if let Some(Location { registry, repository, index: Some(index) }) = &progress.location
-        && kedge_policy::index::is_denied(&compiled, registry, repository, index)
-    {
-        let reason = format!("policy {}: the index is on the image denylist", policy.name);
-        return Ok(PlatformResult::Failed(reason));
-    }
     // Reviews otherwise use this node's state as it is, which may still have a deleted signer.
     let is_confirmed = !compiled.required_context().attestations
         || matches!(timeout(review.signature_wait(), cx.confirm()).await, Ok(Ok(())));
@@ -454,63 +428,4 @@ async fn load_summary(
     let summary = Arc::new(summarize(&verdict.detail));
     summaries.insert(evaluation.details, Arc::clone(&summary));
     Ok(summary)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use kedge_artifact::time::Timestamp;
-
-    fn rule(name: &str) -> Rule {
-        Rule {
-            name: name.into(),
-            namespaces: Vec::new(),
-            labels: Vec::new(),
-            service_accounts: Vec::new(),
-            images: Vec::new(),
-            mode: Mode::Policy,
-            policy: String::new(),
-            failed: Outcome::Block,
-            unknown: Outcome::Block,
-            pin: Pin::Off,
-        }
-    }
-
-    #[test]
-    fn selects_the_first_rule_whose_selectors_all_match() {
-        let list = |text: &str| vec![text.to_owned()];
-        let webhook = Webhook {
-            account: "a".into(),
-            name: "w".into(),
-            key_hash: [0; 32],
-            rules: vec![
-                Rule { namespaces: list("kube-*"), ..rule("system") },
-                Rule { labels: list("tier=*"), service_accounts: list("ci"), ..rule("ci") },
-                Rule { images: list("docker.io/library/*"), ..rule("hub") },
-            ],
-            unmatched: Outcome::Allow,
-            created_at: Timestamp(0),
-            last_updated: Timestamp(0),
-        };
-        let matching_rule = |namespace: &str, label: &str, account: &str, image: &str| {
-            let workload = Workload {
-                namespace: namespace.into(),
-                labels: [label.to_owned()].into(),
-                service_accounts: [account.to_owned()].into(),
-                ..Workload::default()
-            };
-            find_rule(&webhook, &workload, image).map(|rule| rule.name.clone())
-        };
-        assert_eq!(matching_rule("kube-system", "a=b", "x", "q.io/a").as_deref(), Some("system"));
-        assert_eq!(matching_rule("shop", "tier=web", "ci", "alpine").as_deref(), Some("ci"));
-        assert_eq!(matching_rule("shop", "tier=web", "x", "alpine").as_deref(), Some("hub"));
-        assert_eq!(matching_rule("shop", "a=b", "ci", "q.io/a:1"), None);
-        let webhook =
-            Webhook { rules: vec![Rule { images: list("q.io/a:1"), ..rule("one") }], ..webhook };
-        let pinned = format!("q.io/a:1@{}", Digest::of(b"image"));
-        assert!(
-            find_rule(&webhook, &Workload::default(), &pinned).is_some(),
-            "a pinned tag matches"
-        );
-    }
 }

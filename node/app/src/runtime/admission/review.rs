@@ -8,9 +8,8 @@ use crate::limits::{
 };
 use crate::runtime::admission::advice::advice;
 use crate::runtime::admission::authenticate_webhook;
-use crate::runtime::admission::evaluate::{
-    ImageResult, ReviewContext, evaluate_image, matches_any,
-};
+use crate::runtime::admission::evaluate::{ImageResult, ReviewContext, evaluate_image};
+use crate::runtime::admission::rules::matches_any;
 use crate::runtime::admission::workload::{Workload, find_replacements};
 use futures::{FutureExt as _, StreamExt as _, stream};
 use kedge_model::admission::{Decision, Mode, Outcome, Pin, Webhook};
