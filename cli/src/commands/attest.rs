@@ -56,7 +56,8 @@ pub(crate) async fn run(session: &Session, args: AttestArgs) -> Result<Exit, Fai
     let mut reference = registry_reference(&args.image)?;
     let (kind, document) = (args.predicate_type.as_str(), input::document(&args.predicate)?);
     check_size(&document)?;
-    let described = predicate::validate(kind, &document).map_err(|what| {
+    let warn = |text: &str| session.ui.warn(text);
+    let described = predicate::validate(kind, &document, warn).map_err(|what| {
         Failure::error(format!("--predicate {}: {what}", args.predicate.display()))
     })?;
     if !args.allow_failed && predicate::is_failed_verdict(kind, &document) {

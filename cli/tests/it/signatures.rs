@@ -157,6 +157,26 @@ fn only_verified_documents_change_findings() {
 }
 
 #[test]
+fn vex_statements_that_do_not_apply_are_reported() {
+    let it = Pipeline::new();
+    let vex = |products: &[&str]| {
+        json!({"@context": "https://openvex.dev/ns/v0.2.0", "statements": [
+            {"vulnerability": "CVE-2030-0001", "products": products, "status": "not_affected"}]})
+    };
+    let scan = || it.expect("scan IMAGE --key ci.pub -o json", 0, "");
+    it.attest("openvex", vex(&["shop"]), 0, "kedge cannot apply");
+    it.attest("openvex", vex(&["pkg:docker/app@2"]), 0, "");
+    it.expect_with(
+        "explain CVE-2030-0001 --in -",
+        &scan().stdout,
+        0,
+        "for pkg:docker/app@2, but not",
+    );
+    it.attest("openvex", vex(&[]), 0, "");
+    assert_eq!(scan().json()["suppressed"].as_array().unwrap().len(), 1);
+}
+
+#[test]
 fn a_signer_for_vex_does_not_verify_an_sbom() {
     let it = Pipeline::new();
     let both = json!({"bomFormat": "CycloneDX", "specVersion": "1.6",

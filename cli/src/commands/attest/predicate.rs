@@ -6,13 +6,18 @@ use kedge_artifact::attestation::{
     CYCLONEDX, OPENVEX, SLSA_V1, SLSA_V02, SPDX, VERDICT, is_of_type,
 };
 use kedge_artifact::digest::Digest;
+use kedge_feeds::vex::{Index, Links};
 use kedge_sbom::Format;
 use serde::de::IgnoredAny;
 use std::collections::BTreeMap;
 
 /// Returns the digests by which a document from kedge names its image. Other tools record digests
 /// that a registry may not have, so the result is empty for their documents.
-pub(super) fn validate(predicate_type: &str, bytes: &[u8]) -> Result<Vec<Digest>, String> {
+pub(super) fn validate(
+    predicate_type: &str,
+    bytes: &[u8],
+    warn: impl Fn(&str),
+) -> Result<Vec<Digest>, String> {
     let fields: BTreeMap<String, IgnoredAny> = serde_json::from_slice(bytes)
         .map_err(|it| format!("not a JSON object (line {}, column {})", it.line(), it.column()))?;
     if ["predicateType", "payloadType", "dsseEnvelope"].iter().any(|it| fields.contains_key(*it)) {
@@ -32,7 +37,15 @@ pub(super) fn validate(predicate_type: &str, bytes: &[u8]) -> Result<Vec<Digest>
         verdict(bytes)
     } else if is(OPENVEX) {
         require("OpenVEX", ["@context", "statements"])?;
-        kedge_feeds::vex::read(bytes).map(|_| Vec::new()).map_err(|error| error.to_string())
+        // A statement without a product is about the image, so any digest can stand in for it.
+        let subjects = [Digest::of(b"").to_string()];
+        let index = Index::build_attested([(OPENVEX, &subjects[..], bytes)], &Links::default());
+        let index = index.map_err(|error| error.to_string())?;
+        // Other scanners may match these products.
+        for group in &index.summary().unusable {
+            warn(&format!("VEX statements that kedge cannot apply: {}", group.text()));
+        }
+        Ok(Vec::new())
     } else if is(SLSA_V1) {
         require("SLSA v1 provenance", ["buildDefinition", "runDetails"])
     } else if is(SLSA_V02) {
