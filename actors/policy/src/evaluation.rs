@@ -112,7 +112,8 @@ impl EvaluationProblem {
         Self { severity, problem_type: problem_type.to_owned(), details: details.into() }
     }
 
-    pub(crate) fn warn(problem_type: &str, details: impl Into<String>) -> Self {
+    #[must_use]
+    pub fn warn(problem_type: &str, details: impl Into<String>) -> Self {
         let severity = ProblemSeverity::Warn;
         Self { severity, problem_type: problem_type.to_owned(), details: details.into() }
     }

@@ -155,6 +155,10 @@ async fn an_explanation_names_the_reason_why_a_document_was_not_applied() {
             it.expect(path, "may be missing or outdated", is_failing).await;
             it.expect(path, "but not for", is_failing).await;
         }
+        for history in [false, true] {
+            let check = format!("/v2/images/DIGEST/check?tag={}&history={history}", it.tag);
+            it.expect(&check, "AttachmentLookupWarning", is_failing).await;
+        }
     }
     it.attach(&it.key, OPENVEX, &vex("not-affected", &[])).await;
     it.expect(&explain, "unknown status", true).await;

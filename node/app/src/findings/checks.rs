@@ -10,7 +10,7 @@ use crate::assets::images;
 use crate::assets::images::ancestors;
 use crate::error::AppError;
 use crate::findings::policies::policy_not_found;
-use crate::findings::signatures::lacks_signature;
+use crate::findings::signatures::{failed_lookup, lacks_signature};
 use crate::identity::Identity;
 use crate::limits::SIGNATURE_WAIT;
 use crate::text::untagged;
@@ -19,6 +19,7 @@ use kedge_artifact::digest::Digest;
 use kedge_artifact::reference::Reference;
 use kedge_model::image::{Image, ImageTag};
 use kedge_model::permission::Permission;
+use kedge_policy::evaluation::EvaluationProblem;
 use kedge_state::policy;
 
 /// An evaluation with its reasons and the policy document that was applied.
@@ -162,6 +163,10 @@ pub(crate) async fn check_image(
         signatures.retry(&image, None, SIGNATURE_WAIT).await;
         current = evaluate().await?;
     }
+    // The warning is not stored, because a registry outage would add a verdict for every image.
+    let warning = failed_lookup(cx, &image)?
+        .map(|it| EvaluationProblem::warn("AttachmentLookupWarning", it.message));
+    current.detail.problems.extend(warning);
     let evaluations = match input.history && !input.interactive {
         true => evaluator.history(current, memory).await?,
         false => vec![current],
