@@ -184,6 +184,7 @@ pub(super) fn read(bom: Bom, links: &Links) -> Result<Vec<Statement>, super::Err
                 // the component becomes its subcomponent.
                 let (products, parts) = match itself || whole.is_empty() || named == whole {
                     true => (named, Vec::new()),
+                    false if named.is_empty() => (whole.clone(), vec![super::UNIDENTIFIED.into()]),
                     false => (whole.clone(), named),
                 };
                 groups.entry((status, parts)).or_default().extend(products);

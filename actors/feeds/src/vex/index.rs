@@ -28,7 +28,7 @@ use std::sync::Arc;
 
 /// Version of the parser and the index format. Increment it when either changes, so that documents
 /// are indexed again.
-pub const INDEX_VERSION: u32 = 3;
+pub const INDEX_VERSION: u32 = 4;
 
 const MAGIC: [u8; 8] = *b"KEDGEVEX";
 const HEADER_BYTES: usize = 12;

@@ -131,12 +131,7 @@ fn read_each(
     let kind: Kind<'_> = serde_json::from_slice(bytes)?;
     let mut take = |statement| take(checked(statement)?);
     if kind.context.is_some_and(|context| context.get().contains("openvex")) {
-        return openvex::read(bytes, &kind.head()?, &mut |mut statement| {
-            if statement.products.is_empty() {
-                statement.products = subjects.to_vec();
-            }
-            take(statement)
-        });
+        return openvex::read(bytes, &kind.head()?, subjects, &mut take);
     }
     // The other two formats use cross-references, so they are parsed as a whole.
     let whole = || check_size(bytes, "CSAF or CycloneDX size in bytes", limits::VEX_TREE_BYTES);
@@ -154,6 +149,14 @@ fn read_each(
     statements.into_iter().try_for_each(take)
 }
 
+/// Replaces components that have no valid name, and matches nothing. An empty list would widen the
+/// statement to the whole product, or to the subjects of its attestation.
+const UNIDENTIFIED: &str = "no identifier";
+
+fn is_name(name: &str) -> bool {
+    text::is_word(name, limits::URL_CHARS)
+}
+
 /// Truncates texts and drops invalid IDs. A statement without a vulnerability or a product is an
 /// error.
 fn checked(mut statement: Statement) -> Result<Statement, Error> {
@@ -164,8 +167,11 @@ fn checked(mut statement: Statement) -> Result<Statement, Error> {
             *product = name;
         }
     }
+    for name in statement.subcomponents.iter_mut().filter(|name| !is_name(name)) {
+        UNIDENTIFIED.clone_into(name);
+    }
     for names in [&mut statement.products, &mut statement.subcomponents] {
-        names.retain(|name| text::is_word(name, limits::URL_CHARS));
+        names.retain(|name| is_name(name));
         names.sort_unstable();
         names.dedup();
     }

@@ -2,7 +2,9 @@
 //! (<https://github.com/openvex/spec/blob/main/OPENVEX-SPEC.md>). Statements are parsed one at a
 //! time, because published documents reach a hundred megabytes.
 
-use super::{Error, Statement, StatementSink, Status, digest, digest_of_purl, time};
+use super::{
+    Error, Statement, StatementSink, Status, UNIDENTIFIED, digest, digest_of_purl, is_name, time,
+};
 use crate::json::{TextOr, null_default};
 use serde::de::{DeserializeSeed, Error as _, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -79,10 +81,16 @@ impl From<String> for Component {
 }
 
 /// Passes each statement of the document to `take`.
-pub(super) fn read(bytes: &[u8], head: &Head, take: &mut StatementSink<'_>) -> Result<(), Error> {
+pub(super) fn read(
+    bytes: &[u8],
+    head: &Head,
+    subjects: &[String],
+    take: &mut StatementSink<'_>,
+) -> Result<(), Error> {
     let mut failed = None;
     let mut reader = serde_json::Deserializer::from_slice(bytes);
-    let read = reader.deserialize_map(Root(Statements { head, take, failed: &mut failed }));
+    let read =
+        reader.deserialize_map(Root(Statements { head, subjects, take, failed: &mut failed }));
     match failed {
         Some(error) => Err(error),
         None => Ok(read.and_then(|()| reader.end())?),
@@ -93,6 +101,8 @@ struct Root<'r, 't>(Statements<'r, 't>);
 
 struct Statements<'r, 't> {
     head: &'r Head,
+    /// The subjects of the document's attestation.
+    subjects: &'r [String],
     take: &'r mut StatementSink<'t>,
     /// The error that stopped parsing, if it was not a JSON error.
     failed: &'r mut Option<Error>,
@@ -139,7 +149,7 @@ impl<'de> Visitor<'de> for Statements<'_, '_> {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<(), A::Error> {
         while let Some(raw) = seq.next_element::<RawStatement>()? {
-            if let Err(error) = convert_statement(raw, self.head, self.take) {
+            if let Err(error) = convert_statement(raw, self.head, self.subjects, self.take) {
                 *self.failed = Some(error);
                 return Err(A::Error::custom("stopped"));
             }
@@ -153,6 +163,7 @@ impl<'de> Visitor<'de> for Statements<'_, '_> {
 fn convert_statement(
     raw: RawStatement,
     head: &Head,
+    subjects: &[String],
     take: &mut StatementSink<'_>,
 ) -> Result<(), Error> {
     let status = match raw.status.as_str() {
@@ -162,18 +173,7 @@ fn convert_statement(
         "under_investigation" => Status::UnderInvestigation,
         other => return Err(Error::Statement(format!("unknown status '{other}'"))),
     };
-    let mut groups: Vec<(Vec<String>, Vec<String>)> = Vec::new();
-    let mut plain = Vec::new();
-    for TextOr(product) in &raw.products {
-        let parts: Vec<String> = all_names(&product.subcomponents);
-        match parts.is_empty() {
-            true => plain.extend(names(product)),
-            false => groups.push((parts, names(product))),
-        }
-    }
-    if !plain.is_empty() || groups.is_empty() {
-        groups.push((all_names(&raw.subcomponents), plain));
-    }
+    let groups = group_products(&raw, subjects);
     let texts = [raw.impact_statement, raw.action_statement, raw.status_notes];
     let text = texts.into_iter().find(|text| !text.is_empty()).unwrap_or_default();
     let author = if raw.supplier.is_empty() { &head.author } else { &raw.supplier };
@@ -196,6 +196,31 @@ fn convert_statement(
     Ok(())
 }
 
+/// Returns pairs of subcomponents and products.
+fn group_products(raw: &RawStatement, subjects: &[String]) -> Vec<(Vec<String>, Vec<String>)> {
+    let (mut groups, mut plain) = (Vec::new(), Vec::new());
+    if raw.products.is_empty() {
+        plain.extend_from_slice(subjects);
+    }
+    for TextOr(product) in &raw.products {
+        let (parts, mut own) = (all_names(&product.subcomponents), names(product));
+        own.retain(|name| is_name(name));
+        // Nodes may have stored attestations with such products, and must still parse them.
+        if own.is_empty() && !subjects.is_empty() {
+            own.push(UNIDENTIFIED.to_owned());
+        }
+        if parts.is_empty() {
+            plain.extend(own);
+        } else if !own.is_empty() || parts != [UNIDENTIFIED] {
+            groups.push((parts, own));
+        }
+    }
+    if !plain.is_empty() || groups.is_empty() {
+        groups.push((all_names(&raw.subcomponents), plain));
+    }
+    groups
+}
+
 fn ids(vulnerability: Vulnerability) -> Vec<String> {
     let Vulnerability { id, mut name, aliases } = vulnerability;
     if name.is_empty() {
@@ -206,7 +231,8 @@ fn ids(vulnerability: Vulnerability) -> Vec<String> {
 }
 
 fn all_names(components: &[TextOr<Component>]) -> Vec<String> {
-    components.iter().flat_map(|TextOr(component)| names(component)).collect()
+    let all: Vec<_> = components.iter().flat_map(|TextOr(component)| names(component)).collect();
+    if all.is_empty() && !components.is_empty() { vec![UNIDENTIFIED.to_owned()] } else { all }
 }
 
 /// Returns a component's package URLs and digests, or its other identifiers if it has neither.

@@ -255,3 +255,42 @@ fn attached_statements_inherit_the_subject_and_count_image_names() {
     assert!(has_several(&["pkg:oci/app", "pkg:oci/worker"]));
     assert!(index(&["Our Product"]).unwrap_err().to_string().contains("no statement can apply"));
 }
+
+#[test]
+fn a_component_without_an_identifier_does_not_widen_a_statement() {
+    use serde_json::json;
+    let subjects = [DIGEST.to_owned()];
+    for unknown in [
+        json!({}),
+        json!({"purl": "pkg:npm/a@1"}),
+        json!({"hashes": {"sha-512": "ab"}}),
+        json!("pkg:npm/a@1\n"),
+    ] {
+        for (products, parts) in [
+            (json!([unknown]), json!([])),
+            (json!([{"@id": DIGEST, "subcomponents": [unknown]}]), json!([])),
+            (json!([DIGEST]), json!([unknown])),
+            (json!([]), json!([unknown])),
+        ] {
+            let document = json!({"@context": "https://openvex.dev/ns", "statements": [{
+                "vulnerability": "CVE-2030-1", "products": products, "subcomponents": parts,
+                "status": "not_affected"}]});
+            let text = document.to_string();
+            let attested = [("vex", &subjects[..], text.as_bytes())];
+            let index = Index::build_attested(attested, &Links::default()).unwrap();
+            assert_eq!(index.summary().usable_count, 0, "{text}");
+            assert_eq!(index.summary().unusable[0].example, "no identifier", "{text}");
+        }
+    }
+}
+
+#[test]
+fn versions_of_a_component_without_a_package_url_do_not_clear_the_product() {
+    let document = serde_json::json!({"bomFormat": "CycloneDX", "specVersion": "1.6",
+        "metadata": {"component": {"bom-ref": "app", "purl": "pkg:oci/app"}},
+        "components": [{"bom-ref": "lib", "name": "lib"}],
+        "vulnerabilities": [{"id": "CVE-2030-1", "analysis": {"state": "not_affected"},
+            "affects": [{"ref": "lib", "versions": [{"version": "1.0"}]}]}]});
+    let index = Index::build(document.to_string().as_bytes()).unwrap();
+    assert_eq!((index.summary().statement_count, index.summary().usable_count), (1, 0));
+}
