@@ -267,22 +267,23 @@ async fn a_signed_index_is_denied_by_its_digest_or_its_windows_image() {
 #[tokio::test]
 async fn the_denylist_needs_no_analysis() {
     let it = Fixture::start().await;
-    it.registry.push("web", "amd", &harmless());
+    let single = it.registry.push("web", "amd", &harmless());
     let (tag, index) = it.registry.push_index("web", "old", &[&harmless()]);
     it.denylist("digest", &index).await;
     it.registry.deny(true);
     assert!(it.is_denylisted(&format!("{tag}@{index}"), false).await);
     it.registry.deny(false);
     // A dry run starts no analysis.
-    for (kind, value) in [("digest", &*harmless().manifest.digest), ("tag", "old")] {
+    let id = harmless().blobs.pop().unwrap().digest;
+    for (kind, value) in [("digest", &*harmless().manifest.digest), ("tag", "old"), ("id", &id)] {
         it.denylist(kind, value).await;
         assert!(it.is_denylisted(&tag, true).await, "{value}");
     }
-    it.denylist("tag", "other").await;
-    assert!(!it.is_denylisted(&tag, true).await);
-    it.node.analyze(&tag).await;
-    it.denylist("id", &harmless().blobs.last().unwrap().digest).await;
-    assert!(it.is_denylisted(&tag, false).await, "the missing signature is not the reason");
+    assert!(!it.is_denylisted(&it.registry.push("web", "new", &debian()), true).await);
+    it.node.analyze(&single).await;
+    assert!(it.is_denylisted(&single, false).await, "the missing signature is not the reason");
+    let by_id = answer(&it.node, &it.webhook, &pod(&id)).await;
+    assert!(by_id.to_string().contains("denylist as 'recalled'"), "{by_id}");
 }
 
 #[tokio::test]

@@ -3,6 +3,7 @@
 
 use super::images::Members;
 use super::rules::rule_policy;
+use super::summary::denial_reason;
 use crate::Context;
 use crate::error::AppError;
 use kedge_artifact::digest::Digest;
@@ -43,7 +44,7 @@ impl<'a> Denylist<'a> {
         let tag = tag.as_deref().unwrap_or_default();
         let name = ImageName { registry, repository, tag, digest, image_id };
         let entry = kedge_policy::index::denylist_entry(&self.policy, &name)?;
-        Some(format!("policy {}: on the image denylist as '{}'", self.policy_name, entry.name))
+        Some(format!("policy {}: {}", self.policy_name, denial_reason(&entry.name)))
     }
 
     pub(super) fn check_members(
@@ -51,15 +52,18 @@ impl<'a> Denylist<'a> {
         cx: &Context,
         members: &Members,
     ) -> Result<Option<String>, AppError> {
+        if let Some(listed) = &members.listed {
+            return Ok(listed.images.iter().chain(&listed.skipped).find_map(|image| {
+                let reason = self.check(&image.digest, Some(&image.image_id))?;
+                Some(format!("{}: {reason}", image.platform))
+            }));
+        }
         for digest in &members.digests {
             let stored = cx.handle().read(|view| image::brief(view, self.account, digest))?;
             if let Some(reason) = self.check(digest, stored.and_then(|it| it.image_id).as_ref()) {
                 return Ok(Some(reason));
             }
         }
-        Ok(members.skipped.iter().find_map(|image| {
-            let reason = self.check(&image.digest, Some(&image.image_id))?;
-            Some(format!("{}: {reason}", image.platform))
-        }))
+        Ok(None)
     }
 }

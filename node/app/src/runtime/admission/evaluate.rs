@@ -231,7 +231,8 @@ async fn evaluate_platforms(
                 if let (PlatformResult::Passed(_) | PlatformResult::Unknown(_), Some(tag)) =
                     (&result, &name)
                 {
-                    let images = std::mem::take(&mut members.skipped);
+                    let images =
+                        members.listed.take().map(|it| it.skipped.clone()).unwrap_or_default();
                     let skipped = SkippedImages { images, sibling: &image, tag, rule };
                     progress
                         .results

@@ -37,8 +37,8 @@ impl Default for IndexCache {
 pub(super) struct Members {
     /// The images that are analyzed or queued. The image for this node's platform is first.
     pub(super) digests: Vec<Digest>,
-    /// The images for other operating systems, which are not analyzed.
-    pub(super) skipped: Vec<ResolvedImage>,
+    /// All images that the registry lists, if it was queried.
+    pub(super) listed: Option<Arc<LinuxSelection>>,
     /// The reason why `digests` may be incomplete.
     pub(super) missing: Option<String>,
     /// Whether the reference resolves to an index with more than one image.
@@ -73,9 +73,9 @@ pub(super) async fn resolve_members(
         Ok(selection) => selection,
         Err(error) => return members_without_registry(cx, account, current, error).await,
     };
-    let (images, skipped) = (&selection.images, selection.skipped.clone());
+    let (images, listed) = (&selection.images, Some(Arc::clone(&selection)));
     let digests: Vec<Digest> = images.iter().map(|image| image.digest).collect();
-    let mut members = Members { digests, skipped, missing: None, is_index: images.len() > 1 };
+    let mut members = Members { digests, listed, missing: None, is_index: images.len() > 1 };
     if is_dry_run {
         return Ok(members);
     }

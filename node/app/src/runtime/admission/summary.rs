@@ -2,6 +2,7 @@
 
 use crate::findings::signatures::lacks_signature;
 use crate::limits::{REASON_CHARS_MAX, REASON_FINDINGS_MAX};
+use kedge_policy::evaluation::FinalReason;
 use kedge_policy::{Action, Evaluation};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,6 +32,10 @@ pub(super) fn summarize(verdict: &Evaluation) -> VerdictSummary {
         .map(|finding| shorten_message(&finding.message, &finding.trigger_id))
         .collect();
     let reason = match (action, count) {
+        _ if verdict.final_action_reason == FinalReason::Denylisted => {
+            let entry = verdict.matched_denylisted_images_rule.as_ref();
+            denial_reason(entry.map_or("", |it| &it.name))
+        }
         (Action::Go, _) => String::new(),
         (Action::Warn | Action::Stop, 0) => {
             "decided by the policy's image allowlist or denylist".to_owned()
@@ -42,6 +47,10 @@ pub(super) fn summarize(verdict: &Evaluation) -> VerdictSummary {
         }
     };
     VerdictSummary { action: Some(action), reason, lacks_signature: lacks_signature(verdict) }
+}
+
+pub(super) fn denial_reason(entry: &str) -> String {
+    format!("on the image denylist as '{}'", truncate(entry))
 }
 
 /// Shortens a finding's message. Truncation would remove the vulnerability ID at the end, so a long
