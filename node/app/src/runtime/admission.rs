@@ -4,10 +4,10 @@
 //! credentials. The key authorizes only reviews by that webhook, which need no other login.
 //!
 //! A handler reserves `memory` for the request and passes it to `review`, which extracts the images
-//! with `workload`. For each image, `evaluate` applies the first matching rule: `images` resolves
-//! and submits the image, and `summary` shortens the policy's verdict. `decisions` records the
-//! result as an event, and `advice` appends the top fix to a denial. `skipped` applies signature
-//! rules to the images that are not analyzed.
+//! with `workload`. For each image, `evaluate` applies the rule that `rules` selects: `images`
+//! resolves and submits the image, and `summary` shortens the policy's verdict. `decisions` records
+//! the result as an event, and `advice` appends the top fix to a denial. For images without a
+//! verdict, `skipped` applies the signature rules and `denylist` applies the image denylist.
 
 mod admitted;
 mod advice;
