@@ -1,190 +1,200 @@
 #!/usr/bin/env python3
-"""Measures the time to the first findings, and the cost of updates, against a mirror of real size.
+"""Measures a gated first scan, and the cost of updates, against a mirror of real size.
 
 usage: first_scan.py KEDGECTL MIRROR WORK_DIR [--baseline OLD_KEDGECTL] [--only NAME…] [--next-day COMMAND]
        first_scan.py --serve PORT MIRROR
-needs: a mirror directory (docs/reference/feeds.md) with the record counts of the upstreams, openssl and GNU time
-makes: a Markdown table on standard output
+needs: a mirror directory (docs/reference/feeds.md) with the record counts of the upstreams and with
+       advisories for the packages in TARGETS; openssl, GNU time and GNU timeout
+makes: a Markdown table on standard output; each row's output, requests and report in WORK_DIR;
+       an index of NVD's records in MIRROR.nvd.sqlite
 
-The mirror is served on loopback at 100 Mbit/s for all connections together, with gzip, ETag and Range.
-The baseline is a release without on-demand scans: it runs `db update` for the same feeds, then scans.
-COMMAND changes the mirror as a day does.
+Each target is scanned with `--fail-on high` and an empty cache. The mirror is served on loopback at
+100 Mbit/s in total, with 50 ms per request and 100 ms per connection. NVD's hosts deliver 100 kB/s per
+connection. `all` syncs every default feed. `shared` and `--next-day` need the database from `all`.
 """
 
 import argparse
-import gzip
 import json
-import os
 import shutil
 import subprocess
 import threading
 import time
 from dataclasses import dataclass
-from functools import cache
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
-from urllib.parse import unquote, urlsplit
 
-BYTES_PER_SECOND = 12_500_000
-CHUNK_BYTES = 256 << 10
-DEBS = "curl openssl glibc systemd krb5 libxml2 expat tiff perl git bash zlib sqlite3 gnutls28 pcre2".split()
+from first_scan_upstream import BYTES_PER_SECOND, Upstream
+
+SYSTEM_PACKAGES = "curl openssl glibc systemd krb5 libxml2 expat tiff perl git bash zlib sqlite3 gnutls28 pcre2".split()
+ALPINE_PACKAGES = "openssl musl busybox zlib".split()
+PYTHON_PACKAGES = "django urllib3 jinja2 requests flask".split()
+NPM_PACKAGES = "express lodash axios semver minimatch tar ws qs braces cookie".split()
+
+DEBIAN = [f"pkg:deb/debian/{it}@5.10-1?distro=debian-13" for it in SYSTEM_PACKAGES]
 TARGETS = {
-    "alpine": [f"pkg:apk/alpine/{it}@1.1.1a-r0?distro=alpine-3.22.0" for it in ("openssl", "musl", "busybox")],
-    "debian": [f"pkg:deb/debian/{it}@5.10-1?distro=debian-12" for it in DEBS]
-    + [f"pkg:pypi/{it}" for it in ("django@3.2.0", "urllib3@1.26.4", "pillow@8.0.0", "requests@2.25.0")],
-    "ubuntu": [f"pkg:deb/ubuntu/{it}@5.10-1?distro=ubuntu-24.04" for it in DEBS]
-    + ["pkg:deb/ubuntu/linux-libc-dev@6.8.0-31.31?upstream=linux&distro=ubuntu-24.04"],
+    "alpine": [f"pkg:apk/alpine/{it}@5.10-r0?distro=alpine-3.22.0" for it in ALPINE_PACKAGES],
+    "debian-python": DEBIAN + [f"pkg:pypi/{it}@5.10.0" for it in PYTHON_PACKAGES],
+    "ubuntu": [f"pkg:deb/ubuntu/{it}@5.10-1?distro=ubuntu-24.04" for it in SYSTEM_PACKAGES],
+    "sles": [f"pkg:rpm/suse/{it}@5.10-150600.1.1?arch=x86_64&distro=sles-15.6" for it in SYSTEM_PACKAGES],
+    "debian-npm": DEBIAN + [f"pkg:npm/{it}@5.10.0" for it in NPM_PACKAGES],
+    "ubi": [
+        f"pkg:rpm/redhat/{it}@5.10-1.el9?arch=x86_64&upstream={it}-5.10-1.el9.src.rpm&distro=rhel-9.6"
+        for it in SYSTEM_PACKAGES
+    ],
 }
-BASELINE_FEEDS = {"alpine": "alpine alpine-rejections kev epss eol", "debian": "debian debian-advisories osv kev epss eol"}
+KERNEL_HEADERS = "pkg:deb/ubuntu/linux-libc-dev@6.8.0-31.31?upstream=linux&distro=ubuntu-24.04"
+
+COLUMNS = ["seconds", "CPU seconds", "peak MiB", "downloaded MB", "written MB", "findings", "unrated", "exit code"]
+
+Command = list[str | Path]
 
 
-@cache
-def compressed(path: Path, _etag: str) -> bytes:
-    return gzip.compress(path.read_bytes(), 4)
+def count_findings(report: Path) -> list[str]:
+    """Returns the table cells for all findings and for unrated findings."""
+    try:
+        findings = json.loads(report.read_text())["findings"]
+    except (FileNotFoundError, json.JSONDecodeError):
+        return ["", ""]
 
-
-class Upstream(BaseHTTPRequestHandler):
-    """Serves files, and shares one bandwidth between all connections."""
-
-    protocol_version = "HTTP/1.1"
-    disable_nagle_algorithm = True
-    roots: list[Path]
-    lock = threading.Lock()
-    free_at = 0.0
-    sent_bytes = 0
-
-    def do_GET(self) -> None:
-        name = urlsplit(self.path).path.lstrip("/")
-        places = (root / it / end for root in self.roots for it in (name, unquote(name)) for end in ("", "index.html"))
-        path = next((it for it in places if it.is_file() and ".." not in it.parts), None)
-        if path is None:
-            return self.respond(404, {}, b"")
-        etag = f'"{path.stat().st_size}-{path.stat().st_mtime_ns}"'
-        if self.headers.get("If-None-Match") == etag:
-            return self.respond(304, {"ETag": etag}, b"")
-        if self.command == "HEAD":
-            return self.respond(200, {"ETag": etag}, b"")
-        if "Range" in self.headers and self.headers.get("If-Range", etag) == etag:
-            size = path.stat().st_size
-            start, end = self.headers["Range"].removeprefix("bytes=").split("-")
-            first, last = int(start), min(int(end or size), size - 1)
-            if first > last:
-                return self.respond(416, {"Content-Range": f"bytes */{size}"}, b"")
-            with path.open("rb") as file:
-                part = os.pread(file.fileno(), last - first + 1, first)
-            return self.respond(206, {"ETag": etag, "Content-Range": f"bytes {first}-{last}/{size}"}, part)
-        if "gzip" in self.headers.get("Accept-Encoding", "") and path.suffix != ".kdb":
-            return self.respond(200, {"ETag": etag, "Content-Encoding": "gzip"}, compressed(path, etag))
-        return self.respond(200, {"ETag": etag}, path.read_bytes())
-
-    def do_HEAD(self) -> None:
-        self.do_GET()
-
-    def respond(self, status: int, headers: dict[str, str], body: bytes) -> None:
-        self.send_response(status)
-        for name, value in {"Content-Length": str(len(body)), **headers}.items():
-            self.send_header(name, value)
-        self.end_headers()
-        for start in range(0, len(body), CHUNK_BYTES):
-            chunk = body[start : start + CHUNK_BYTES]
-            with self.lock:
-                Upstream.free_at = due = max(Upstream.free_at, time.monotonic()) + len(chunk) / BYTES_PER_SECOND
-                Upstream.sent_bytes += len(chunk)
-            time.sleep(max(0.0, due - time.monotonic()))
-            self.wfile.write(chunk)
-
-    def log_message(self, format: str, *args: object) -> None:
-        """Logs nothing."""
+    return [str(len(findings)), str(sum(it["severity"].lower() == "unknown" for it in findings))]
 
 
 @dataclass
 class Bench:
-    """Runs commands with a database directory each, and prints a row for them."""
+    """Runs commands and prints a table row for each command."""
 
     work: Path
-    url: str
+    upstream: Upstream
+    timeout_seconds: int
 
-    def run(self, title: str, database: str, *commands: list[str | Path]) -> None:
-        env = {"HOME": str(self.work), "KEDGE_DB_DIR": str(self.work / database), "KEDGE_FEEDS_MIRROR": self.url}
-        began, sent, cpu, mib, blocks, codes = time.monotonic(), Upstream.sent_bytes, 0.0, 0.0, 0, []
-        with (self.work / f"{title.replace(' ', '-')}.log").open("w") as log:
-            for command in commands:
-                # Through `time`, because a forked child starts with the peak memory of this process.
-                timed: list[str | Path] = ["/usr/bin/time", "-q", "-o", self.work / "time", "-f", "%U %S %M %O", *command]
-                codes.append(subprocess.run(timed, stdout=log, stderr=log, env=env, check=False).returncode)
-                user, system, kib, written = map(float, (self.work / "time").read_text().split())
-                cpu, mib, blocks = cpu + user + system, max(mib, kib / 1024), blocks + int(written)
-        seconds, downloaded = time.monotonic() - began, (Upstream.sent_bytes - sent) / 1e6
-        figures = f"{seconds:.1f} | {cpu:.1f} | {mib:.0f} | {downloaded:.1f} | {blocks * 512 / 1e6:.1f}"
-        print(f"| {title} | {figures} | {max(codes)} |", flush=True)
+    def locate(self, title: str, suffix: str) -> Path:
+        return self.work / f"{title.replace(',', '').replace(' ', '-')}.{suffix}"
 
-    def scan(self, program: Path, target: str, *flags: str | Path) -> list[str | Path]:
-        names = [it.split("?")[0].rsplit("/", 1)[1].split("@") for it in TARGETS[target]]
-        pairs = zip(names, TARGETS[target], strict=True)
-        components = [{"type": "library", "name": it[0], "version": it[1], "purl": purl} for it, purl in pairs]
-        path = self.work / f"{target}.json"
-        path.write_text(json.dumps({"bomFormat": "CycloneDX", "specVersion": "1.5", "components": components}))
-        return [program, "scan", f"sbom:{path}", *flags]
+    def clear_cache(self, home: str) -> None:
+        shutil.rmtree(self.work / home, ignore_errors=True)
+        (self.work / home).mkdir()
+
+    def run(self, title: str, home: str, command: Command) -> None:
+        environment = {
+            "HOME": str(self.work / home),
+            "KEDGE_DB_DIR": str(self.work / home / "db"),
+            "KEDGE_FEEDS_MIRROR": self.upstream.url,
+        }
+        report, usage = self.locate(title, "json"), self.work / "time"
+        report.unlink(missing_ok=True)
+
+        # Use `time`, because a forked child starts with the peak memory of this process.
+        wrapper: Command = ["/usr/bin/time", "-q", "-o", usage, "-f", "%U %S %M %O"]
+        wrapper += ["/usr/bin/timeout", "--foreground", "--signal=KILL", str(self.timeout_seconds)]
+
+        self.upstream.start_measurement()
+        with self.locate(title, "log").open("w") as log:
+            code = subprocess.run(wrapper + command, stdout=log, stderr=log, env=environment, check=False).returncode
+        seconds = time.monotonic() - self.upstream.started_at
+        self.locate(title, "requests").write_text("".join(self.upstream.requests))
+
+        user, system, peak_kib, block_count = map(float, usage.read_text().split())
+        figures = [seconds, user + system, peak_kib / 1024, self.upstream.sent_bytes / 1e6, block_count * 512 / 1e6]
+        result = "timeout" if seconds >= self.timeout_seconds else str(code)
+        cells = [title, *(f"{it:.1f}" for it in figures), *count_findings(report), result]
+        print(f"| {' | '.join(cells)} |", flush=True)
+
+    def scan(self, title: str, home: str, program: Path, purls: list[str], *flags: str | Path) -> None:
+        components = []
+        for purl in purls:
+            name, version = purl.split("?")[0].rsplit("/", 1)[1].split("@")
+            components.append({"type": "library", "name": name, "version": version, "purl": purl})
+
+        sbom = self.locate(title, "cdx.json")
+        sbom.write_text(json.dumps({"bomFormat": "CycloneDX", "specVersion": "1.5", "components": components}))
+
+        outputs = ["-o", "table", "-o", f"json={self.locate(title, 'json')}"]
+        self.run(title, home, [program, "scan", f"sbom:{sbom}", "--fail-on", "high", *outputs, *flags])
 
 
-def first_scans(bench: Bench, program: Path, baseline: Path | None) -> None:
-    for target, feeds in BASELINE_FEEDS.items():
-        bench.run(f"first scan, {target}", target, bench.scan(program, target))
-        if baseline:
-            update: list[str | Path] = [baseline, "db", "update", *(f"--driver={it}" for it in feeds.split())]
-            bench.run(f"baseline, {target}", f"old-{target}", update, bench.scan(baseline, target))
-        bench.run(f"first scan with NVD, {target}", f"nvd-{target}", bench.scan(program, target, "--fetch-nvd"))
+def measure_first_scan(bench: Bench, target: str, program: Path, baseline: Path | None) -> None:
+    bench.clear_cache(target)
+    bench.scan(f"first scan, {target}", target, program, TARGETS[target])
+
+    if baseline:
+        bench.clear_cache(f"old-{target}")
+        bench.scan(f"baseline, {target}", f"old-{target}", baseline, TARGETS[target])
 
 
-def shared_copy(bench: Bench, program: Path) -> None:
+def measure_full_sync(bench: Bench, program: Path) -> None:
+    bench.clear_cache("all")
+    bench.run("all default feeds", "all", [program, "db", "update"])
+    bench.run("update without changes", "all", [program, "db", "update"])
+    bench.scan("scan with linux-libc-dev", "all", program, [*TARGETS["ubuntu"], KERNEL_HEADERS])
+
+
+def measure_shared_copy(bench: Bench, program: Path) -> None:
     key, public = bench.work / "key.pem", bench.work / "key.pub"
     subprocess.run(["openssl", "genpkey", "-algorithm", "ed25519", "-out", key], check=True)
     subprocess.run(["openssl", "pkey", "-in", key, "-pubout", "-out", public], check=True)
     bench.run("publish", "all", [program, "db", "publish", bench.work / "served/shared", "--key", key])
-    for target in TARGETS:
-        scan = bench.scan(program, target, "--feeds-from", f"{bench.url}/shared", "--feeds-keys", public)
-        bench.run(f"scan of a shared copy, {target}", "none", scan)
+
+    flags: Command = ["--feeds-from", f"{bench.upstream.url}/shared", "--feeds-keys", public]
+    for target, purls in TARGETS.items():
+        bench.clear_cache("none")
+        bench.scan(f"scan of a shared copy, {target}", "none", program, purls, *flags)
+
+
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("paths", type=Path, nargs="+")
+    parser.add_argument("--serve", type=int, default=0, metavar="PORT", help="serve the mirror without measuring")
+    parser.add_argument("--baseline", type=Path, help="repeat each first scan with an older kedgectl")
+    parser.add_argument(
+        "--only",
+        nargs="*",
+        choices=[*TARGETS, "all", "shared"],
+        default=list(TARGETS),
+        help="select the rows (default: every target)",
+    )
+    parser.add_argument("--timeout", type=int, default=600, metavar="SECONDS", help="limit each row (default: 600)")
+    parser.add_argument("--fast-nvd", action="store_true", help="serve NVD as fast as the other hosts")
+    parser.add_argument("--plain-nvd", action="store_true", help="disable gzip for NVD's API")
+    parser.add_argument("--next-day", metavar="COMMAND", help="change the mirror with COMMAND, then measure an update")
+
+    args = parser.parse_args()
+    if len(args.paths) != (1 if args.serve else 3):
+        parser.error("expected KEDGECTL MIRROR WORK_DIR, or --serve PORT MIRROR")
+    if args.timeout <= 0:
+        parser.error("--timeout must be positive")
+    return args
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("paths", type=Path, nargs="+")
-    parser.add_argument("--serve", type=int, default=0)
-    parser.add_argument("--baseline", type=Path)
-    parser.add_argument("--only", nargs="+", default=["first", "all", "shared"])
-    parser.add_argument("--next-day")
-    args = parser.parse_args()
-    server = ThreadingHTTPServer(("127.0.0.1", args.serve), Upstream, bind_and_activate=False)
-    server.request_queue_size, server.allow_reuse_address = 256, True
-    server.server_bind()
-    server.server_activate()
+    args = parse_arguments()
+    paths = [path.resolve() for path in args.paths]
+
+    upstream = Upstream(args.serve, paths[0 if args.serve else 1], nvd_gzip=not args.plain_nvd)
+    if args.fast_nvd:
+        upstream.nvd_bytes_per_second = BYTES_PER_SECOND
+    upstream.prepare()
     if args.serve:
-        Upstream.roots = args.paths
-        server.serve_forever()
-    program, mirror, work = (path.resolve() for path in args.paths)
+        return upstream.serve_forever()
+
+    program, _, work = paths
     work.mkdir(parents=True, exist_ok=True)
-    Upstream.roots = [mirror, work / "served"]
-    threading.Thread(target=server.serve_forever, daemon=True).start()
-    # A real server has these ready, and does not share its cores with the client.
-    for path in [mirror / "security-tracker.debian.org/tracker/data/json", *mirror.rglob("*.csv")]:
-        compressed(path, f'"{path.stat().st_size}-{path.stat().st_mtime_ns}"')
-    bench, update = Bench(work, f"http://127.0.0.1:{server.server_port}"), [program, "db", "update"]
-    print("| | seconds | CPU seconds | peak MiB | downloaded MB | written MB | exit code |\n" + "|---" * 7 + "|")
-    if "first" in args.only:
-        for name in ("alpine", "debian"):
-            for prefix in ("", "old-", "nvd-"):
-                shutil.rmtree(work / f"{prefix}{name}", ignore_errors=True)
-        first_scans(bench, program, args.baseline)
+    upstream.roots.append(work / "served")
+    threading.Thread(target=upstream.serve_forever, daemon=True).start()
+
+    bench = Bench(work, upstream, args.timeout)
+    print(f"| | {' | '.join(COLUMNS)} |\n{'|---' * (len(COLUMNS) + 1)}|")
+
+    for target in TARGETS:
+        if target in args.only:
+            measure_first_scan(bench, target, program, args.baseline and args.baseline.resolve())
     if "all" in args.only:
-        shutil.rmtree(work / "all", ignore_errors=True)
-        bench.run("all default feeds", "all", update)
-        bench.run("update without changes", "all", update)
-        bench.run("scan with linux-libc-dev", "all", bench.scan(program, "ubuntu"))
+        measure_full_sync(bench, program)
     if "shared" in args.only:
-        shared_copy(bench, program)
+        measure_shared_copy(bench, program)
+
     if args.next_day:
-        subprocess.run(args.next_day, shell=True, check=True)
-        bench.run("a typical day", "all", update)
+        subprocess.run(args.next_day, shell=True, check=True, stdout=subprocess.DEVNULL)
+        upstream.prepare()
+        bench.run("a typical day", "all", [program, "db", "update"])
 
 
 if __name__ == "__main__":
