@@ -37,6 +37,7 @@ mod discovery;
 mod oci;
 mod push;
 mod referrers;
+mod relay;
 mod request;
 mod retry;
 mod session;

@@ -300,8 +300,8 @@ impl Session {
             for last in [false, true] {
                 let (response, is_registry) =
                     self.follow(request, authorization.as_ref(), deadline).await?;
-                // Challenges from hosts other than the registry are ignored.
                 if response.status() != StatusCode::UNAUTHORIZED || !is_registry {
+                    let response = self.answer_other_registry(response, request, deadline).await?;
                     return self.check_response(response, request, deadline).await;
                 }
                 self.shared.tokens.forget(&key);
@@ -320,7 +320,7 @@ impl Session {
     }
 
     /// Follows redirects. The flag is true if the response came from the registry itself.
-    async fn follow(
+    pub(crate) async fn follow(
         &self,
         request: &RegistryRequest,
         authorization: Option<&HeaderValue>,
